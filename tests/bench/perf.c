@@ -1,12 +1,13 @@
 /* A load on any Kafka broker, through librdkafka: throughput of one producer or consumer, and end-to-end latency.
  *
- *   perf produce BROKER TOPIC PARTITION|-1 SIZE COUNT ACKS      prints: seconds, messages, bytes, failed
+ *   perf produce BROKER TOPIC PARTITION|-1 SIZE COUNT ACKS [events]  prints: seconds, messages, bytes, failed
  *   perf consume BROKER TOPIC PARTITIONS COUNT                  prints: seconds, messages, bytes
  *   perf latency BROKER TOPIC SIZE RATE SECONDS ACKS            prints: p50 p99 p99.9 of ack and of end to end, in us
  *   perf transactions BROKER TOPIC PARTITIONS COUNT             prints: p50 p99 p99.9 from begin to commit, in us
  *
  * It prints numbers; judging them is up to whoever called. Partition -1 sends every record to a random partition. The broker
  * `mock:N` is librdkafka's own, in this process, with N partitions: it keeps nothing, so it shows what the client alone can do.
+ * With `events`, the values differ and compress like JSON events.
  */
 #include <librdkafka/rdkafka.h>
 #include <librdkafka/rdkafka_mock.h>
@@ -50,6 +51,16 @@ static rd_kafka_t *client(rd_kafka_type_t type, rd_kafka_conf_t *conf) {
     return rk;
 }
 
+/* Returns at least `size` bytes of JSON events, the same on every run. */
+static char *events(size_t size) {
+    static const char *kinds[] = {"viewed", "added", "removed", "ordered", "paid", "shipped"};
+    char *text = malloc(size + 256);
+    for (size_t at = 0; at < size;)
+        at += sprintf(text + at, "{\"time\":%zu,\"user\":%d,\"event\":\"%s\",\"item\":\"%08x\",\"cents\":%d}",
+                      1700000000000 + at, rand() % 100000, kinds[rand() % 6], rand(), rand() % 10000);
+    return text;
+}
+
 static int produce(char **a) {
     const char *brokers = a[0], *topic = a[1], *acks = a[5];
     int32_t partition = atoi(a[2]);
@@ -71,15 +82,15 @@ static int produce(char **a) {
     rd_kafka_topic_conf_t *tc = rd_kafka_topic_conf_new();
     rd_kafka_topic_conf_set_partitioner_cb(tc, rd_kafka_msg_partitioner_random);
     rd_kafka_topic_t *rkt = rd_kafka_topic_new(rk, topic, tc);
-    char *value = malloc(size);
-    for (size_t i = 0; i < size; i++) value[i] = (char)('a' + i % 26);
+    long different = a[6] ? 4096 : 1;
+    char *values = events(different * size);
     const struct rd_kafka_metadata *md;
     if (rd_kafka_metadata(rk, 0, rkt, &md, 10000)) die(topic, "no metadata");
     rd_kafka_metadata_destroy(md);
     double start = now_s();
     for (long i = 0; i < count;) {
         int32_t to = partition < 0 ? RD_KAFKA_PARTITION_UA : partition;
-        if (rd_kafka_produce(rkt, to, RD_KAFKA_MSG_F_COPY, value, size, NULL, 0, NULL) == 0) {
+        if (rd_kafka_produce(rkt, to, RD_KAFKA_MSG_F_COPY, values + i % different * size, size, NULL, 0, NULL) == 0) {
             if (++i % 1000 == 0) rd_kafka_poll(rk, 0);
         } else if (rd_kafka_last_error() == RD_KAFKA_RESP_ERR__QUEUE_FULL) {
             rd_kafka_poll(rk, 10);
@@ -111,7 +122,9 @@ static int consume(char **a) {
     double start = 0, bytes = 0, idle = now_s();
     rd_kafka_message_t *batch[10000];
     while (seen < count) {
-        ssize_t n = rd_kafka_consume_batch_queue(queue, 100, batch, 10000);
+        /* The call waits for as many as it asks for. The clock runs from the first message to the last. */
+        long most = !seen ? 1 : count - seen < 10000 ? count - seen : 10000;
+        ssize_t n = rd_kafka_consume_batch_queue(queue, 100, batch, most);
         if (n > 0) idle = now_s();
         else if (now_s() - idle > 30) die("consume", "no message for 30 s");
         for (ssize_t i = 0; i < n; i++) {
@@ -252,7 +265,7 @@ static int transactions(char **a) {
 }
 
 int main(int argc, char **argv) {
-    if (argc == 8 && !strcmp(argv[1], "produce")) return produce(argv + 2);
+    if ((argc == 8 || argc == 9) && !strcmp(argv[1], "produce")) return produce(argv + 2);
     if (argc == 6 && !strcmp(argv[1], "consume")) return consume(argv + 2);
     if (argc == 8 && !strcmp(argv[1], "latency")) return latency(argv + 2);
     if (argc == 6 && !strcmp(argv[1], "transactions")) return transactions(argv + 2);

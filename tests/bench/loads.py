@@ -1,0 +1,139 @@
+"""The loads that any broker can be measured with. Each yields pairs of a title and its figures."""
+import contextlib, itertools, os, subprocess, sys, time
+
+import machine
+
+GB = 1e9
+NUMBERS = itertools.count()
+
+
+def sh(*args, **more):
+    done = subprocess.run(list(map(str, args)), text=True, capture_output=True, **more)
+    if done.returncode:
+        sys.exit(f"bench: {' '.join(done.args)} failed:\n{done.stderr[-2000:]}")
+    return done.stdout
+
+
+def partitions_of(count):
+    return "1 partition" if count == 1 else f"{count:,} partitions"
+
+
+class Loads:
+    """Loads on running brokers. Topics are created with the `quipu` command, which works with Kafka too."""
+
+    def __init__(self, args, work, brokers):
+        self.args, self.work, self.brokers = args, work, brokers
+        self.where = "" if brokers.count == 1 else "three brokers: "
+
+    def quipu(self, *words, **more):
+        return sh(self.args.binary, *words, "--bootstrap", self.brokers.address, **more)
+
+    @contextlib.contextmanager
+    def topic(self, partitions, *configs):
+        name = f"t{next(NUMBERS)}"
+        self.quipu("topic", "create", name, "--partitions", partitions, "--replication-factor", self.brokers.count,
+                   *(f"--config={config}" for config in configs))
+        # Kafka answers before the partitions have leaders, and removes their files in the background.
+        pause = 0.5 + partitions / 200 if self.brokers.is_jvm else 0.2
+        time.sleep(pause)
+        yield name
+        self.quipu("topic", "delete", name)
+        time.sleep(pause)
+
+    def client(self, program, *words):
+        """Runs a client. Returns the numbers that it printed, and the brokers' CPU seconds meanwhile."""
+        self.brokers.forget_peak()
+        cpu = self.brokers.cpu()
+        out = sh(self.work / program, *words).split()
+        return list(map(float, out)), self.brokers.cpu() - cpu
+
+    def perf(self, what, *words):
+        return self.client("perf", what, self.brokers.address, *words)
+
+    def throughput(self, *words):
+        (seconds, _, size, *_), cpu = self.perf(*words)
+        return {"MB/s": size / 1e6 / seconds, "CPU s/GB": cpu / size * GB, "peak MiB": max(self.brokers.memory_mib("VmHWM"))}
+
+    def write(self, topic, partitions, size, megabytes, *settings):
+        machine.recycle(self.work, self.brokers.count * megabytes)
+        return self.throughput("produce", topic, 0 if partitions == 1 else -1, size, megabytes * 1000000 // size, "all", *settings)
+
+    def requests(self, topic, partitions, connections, seconds):
+        (count, took, p50, p99, _, longest), cpu = self.client(
+            "small", "127.0.0.1", self.brokers.ports[0], topic, partitions, connections, 1, seconds)
+        return {"requests/s": count / took, "CPU us": cpu / count * 1e6, "p50 ms": p50 / 1000, "p99 ms": p99 / 1000,
+                "longest ms": longest / 1000}
+
+    def warm_up(self):
+        """A new JVM is many times slower than one that has compiled its hot code."""
+        with self.topic(16) as topic:
+            self.perf("produce", topic, -1, 1024, 300000, "all")
+            self.perf("consume", topic, 16, 300000)
+            if self.brokers.is_jvm and self.brokers.count == 1:
+                self.requests(topic, 16, 64, 12)
+
+    def produce(self, partitions=1):
+        with self.topic(partitions) as topic:
+            yield f"{self.where}produce 1 KiB, {partitions_of(partitions)}", self.write(topic, partitions, 1024, self.args.megabytes)
+
+    def spread(self):
+        return self.produce(16)
+
+    def replicated(self):
+        return itertools.chain(self.produce(), self.spread())
+
+    def tiny(self):
+        with self.topic(1) as topic:
+            yield "produce 100 B, 1 partition", self.write(topic, 1, 100, self.args.megabytes // 2)
+
+    def consume(self):
+        count = self.args.megabytes * 1000000 // 1024
+        for partitions in (1, 16):
+            with self.topic(partitions) as topic:
+                self.write(topic, partitions, 1024, self.args.megabytes)
+                os.sync()
+                title = f"consume 1 KiB, {partitions_of(partitions)}"
+                yield title, self.throughput("consume", topic, partitions, count)
+                machine.evict(self.brokers.home)
+                yield f"{title}, cold", self.throughput("consume", topic, partitions, count)
+
+    def recompress(self):
+        """The broker compresses records that look like JSON events."""
+        for codec, part in (("gzip", 10), ("snappy", 3), ("lz4", 3), ("zstd", 3)):
+            with self.topic(1, f"compression.type={codec}") as topic:
+                self.perf("produce", topic, 0, 1024, 20000, "all", "events")
+                figures = self.write(topic, 1, 1024, self.args.megabytes // part, "events")
+                stored = sum(f.stat().st_size for f in self.brokers.home.rglob("*.log") if f.parent.name.startswith(f"{topic}-"))
+                sent = self.args.megabytes // part * 1e6 + 20000 * 1024
+                yield f"produce 1 KiB, compression.type={codec}", figures | {"stored %": 100 * stored / sent}
+
+    def latency(self):
+        with self.topic(1) as topic:
+            (*_, p50, p99, p999), _ = self.perf("latency", topic, 1024, 1000, self.args.seconds, "all")
+            yield "end to end at 1,000 records/s", {"p50 ms": p50 / 1000, "p99 ms": p99 / 1000, "p99.9 ms": p999 / 1000}
+
+    def small(self, partitions=16):
+        with self.topic(partitions) as topic:
+            yield f"one-record requests, 64 connections, {partitions} partitions", self.requests(topic, partitions, 64, self.args.seconds)
+
+    def scattered(self):
+        return self.small(64)
+
+    def transactions(self):
+        for partitions in (1, 10):
+            with self.topic(partitions) as topic:
+                (p50, p99, _), _ = self.perf("transactions", topic, partitions, 25 * self.args.seconds)
+                yield f"{self.where}begin to commit, {partitions_of(partitions)}", {"p50 ms": p50 / 1000, "p99 ms": p99 / 1000}
+
+    def footprint(self):
+        """Needs brokers that have just started."""
+        time.sleep(1)
+        yield f"{self.where}first start", {"ready ms": self.brokers.ready_ms, "idle MiB, all": sum(self.brokers.memory_mib())}
+        with self.topic(1) as topic:
+            self.perf("latency", topic, 10000, 1000, self.args.seconds, "all")
+            yield f"{self.where}10 MB/s in and out", {"MiB, all": sum(self.brokers.memory_mib())}
+
+
+# Each load with the sizes of the clusters that it runs on.
+LOADS = {"footprint": (1, 3), "produce": (1,), "spread": (1,), "tiny": (1,), "consume": (1,), "recompress": (1,), "small": (1,),
+         "scattered": (1,), "latency": (1,), "replicated": (3,), "transactions": (1, 3)}

@@ -1,0 +1,52 @@
+"""The machine under the benchmark: whether it is quiet, and the state of its page cache."""
+import os, pathlib, sys, time
+
+# A measurement counts if other processes and other guests of the host have used less than this part of the processors.
+BUSY = 0.1
+ATTEMPTS = 8
+TICKS = os.sysconf("SC_CLK_TCK")
+
+
+def foreign_cpu(brokers):
+    """Returns the CPU seconds of everything but the benchmark. Time in the kernel is left out: most is spent for the brokers."""
+    user, nice, *_, stolen = map(int, pathlib.Path("/proc/stat").read_text().split()[1:9])
+    theirs = sum(int(file.read_text().rsplit(")", 1)[1].split()[11]) for file in (brokers.files("stat") if brokers else []))
+    own = os.times()
+    return (user + nice + stolen - theirs) / TICKS - own.user - own.children_user
+
+
+def undisturbed(measure, brokers=None):
+    """Returns the result of `measure`. Discards it and measures again if the machine had other work meanwhile."""
+    for _ in range(ATTEMPTS):
+        begin, before = time.perf_counter(), foreign_cpu(brokers)
+        result = measure()
+        share = (foreign_cpu(brokers) - before) / max(1, time.perf_counter() - begin) / os.cpu_count()
+        if share <= BUSY:
+            return result
+        print(f"bench: discarded a run: other work took {share:.0%} of the processors", file=sys.stderr)
+        time.sleep(3)
+    sys.exit(f"bench: other processes keep this machine busy; {ATTEMPTS} runs in a row were discarded")
+
+
+def write(path, mebibytes, sync):
+    block = bytes(1 << 20)
+    with open(path, "wb", buffering=0) as f:
+        for _ in range(mebibytes):
+            f.write(block)
+        if sync:
+            os.fdatasync(f.fileno())
+
+
+def recycle(work, megabytes):
+    """Fills and frees more page cache than the run will need. Otherwise the first touch of fresh memory is measured."""
+    os.sync()
+    write(work / "recycle", megabytes * 3 // 2, sync=False)
+    (work / "recycle").unlink()
+
+
+def evict(directory):
+    """Removes the segments below a directory from the page cache."""
+    os.sync()
+    for path in directory.rglob("*.log"):
+        with open(path, "rb") as f:
+            os.posix_fadvise(f.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
