@@ -1,6 +1,5 @@
 //! The log directory on a real file system: implements `Disk` with `std::fs` and a few system calls that it lacks.
 
-mod buffers;
 mod replaced_files;
 mod sync;
 
@@ -14,11 +13,11 @@ use std::time::{Duration, UNIX_EPOCH};
 use bytes::Bytes;
 use quipu_core::disk::{Disk, DiskError, DiskErrorKind, DiskResult};
 use quipu_core::time::Timestamp;
+use rustix::buffer::spare_capacity;
 use rustix::fs::statvfs;
 use rustix::io::{Errno, pread, pwritev};
 
 use crate::descriptors;
-use buffers::Buffers;
 use replaced_files::ReplacedFiles;
 use sync::{SyncPool, Target};
 
@@ -34,7 +33,6 @@ const DESCRIPTOR_PAUSE: Duration = Duration::from_millis(10);
 pub(crate) struct RealDisk {
     root: Arc<PathBuf>,
     pool: Arc<SyncPool>,
-    buffers: Buffers,
     replaced: ReplacedFiles,
 }
 
@@ -50,12 +48,7 @@ struct Open {
 impl RealDisk {
     /// Uses an existing directory.
     pub(crate) fn new(root: PathBuf) -> RealDisk {
-        RealDisk {
-            root: Arc::new(root),
-            pool: Arc::default(),
-            buffers: Buffers::default(),
-            replaced: ReplacedFiles::default(),
-        }
+        RealDisk { root: Arc::new(root), pool: Arc::default(), replaced: ReplacedFiles::default() }
     }
 
     /// Returns the full path of a file. Paths come from the storage, never directly from a client.
@@ -102,9 +95,7 @@ impl Disk for RealDisk {
     }
 
     fn read_at(&self, file: &RealFile, at: u64, len: usize) -> DiskResult<Bytes> {
-        let mut buffer = self.buffers.take(len);
-        read_up_to(&file.0.file, at, &mut buffer[..len])
-            .map(|read| self.buffers.share(buffer, read))
+        read_up_to(&file.0.file, at, len)
             .map_err(|e| file.failed(&format!("read {len} bytes at byte {at} of"), e))
     }
 
@@ -222,18 +213,19 @@ fn write_all(file: &File, mut at: u64, parts: &[Bytes]) -> Result<(), Errno> {
     Ok(())
 }
 
-/// Reads until the buffer is full or the file ends. Returns the number of bytes read.
-fn read_up_to(file: &File, at: u64, buffer: &mut [u8]) -> Result<usize, Errno> {
-    let mut done = 0;
-    while done < buffer.len() {
-        match pread(file, &mut buffer[done..], at + done as u64) {
+/// Reads `len` bytes, or up to the end of the file. The buffer is not zeroed first: that costs half as much as the read.
+fn read_up_to(file: &File, at: u64, len: usize) -> Result<Bytes, Errno> {
+    let mut buffer = Vec::with_capacity(len);
+    while buffer.len() < len {
+        let position = at + buffer.len() as u64;
+        match pread(file, spare_capacity(&mut buffer), position) {
             Ok(0) => break,
-            Ok(n) => done += n,
-            Err(Errno::INTR) => {}
+            Ok(_) | Err(Errno::INTR) => {}
             Err(e) => return Err(e),
         }
     }
-    Ok(done)
+    buffer.truncate(len);
+    Ok(Bytes::from(buffer))
 }
 
 /// Lists a directory. Skips names that are not UTF-8, which the storage never creates, and files that disappear
