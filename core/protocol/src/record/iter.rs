@@ -206,7 +206,8 @@ impl<'a> Iterator for Walk<'a> {
     }
 }
 
-#[inline]
+// Inlined with all its parts: for small records, the calls cost more than the checks.
+#[inline(always)]
 pub(super) fn take_record<'a>(bytes: &mut &'a [u8]) -> Result<RawRecord<'a>, &'static str> {
     let length = usize::try_from(take_i32(bytes)?).map_err(|_| "its length is negative")?;
     let mut record = take(bytes, length)?;
@@ -230,12 +231,13 @@ pub(super) fn take_record<'a>(bytes: &mut &'a [u8]) -> Result<RawRecord<'a>, &'s
     Ok(RawRecord { attributes, timestamp_delta, offset_delta, key, value, contents, headers })
 }
 
+#[inline(always)]
 fn take_header<'a>(bytes: &mut &'a [u8]) -> Result<(&'a [u8], Option<&'a [u8]>), &'static str> {
     let key = take_nullable(bytes)?.ok_or("a header has no key")?;
     Ok((key, take_nullable(bytes)?))
 }
 
-#[inline]
+#[inline(always)]
 fn take_nullable<'a>(bytes: &mut &'a [u8]) -> Result<Option<&'a [u8]>, &'static str> {
     match take_i32(bytes)? {
         -1 => Ok(None),
@@ -246,7 +248,7 @@ fn take_nullable<'a>(bytes: &mut &'a [u8]) -> Result<Option<&'a [u8]>, &'static 
     }
 }
 
-#[inline]
+#[inline(always)]
 fn take<'a>(bytes: &mut &'a [u8], length: usize) -> Result<&'a [u8], &'static str> {
     let (first, rest) = bytes.split_at_checked(length).ok_or(CUT)?;
     *bytes = rest;

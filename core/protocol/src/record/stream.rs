@@ -49,6 +49,7 @@ impl<'a> Stream<'a> {
         Ok(Stream { from: Decompressor::new(codec, body, limit)?, index: 0, count: batch.header().count })
     }
 
+    #[inline(always)]
     fn take(&mut self) -> Result<Outline, Fault> {
         let chunk = self.from.chunk()?;
         let mut rest = chunk;
@@ -136,6 +137,7 @@ impl<'a> Stream<'a> {
 impl Iterator for Stream<'_> {
     type Item = Result<Outline, RecordError>;
 
+    #[inline(always)]
     fn next(&mut self) -> Option<Self::Item> {
         if self.index >= self.count {
             return self.end().err().map(Err);

@@ -6,7 +6,7 @@ pub(super) const CUT: &str = "it is cut short";
 pub(super) const TOO_LARGE: &str = "a varint does not fit its type";
 
 /// Takes one byte off `bytes`.
-#[inline]
+#[inline(always)]
 pub(super) fn take_u8(bytes: &mut &[u8]) -> Result<u8, &'static str> {
     let (first, rest) = bytes.split_first().ok_or(CUT)?;
     *bytes = rest;
@@ -14,20 +14,20 @@ pub(super) fn take_u8(bytes: &mut &[u8]) -> Result<u8, &'static str> {
 }
 
 /// Takes a 32-bit varint off `bytes`. Refuses more than five bytes and bits that do not fit the type.
-#[inline]
+#[inline(always)]
 pub(super) fn take_i32(bytes: &mut &[u8]) -> Result<i32, &'static str> {
     let n = u32::try_from(take_unsigned(bytes, 5)?).map_err(|_| TOO_LARGE)?;
     Ok((n >> 1) as i32 ^ -((n & 1) as i32))
 }
 
 /// Takes a 64-bit varint off `bytes`. Refuses more than ten bytes and bits that do not fit the type.
-#[inline]
+#[inline(always)]
 pub(super) fn take_i64(bytes: &mut &[u8]) -> Result<i64, &'static str> {
     let n = take_unsigned(bytes, 10)?;
     Ok((n >> 1) as i64 ^ -((n & 1) as i64))
 }
 
-#[inline]
+#[inline(always)]
 fn take_unsigned(bytes: &mut &[u8], most: usize) -> Result<u64, &'static str> {
     match *bytes {
         [first, rest @ ..] if *first < 0x80 => {
@@ -39,12 +39,16 @@ fn take_unsigned(bytes: &mut &[u8], most: usize) -> Result<u64, &'static str> {
             *bytes = rest;
             Ok(u64::from(first & 0x7f) | u64::from(*second) << 7)
         }
-        _ => take_long(bytes, most),
+        _ => read_long(bytes, most).map(|(n, size)| {
+            *bytes = &bytes[size..];
+            n
+        }),
     }
 }
 
+/// Returns a varint and its size. The slice is passed by value, so that callers can keep theirs in registers.
 #[cold]
-fn take_long(bytes: &mut &[u8], most: usize) -> Result<u64, &'static str> {
+fn read_long(bytes: &[u8], most: usize) -> Result<(u64, usize), &'static str> {
     let mut n = 0;
     for i in 0..most {
         let byte = *bytes.get(i).ok_or(CUT)?;
@@ -55,8 +59,7 @@ fn take_long(bytes: &mut &[u8], most: usize) -> Result<u64, &'static str> {
         }
         n |= seven << (7 * i);
         if byte < 0x80 {
-            *bytes = &bytes[i + 1..];
-            return Ok(n);
+            return Ok((n, i + 1));
         }
     }
     Err(TOO_LARGE)

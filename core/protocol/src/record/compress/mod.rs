@@ -90,7 +90,15 @@ impl<'a> Decompressor<'a> {
     }
 
     /// Returns the next decompressed bytes, as many as are available. Returns none at the end.
+    #[inline]
     pub fn chunk(&mut self) -> Result<&[u8], CompressionError> {
+        match self.source {
+            Source::Plain(rest) if rest.len() <= self.left => Ok(rest),
+            _ => self.limited_chunk(),
+        }
+    }
+
+    fn limited_chunk(&mut self) -> Result<&[u8], CompressionError> {
         let too_large = CompressionError::TooLarge { limit: self.limit };
         let chunk = match &mut self.source {
             Source::Plain(rest) => Ok(*rest),
@@ -107,6 +115,7 @@ impl<'a> Decompressor<'a> {
     }
 
     /// Marks the first bytes of the chunk as read.
+    #[inline]
     pub fn consume(&mut self, bytes: usize) {
         self.left -= bytes;
         match &mut self.source {
