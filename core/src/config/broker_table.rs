@@ -206,7 +206,7 @@ pub const BROKER_CONFIGS: &[ConfigDef] = &[
         .at_least(1)
         .at_start()
         .doc("The most bytes that one compressed batch may unpack to."),
-    def("quipu.hot.tail.bytes", Long, "33554432")
+    def("quipu.hot.tail.bytes", Long, "16777216")
         .at_least(0)
         .at_start()
         .doc("Memory for the newest records of all partitions, served without reading the disk."),
@@ -218,7 +218,7 @@ pub const BROKER_CONFIGS: &[ConfigDef] = &[
         .valid(Valid::Between(1, 65_536))
         .at_start()
         .doc("The most unanswered requests of one connection; beyond it is not read."),
-    def("quipu.connection.max.bytes", Int, "33554432")
+    def("quipu.connection.max.bytes", Int, "16777216")
         .at_least(1)
         .at_start()
         .doc("The most bytes of unanswered requests of one connection; a larger one is taken alone."),
