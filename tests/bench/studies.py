@@ -1,5 +1,5 @@
 """Measurements that compare no brokers: the limits of the disk and the client, and Quipu's starts and many partitions."""
-import concurrent.futures, os, time
+import concurrent.futures, os, socket, time
 
 import machine
 from brokers import Quipu
@@ -26,6 +26,8 @@ class Studies:
                 list(pool.map(lambda path: machine.write(path, self.args.megabytes, sync=True), paths))
             figures = {"MB/s": size / 1e6 / (time.perf_counter() - begin), "CPU s/GB": (time.process_time() - cpu) / size * GB}
             yield f"no broker: write to {copies} file(s), then sync", figures
+            if copies == 1:
+                yield "no broker: read a cached file and send it, unchecked", {"CPU s/GB": send(paths[0]) / size * GB}
             for path in paths:
                 path.unlink()
         machine.write(self.work / "floor", 2, sync=True)
@@ -73,6 +75,23 @@ class Studies:
                 fill(loads, 20)
                 for state in ("just written to", "at rest"):
                     yield f"next to 20,000 partitions {state}", loads.requests(topic, 1, 1, self.args.seconds)
+
+
+def send(path):
+    """Copies a file to a socket of this machine. Returns the CPU seconds of the sender."""
+    def drain(listener):
+        with listener.accept()[0] as connection:
+            buffer = bytearray(1 << 20)
+            while connection.recv_into(buffer):
+                pass
+
+    with socket.create_server(("127.0.0.1", 0)) as listener, concurrent.futures.ThreadPoolExecutor(1) as pool:
+        pool.submit(drain, listener)
+        with socket.create_connection(listener.getsockname()) as connection, open(path, "rb", buffering=0) as f:
+            buffer, begin = bytearray(1 << 20), time.thread_time()
+            while f.readinto(buffer):
+                connection.sendall(buffer)
+            return time.thread_time() - begin
 
 
 def fill(loads, thousands):
