@@ -9,7 +9,7 @@ const FOREVER: &str = "9223372036854775807";
 const MIB: i64 = 1 << 20;
 /// The valid values of `replica.selector.class`: names of Kafka's classes.
 const LEADER_SELECTOR: &str = "org.apache.kafka.common.replica.LeaderSelector";
-pub(super) const RACK_SELECTOR: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
+pub(crate) const RACK_SELECTOR: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
 const NOT_ALONE: &[(&str, &str)] = &[(
     "replicated",
     "acknowledging what only other brokers' memory holds needs a cluster and a replication factor of at least 2; \

@@ -327,7 +327,7 @@ impl Log {
         self.transactions.evict(self.tail.start());
     }
 
-    /// Drops the whole tail, before the log is removed.
+    /// Drops the whole tail. Its records are read from disk from now on.
     pub fn clear_tail(&mut self, space: &mut TailSpace) {
         self.tail.clear(self.end, space);
         self.transactions.evict(self.tail.start());

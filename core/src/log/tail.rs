@@ -20,6 +20,11 @@ const COPIED_BELOW_BYTES: usize = 16 * 1024;
 /// The memory that a batch takes beside its bytes: its entries here and in the order of eviction.
 const KEPT_OVERHEAD_BYTES: usize = 128;
 
+/// Returns whether a batch in a tail keeps the frame in which it arrived in memory, because it is too large to be copied.
+pub fn keeps_its_frame(batch: &Batch) -> bool {
+    batch.size() >= COPIED_BELOW_BYTES
+}
+
 /// The memory of all tails together.
 #[derive(Debug)]
 pub struct TailSpace {
@@ -117,10 +122,10 @@ impl Tail {
     pub fn push(&mut self, log: LogId, batch: &Batch, space: &mut TailSpace) {
         let header = batch.header();
         let (prefix, rest) = (batch.prefix(), batch.rest());
-        let (head, shared) = if batch.size() < COPIED_BELOW_BYTES {
-            (Bytes::from([&prefix[..], &rest[..]].concat()), None)
-        } else {
+        let (head, shared) = if keeps_its_frame(batch) {
             (Bytes::copy_from_slice(&prefix), Some(batch.clone()))
+        } else {
+            (Bytes::from([&prefix[..], &rest[..]].concat()), None)
         };
         let pinned = if shared.is_some() { rest.len() } else { 0 };
         let (at, frame) = space.keep(log, header.base_offset, head.len(), pinned);
@@ -181,7 +186,7 @@ impl Tail {
         }
     }
 
-    /// Drops all batches, before the log is removed.
+    /// Drops all batches of a log that ends at `end`.
     pub fn clear(&mut self, end: Offset, space: &mut TailSpace) {
         self.batches.drain(..).for_each(|kept| space.drop(&kept));
         self.start = end;

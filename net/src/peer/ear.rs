@@ -20,8 +20,9 @@ use crate::phase::Phase;
 use crate::rt::{self, Either, WriteSide};
 use crate::stats::add;
 
-/// A frame with more bytes than this is decoded while the runtime moves other tasks to other threads.
-const LONG_CHECK_BYTES: usize = 2 * 1024 * 1024;
+/// A frame with more bytes than this is decoded while the runtime moves other tasks to other threads. Its
+/// checksums take about a millisecond. A usual fetch response is smaller, and not worth the change of threads.
+const LONG_CHECK_BYTES: usize = 8 * 1024 * 1024;
 
 /// Reads a connection until it ends.
 pub(super) async fn serve(arrival: Arrival) {

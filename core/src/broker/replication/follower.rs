@@ -8,6 +8,7 @@ use crate::broker::logs::Logs;
 use crate::broker::replication::state::Replication;
 use crate::broker::turn::Turn;
 use crate::ids::{BrokerId, LogId, Offset};
+use crate::log::tail::keeps_its_frame;
 use crate::peer::message::{Carried, PeerMessage};
 use crate::record::Batch;
 use crate::replica::Role;
@@ -78,6 +79,13 @@ impl Logs {
             if let Err(why) = self.append_as_is(cluster, turn, log, batch) {
                 return turn.warn(format!("ignored records from the leader of {log:?}: {why}"));
             }
+        }
+        // Consumers are not sent to this follower, so its copies would only push the leaders' records out of memory.
+        if !cluster.config.cluster.reads_in_rack
+            && batches.iter().any(keeps_its_frame)
+            && let Some(partition) = self.partitions.get_mut(&log)
+        {
+            partition.log.clear_tail(&mut self.tails);
         }
     }
 }

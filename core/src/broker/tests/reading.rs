@@ -1,7 +1,10 @@
 //! Fetch, ListOffsets and epochs: what consumers see, and when.
 
+use super::replicas::{create, leader_of};
+use super::trio::Trio;
 use super::{Rig, batch};
 use crate::broker::door::Input;
+use crate::config::broker_table::RACK_SELECTOR;
 use crate::ids::{LeaderEpoch, Offset};
 use crate::storage::ops::{Found, Lookup};
 use crate::time::Timestamp;
@@ -193,5 +196,19 @@ fn timestamp_after_the_last_record_has_no_offset() {
         let p = &r.topics[0].partitions[0];
         let expected = found.map_or((-1, -1, -1), |_| (1_001, 7, 3));
         assert_eq!((p.error_code, (p.timestamp, p.offset, p.leader_epoch)), (ErrorCode::NONE, expected));
+    }
+}
+
+#[test]
+fn followers_keep_large_batches_in_memory_only_for_consumers_in_their_rack() {
+    for (settings, keepers) in [(&[][..], 1), (&[("replica.selector.class", RACK_SELECTOR)], 3)] {
+        let mut trio = Trio::with(settings);
+        create(&mut trio, 0, "t", 1);
+        let log = trio.rigs[0].log("t", 0);
+        let leader = leader_of(&trio, 0, log).expect("it has a leader");
+        trio.rigs[leader].produce("t", -1, batch(&[&"x".repeat(100_000)]));
+        trio.run(1_000);
+        assert!(trio.rigs.iter().all(|rig| rig.broker.log(log).is_some_and(|log| log.high().0 == 1)));
+        assert_eq!(trio.rigs.iter().filter(|rig| rig.broker.status().tail_bytes > 100_000).count(), keepers);
     }
 }
