@@ -26,5 +26,6 @@ pub(crate) fn throttle_ms(answer: &Response) -> i32 {
         DescribeUserScramCredentials UpdateFeatures ListTransactions ListConfigResources
         AddPartitionsToTxn AddOffsetsToTxn EndTxn TxnOffsetCommit DescribeTransactions
         CreateDelegationToken RenewDelegationToken ExpireDelegationToken DescribeDelegationToken
+        GetTelemetrySubscriptions PushTelemetry
     }
 }

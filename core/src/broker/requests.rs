@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use crate::broker::api::client_telemetry::push_telemetry;
 use crate::broker::api::repeated_names::once;
 use crate::broker::door::{Caller, Client, Request};
 use crate::broker::membership::forwarding::is_forwarded;
@@ -111,6 +112,17 @@ impl Broker {
         }
     }
 
+    fn route_to_groups(
+        &mut self,
+        turn: &mut Turn,
+        (to, from, dialect): (Caller, &Arc<Client>, Dialect),
+        api: Api,
+    ) {
+        self.watch_groups(turn, from, api, |broker, turn, api| {
+            broker.group_request(turn, to, (from, dialect), api)
+        });
+    }
+
     fn route_api(&mut self, turn: &mut Turn, (to, from, dialect): (Caller, &Arc<Client>, Dialect), api: Api) {
         let (cluster, logs, waiting) = (&mut self.cluster, &mut self.logs, &mut self.waiting);
         match api {
@@ -138,15 +150,15 @@ impl Broker {
             Api::AlterReplicaLogDirs(r) => logs.alter_replica_log_dirs(cluster, turn, to, r),
             Api::ListConfigResources(r) => cluster.list_config_resources(turn, to, (from, dialect), &r),
             Api::UpdateFeatures(r) => cluster.update_features(logs, turn, to, r),
+            Api::GetTelemetrySubscriptions(r) => turn.reply(to, cluster.telemetry_subscription(&r)),
+            Api::PushTelemetry(r) => turn.reply(to, push_telemetry(&r)),
             none @ of_none!() => self.answer_unsupported(turn, to, none),
             Api::InitProducerId(r) => self.init_producer_id(turn, (to, dialect), r),
             transaction @ of_transactions!() => self.transaction_request(turn, to, dialect, transaction),
             Api::TxnOffsetCommit(r) => self.txn_offset_commit(turn, to, (from, dialect), r),
             Api::WriteTxnMarkers(r) => self.write_txn_markers(turn, to, r),
             Api::DescribeProducers(r) => logs.describe_producers(cluster, turn, to, r),
-            group @ of_groups!() => self.watch_groups(turn, from, group, |broker, turn, group| {
-                broker.group_request(turn, to, (from, dialect), group);
-            }),
+            group @ of_groups!() => self.route_to_groups(turn, (to, from, dialect), group),
             Api::ApiVersions(_) | Api::Produce(_) => turn.close(to.conn, NOT_FOR_THE_MACHINE),
         }
     }

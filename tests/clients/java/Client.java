@@ -29,6 +29,11 @@ final class Client {
         Check.check("alters a topic's config and deletes its first records", Client::alters);
         Check.check("three members share a group while one joins and one leaves: nothing lost, all partitions covered, "
             + "and a later member resumes at the committed offsets", Client::groupStory);
+        Check.check("gets a client instance id (KIP-714)", () -> {
+            try (var producer = producer("none")) {
+                Check.same(producer.clientInstanceId(java.time.Duration.ofSeconds(30)) != null, true, "it has an id");
+            }
+        });
         Check.check("describes the cluster, its log directories and a partition's producers", Client::cluster);
     }
 

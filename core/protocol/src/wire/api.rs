@@ -262,6 +262,10 @@ apis! {
         accepts 0..=0, advertises 0..=0, flexible Some(0);
     ListTransactions = 66: m::list_transactions::ListTransactionsRequest, m::list_transactions::ListTransactionsResponse,
         accepts 0..=2, advertises 0..=2, flexible Some(0);
+    GetTelemetrySubscriptions = 71: m::get_telemetry_subscriptions::GetTelemetrySubscriptionsRequest, m::get_telemetry_subscriptions::GetTelemetrySubscriptionsResponse,
+        accepts 0..=0, advertises 0..=0, flexible Some(0);
+    PushTelemetry = 72: m::push_telemetry::PushTelemetryRequest, m::push_telemetry::PushTelemetryResponse,
+        accepts 0..=0, advertises 0..=0, flexible Some(0);
     ListConfigResources = 74: m::list_config_resources::ListConfigResourcesRequest, m::list_config_resources::ListConfigResourcesResponse,
         accepts 0..=1, advertises 0..=1, flexible Some(0);
     DescribeTopicPartitions = 75: m::describe_topic_partitions::DescribeTopicPartitionsRequest, m::describe_topic_partitions::DescribeTopicPartitionsResponse,

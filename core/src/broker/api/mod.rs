@@ -1,5 +1,6 @@
 //! Request handlers: one file for each API, or for a few that belong together.
 
+pub(super) mod client_telemetry;
 pub(super) mod configs;
 pub(super) mod delete_records;
 pub(super) mod describe_producers;

@@ -18,11 +18,13 @@ use crate::wire::messages::describe_delegation_token::DescribeDelegationTokenReq
 use crate::wire::messages::describe_producers::{DescribeProducersRequest, TopicRequest};
 use crate::wire::messages::describe_topic_partitions::DescribeTopicPartitionsRequest;
 use crate::wire::messages::describe_user_scram_credentials::{DescribeUserScramCredentialsRequest, UserName};
+use crate::wire::messages::get_telemetry_subscriptions::GetTelemetrySubscriptionsRequest;
 use crate::wire::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
 use crate::wire::messages::list_config_resources::ListConfigResourcesRequest;
 use crate::wire::messages::list_transactions::ListTransactionsRequest;
+use crate::wire::messages::push_telemetry::PushTelemetryRequest;
 use crate::wire::messages::update_features::{FeatureUpdateKey, UpdateFeaturesRequest};
 use crate::wire::resource_type::BROKER;
 use crate::wire::{ErrorCode, Response};
@@ -198,4 +200,30 @@ fn unknown_broker_config_is_kept_without_showing_its_value() {
     };
     assert_eq!(shown("1"), Some((None, true, true, 2)), "as Kafka shows it");
     assert_eq!(shown(""), None, "it is not one of all brokers");
+}
+
+#[test]
+fn clients_get_an_instance_id_and_are_asked_for_no_metrics() {
+    let mut rig = Rig::new(&[]);
+    let mut subscribe =
+        |client_instance_id| match rig.ask(GetTelemetrySubscriptionsRequest { client_instance_id }) {
+            Response::GetTelemetrySubscriptions(response) => response,
+            other => panic!("{other:?}"),
+        };
+    let (first, second) = (subscribe([0; 16]), subscribe([0; 16]));
+    assert_ne!(first.client_instance_id, second.client_instance_id);
+    assert_eq!(subscribe(first.client_instance_id), first);
+    assert!(first.requested_metrics.is_empty());
+    let (id, subscription) = (first.client_instance_id, first.subscription_id);
+    for (client_instance_id, subscription_id, bytes, code) in [
+        (id, subscription, 0, ErrorCode::NONE),
+        (id, subscription + 1, 0, ErrorCode::UNKNOWN_SUBSCRIPTION_ID),
+        (id, subscription, first.telemetry_max_bytes as usize + 1, ErrorCode::TELEMETRY_TOO_LARGE),
+        ([0; 16], subscription, 0, ErrorCode::INVALID_REQUEST),
+    ] {
+        let metrics = vec![0; bytes].into();
+        let push =
+            PushTelemetryRequest { client_instance_id, subscription_id, metrics, ..Default::default() };
+        assert!(matches!(rig.ask(push), Response::PushTelemetry(r) if r.error_code == code), "{code}");
+    }
 }
