@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cluster::api_error::ApiError;
 use crate::cluster::facts::Fact;
+use crate::cluster::features::FeatureLevel;
 use crate::cluster::liveness::Liveness;
 use crate::cluster::partition_change::Lost;
 use crate::cluster::registration::{DirectoryId, Endpoint, PeerAddress, Registration};
@@ -27,7 +28,7 @@ pub struct RegistrationRequest {
     pub incarnation: u64,
     /// Its data directory.
     pub directory: DirectoryId,
-    /// Its addresses for clients.
+    /// Its addresses for clients. A dedicated controller has none.
     pub endpoints: Vec<Endpoint>,
     /// Its address for other brokers.
     pub peer: PeerAddress,
@@ -105,15 +106,18 @@ fn is_same(before: &Registration, request: &RegistrationRequest) -> bool {
 fn check(view: &ControllerView<'_>, request: &RegistrationRequest) -> Result<(), ApiError> {
     if let Some(ours) = view.image.cluster_id().filter(|ours| *ours != request.cluster_id) {
         let why = format!(
-            "Broker {} belongs to cluster '{}', this is cluster '{ours}'; start it with an empty data directory to join.",
+            "Broker {} belongs to cluster '{}', this is cluster '{ours}'; start it with an empty data directory, and \
+             without another quipu.cluster.id (CLUSTER_ID), to join.",
             request.broker,
             quoted(&request.cluster_id)
         );
         return Err((ErrorCode::INCONSISTENT_CLUSTER_ID, why));
     }
     let names: BTreeSet<&str> = request.endpoints.iter().map(|e| e.listener.as_str()).collect();
-    if names.is_empty() || names.len() != request.endpoints.len() {
-        let why = "A broker needs at least one listener, and each under its own name.";
+    if names.is_empty() {
+        check_controller(view, request.broker).map_err(|why| (ErrorCode::INVALID_REGISTRATION, why))?;
+    } else if names.len() != request.endpoints.len() {
+        let why = "Each listener of a broker needs its own name.";
         return Err((ErrorCode::INVALID_REGISTRATION, why.into()));
     }
     let mut others = view.image.brokers().iter().filter(|(id, _)| **id != request.broker);
@@ -124,6 +128,30 @@ fn check(view: &ControllerView<'_>, request: &RegistrationRequest) -> Result<(),
         )),
         None => Ok(()),
     }
+}
+
+/// Checks that a node may register as a dedicated controller.
+fn check_controller(view: &ControllerView<'_>, node: BrokerId) -> Result<(), String> {
+    let nodes = view.image.brokers();
+    if nodes.get(&node).is_some_and(Registration::is_controller_only) {
+        return Ok(());
+    }
+    if let Some((topic, index, _)) =
+        view.image.partitions().find(|(.., state)| state.replicas.contains(&node))
+    {
+        return Err(format!(
+            "Node {node} has process.roles=controller, but it holds a replica of {}-{index}; start it as a broker, and \
+             run `quipu cluster reassign --from {node}` first.",
+            topic.name
+        ));
+    }
+    if view.image.level() < FeatureLevel::ROLES && !nodes.values().all(Registration::is_controller_only) {
+        return Err(
+            "A node with process.roles=controller waits until all brokers run a release that supports it."
+                .into(),
+        );
+    }
+    Ok(())
 }
 
 /// Decides to remove a broker from the cluster, even if it is running (Kafka:

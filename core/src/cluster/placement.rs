@@ -13,7 +13,7 @@ use crate::mix::mix;
 use crate::wire::error::ErrorCode;
 
 /// Chooses `factor` replicas for each partition in `range`. The first one leads and is not fenced. Brokers that are
-/// shutting down get no replicas.
+/// shutting down and dedicated controllers get no replicas.
 pub fn place(
     brokers: &BTreeMap<BrokerId, Registration>,
     range: std::ops::Range<usize>,
@@ -45,7 +45,7 @@ struct Rack {
 /// Returns the racks ordered by name, those without an unfenced broker last.
 fn racks(brokers: &BTreeMap<BrokerId, Registration>) -> Vec<Rack> {
     let mut racks: BTreeMap<Option<&str>, Rack> = BTreeMap::new();
-    for (id, broker) in brokers.iter().filter(|(_, r)| !r.stopping) {
+    for (id, broker) in brokers.iter().filter(|(_, r)| !r.stopping && !r.is_controller_only()) {
         let rack = racks.entry(broker.rack.as_deref()).or_default();
         if broker.fenced { &mut rack.fenced } else { &mut rack.unfenced }.push(*id);
     }

@@ -71,6 +71,12 @@ impl Registration {
         }
     }
 
+    /// Returns whether it is a dedicated controller (`process.roles=controller`), which gets no replicas. Only such a
+    /// node registers in a cluster without an address for clients.
+    pub fn is_controller_only(&self) -> bool {
+        self.endpoints.is_empty() && self.peer.is_some()
+    }
+
     /// Returns whether it may lead partitions and be in sync (Kafka: `ClusterControlManager.isActive`).
     pub fn is_active(&self) -> bool {
         !self.fenced && !self.stopping

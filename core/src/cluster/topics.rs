@@ -169,7 +169,7 @@ pub(super) fn one_assignment(
         return refused("The manual partition assignment includes an empty replica list.".into());
     }
     for (i, id) in replicas.iter().enumerate() {
-        if !brokers.contains_key(&BrokerId(*id)) {
+        if brokers.get(&BrokerId(*id)).is_none_or(Registration::is_controller_only) {
             return refused(format!(
                 "The manual partition assignment includes broker {id}, but no such broker is registered."
             ));

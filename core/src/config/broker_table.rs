@@ -28,6 +28,11 @@ pub const BROKER_CONFIGS: &[ConfigDef] = &[
     unset("advertised.listeners", List).at_start().doc("The address that clients are told; that of listeners when unset."),
     def("log.dir", List, "./quipu-data").valid(Valid::NonEmpty).at_start().doc("The data directory."),
     unset("log.dirs", List).at_start().doc("The data directory, when log.dir is not used; one."),
+    unset("process.roles", List).at_start().doc("With only 'controller', this node votes and holds no partitions."),
+    unset("controller.listener.names", List).at_start().doc("The listener at which other nodes connect."),
+    def("controller.quorum.voters", List, "").at_start().doc("The voters as id@host:port, unless quipu.voters is set."),
+    def("controller.quorum.bootstrap.servers", List, "").at_start().doc("The voters as host:port, if no other config names them."),
+    unset("quipu.cluster.id", String).at_start().doc("The id that the cluster must have. A new cluster gets a random one without it."),
     // Topics.
     def("num.partitions", Int, "1").at_least(1).doc("Partitions of a topic created without a number."),
     def("default.replication.factor", Int, "1").at_least(1).doc("Replicas of a topic created without a number."),

@@ -4,10 +4,15 @@ use std::time::Duration;
 
 use super::broker_table::RACK_SELECTOR;
 use super::settings::Settings;
+use super::value::words;
 
 /// The configs for heartbeats, replication and leader balancing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterConfig {
+    /// `quipu.cluster.id`.
+    pub id: Option<String>,
+    /// `process.roles=controller`: this node holds no partitions and serves no clients.
+    pub is_controller_only: bool,
     /// `broker.heartbeat.interval.ms`.
     pub heartbeat_ms: i64,
     /// `quipu.directory.mark.interval.ms`.
@@ -49,6 +54,8 @@ impl ClusterConfig {
         let ms = |name| Duration::from_millis(s.number(name));
         let rate = |name| Some(s.number(name)).filter(|rate| *rate < i64::MAX as u64);
         ClusterConfig {
+            id: s.get("quipu.cluster.id").filter(|id| !id.is_empty()).map(str::to_string),
+            is_controller_only: words(s.get("process.roles").unwrap_or_default()).eq(["controller"]),
             leader_rate: rate("leader.replication.throttled.rate"),
             follower_rate: rate("follower.replication.throttled.rate"),
             heartbeat_ms: s.number("broker.heartbeat.interval.ms"),

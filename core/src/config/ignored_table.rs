@@ -44,10 +44,6 @@ pub const KNOWN_CONFIGS: &[ConfigDef] = &[
     known("log.cleaner.threads", Int, "1"),
     known("log.cleaner.io.buffer.load.factor", Double, "0.9"),
     // Roles and the controller.
-    known_unset("process.roles", List),
-    known_unset("controller.listener.names", List),
-    known("controller.quorum.voters", List, ""),
-    known("controller.quorum.bootstrap.servers", List, ""),
     known("controller.quorum.auto.join.enable", Boolean, "false"),
     known("controller.quorum.append.linger.ms", Int, "25"),
     known("controller.quorum.election.backoff.max.ms", Int, "1000"),

@@ -123,6 +123,17 @@ pub enum ToController {
     Damaged(Incarnation, Vec<(LogId, LeaderEpoch)>),
     /// A heartbeat with the broker's state. Since version 3, in place of `Heartbeat`.
     Report(Heartbeat, Report),
+    /// `Topics` for a dedicated controller. As in Kafka, the sender's configs shape the topics. Since version 3.
+    ShapedTopics(Vec<String>, TopicShape),
+}
+
+/// The size of a topic that is created on first use.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TopicShape {
+    /// `num.partitions`.
+    pub partitions: i32,
+    /// `default.replication.factor`.
+    pub factor: i16,
 }
 
 /// The state that a broker reports with each heartbeat.
@@ -167,7 +178,7 @@ impl PeerMessage {
             PeerMessage::OlderCopy { .. }
             | PeerMessage::Request { .. }
             | PeerMessage::Response { .. }
-            | PeerMessage::ToController(ToController::Report(..))
+            | PeerMessage::ToController(ToController::Report(..) | ToController::ShapedTopics(..))
             | PeerMessage::FromController(FromController::Clock(..)) => 3,
             _ => 2,
         }

@@ -6,6 +6,7 @@ mod compaction;
 mod faults;
 mod operators;
 mod racks;
+mod roles;
 mod throttles;
 mod transactions;
 
@@ -52,6 +53,17 @@ impl Plan {
             faults,
             power_loss_at_end: rng.percent(50),
             echoes_per_mille: 0,
+        }
+    }
+}
+
+impl UserPlan {
+    /// Returns the topics that this user creates or administers.
+    fn topics_mut(&mut self) -> &mut [TopicPlan] {
+        match &mut self.does {
+            Deeds::Operate(plan) => &mut plan.topics,
+            Deeds::Administer(plan) => &mut plan.topics,
+            _ => &mut [],
         }
     }
 }

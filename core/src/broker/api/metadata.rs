@@ -181,7 +181,7 @@ impl Broker {
             ErrorCode::INVALID_TOPIC_EXCEPTION
         } else if creates {
             self.audit_log.ask_first(name, from);
-            self.cluster.auto_create(name, additions)
+            self.cluster.auto_create(name, self.cluster.topic_shape(), additions)
         } else {
             ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
         };

@@ -16,7 +16,7 @@ use crate::cluster::topic_names;
 use crate::cluster::topics::NewTopic;
 use crate::config::{describe_topic, validate_overrides};
 use crate::ids::TopicId;
-use crate::peer::message::ToController;
+use crate::peer::message::{ToController, TopicShape};
 use crate::quoted::quoted;
 use crate::wire::error::ErrorCode;
 use crate::wire::messages::create_partitions::{
@@ -134,9 +134,19 @@ impl Cluster {
             .collect()
     }
 
+    /// Returns the shape that this broker's configs give a topic on first use.
+    pub(crate) fn topic_shape(&self) -> TopicShape {
+        TopicShape { partitions: self.config.num_partitions, factor: self.default_factor() }
+    }
+
     /// Decides the automatic creation of a topic that a client asked about. Returns the error code that the client gets
     /// meanwhile.
-    pub(crate) fn auto_create(&mut self, name: &str, additions: &mut Additions) -> ErrorCode {
+    pub(crate) fn auto_create(
+        &mut self,
+        name: &str,
+        shape: TopicShape,
+        additions: &mut Additions,
+    ) -> ErrorCode {
         if let Some(topic) = StateTopic::named(name) {
             return self
                 .need_state_topic(topic, additions)
@@ -148,11 +158,11 @@ impl Cluster {
         if self.wants_from_controller(name) {
             return ErrorCode::LEADER_NOT_AVAILABLE;
         }
-        let factor = self.factor_on_first_use(DEFAULT_FACTOR, self.default_factor());
+        let factor = self.factor_on_first_use(DEFAULT_FACTOR, shape.factor);
         let decided = factor.and_then(|replication_factor| {
             let topic = NewTopic {
                 name: name.to_string(),
-                partitions: self.config.num_partitions,
+                partitions: shape.partitions,
                 replication_factor,
                 assignments: Vec::new(),
                 configs: Configs::new(),
@@ -248,7 +258,13 @@ impl Cluster {
             let wanted = std::mem::take(&mut self.topics_wanted);
             // Clients ask again for the topics beyond the limit.
             let names = wanted.into_iter().take(TOPICS_AT_ONCE).collect();
-            self.tell_controller(turn, ToController::Topics(names));
+            let message = match self.known_controller() {
+                Some(id) if self.is_controller_only(id) => {
+                    ToController::ShapedTopics(names, self.topic_shape())
+                }
+                _ => ToController::Topics(names),
+            };
+            self.tell_controller(turn, message);
         }
     }
 

@@ -16,7 +16,7 @@ use crate::cluster::liveness::Liveness;
 use crate::cluster::{heartbeats, membership, producer_ids, view::ControllerView};
 use crate::config::BrokerConfig;
 use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset};
-use crate::peer::message::{FromController, Report, ToController};
+use crate::peer::message::{FromController, Report, ToController, TopicShape};
 use crate::replica::isr::{NotChanged, Proposal};
 use crate::replica::messages::Incarnation;
 use crate::time::Instant;
@@ -294,10 +294,10 @@ impl Cluster {
         self.decide_some(logs, turn, facts);
     }
 
-    fn make_topics(&mut self, logs: &mut Logs, turn: &mut Turn, names: &[String]) {
+    fn make_topics(&mut self, logs: &mut Logs, turn: &mut Turn, names: &[String], shape: TopicShape) {
         let mut additions = Additions::default();
         for name in names.iter().take(TOPICS_AT_ONCE) {
-            self.auto_create(name, &mut additions);
+            self.auto_create(name, shape, &mut additions);
         }
         self.decide_some(logs, turn, additions.into_facts());
     }
@@ -363,7 +363,12 @@ impl Broker {
             ToController::Isr(run, proposals) => {
                 self.cluster.decide_isr(&mut self.logs, turn, (from, run), proposals)
             }
-            ToController::Topics(names) => self.cluster.make_topics(&mut self.logs, turn, &names),
+            ToController::Topics(names) => {
+                self.cluster.make_topics(&mut self.logs, turn, &names, self.cluster.topic_shape())
+            }
+            ToController::ShapedTopics(names, shape) => {
+                self.cluster.make_topics(&mut self.logs, turn, &names, shape)
+            }
             ToController::Damaged(run, logs) => {
                 self.cluster.replace_damaged(&mut self.logs, turn, (from, run), logs)
             }

@@ -71,7 +71,7 @@ impl Member {
             runs,
             marks: Marks::new(own_run.0),
             writes: run,
-            endpoints: vec![client],
+            endpoints: if config.cluster.is_controller_only { Vec::new() } else { vec![client] },
             peer,
             others: config.voters.iter().filter(|(id, _)| **id != config.node_id).map(own).collect(),
             next_beat: None,
@@ -155,7 +155,7 @@ impl Cluster {
 
     pub(crate) fn registration(&self) -> RegistrationRequest {
         RegistrationRequest {
-            cluster_id: self.identity.cluster_id.clone(),
+            cluster_id: self.config.cluster.id.as_ref().unwrap_or(&self.identity.cluster_id).clone(),
             broker: self.me,
             incarnation: self.member.run.0,
             directory: self.identity.directory_id,
@@ -174,10 +174,12 @@ impl Cluster {
 
 impl Broker {
     /// Sets the endpoints that the broker registers for clients. Without them, clients are told port 9092 of the host
-    /// that the other brokers connect to.
+    /// that the other brokers connect to. A dedicated controller registers none.
     #[must_use]
     pub fn reached_at(mut self, endpoints: Vec<Endpoint>) -> Broker {
-        self.cluster.member.endpoints = endpoints;
+        if !self.cluster.config.cluster.is_controller_only {
+            self.cluster.member.endpoints = endpoints;
+        }
         self
     }
 

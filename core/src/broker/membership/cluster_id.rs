@@ -75,6 +75,17 @@ impl Cluster {
         }
     }
 
+    /// Checks that the data directory belongs to no other cluster than the configured one.
+    pub(crate) fn check_cluster_id(&self) -> Result<(), String> {
+        match (self.cluster_id(), &self.config.cluster.id) {
+            (Some(found), Some(given)) if found != given => Err(format!(
+                "the data directory belongs to the cluster {found}, but quipu.cluster.id (CLUSTER_ID, \
+                 KAFKA_KRAFT_CLUSTER_ID) is {given}. Use this cluster's own volume, or correct or remove the setting"
+            )),
+            _ => Ok(()),
+        }
+    }
+
     /// Returns whether this directory belonged to a cluster member: it has a snapshot, a registration, or other logs
     /// than the metadata log.
     fn has_taken_part(&self, logs: &Logs) -> bool {

@@ -8,7 +8,7 @@ use crate::broker::cluster::Cluster;
 use crate::broker::door::{Client, Effect};
 use crate::broker::turn::Turn;
 use crate::cluster::facts::Fact;
-use crate::cluster::registration::Endpoint;
+use crate::cluster::registration::{Endpoint, Registration};
 use crate::ids::BrokerId;
 use crate::time::Instant;
 
@@ -73,10 +73,16 @@ impl Cluster {
         }
     }
 
+    /// Returns whether a node is registered as a dedicated controller.
+    pub(crate) fn is_controller_only(&self, node: BrokerId) -> bool {
+        self.image().brokers().get(&node).is_some_and(Registration::is_controller_only)
+    }
+
     /// Returns the controller id for clients. It may be any broker, since any broker accepts requests for the
     /// controller.
     pub(crate) fn controller_told(&self) -> i32 {
-        let active = self.known_controller().filter(|id| self.alive.contains_key(id));
+        let active =
+            self.known_controller().filter(|id| self.alive.contains_key(id) && !self.is_controller_only(*id));
         active.unwrap_or(self.me).0
     }
 }

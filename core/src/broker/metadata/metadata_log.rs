@@ -160,6 +160,9 @@ impl Broker {
             return self.refuse(turn, why);
         }
         self.cluster.find_cluster(&self.logs, turn);
+        if let Err(why) = self.cluster.check_cluster_id() {
+            return self.refuse(turn, why);
+        }
         // A snapshot may contain addresses of brokers.
         self.cluster.addresses_stale = true;
         let me = Voter { id: self.cluster.me, directory: self.cluster.identity.directory_id };

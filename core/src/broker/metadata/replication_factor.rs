@@ -27,13 +27,15 @@ impl Cluster {
     /// enough brokers are registered, the topic is not created, and clients ask again. A factor that nobody has
     /// configured is lowered to the size of the cluster, so that small clusters work without configuration.
     pub(crate) fn factor_on_first_use(&self, config: &'static str, factor: i16) -> Result<i16, ApiError> {
-        let registered = self.controller.draft().brokers().len().clamp(1, i16::MAX as usize) as i16;
+        let nodes = self.controller.draft().brokers();
+        let is_broker = |id: &BrokerId| nodes.get(id).is_none_or(|node| !node.is_controller_only());
+        let registered = nodes.keys().copied().filter(is_broker).count().clamp(1, i16::MAX as usize) as i16;
         if self.is_alone() {
             // No other broker can join a standalone one.
             return Ok(factor.min(1));
         }
-        let voters = self.quorum.as_ref().map_or(0, |quorum| quorum.voters().ids().len()) as i16;
-        let is_configured = self.config.settings().get(config).is_some();
+        let voters = self.quorum.as_ref().map_or(0, |q| q.voters().nodes().filter(is_broker).count()) as i16;
+        let is_configured = config == DEFAULT_FACTOR || self.config.settings().get(config).is_some();
         let wanted = if is_configured { factor } else { factor.min(voters.max(registered)) };
         if wanted <= registered {
             return Ok(wanted);
@@ -49,8 +51,8 @@ impl Cluster {
     fn more_replicas(&self, topic: &str, factor: usize) -> (Vec<Fact>, bool) {
         let view = self.view();
         let Some(topic) = view.image.topic(topic) else { return (Vec::new(), false) };
-        let mut load: BTreeMap<BrokerId, usize> =
-            view.image.brokers().iter().filter(|(_, r)| r.is_active()).map(|(id, _)| (*id, 0)).collect();
+        let brokers = view.image.brokers().iter().filter(|(_, r)| r.is_active() && !r.is_controller_only());
+        let mut load: BTreeMap<BrokerId, usize> = brokers.map(|(id, _)| (*id, 0)).collect();
         for id in topic.partitions.iter().flat_map(|state| &state.replicas) {
             load.entry(*id).and_modify(|count| *count += 1);
         }

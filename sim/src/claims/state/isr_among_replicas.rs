@@ -1,4 +1,5 @@
-//! S6: the ISR is a subset of the replicas, without fenced brokers, and the leader is in it.
+//! S6: the ISR is a subset of the replicas, without fenced brokers, and the leader is in it. No replica is on a
+//! dedicated controller.
 
 use quipu_core::cluster::partition::PartitionState;
 use quipu_core::ids::BrokerId;
@@ -24,6 +25,11 @@ impl Claim for IsrAmongReplicas {
         }
         let image = scene.broker.image();
         image.partitions().try_for_each(|(topic, partition, state)| {
+            let is_controller =
+                |id: &&BrokerId| image.brokers().get(id).is_some_and(|r| r.is_controller_only());
+            if let Some(node) = state.replicas.iter().find(is_controller) {
+                return Err(format!("{}-{partition} has a replica on the controller {node}", topic.name));
+            }
             holds(state, |b| image.is_active(b)).map_err(|why| format!("{}-{partition}: {why}", topic.name))
         })
     }

@@ -6,6 +6,7 @@ use super::compaction::draw_compaction;
 use super::faults::{company, draw_fault, draw_times};
 use super::operators::draw_operators;
 use super::racks::draw_racks;
+use super::roles::draw_roles;
 use super::throttles::draw_throttles;
 use super::transactions::draw_transactions;
 use super::{CLOCKS_AGREE_MS, OFFSETS_KEPT_MINUTES, PRODUCERS_KEPT_MS};
@@ -44,6 +45,7 @@ impl Plan {
         draw_transactions(seed, &mut users, &mut servers);
         draw_compaction(seed, &mut users, &mut servers);
         draw_operators(seed, (&voters, course.load_ms), &mut servers, &mut users, &mut faults);
+        draw_roles(seed, &voters, &mut servers, &mut users);
         let far = if rng.percent(20) { 60_000 } else { 2_000 };
         let weather = Weather {
             least_us: 20 + rng.below(200),

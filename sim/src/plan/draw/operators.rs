@@ -81,15 +81,8 @@ fn draw_replacement(
     let (old, new, at_ms) = (may[old], may[new], between(rng, load_ms / 5, load_ms / 2));
     servers[new].starts_at_ms = at_ms;
     // Until then, a topic cannot have more replicas. With one replica, its records would be lost with the broker.
-    for user in users.iter_mut() {
-        let topics = match &mut user.does {
-            Deeds::Operate(plan) => &mut plan.topics,
-            Deeds::Administer(plan) => &mut plan.topics,
-            _ => continue,
-        };
-        topics
-            .iter_mut()
-            .for_each(|topic| topic.replicas = topic.replicas.map(|some| some.clamp(2, count as i16 - 1)));
+    for topic in users.iter_mut().flat_map(UserPlan::topics_mut) {
+        topic.replicas = topic.replicas.map(|some| some.clamp(2, count as i16 - 1));
     }
     faults.push(FaultPlan { at_ms, what: Fault::Mistake(Mistake::ReplaceBroker { old }) });
     let plan = BrokerReplacerPlan { old: old as i32 + 1, new: new as i32 + 1, every_ms: 50 + rng.below(500) };

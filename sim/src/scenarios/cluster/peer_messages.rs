@@ -31,7 +31,7 @@ pub(super) fn kind(message: &PeerMessage) -> &'static str {
             ToController::Heartbeat(_) | ToController::Report(..) => "heartbeat",
             ToController::ProducerIds(_) => "producer-ids",
             ToController::Isr(..) => "isr",
-            ToController::Topics(_) => "topics",
+            ToController::Topics(_) | ToController::ShapedTopics(..) => "topics",
             ToController::Damaged(..) => "damaged",
         },
         PeerMessage::FromController(message) => kind_of_answer(message),
