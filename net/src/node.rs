@@ -127,7 +127,7 @@ async fn bind(listeners: &[ListenerOptions]) -> io::Result<Vec<Door>> {
     Ok(doors)
 }
 
-async fn bind_for_peers(at: SocketAddr) -> io::Result<Listener> {
+pub(crate) async fn bind_for_peers(at: SocketAddr) -> io::Result<Listener> {
     Listener::bind(at).await.map_err(|error| CannotListen::error(at, true, &error))
 }
 

@@ -15,6 +15,7 @@ mod scratch;
 mod serve;
 mod settings;
 mod signals;
+mod voter_search;
 
 use std::process::ExitCode;
 

@@ -1,8 +1,12 @@
 //! The plan of `quipu serve`: all settings, read and checked against each other.
 
+mod container;
+pub(crate) mod doors;
 mod effect;
+mod kraft;
 mod peers;
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::PathBuf;
 
@@ -10,10 +14,16 @@ use quipu_core::broker::startup_checks::StartOptions;
 use quipu_core::config::value::words;
 use quipu_core::config::{BrokerConfig, Settings};
 
-use crate::addresses::host_name;
 use crate::cli::ServeArgs;
-use crate::listeners::{Endpoint, is_bare};
+use crate::listeners::Endpoint;
+use crate::settings::kafka_environment::KafkaEnvironment;
 use crate::settings::{Given, Origin, from_environment, from_file, from_sets, merge, resolve};
+use crate::voter_search::VoterSearch;
+use doors::Door;
+use kraft::Quorum;
+
+/// The variable that the container image sets.
+pub(crate) const CONTAINER: &str = "QUIPU_CONTAINER";
 
 /// The checked settings of a broker.
 #[derive(Debug)]
@@ -21,73 +31,123 @@ pub(crate) struct Plan {
     pub(crate) config: BrokerConfig,
     /// The data directory.
     pub(crate) data_dir: PathBuf,
-    /// The listeners for clients, at least one.
+    /// The listeners for clients. Only a dedicated controller has none.
     pub(crate) listeners: Vec<Door>,
     /// The address that other brokers connect to, if there are any.
     pub(crate) peer_listen: Option<Endpoint>,
     /// The options for this start only.
     pub(crate) start: StartOptions,
+}
+
+/// The merged settings of all sources. The ids of the voters may still be unknown.
+#[derive(Debug)]
+pub(crate) struct Draft {
+    pub(crate) settings: Settings,
+    /// The voters whose ids must be asked for.
+    pub(crate) search: Option<VoterSearch>,
     /// The names of settings that have no effect.
     pub(crate) without_effect: Vec<String>,
+    /// What the operator may not expect, one line each.
+    pub(crate) warnings: Vec<String>,
+    start: StartOptions,
 }
 
-/// A local address, and the advertised one.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Door {
-    /// The address to bind.
-    pub(crate) listen: Endpoint,
-    /// The address that clients are told to connect to. Port 0 stands for the port that was bound.
-    pub(crate) advertised: Endpoint,
-}
-
-impl Plan {
+impl Draft {
     /// Reads the settings from all sources. The errors are for users, one line each.
     pub(crate) fn read(
         args: &ServeArgs,
         environment: impl Iterator<Item = (OsString, OsString)>,
-    ) -> Result<Plan, Vec<String>> {
+    ) -> Result<Draft, Vec<String>> {
         let one = |why: String| vec![why];
         let environment: Vec<(OsString, OsString)> = environment.collect();
         let text =
             |(name, value): &(OsString, OsString)| Some((name.to_str()?.into(), value.to_str()?.into()));
-        let variables = environment.iter().filter_map(text).collect();
+        let variables: BTreeMap<String, String> = environment.iter().filter_map(text).collect();
         let file = args.config.as_deref().map(from_file).transpose().map_err(one)?.unwrap_or_default();
         let environment = from_environment(environment.into_iter()).map_err(one)?;
-        let sets = from_sets(&args.set).map_err(one)?;
-        let flags = flags(args).map_err(one)?;
-        let mut layers = [file, environment, sets, flags];
+        let mut layers =
+            vec![file, environment, from_sets(&args.set).map_err(one)?, flags(args).map_err(one)?];
+        let kafkas = KafkaEnvironment::read(&variables, &layers).map_err(one)?;
+        layers.insert(0, kafkas.settings.clone());
         resolve(&mut layers, &variables)?;
-        let plan = Plan::of(merge(&layers)?)?;
-        let without_effect = effect::without_effect(plan.config.settings(), &layers);
-        if args.recover_quorum && plan.config.is_alone() {
-            let why = "--recover-quorum is for a broker of a cluster: give it --voters too";
-            return Err(one(why.to_string()));
+        let mut settings = merge(&layers)?;
+        let search = complete(&mut settings, &kafkas, variables.contains_key(CONTAINER)).map_err(one)?;
+        let mut warnings = kafkas.ignored;
+        let is_alone = search.is_none() && BrokerConfig::new(settings.clone()).is_alone();
+        if is_alone && layers.iter().flatten().any(|given| given.name == "zookeeper.connect") {
+            warnings.push(format!(
+                "zookeeper.connect is ignored, and this broker is a cluster of its own: it shares no topics with other \
+                 brokers. To form one cluster, give all of them the same {}",
+                kraft::VOTERS
+            ));
+        }
+        if is_alone && args.recover_quorum {
+            return Err(one(
+                "--recover-quorum is for a broker of a cluster: give it --voters too".to_string()
+            ));
         }
         let start = StartOptions { new_cluster: args.new_cluster, recover_quorum: args.recover_quorum };
-        Ok(Plan { start, without_effect, ..plan })
+        Ok(Draft {
+            without_effect: effect::without_effect(&settings, &layers),
+            settings,
+            search,
+            warnings,
+            start,
+        })
     }
 
-    /// Checks the settings and returns the plan.
-    pub(crate) fn of(mut settings: Settings) -> Result<Plan, Vec<String>> {
+    /// Checks the settings and returns the plan. `found` is the result of the search, as a list of `id@host:port`.
+    pub(crate) fn plan(mut self, found: Option<&str>) -> Result<Plan, Vec<String>> {
+        if let Some(voters) = found {
+            kraft::adopt(&mut self.settings, voters).map_err(|why| vec![why])?;
+        }
+        Ok(Plan { start: self.start, ..Plan::of(self.settings)? })
+    }
+}
+
+/// Adds the settings that follow from others. Returns the voters to look for, if their ids are not known.
+fn complete(
+    settings: &mut Settings,
+    kafkas: &KafkaEnvironment,
+    in_container: bool,
+) -> Result<Option<VoterSearch>, String> {
+    if in_container || kafkas.sets("advertised.listeners") {
+        doors::listen_as_advertised(settings)?;
+    }
+    if in_container {
+        container::add_defaults(settings)?;
+    }
+    let config = BrokerConfig::new(settings.clone());
+    match kraft::quorum(&config, kafkas.sets(kraft::VOTERS) || kafkas.sets(kraft::SERVERS))? {
+        Quorum::Unused => Ok(None),
+        Quorum::Voters(voters) => kraft::adopt(settings, &voters).map(|()| None),
+        Quorum::Servers(servers) => {
+            let (listen, data_dir) = (kraft::peer_door(settings)?.listen, data_dir(settings)?);
+            Ok(Some(VoterSearch { node: config.node_id, listen, servers, data_dir }))
+        }
+    }
+}
+
+impl Plan {
+    fn of(mut settings: Settings) -> Result<Plan, Vec<String>> {
         peers::add_ports(&mut settings);
         let config = BrokerConfig::new(settings);
         let mut wrong = config.check();
         wrong.extend(effect::missing_protection(config.settings()));
-        if let Err(why) = peers::roles(config.settings()) {
-            // The file is for a controller, so nothing else in it applies to a broker.
-            return Err(vec![why]);
-        }
+        wrong.extend(kraft::check(&config).err());
         let data_dir = data_dir(config.settings()).map_err(|why| wrong.push(why));
-        let listeners = doors(config.settings()).map_err(|why| wrong.push(why));
+        let listeners = match config.cluster.is_controller_only {
+            true => Ok(Vec::new()),
+            false => doors::of_clients(config.settings()).map_err(|why| wrong.push(why)),
+        };
         let peer_listen = peers::listen(&config).map_err(|why| wrong.push(why));
         if let (Ok(listeners), Ok(Some(peer_listen))) = (&listeners, &peer_listen) {
             wrong.extend(peers::apart(peer_listen, listeners).err());
         }
         match (data_dir, listeners, peer_listen) {
             (Ok(data_dir), Ok(listeners), Ok(peer_listen)) if wrong.is_empty() => {
-                let (start, without_effect) = (StartOptions::default(), Vec::new());
-                let config = BrokerConfig::new(spelled_out(config.settings(), &listeners));
-                Ok(Plan { config, data_dir, listeners, peer_listen, start, without_effect })
+                let config = BrokerConfig::new(doors::spelled_out(config.settings(), &listeners));
+                Ok(Plan { config, data_dir, listeners, peer_listen, start: StartOptions::default() })
             }
             _ => Err(wrong),
         }
@@ -116,7 +176,7 @@ fn flags(args: &ServeArgs) -> Result<Vec<Given>, String> {
 }
 
 /// Returns the data directory. `log.dirs` overrides `log.dir`, as in Kafka.
-fn data_dir(settings: &Settings) -> Result<PathBuf, String> {
+pub(crate) fn data_dir(settings: &Settings) -> Result<PathBuf, String> {
     let listed: Vec<&str> = words(settings.get("log.dirs").unwrap_or_default()).collect();
     match listed.as_slice() {
         [] => Ok(PathBuf::from(settings.get("log.dir").unwrap_or("./quipu-data"))),
@@ -128,89 +188,7 @@ fn data_dir(settings: &Settings) -> Result<PathBuf, String> {
     }
 }
 
-fn doors(settings: &Settings) -> Result<Vec<Door>, String> {
-    let controllers: Vec<String> = words(settings.get("controller.listener.names").unwrap_or_default())
-        .map(str::to_ascii_uppercase)
-        .collect();
-    let listed = |name: &str, value: &str| {
-        let parse = |word: &str| Endpoint::parse(word).map_err(|why| format!("{name}: {why}"));
-        words(value).map(parse).collect::<Result<Vec<Endpoint>, String>>()
-    };
-    let mut listen = listed("listeners", settings.get("listeners").unwrap_or("127.0.0.1:9092"))?;
-    // Kafka's controllers have their own listeners. Here nothing would connect to them.
-    listen.retain(|endpoint| !controllers.contains(&endpoint.name));
-    if listen.is_empty() {
-        return Err("listeners names no address for clients".to_string());
-    }
-    let told = with_ports(settings.get("advertised.listeners").unwrap_or_default());
-    let told = listed("advertised.listeners", &told)?;
-    let protocols = settings.get("listener.security.protocol.map").unwrap_or_default();
-    listen.iter().try_for_each(|endpoint| plaintext(endpoint, protocols))?;
-    let single = listen.len() == 1;
-    listen.into_iter().map(|endpoint| door(endpoint, &told, single)).collect()
-}
-
-/// Returns the settings with complete addresses, as Kafka shows them to tools: `listeners` with the name of each
-/// listener, and `advertised.listeners` even if it was not set.
-fn spelled_out(settings: &Settings, doors: &[Door]) -> Settings {
-    let mut settings = settings.clone();
-    let named =
-        |word: &str| if word.contains("://") { word.to_string() } else { format!("PLAINTEXT://{word}") };
-    let listeners =
-        settings.get("listeners").map(|value| words(value).map(named).collect::<Vec<_>>().join(","));
-    let told = doors.iter().map(|door| {
-        let port = if door.advertised.port == 0 { door.listen.port } else { door.advertised.port };
-        format!("{}://{}", door.listen.name, Endpoint { port, ..door.advertised.clone() })
-    });
-    // If the system chooses a port, it is not known yet.
-    let is_known = doors.iter().all(|door| door.listen.port != 0 || door.advertised.port != 0);
-    let told = is_known.then(|| told.collect::<Vec<_>>().join(","));
-    for (name, value) in [("listeners", listeners), ("advertised.listeners", told)] {
-        if let Some(value) = value {
-            settings.set(name, &value).expect("a list of addresses that were read");
-        }
-    }
-    settings
-}
-
-/// Adds the port 0, which stands for the bound port, to addresses without a port.
-fn with_ports(value: &str) -> String {
-    let one = |word: &str| if is_bare(word) { format!("{word}:0") } else { word.to_string() };
-    words(value).map(one).collect::<Vec<_>>().join(",")
-}
-
-/// Refuses a listener that needs TLS or SASL. This version has neither, and the listener must not start without them.
-fn plaintext(endpoint: &Endpoint, protocols: &str) -> Result<(), String> {
-    let protocol = effect::protocol_of(&endpoint.name, protocols).unwrap_or_else(|| endpoint.name.clone());
-    if protocol == "PLAINTEXT" {
-        return Ok(());
-    }
-    Err(format!(
-        "listener {}://{endpoint}: its security protocol is {protocol}, and this version supports only PLAINTEXT \
-         (map other names to it with listener.security.protocol.map)",
-        endpoint.name
-    ))
-}
-
-fn door(listen: Endpoint, told: &[Endpoint], single: bool) -> Result<Door, String> {
-    let named = told.iter().find(|endpoint| endpoint.name == listen.name);
-    let named = named.or_else(|| told.first().filter(|_| single && told.len() == 1));
-    let advertised = match named {
-        Some(endpoint) => endpoint.clone(),
-        None => Endpoint { port: 0, ..listen.clone() },
-    };
-    // If no host is configured, clients are told the host name of this machine, as in Kafka.
-    let own = Some(&advertised).filter(|advertised| advertised.host.is_empty()).and_then(|_| host_name());
-    let advertised = Endpoint { host: own.unwrap_or(advertised.host), ..advertised };
-    if advertised.is_wildcard() {
-        return Err(format!(
-            "the broker would tell its clients to connect to '{}', which is no address of a machine; set --advertise \
-             (advertised.listeners) to the host name or address under which clients reach {}://{listen}",
-            advertised.host, listen.name
-        ));
-    }
-    Ok(Door { listen, advertised })
-}
-
+#[cfg(test)]
+mod image_tests;
 #[cfg(test)]
 mod tests;

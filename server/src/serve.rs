@@ -11,8 +11,10 @@ use quipu_core::storage::FreshIdentity;
 use quipu_core::storage::ops::Recovered;
 use quipu_core::storage::{Store, StoreOptions};
 use quipu_core::time::Timestamp;
+use quipu_net::peer::discovery::Discovery;
 use quipu_net::{CannotListen, Limits, ListenerOptions, Node, NodeOptions, Phase, Ports, Refused};
 use rustix::rand::{GetRandomFlags, getrandom};
+use tokio::runtime::Runtime;
 use tracing::{info, warn};
 
 use crate::addresses;
@@ -23,8 +25,10 @@ use crate::disk::RealDisk;
 use crate::home::{Guard, GuardedDisk, Home};
 use crate::listeners::Endpoint;
 use crate::logs;
-use crate::plan::{Door, Plan};
+use crate::plan::doors::Door;
+use crate::plan::{Draft, Plan};
 use crate::signals::{Asked, Signals};
+use crate::voter_search::{self, VoterSearch};
 
 /// Runs a broker until it is asked to stop or fails.
 pub(crate) fn run(args: &ServeArgs) -> ExitCode {
@@ -46,19 +50,53 @@ const BLOCKING_THREADS: usize = 16;
 fn serve(args: &ServeArgs) -> Result<(), Vec<String>> {
     let one = |why: String| vec![why];
     logs::start(&args.log_level, args.log_format).map_err(one)?;
-    let mut plan = Plan::read(args, std::env::vars_os())?;
-    plan.listeners = spread(&plan.listeners).map_err(one)?;
-    if !plan.without_effect.is_empty() {
-        info!("settings without effect in this version: {}", plan.without_effect.join(", "));
+    let draft = Draft::read(args, std::env::vars_os())?;
+    draft.warnings.iter().for_each(|warning| warn!("{warning}"));
+    if !draft.without_effect.is_empty() {
+        info!("settings without effect in this version: {}", draft.without_effect.join(", "));
     }
-    let descriptors = descriptors::claim();
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .thread_name("quipu")
         .max_blocking_threads(BLOCKING_THREADS)
         .build()
         .map_err(|e| one(format!("cannot start threads: {e}")))?;
-    let options = node_options(&plan, descriptors).map_err(one)?;
+    let searched = match &draft.search {
+        Some(search) => match runtime.block_on(find_voters(search)).map_err(one)? {
+            None => return Ok(()),
+            found => found,
+        },
+        None => None,
+    };
+    let mut plan = draft.plan(searched.as_ref().map(|(voters, _)| voters.as_str()))?;
+    plan.listeners = spread(&plan.listeners).map_err(one)?;
+    start(args, &runtime, &plan, searched)
+}
+
+/// Returns the voters, and the signals, which are handled from now on. Returns `None` if a signal ends the search.
+async fn find_voters(search: &VoterSearch) -> Result<Option<(String, Signals)>, String> {
+    Home::check_broker(&search.data_dir, search.node.0)?;
+    let mut signals = Signals::listen()?;
+    let discovery =
+        Discovery::bind(search.node, address_of(&search.listen)?).await.map_err(|e| cannot_start(&e))?;
+    tokio::select! {
+        biased;
+        _ = signals.next() => Ok(None),
+        voters = search.run(&discovery) => Ok(Some((voters, signals))),
+        never = discovery.answer() => match never {},
+    }
+}
+
+/// Opens the ports and the data directory, and runs the broker.
+fn start(
+    args: &ServeArgs,
+    runtime: &Runtime,
+    plan: &Plan,
+    searched: Option<(String, Signals)>,
+) -> Result<(), Vec<String>> {
+    let one = |why: String| vec![why];
+    let descriptors = descriptors::claim();
+    let options = node_options(plan, descriptors).map_err(one)?;
     // Ports are bound before the data directory is opened: the same command run twice must not recover the logs of a
     // running broker.
     let ports = runtime.block_on(Ports::bind(&options));
@@ -67,15 +105,19 @@ fn serve(args: &ServeArgs) -> Result<(), Vec<String>> {
     })?;
     Home::check_broker(&plan.data_dir, plan.config.node_id.0).map_err(one)?;
     let held = Home::hold(&plan.data_dir).map_err(one)?;
-    let (store, found) = open(&plan, &held, args.rescan, descriptors).map_err(one)?;
+    let (store, found) = open(plan, &held, args.rescan, descriptors).map_err(one)?;
     tell_what_was_found(&found);
+    let (voters, signals) = searched.unzip();
+    if let Some(voters) = voters {
+        voter_search::store(held.path(), &voters);
+    }
     runtime
         .block_on(async {
             // Signals are handled before the first client can connect, so that none is missed.
-            let signals = Signals::listen()?;
+            let signals = signals.map_or_else(Signals::listen, Ok)?;
             let signals = if args.stop_at_eof { signals.with_input() } else { signals };
             let node = Node::start_at(ports, options, store, found).await.map_err(|e| cannot_start(&e))?;
-            live(&plan, &held, node, signals).await
+            live(plan, &held, node, signals).await
         })
         .map_err(one)
 }
@@ -95,7 +137,7 @@ fn open(
     };
     let fresh = FreshIdentity {
         cluster_id: None,
-        new_cluster_id: TopicId(entropy()?).to_string(),
+        new_cluster_id: plan.config.cluster.id.clone().unwrap_or(TopicId(entropy()?).to_string()),
         node_id: plan.config.node_id.0,
         directory_id: entropy()?,
     };

@@ -157,6 +157,7 @@ pub fn judge(hello: &Hello, me: &Me, expected: &BTreeSet<BrokerId>) -> Result<()
         Membership { broker: id, cluster: &me.cluster },
     )?;
     if hello.to != id {
+        // `id_probe` reads the id from these words.
         return Err(format!(
             "broker {from} looks for broker {} at this address, but here is broker {id}: compare the addresses in \
              quipu.voters with each broker's node.id and quipu.peer.listen",

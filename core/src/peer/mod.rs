@@ -33,6 +33,7 @@
 pub mod backoff;
 pub mod frame;
 pub mod handshake;
+pub mod id_probe;
 pub mod message;
 pub mod stream_prefix;
 

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use quipu_core::ids::BrokerId;
 use quipu_core::peer::frame::{self, KEEP_ALIVE, LARGEST_FRAME};
 use quipu_core::peer::handshake::{Hello, Reception};
+use quipu_core::peer::id_probe;
 use quipu_core::peer::message::PeerMessage;
 
 use crate::outbox;
@@ -35,7 +36,8 @@ async fn live(arrival: Arrival) {
     let greeted = rt::timeout(shared.limits.handshake, greet(&shared, &mut stream, &mut write)).await;
     drop(room);
     let ear = match greeted.unwrap_or_else(|| Err("it sent no greeting in time".to_owned())) {
-        Ok(ear) => ear,
+        Ok(Some(ear)) => ear,
+        Ok(None) => return,
         Err(why) => {
             add(&shared.stats.refused, 1);
             let what = format_args!("refused {address} at quipu.peer.listen: {why}");
@@ -76,21 +78,30 @@ fn cut(shared: &Shared, ear: &Ear, address: SocketAddr, why: &str) {
 }
 
 /// Reads the greeting and answers it. If the other side is not a broker of Quipu, it gets no answer: it would not
-/// understand it.
-async fn greet(shared: &Arc<Shared>, stream: &mut Stream, write: &mut WriteSide) -> Result<Ear, String> {
+/// understand it. Returns `None` if the other side only asked for the id of this node.
+async fn greet(
+    shared: &Arc<Shared>,
+    stream: &mut Stream,
+    write: &mut WriteSide,
+) -> Result<Option<Ear>, String> {
     let greeting = stream.greeting().await.map_err(|(why, _)| why)?;
-    let judged = Hello::read(&greeting).and_then(|hello| shared.admit(&hello));
+    let hello = Hello::read(&greeting);
+    let is_probe = hello.as_ref().is_ok_and(id_probe::is_question);
+    let judged = hello.and_then(|hello| shared.admit(&hello));
     let reception = match &judged {
         Ok(ear) => Reception::Welcome(shared.me().welcome(ear.speaker.protocol)),
         Err(why) => Reception::refused(why),
     };
     let told = write_all(write, Bytes::from(reception.to_bytes())).await;
+    if is_probe {
+        return Ok(None);
+    }
     let ear = judged?;
     told.map_err(|error| format!("the reply to its greeting could not be sent: {error}"))?;
-    Ok(ear)
+    Ok(Some(ear))
 }
 
-async fn write_all(write: &mut WriteSide, bytes: Bytes) -> std::io::Result<()> {
+pub(super) async fn write_all(write: &mut WriteSide, bytes: Bytes) -> std::io::Result<()> {
     let mut pieces = VecDeque::from([bytes]);
     while !pieces.is_empty() {
         let written = outbox::write_some(write, &pieces).await?;

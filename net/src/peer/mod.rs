@@ -6,6 +6,7 @@
 
 mod counts;
 mod dialer;
+pub mod discovery;
 mod ear;
 mod entrance;
 mod link;

@@ -171,7 +171,7 @@ mod tests {
             for member in layout(flags).unwrap().members {
                 let words = std::iter::once("quipu").chain(member.arguments.iter().map(String::as_str));
                 let Command::Serve(args) = Cli::parse_from(words).command else { panic!("it serves") };
-                crate::plan::Plan::read(&args, std::iter::empty()).unwrap();
+                crate::plan::Draft::read(&args, std::iter::empty()).unwrap().plan(None).unwrap();
                 assert_eq!(args.voters.is_none(), member.peers.is_none());
             }
         }

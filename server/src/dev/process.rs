@@ -7,6 +7,7 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use tokio::sync::mpsc::Sender;
 
 use super::layout::Member;
+use crate::settings::kafka_environment::PREFIX;
 
 /// The most bytes that are shown as one line. The rest becomes another line.
 const LONGEST_LINE: u64 = 64 * 1024;
@@ -46,6 +47,10 @@ impl Broker {
         let mut command = Command::new(std::env::current_exe().map_err(failed)?);
         command.args(&member.arguments).args(["--log-format", "text", "--stop-at-eof"]);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        // Kafka's variables describe one broker, not each of these.
+        for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with(PREFIX)) {
+            command.env_remove(name);
+        }
         // Ctrl-C on the terminal reaches only this process, which then stops the brokers.
         command.process_group(0);
         let mut child = command.spawn().map_err(failed)?;

@@ -6,6 +6,7 @@ use quipu_core::config::broker_table::broker_def;
 use quipu_core::config::definition::{ConfigDef, ConfigEffect};
 use quipu_core::config::value::words;
 
+use super::kraft::{SERVERS, VOTERS};
 use crate::settings::{Given, is_declaration, is_meaningless};
 
 /// Settings that ask for a protection which this version lacks, each with the risk of running without it.
@@ -16,8 +17,7 @@ const PROTECTIONS: [(&str, &str); 4] = [
     ("security.inter.broker.protocol", "brokers would talk to one another in plain text"),
 ];
 /// Configs that the broker ignores later, but reads at its start.
-const READ_AT_START: [&str; 3] =
-    ["process.roles", "controller.listener.names", "listener.security.protocol.map"];
+const READ_AT_START: [&str; 2] = ["inter.broker.listener.name", "listener.security.protocol.map"];
 
 /// Returns an error for each requested protection that this version lacks.
 pub(super) fn missing_protection(settings: &Settings) -> Vec<String> {
@@ -53,10 +53,12 @@ pub(super) fn protocol_of(name: &str, protocols: &str) -> Option<String> {
     its.map(|(_, protocol)| protocol.trim().to_ascii_uppercase()).last()
 }
 
-/// Returns the names of the settings that have no effect.
-pub(super) fn without_effect(settings: &Settings, layers: &[Vec<Given>]) -> Vec<String> {
+/// Returns the names of the settings that have no effect. `is_alone` is true for a single broker.
+pub(super) fn without_effect(settings: &Settings, layers: &[Vec<Given>], is_alone: bool) -> Vec<String> {
+    let has_own_voters = layers.iter().flatten().any(|given| given.name == "quipu.voters");
+    let is_unused = |name: &str| (is_alone || has_own_voters) && [VOTERS, SERVERS].contains(&name);
     let ignored = settings.fixed().filter(|(name, value)| {
-        let def = broker_def(name).filter(|def| def.effect == ConfigEffect::Ignored);
+        let def = broker_def(name).filter(|def| def.effect == ConfigEffect::Ignored || is_unused(name));
         let is_set = |def: &ConfigDef| !value.is_empty() && def.default != Some(*value);
         def.is_some_and(is_set) && !READ_AT_START.contains(name)
     });
@@ -111,6 +113,6 @@ mod tests {
             ("num.partitions", "3"),
             ("sasl.jaas.config", ""),
         ]);
-        assert_eq!(without_effect(&given, &[]), ["num.network.threads", "super.users"]);
+        assert_eq!(without_effect(&given, &[], true), ["num.network.threads", "super.users"]);
     }
 }

@@ -1,6 +1,6 @@
 //! Tests of settings as users write them, and of the plans that follow.
 
-use super::Plan;
+use super::{Draft, Plan};
 use crate::addresses::host_name;
 use crate::cli::ServeArgs;
 use crate::scratch::Scratch;
@@ -8,9 +8,8 @@ use quipu_core::config::Settings;
 use quipu_core::config::broker_table::broker_configs;
 
 fn plan(pairs: &[(&str, &str)]) -> Result<Plan, Vec<String>> {
-    let mut settings = Settings::new();
-    pairs.iter().for_each(|(name, value)| settings.set(name, value).unwrap());
-    Plan::of(settings)
+    let set = pairs.iter().map(|(name, value)| format!("{name}={value}")).collect();
+    Draft::read(&ServeArgs { set, ..ServeArgs::default() }, std::iter::empty())?.plan(None)
 }
 
 fn told(pairs: &[(&str, &str)]) -> String {
@@ -90,12 +89,10 @@ fn tls_and_sasl_listeners_are_refused() {
 }
 
 #[test]
-fn unsupported_roles_and_directories_are_refused() {
+fn wrong_roles_and_directories_are_refused() {
+    assert!(told(&[("process.roles", "brokers")]).contains("write broker, controller"));
     let controller = told(&[("process.roles", "controller"), ("listeners", "CONTROLLER://:9093")]);
-    assert!(
-        controller.contains("needs no separate controllers") && controller.lines().count() == 1,
-        "{controller}"
-    );
+    assert!(controller.contains("needs a cluster") && controller.lines().count() == 1, "{controller}");
     assert!(told(&[("log.dirs", "/a,/b")]).contains("names 2 directories"));
 }
 
@@ -167,23 +164,23 @@ fn wrong_cluster_settings_are_refused_with_advice() {
 }
 
 #[test]
-fn kafkas_voter_settings_do_not_replace_quipu_voters() {
+fn kafkas_voters_form_a_cluster_unless_they_describe_one_broker() {
     let kafkas = ("controller.quorum.voters", "1@10.0.0.1:9093,2@10.0.0.2:9093");
-    let why = told(&[kafkas]);
-    assert!(
-        why.contains("names brokers (2)") && why.contains("quipu.voters (--voters id@host:port"),
-        "{why}"
-    );
-    assert!(plan(&[kafkas, VOTERS]).is_ok(), "a file may have both");
-    assert!(plan(&[("controller.quorum.voters", "1@localhost:9093")]).is_ok(), "a broker alone");
+    assert_eq!(peer_listen(&[kafkas]).as_deref(), Some("10.0.0.1:9093"));
+    assert_eq!(peer_listen(&[kafkas, VOTERS]).as_deref(), Some("10.0.0.1:9192"), "a file may have both");
+    assert!(told(&[kafkas, ("quipu.voters", "1@a:1")]).contains("names brokers (2)"));
+    assert!(told(&[kafkas, ("process.roles", "broker")]).contains("add the role controller"));
+    assert!(told(&[("controller.quorum.voters", "1@a:1,1@b:1")]).contains("each node.id once"));
+    assert_eq!(peer_listen(&[("controller.quorum.voters", "1@kafka:9093")]), None);
     let beside = [("node.id", "2"), ("controller.quorum.voters", "1@localhost:9093")];
-    assert!(plan(&beside).is_ok(), "a broker with its own controller beside it, as in Kafka's sample");
-    assert!(
-        told(&[("node.id", "2"), ("controller.quorum.voters", "1@10.0.0.1:9093")]).contains("brokers (1)")
+    assert_eq!(
+        peer_listen(&beside),
+        None,
+        "a broker with its own controller beside it, as in Kafka's sample"
     );
-    let servers = ("controller.quorum.bootstrap.servers", "a:9093,b:9093");
-    assert!(told(&[servers]).contains("names 2 servers"));
-    assert!(plan(&[servers, VOTERS]).is_ok());
+    let joins = [("node.id", "2"), ("controller.quorum.voters", "1@10.0.0.1:9093")];
+    assert_eq!(peer_listen(&joins).as_deref(), Some("127.0.0.1:9192"));
+    assert!(plan(&[("controller.quorum.bootstrap.servers", "a:9093,b:9093"), VOTERS]).is_ok());
 }
 
 #[test]
@@ -202,14 +199,14 @@ fn flags_override_the_environment_and_that_the_file() {
         let variables = [("QUIPU_NUM_PARTITIONS", "3"), ("QUIPU_LISTEN", "127.0.0.1:2"), ("HOME", "/")];
         variables.into_iter().map(|(name, value)| (name.into(), value.into()))
     };
-    let plan = Plan::read(&args, environment()).unwrap();
+    let plan = Draft::read(&args, environment()).unwrap().plan(None).unwrap();
     assert_eq!((plan.config.num_partitions, plan.data_dir.to_str()), (3, Some("/file")));
     assert_eq!(plan.listeners[0].listen.port, 2);
     args.set = vec!["num.partitions=4".into()];
     args.listen = Some("127.0.0.1:3".into());
     args.data_dir = Some("/flag".into());
     args.node_id = Some(9);
-    let plan = Plan::read(&args, environment()).unwrap();
+    let plan = Draft::read(&args, environment()).unwrap().plan(None).unwrap();
     assert_eq!((plan.config.num_partitions, plan.data_dir.to_str()), (4, Some("/flag")));
     assert_eq!((plan.listeners[0].listen.port, plan.config.node_id.0), (3, 9));
 }

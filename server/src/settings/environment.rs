@@ -20,7 +20,8 @@ const FLAGS: &[(&str, &str)] = &[
 
 /// Variables that are not settings: those that the command line reads, those of other commands, and those that
 /// container images set.
-const NOT_SETTINGS: &[&str] = &["CONFIG", "LOG_LEVEL", "LOG_FORMAT", "BOOTSTRAP", "VERSION", "HOME"];
+const NOT_SETTINGS: &[&str] =
+    &["CONFIG", "LOG_LEVEL", "LOG_FORMAT", "BOOTSTRAP", "VERSION", "HOME", "CONTAINER"];
 
 /// Returns the settings in these variables. Unknown configs are reported when the layers are merged.
 pub(crate) fn from_environment(
@@ -43,7 +44,7 @@ pub(crate) fn from_environment(
 
 /// Returns whether Kubernetes has set this variable for a Service named `quipu`: `SERVICE_HOST`, `SERVICE_PORT_CLIENT`,
 /// `PORT=tcp://10.0.0.7:9092`, `PORT_9092_TCP_ADDR`.
-fn is_of_a_service(rest: &str, value: &OsStr) -> bool {
+pub(super) fn is_of_a_service(rest: &str, value: &OsStr) -> bool {
     let is_address = || value.to_str().is_some_and(|value| value.contains("://"));
     let is_port = |port: &str| port.starts_with(|first: char| first.is_ascii_digit());
     rest == "SERVICE_HOST"

@@ -1,7 +1,7 @@
-//! The sources of the broker's settings. Flags override the environment, which overrides the config file, which
-//! overrides the defaults.
+//! The sources of the broker's settings. Each overrides those after it: flags, `QUIPU_*`, the config file, `KAFKA_*`.
 
 mod environment;
+pub(crate) mod kafka_environment;
 mod obsolete;
 mod properties;
 mod providers;

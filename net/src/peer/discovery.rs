@@ -1,0 +1,76 @@
+//! Finds the ids of voters by their addresses, before a node starts. It answers the same question of others meanwhile.
+
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::io;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use futures::future::join_all;
+use quipu_core::ids::BrokerId;
+use quipu_core::peer::handshake::{self, Hello, Reception};
+use quipu_core::peer::id_probe;
+
+use crate::node::bind_for_peers;
+use crate::peer::ear::write_all;
+use crate::peer::stream::Stream;
+use crate::rt::{self, Listener, WriteSide};
+
+/// The longest time for one question, or one answer.
+const PATIENCE: Duration = Duration::from_secs(2);
+/// The pause after a failed accept.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// The port for other nodes, while this one does not know its voters. Dropping it frees the port.
+pub struct Discovery {
+    id: BrokerId,
+    listener: Listener,
+}
+
+impl Discovery {
+    /// Binds the port for other nodes.
+    ///
+    /// # Errors
+    /// Fails if the address cannot be bound; the inner error is [`CannotListen`](crate::CannotListen).
+    pub async fn bind(id: BrokerId, listen: SocketAddr) -> io::Result<Discovery> {
+        Ok(Discovery { id, listener: bind_for_peers(listen).await? })
+    }
+
+    /// Answers the questions of others, one at a time, until the future is dropped.
+    pub async fn answer(&self) -> Infallible {
+        loop {
+            match self.listener.accept().await {
+                Ok((read, write, _)) => {
+                    rt::timeout(PATIENCE, self.refuse(Stream::new(read), write)).await;
+                }
+                Err(_) => rt::sleep(PAUSE).await,
+            }
+        }
+    }
+
+    async fn refuse(&self, mut stream: Stream, mut write: WriteSide) -> Option<()> {
+        let hello = Hello::read(&stream.greeting().await.ok()?).ok()?;
+        let refusal = handshake::judge(&hello, &id_probe::unopened(self.id), &BTreeSet::new()).err();
+        let why = refusal
+            .unwrap_or_else(|| "it still waits for all of its controller.quorum.bootstrap.servers".into());
+        write_all(&mut write, Reception::refused(&why).to_bytes().into()).await.ok()
+    }
+
+    /// Asks each host and port once. Returns the id of the node there, or why it is not known.
+    pub async fn ask(&self, addresses: &[(&str, u16)]) -> Vec<Result<BrokerId, String>> {
+        let asked = addresses.iter().map(|(host, port)| rt::timeout(PATIENCE, self.ask_one(host, *port)));
+        let answers = join_all(asked).await.into_iter();
+        answers.map(|answer| answer.unwrap_or_else(|| Err("no answer in time".into()))).collect()
+    }
+
+    async fn ask_one(&self, host: &str, port: u16) -> Result<BrokerId, String> {
+        let (read, mut write) = rt::connect(host, port).await.map_err(|e| e.to_string())?;
+        write_all(&mut write, id_probe::question(self.id).to_bytes().into())
+            .await
+            .map_err(|e| e.to_string())?;
+        match Reception::read(&Stream::new(read).greeting().await.map_err(|(why, _)| why)?)? {
+            Reception::Refused(why) => id_probe::answered(&why).ok_or(why),
+            Reception::Welcome(welcome) => Ok(welcome.from),
+        }
+    }
+}

@@ -1,0 +1,65 @@
+//! The defaults inside the container image, which sets `QUIPU_CONTAINER`: listeners that can be reached from outside,
+//! and data on the volume that a compose file mounts for another image.
+
+use std::path::Path;
+
+use quipu_core::config::Settings;
+
+/// Where Bitnami's, Confluent's and Apache's images keep their data, and last where this one does.
+const DIRECTORIES: [&str; 6] = [
+    "/bitnami/kafka/data",
+    "/var/lib/kafka/data",
+    "/tmp/kraft-combined-logs",
+    "/tmp/kafka-logs",
+    "/opt/kafka/data",
+    OWN,
+];
+const OWN: &str = "/var/lib/quipu";
+
+/// Sets the listeners and the data directory, unless they are set.
+pub(super) fn add_defaults(settings: &mut Settings) -> Result<(), String> {
+    if settings.get("listeners").is_none() {
+        settings.set("listeners", "PLAINTEXT://:9092")?;
+        settings.set("advertised.listeners", "PLAINTEXT://localhost:9092")?;
+    }
+    if settings.get("log.dirs").or(settings.get("log.dir")).is_none() {
+        let mounts = std::fs::read_to_string("/proc/self/mounts").map_err(|e| {
+            format!("cannot find the data volume in /proc/self/mounts: {e}; set QUIPU_DATA_DIR")
+        })?;
+        settings
+            .set("log.dirs", data_dir(&mounts, |dir| Path::new(dir).join("meta.properties").exists())?)?;
+    }
+    Ok(())
+}
+
+/// Returns the directory that has data, or else the first one on a volume.
+fn data_dir(mounts: &str, has_data: impl Fn(&str) -> bool) -> Result<&'static str, String> {
+    let volumes =
+        mounts.lines().filter_map(|line| line.split(' ').nth(1)).filter(|at| !["/", "/tmp"].contains(at));
+    let is_on_volume = |dir: &&str| volumes.clone().any(|at| Path::new(dir).starts_with(at));
+    match DIRECTORIES.into_iter().filter(|dir| has_data(dir)).collect::<Vec<_>>()[..] {
+        [] => Ok(DIRECTORIES.into_iter().find(is_on_volume).unwrap_or(OWN)),
+        [only] => Ok(only),
+        [one, other, ..] => {
+            Err(format!("both {one} and {other} hold a broker's data; choose one with QUIPU_DATA_DIR"))
+        }
+    }
+}
+
+#[test]
+fn data_goes_to_the_mounted_volume_and_stays_where_it_is() {
+    let mounts = |at: &str| {
+        format!("overlay / overlay ro\ntmpfs /tmp tmpfs rw\n/dev/a {OWN} ext4 rw\n/dev/a {at} ext4 rw")
+    };
+    for (at, dir) in [
+        ("/bitnami", "/bitnami/kafka/data"),
+        ("/bitnami/kafka", "/bitnami/kafka/data"),
+        ("/var/lib/kafka/data", "/var/lib/kafka/data"),
+        ("/tmp/kraft-combined-logs", "/tmp/kraft-combined-logs"),
+        ("/bitnami/kafka/config", OWN),
+    ] {
+        assert_eq!(data_dir(&mounts(at), |_| false), Ok(dir));
+        assert_eq!(data_dir(&mounts(at), |dir| dir == OWN), Ok(OWN));
+    }
+    assert!(data_dir("", |dir| dir.starts_with("/var")).unwrap_err().contains("choose one"));
+}

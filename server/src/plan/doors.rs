@@ -1,0 +1,137 @@
+//! The listeners of a node, each with its advertised address.
+
+use quipu_core::config::Settings;
+use quipu_core::config::value::words;
+
+use super::effect;
+use crate::addresses::host_name;
+use crate::listeners::{Endpoint, is_bare};
+
+/// A local address, and the advertised one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Door {
+    /// The address to bind.
+    pub(crate) listen: Endpoint,
+    /// The address that clients are told to connect to. Port 0 stands for the port that was bound.
+    pub(crate) advertised: Endpoint,
+}
+
+/// Returns the listeners for clients, at least one.
+pub(super) fn of_clients(settings: &Settings) -> Result<Vec<Door>, String> {
+    let mut listen = parsed("listeners", settings.get("listeners").unwrap_or("127.0.0.1:9092"))?;
+    listen.retain(|endpoint| !is_controllers(settings, endpoint));
+    if listen.is_empty() {
+        return Err("listeners names no address for clients".to_string());
+    }
+    let told = advertised(settings)?;
+    let protocols = settings.get("listener.security.protocol.map").unwrap_or_default();
+    listen.iter().try_for_each(|endpoint| plaintext(endpoint, protocols))?;
+    let single = listen.len() == 1;
+    listen.into_iter().map(|endpoint| reachable(door(endpoint, &told, single))).collect()
+}
+
+/// Returns the controller listener, if there is one.
+pub(super) fn of_controller(settings: &Settings) -> Result<Option<Door>, String> {
+    let told = advertised(settings)?;
+    let listen =
+        listed(settings, "listeners")?.into_iter().find(|endpoint| is_controllers(settings, endpoint));
+    Ok(listen.map(|listen| door(listen, &told, false)))
+}
+
+/// Returns the index of the listener whose advertised address other brokers can reach.
+pub(crate) fn between_brokers(settings: &Settings, doors: &[Door]) -> usize {
+    let name = settings.get("inter.broker.listener.name").unwrap_or("PLAINTEXT");
+    doors.iter().position(|door| door.listen.name.eq_ignore_ascii_case(name)).unwrap_or(0)
+}
+
+/// Listens at the advertised ports on all addresses, unless `listeners` is set. Kafka's images do the same.
+pub(super) fn listen_as_advertised(settings: &mut Settings) -> Result<(), String> {
+    let told = listed(settings, "advertised.listeners")?;
+    if told.is_empty() || settings.get("listeners").is_some() {
+        return Ok(());
+    }
+    let listeners: Vec<String> = told.iter().map(|at| format!("{}://:{}", at.name, at.port)).collect();
+    settings.set("listeners", &listeners.join(","))
+}
+
+/// Returns the addresses in a config.
+pub(super) fn listed(settings: &Settings, name: &str) -> Result<Vec<Endpoint>, String> {
+    parsed(name, settings.get(name).unwrap_or_default())
+}
+
+fn parsed(name: &str, value: &str) -> Result<Vec<Endpoint>, String> {
+    words(value).map(|word| Endpoint::parse(word).map_err(|why| format!("{name}: {why}"))).collect()
+}
+
+/// Returns the advertised addresses. One without a port gets port 0, which stands for the bound port.
+fn advertised(settings: &Settings) -> Result<Vec<Endpoint>, String> {
+    let one = |word: &str| if is_bare(word) { format!("{word}:0") } else { word.to_string() };
+    let all: Vec<String> = words(settings.get("advertised.listeners").unwrap_or_default()).map(one).collect();
+    parsed("advertised.listeners", &all.join(","))
+}
+
+fn is_controllers(settings: &Settings, endpoint: &Endpoint) -> bool {
+    words(settings.get("controller.listener.names").unwrap_or_default())
+        .any(|name| name.eq_ignore_ascii_case(&endpoint.name))
+}
+
+/// Returns the settings with complete addresses, as Kafka shows them to tools: `listeners` with the name of each
+/// listener, and `advertised.listeners` even if it was not set.
+pub(super) fn spelled_out(settings: &Settings, doors: &[Door]) -> Settings {
+    let mut settings = settings.clone();
+    let named =
+        |word: &str| if word.contains("://") { word.to_string() } else { format!("PLAINTEXT://{word}") };
+    let listeners =
+        settings.get("listeners").map(|value| words(value).map(named).collect::<Vec<_>>().join(","));
+    let told = doors.iter().map(|door| {
+        let port = if door.advertised.port == 0 { door.listen.port } else { door.advertised.port };
+        format!("{}://{}", door.listen.name, Endpoint { port, ..door.advertised.clone() })
+    });
+    // If the system chooses a port, it is not known yet.
+    let is_known =
+        !doors.is_empty() && doors.iter().all(|door| door.listen.port != 0 || door.advertised.port != 0);
+    let told = is_known.then(|| told.collect::<Vec<_>>().join(","));
+    for (name, value) in [("listeners", listeners), ("advertised.listeners", told)] {
+        if let Some(value) = value {
+            settings.set(name, &value).expect("a list of addresses that were read");
+        }
+    }
+    settings
+}
+
+/// Refuses a listener that needs TLS or SASL. This version has neither, and the listener must not start without them.
+fn plaintext(endpoint: &Endpoint, protocols: &str) -> Result<(), String> {
+    let protocol = effect::protocol_of(&endpoint.name, protocols).unwrap_or_else(|| endpoint.name.clone());
+    if protocol == "PLAINTEXT" {
+        return Ok(());
+    }
+    Err(format!(
+        "listener {}://{endpoint}: its security protocol is {protocol}, and this version supports only PLAINTEXT \
+         (map other names to it with listener.security.protocol.map)",
+        endpoint.name
+    ))
+}
+
+fn door(listen: Endpoint, told: &[Endpoint], single: bool) -> Door {
+    let named = told.iter().find(|endpoint| endpoint.name == listen.name);
+    let named = named.or_else(|| told.first().filter(|_| single && told.len() == 1));
+    let advertised = match named {
+        Some(endpoint) => endpoint.clone(),
+        None => Endpoint { port: 0, ..listen.clone() },
+    };
+    // If no host is configured, clients are told the host name of this machine, as in Kafka.
+    let own = Some(&advertised).filter(|advertised| advertised.host.is_empty()).and_then(|_| host_name());
+    Door { listen, advertised: Endpoint { host: own.unwrap_or(advertised.host), ..advertised } }
+}
+
+fn reachable(door: Door) -> Result<Door, String> {
+    let Door { listen, advertised } = &door;
+    if advertised.is_wildcard() {
+        return Err(format!(
+            "the broker would tell its clients to connect to '{}', which is no address of a machine; set --advertise \
+             (advertised.listeners) to the host name or address under which clients reach {}://{listen}",
+            advertised.host, listen.name
+        ));
+    }
+    Ok(door)
+}

@@ -1,0 +1,147 @@
+//! Translates Kafka's settings for the controller quorum into `quipu.voters` and the address for other nodes.
+
+use quipu_core::config::value::words;
+use quipu_core::config::{BrokerConfig, Settings};
+
+use super::doors::{self, Door};
+use crate::listeners::Endpoint;
+
+pub(super) const VOTERS: &str = "controller.quorum.voters";
+pub(super) const SERVERS: &str = "controller.quorum.bootstrap.servers";
+/// A node without a controller listener meets the others so far above the port of its inter-broker listener.
+const PEER_PORT_ABOVE: u16 = 100;
+
+/// The voters that Kafka's settings name.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Quorum {
+    /// The settings have no effect: the broker is alone, or has `quipu.voters`.
+    Unused,
+    /// A list of `id@host:port`.
+    Voters(String),
+    /// The addresses of the voters. Their ids must be asked for.
+    Servers(Vec<Endpoint>),
+}
+
+/// Reads Kafka's settings. `by_variable` tells whether they come from the environment of an image.
+///
+/// A single voter mostly means a single broker, which starts faster and opens no port for others. In a file it always does
+/// if the voter is this node or on this machine, as in Kafka's sample files.
+pub(super) fn quorum(config: &BrokerConfig, by_variable: bool) -> Result<Quorum, String> {
+    let list = |name| words(config.settings().get(name).unwrap_or_default()).collect::<Vec<_>>();
+    let (voters, servers) = (list(VOTERS), list(SERVERS));
+    if !config.is_alone() {
+        return no_strangers(config, &voters).map(|()| Quorum::Unused);
+    }
+    let is_single = match (&voters[..], &servers[..]) {
+        ([], []) => true,
+        _ if config.cluster.is_controller_only => false,
+        ([only], _) => {
+            let (id, address) = only.split_once('@').unwrap_or((only, ""));
+            let (is_own, is_here) = (id == config.node_id.to_string(), is_loopback(address));
+            if by_variable { is_own && is_here } else { is_own || is_here }
+        }
+        ([], [only]) => !by_variable || is_loopback(only) && may_vote(config.settings()),
+        _ => false,
+    };
+    if is_single {
+        return Ok(Quorum::Unused);
+    }
+    if voters.is_empty() {
+        return doors::listed(config.settings(), SERVERS).map(Quorum::Servers);
+    }
+    Ok(Quorum::Voters(voters.join(",")))
+}
+
+/// Checks that `controller.quorum.voters` names no node that `quipu.voters` lacks. It would be ignored.
+fn no_strangers(config: &BrokerConfig, voters: &[&str]) -> Result<(), String> {
+    let is_known =
+        |id: &str| config.voters.keys().chain([&config.node_id]).any(|known| known.to_string() == id);
+    let ids = voters.iter().filter_map(|voter| voter.split('@').next());
+    match ids.filter(|id| !is_known(id)).collect::<Vec<_>>().join(", ") {
+        none if none.is_empty() => Ok(()),
+        ids => Err(format!(
+            "{VOTERS} names brokers ({ids}) that quipu.voters (--voters) does not: remove one of the two"
+        )),
+    }
+}
+
+fn is_loopback(address: &str) -> bool {
+    let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
+    host.eq_ignore_ascii_case("localhost") || host.starts_with("127.") || host == "[::1]"
+}
+
+fn may_vote(settings: &Settings) -> bool {
+    !words(settings.get("process.roles").unwrap_or_default()).eq(["broker"])
+}
+
+/// Returns the address to bind for other nodes, and the one at which they reach a node that is no voter.
+pub(super) fn peer_door(settings: &Settings) -> Result<Door, String> {
+    let mut door = match doors::of_controller(settings)? {
+        Some(door) => door,
+        None => {
+            let all = doors::of_clients(settings)?;
+            let mut door = all[doors::between_brokers(settings, &all)].clone();
+            door.listen.port = door
+                .listen
+                .port
+                .checked_add(PEER_PORT_ABOVE)
+                .ok_or("no port is left for other brokers: set --peer-listen")?;
+            door.advertised.port = 0;
+            door
+        }
+    };
+    if let Some(given) = doors::listed(settings, "quipu.peer.listen")?.pop() {
+        (door.listen, door.advertised.port) = (given, 0);
+    }
+    if door.advertised.port == 0 {
+        door.advertised.port = door.listen.port;
+    }
+    Ok(door)
+}
+
+/// Sets `quipu.voters`, and the addresses for other nodes unless they are set.
+pub(super) fn adopt(settings: &mut Settings, voters: &str) -> Result<(), String> {
+    settings.set("quipu.voters", voters)?;
+    let config = BrokerConfig::new(settings.clone());
+    if config.voters.len() != words(voters).count() {
+        return Err(format!(
+            "{VOTERS} must be a list of id@host:port, each node.id once; the voters are {voters}"
+        ));
+    }
+    if config.is_voter() && !may_vote(settings) {
+        let id = config.node_id;
+        return Err(format!(
+            "node {id} is among the voters ({voters}), but has process.roles=broker: add the role controller, or choose another node.id"
+        ));
+    }
+    if config.is_voter() && doors::of_controller(settings)?.is_none() {
+        return Ok(());
+    }
+    let door = peer_door(settings)?;
+    if settings.get("quipu.peer.listen").is_none() {
+        settings.set("quipu.peer.listen", &door.listen.to_string())?;
+    }
+    if !config.is_voter() && settings.get("quipu.peer.advertised").is_none() {
+        settings.set("quipu.peer.advertised", &door.advertised.to_string())?;
+    }
+    Ok(())
+}
+
+/// Checks `process.roles` and the cluster id.
+pub(super) fn check(config: &BrokerConfig) -> Result<(), String> {
+    let roles = config.settings().get("process.roles").unwrap_or_default();
+    if !roles.is_empty() && !config.cluster.is_controller_only && words(roles).all(|role| role != "broker") {
+        return Err(format!("process.roles={roles}: write broker, controller, or broker,controller"));
+    }
+    if config.cluster.is_controller_only && config.is_alone() {
+        return Err(format!(
+            "process.roles=controller needs a cluster: name its voters in {VOTERS} or --voters"
+        ));
+    }
+    match &config.cluster.id {
+        Some(id) if id.len() > 128 || id.contains("crc32c=") || !id.bytes().all(|b| b.is_ascii_graphic()) => {
+            Err(format!("the cluster id {id:?} cannot be used: write up to 128 letters, digits, '-' and '_'"))
+        }
+        _ => Ok(()),
+    }
+}

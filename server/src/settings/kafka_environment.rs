@@ -1,0 +1,114 @@
+//! Reads the environment of Kafka's container images: `KAFKA_LOG_RETENTION_MS` (Apache, Confluent) and
+//! `KAFKA_CFG_LOG_RETENTION_MS` (Bitnami) are `log.retention.ms`.
+//!
+//! Clients and scripts use variables with the same prefix. So an unknown name never stops a start, and an invalid value
+//! does only if the variables clearly describe a broker.
+
+use std::collections::BTreeMap;
+
+use quipu_core::config::Settings;
+use quipu_core::config::broker_table::broker_def;
+
+use super::environment::is_of_a_service;
+use super::obsolete::is_obsolete;
+use super::{Given, Origin};
+
+pub(crate) const PREFIX: &str = "KAFKA_";
+const BITNAMI: &str = "KAFKA_CFG_";
+const CLUSTER_ID: &str = "quipu.cluster.id";
+
+/// Variables for the JVM and the images' scripts, without the prefix: whole names, and beginnings.
+const NOT_SETTINGS: [&str; 8] =
+    ["OPTS", "PORT", "HOME", "VERSION", "DEBUG", "ENABLE_KRAFT", "KRAFT_MODE", "INITIAL_CONTROLLERS"];
+const NOT_SETTINGS_FROM: [&str; 4] = ["JMX_", "LOG4J_", "TOOLS_LOG4J_", "SERVICE_"];
+/// Configs that only the environment of a broker has.
+const OF_BROKERS: [&str; 6] =
+    ["node.id", "broker.id", "process.roles", "listeners", "advertised.listeners", "zookeeper.connect"];
+/// Configs that take precedence over another one, beside those with synonyms.
+const OUTRANKS: [(&str, &str); 3] =
+    [("node.id", "broker.id"), ("log.dirs", "log.dir"), ("log.retention.minutes", "log.retention.hours")];
+
+/// The settings in Kafka's variables.
+#[derive(Debug, Default)]
+pub(crate) struct KafkaEnvironment {
+    pub(crate) settings: Vec<Given>,
+    /// The variables that are ignored, each with the reason.
+    pub(crate) ignored: Vec<String>,
+}
+
+impl KafkaEnvironment {
+    /// Reads the variables, except for those whose configs are set in `higher` layers.
+    pub(crate) fn read(
+        variables: &BTreeMap<String, String>,
+        higher: &[Vec<Given>],
+    ) -> Result<KafkaEnvironment, String> {
+        let mut all: Vec<Given> = variables.iter().filter_map(|(name, value)| setting(name, value)).collect();
+        // Bitnami's names come last, and win.
+        all.sort_by_key(|given| matches!(&given.origin, Origin::Variable(name) if name.starts_with(BITNAMI)));
+        let is_brokers = all.iter().any(|given| OF_BROKERS.contains(&given.name.as_str()));
+        if is_brokers {
+            allow_plaintext(variables)?;
+            all.extend(cluster_id(variables));
+        }
+        let mut read = KafkaEnvironment::default();
+        for given in all {
+            if higher.iter().flatten().any(|other| would_override(&given.name, &other.name)) {
+                continue;
+            }
+            let is_binding = is_obsolete(&given.name) || is_brokers && broker_def(&given.name).is_some();
+            match Settings::new().set(&given.name, &given.value) {
+                Err(why) if !is_binding => read.ignored.push(format!("{} is ignored: {why}", given.origin)),
+                _ => read.settings.push(given),
+            }
+        }
+        Ok(read)
+    }
+
+    /// Returns whether a config's value comes from one of these variables.
+    pub(crate) fn sets(&self, name: &str) -> bool {
+        self.settings.iter().any(|given| given.name == name)
+    }
+}
+
+/// Returns the setting of a variable. In a name, `_` is a dot, `__` an underscore and `___` a dash. An empty variable is
+/// not set.
+fn setting(variable: &str, value: &str) -> Option<Given> {
+    let rest = variable.strip_prefix(BITNAMI).or_else(|| variable.strip_prefix(PREFIX))?;
+    // Kubernetes also sets variables for Services such as `kafka-ui`.
+    let mut endings = rest.match_indices('_').map(|(at, _)| &rest[at + 1..]).chain([rest]);
+    let is_other = NOT_SETTINGS.contains(&rest)
+        || NOT_SETTINGS_FROM.iter().any(|beginning| rest.starts_with(beginning))
+        || rest.ends_with("_OPTS")
+        || rest.ends_with("CLUSTER_ID")
+        || endings.any(|ending| is_of_a_service(ending, value.as_ref()));
+    let name = rest.to_ascii_lowercase().replace("___", "-").replace('_', ".").replace("..", "_");
+    (!is_other && !value.trim().is_empty()).then(|| Given {
+        name,
+        value: value.to_string(),
+        origin: Origin::Variable(variable.to_string()),
+    })
+}
+
+fn cluster_id(variables: &BTreeMap<String, String>) -> Option<Given> {
+    ["KAFKA_KRAFT_CLUSTER_ID", "KAFKA_CLUSTER_ID", "CLUSTER_ID"].into_iter().find_map(|variable| {
+        let value = variables.get(variable).filter(|id| !id.is_empty())?.clone();
+        Some(Given { name: CLUSTER_ID.into(), value, origin: Origin::Variable(variable.into()) })
+    })
+}
+
+/// Refuses a start if Bitnami's switch forbids listeners without encryption.
+fn allow_plaintext(variables: &BTreeMap<String, String>) -> Result<(), String> {
+    match variables.get("ALLOW_PLAINTEXT_LISTENER") {
+        Some(value) if ["no", "false", "0"].contains(&value.to_ascii_lowercase().as_str()) => Err(format!(
+            "ALLOW_PLAINTEXT_LISTENER={value}: this version has only PLAINTEXT listeners. Set it to yes to start with them"
+        )),
+        _ => Ok(()),
+    }
+}
+
+/// Returns whether setting the config `name` would take away the effect of `other`.
+fn would_override(name: &str, other: &str) -> bool {
+    name == other
+        || OUTRANKS.contains(&(name, other))
+        || broker_def(name).is_some_and(|def| def.synonyms.iter().any(|synonym| synonym.name == other))
+}

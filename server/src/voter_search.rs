@@ -1,0 +1,86 @@
+//! Finds the ids of the voters in `controller.quorum.bootstrap.servers`. They are kept in the data directory, so that
+//! only the first start of a node needs all voters.
+
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use quipu_core::config::value::words;
+use quipu_core::ids::BrokerId;
+use quipu_net::peer::discovery::Discovery;
+use tracing::warn;
+
+use crate::disk::sync_directory;
+use crate::listeners::Endpoint;
+
+/// The file with the result of the last search, as a list of `id@host:port`.
+const FILE: &str = "voter-addresses";
+/// The pause between two rounds of questions.
+const PAUSE: Duration = Duration::from_millis(100);
+/// How often the log names the voters that are missing.
+const REMINDER: Duration = Duration::from_secs(10);
+
+/// The voters to look for.
+#[derive(Debug)]
+pub(crate) struct VoterSearch {
+    pub(crate) node: BrokerId,
+    /// The address at which others ask this node.
+    pub(crate) listen: Endpoint,
+    pub(crate) servers: Vec<Endpoint>,
+    pub(crate) data_dir: PathBuf,
+}
+
+impl VoterSearch {
+    /// Asks until every id is known. Returns the voters as a list of `id@host:port`.
+    pub(crate) async fn run(&self, discovery: &Discovery) -> String {
+        let addresses: Vec<(&str, u16)> = self.servers.iter().map(|at| (at.host.as_str(), at.port)).collect();
+        let stored = fs::read_to_string(self.data_dir.join(FILE)).unwrap_or_default();
+        let known = |at: &Endpoint| {
+            words(&stored).find(|voter| voter.ends_with(&format!("@{at}"))).map(str::to_string)
+        };
+        let mut voters: Vec<Option<String>> = self.servers.iter().map(known).collect();
+        let mut reminder = Instant::now() + Duration::from_secs(1);
+        loop {
+            let mut missing = Vec::new();
+            for ((answer, at), voter) in
+                discovery.ask(&addresses).await.into_iter().zip(&self.servers).zip(&mut voters)
+            {
+                match answer {
+                    Ok(id) => *voter = Some(format!("{id}@{at}")),
+                    Err(why) if voter.is_none() => missing.push(format!("{at} ({why})")),
+                    Err(_) => {}
+                }
+            }
+            if missing.is_empty() {
+                return voters.into_iter().flatten().collect::<Vec<_>>().join(",");
+            }
+            if Instant::now() >= reminder {
+                reminder += REMINDER;
+                warn!(
+                    "waiting for {}: a first start asks each of controller.quorum.bootstrap.servers for its id. Start \
+                     them, or name the ids in controller.quorum.voters",
+                    missing.join(", ")
+                );
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+}
+
+/// Stores the result of a search. A failure, as on a full disk, only makes the next start search again.
+pub(crate) fn store(data_dir: &Path, voters: &str) {
+    let path = data_dir.join(FILE);
+    let write = || -> io::Result<()> {
+        let mut new = File::create(path.with_extension("new"))?;
+        new.write_all(voters.as_bytes())?;
+        new.sync_all()?;
+        fs::rename(path.with_extension("new"), &path)?;
+        sync_directory(data_dir).map_err(io::Error::other)
+    };
+    if !fs::read_to_string(&path).is_ok_and(|stored| stored == voters)
+        && let Err(e) = write()
+    {
+        warn!("cannot write {}: {e}; the next start needs all voters to run", path.display());
+    }
+}
