@@ -12,6 +12,7 @@ use quipu_core::ids::ConnId;
 use quipu_core::time::Instant;
 use quipu_core::wire;
 
+use crate::answers;
 use crate::outbox::{Next, Outbox, Written};
 use crate::rt::{Notify, WriteSide};
 use crate::shell::Shell;
@@ -70,7 +71,11 @@ impl Conn {
 
     /// Opens a slot for the response to a request. Returns its sequence number.
     pub(crate) fn open(&self, ask: Ask) -> u64 {
-        self.outbox().replies.open(ask)
+        let arrived = Instant(self.last_active.load(Relaxed));
+        if ask.silent {
+            self.shell.stats.by_api.handled(wire::ApiKey::Produce, self.shell.clock.mono().since(arrived));
+        }
+        self.outbox().replies.open(Ask { arrived: Some(arrived), ..ask })
     }
 
     /// Puts a response into its slot. Returns whether [`Conn::flush`] is needed.
@@ -151,16 +156,20 @@ impl Conn {
 
     /// Encodes the next responses, and applies their throttle time.
     pub(crate) fn gather(&self, outbox: &mut Outbox) -> Result<Next, End> {
-        let mut throttle_ms = 0;
-        let next = outbox
-            .gather(&mut throttle_ms)
-            .map_err(|error| End::Cut(format!("answering failed: {error}")))?;
-        self.throttle(throttle_ms);
-        Ok(next)
+        outbox
+            .gather(|ask, answer| self.sending(ask, answer))
+            .map_err(|error| End::Cut(format!("answering failed: {error}")))
+    }
+
+    /// Counts a response that is about to be sent, and applies its throttle time.
+    pub(crate) fn sending(&self, ask: &Ask, answer: &wire::Response) {
+        let took = ask.arrived.map(|arrived| self.shell.clock.mono().since(arrived));
+        self.shell.stats.by_api.answered(answer, took.unwrap_or_default());
+        self.throttle(answers::throttle_ms(answer));
     }
 
     /// Mutes the client for that long: the broker reads nothing from it, as a response has announced (KIP-219).
-    pub(crate) fn throttle(&self, ms: i32) {
+    fn throttle(&self, ms: i32) {
         if ms > 0 {
             let until = self.shell.clock.mono().after_ms(i64::from(ms));
             self.muted_until.fetch_max(until.0, Relaxed);

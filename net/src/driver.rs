@@ -4,8 +4,8 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, RwLock};
 
+use quipu_core::broker::Broker;
 use quipu_core::broker::door::{Effect, Input};
-use quipu_core::broker::{Broker, Status};
 use quipu_core::ids::{BrokerId, ConnId, LaneId, Mark};
 use quipu_core::peer::message::PeerMessage;
 use quipu_core::record::check::Rules;
@@ -206,9 +206,9 @@ impl Driver {
         self.conns.read().expect("no panic under this lock").values().cloned().collect()
     }
 
-    /// Returns the status of the machine.
-    pub(crate) fn status(&self) -> Status {
-        self.locked().broker.status()
+    /// Reads from the machine, under its lock.
+    pub(crate) fn read<T>(&self, read: impl FnOnce(&Broker) -> T) -> T {
+        read(&self.locked().broker)
     }
 }
 

@@ -211,7 +211,9 @@ impl<D: Disk> Worker<D> {
         let clock = &self.driver.shell.clock;
         let begun = clock.mono();
         let result = self.store.run(&mut self.ops);
-        self.pace.done(bytes, clock.mono().since(begun));
+        let took = clock.mono().since(begun);
+        self.driver.stats().syncs.add(took);
+        self.pace.done(bytes, took);
         if let Some(early) = self.store.early_sync() {
             self.driver.shell.spawner.spawn_blocking(move || early.run());
         }

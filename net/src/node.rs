@@ -24,6 +24,7 @@ use crate::driver::Driver;
 use crate::lane;
 use crate::limits::Limits;
 use crate::listener::Entrance;
+use crate::monitor::Monitor;
 use crate::peer::{Heard, LinkStatus, PeerLimits, PeerOptions, Peers};
 use crate::phase::Phase;
 use crate::rt::{self, Either, Listener};
@@ -309,6 +310,11 @@ impl Node {
         &self.local
     }
 
+    /// Returns a handle for metrics and health checks.
+    pub fn monitor(&self) -> Monitor {
+        Monitor(Arc::clone(&self.driver))
+    }
+
     /// Returns the counters of the node.
     pub fn stats(&self) -> Arc<Stats> {
         Arc::clone(&self.driver.shell.stats)
@@ -316,7 +322,7 @@ impl Node {
 
     /// Returns the status of the machine. Takes its lock for a moment.
     pub fn status(&self) -> Status {
-        self.driver.status()
+        self.driver.read(Broker::status)
     }
 
     /// Returns the current phase of the node.

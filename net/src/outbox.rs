@@ -8,7 +8,6 @@ use quipu_core::exchange::records;
 use quipu_core::exchange::replies::{Ask, Replies};
 use quipu_core::wire;
 
-use crate::answers;
 use crate::read_ahead::Ahead;
 use crate::rt::WriteSide;
 
@@ -70,9 +69,11 @@ impl Outbox {
         }
     }
 
-    /// Encodes the next responses until there is enough for one write. Raises `throttle_ms` to the longest throttle
-    /// time among them.
-    pub(crate) fn gather(&mut self, throttle_ms: &mut i32) -> Result<Next, wire::WireError> {
+    /// Encodes the next responses until there is enough for one write. Calls `sending` with each.
+    pub(crate) fn gather(
+        &mut self,
+        mut sending: impl FnMut(&Ask, &wire::Response),
+    ) -> Result<Next, wire::WireError> {
         while let Some(answer) = self.replies.front() {
             if self.ready_bytes >= GATHER_BYTES {
                 return Ok(Next::More);
@@ -81,7 +82,7 @@ impl Outbox {
                 return Ok(Next::OnDisk);
             }
             let (ask, answer) = self.replies.pop().expect("there is an answer");
-            *throttle_ms = answers::throttle_ms(&answer).max(*throttle_ms);
+            sending(&ask, &answer);
             self.encode(ask, &answer)?;
         }
         Ok(Next::Nothing)
@@ -193,6 +194,7 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
+    use crate::answers;
     use crate::budget::Budget;
     use quipu_core::ids::LogRange;
     use quipu_core::ids::{LogId, Offset};
@@ -203,15 +205,18 @@ mod tests {
     #[test]
     fn throttling_response_is_sent_at_once_with_the_throttle_time() {
         let mut outbox = Outbox::of(None);
-        let ask = Ask { version: 4, correlation: 1, bytes: 0, fetch: false, silent: false };
+        let ask = Ask { version: 4, correlation: 1, ..Ask::default() };
         for throttle_time_ms in [0, 700, 200] {
             let seq = outbox.replies.open(ask);
             let answer = HeartbeatResponse { throttle_time_ms, ..Default::default() };
             outbox.replies.complete(seq, answer.into());
         }
-        let mut throttle_ms = 0;
-        assert_eq!(outbox.gather(&mut throttle_ms), Ok(Next::Nothing));
-        assert_eq!((outbox.replies.in_progress().0, throttle_ms), (0, 700), "the longest of them");
+        let mut throttle_ms = Vec::new();
+        assert_eq!(
+            outbox.gather(|_, answer| throttle_ms.push(answers::throttle_ms(answer))),
+            Ok(Next::Nothing)
+        );
+        assert_eq!((outbox.replies.in_progress().0, throttle_ms), (0, vec![0, 700, 200]));
         assert_eq!(outbox.ready_bytes(), 3 * 16, "all three are ready to be written");
     }
     #[test]

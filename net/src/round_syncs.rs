@@ -78,7 +78,9 @@ impl<D: Disk> RoundSyncs<D> {
             };
             drop(waiting);
             add(&driver.stats().rounds, 1);
+            let begun = driver.shell.clock.mono();
             let result = written.and_then(WrittenRound::sync);
+            driver.stats().syncs.add(driver.shell.clock.mono().since(begun));
             lane.done(driver, result, bytes)?;
         }
     }

@@ -2,9 +2,16 @@
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-/// Counters since the start, and gauges. Written and read without locks.
+use crate::histogram::Histogram;
+use crate::request_metrics::RequestMetrics;
+
+/// Counters since the start, and gauges. Written and read without the machine's lock.
 #[derive(Debug, Default)]
 pub struct Stats {
+    /// The requests by API and topic.
+    pub by_api: RequestMetrics,
+    /// The time that each round of the lane took to become durable.
+    pub syncs: Histogram,
     pub(crate) connections_accepted: AtomicU64,
     pub(crate) connections_open: AtomicU64,
     pub(crate) connections_refused: AtomicU64,

@@ -10,7 +10,6 @@ use quipu_core::ids::Offset;
 use quipu_core::storage::error::ReadError;
 use quipu_core::wire;
 
-use crate::answers;
 use crate::budget::Taken;
 use crate::conn::{Conn, End};
 use crate::outbox::{self, Next};
@@ -121,7 +120,7 @@ async fn read_records(
             (next, taken)
         }
     };
-    conn.throttle(answers::throttle_ms(&answer));
+    conn.sending(&ask, &answer);
     let mut outbox = conn.outbox();
     outbox.encode(ask, &answer).map_err(|error| End::Cut(format!("answering failed: {error}")))?;
     if let Some((asked, next)) = asked.zip(next) {

@@ -14,6 +14,8 @@ pub(crate) struct Banner<'a> {
     pub(crate) listeners: &'a [(String, String)],
     /// The address that other brokers connect to.
     pub(crate) peers: Option<String>,
+    /// The address of the HTTP endpoint.
+    pub(crate) http: Option<String>,
     pub(crate) data_dir: &'a Path,
     /// When records count as stored.
     pub(crate) durability: Durability,
@@ -36,6 +38,9 @@ impl Banner<'_> {
         }
         if let Some(peers) = &self.peers {
             line("peers", peers);
+        }
+        if let Some(http) = &self.http {
+            line("http", http);
         }
         line("data", &self.data_dir.display().to_string());
         line("durability", durability(self.durability));
@@ -64,6 +69,7 @@ mod tests {
             node_id: 1,
             listeners: &listeners,
             peers: Some("127.0.0.1:19092".to_string()),
+            http: None,
             data_dir: Path::new("/data"),
             durability: Durability::Synced,
         };

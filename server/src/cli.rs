@@ -13,10 +13,10 @@ mod health;
 mod lines;
 mod moment;
 mod names;
-mod offsets;
+pub(crate) mod offsets;
 mod produce;
 mod reassign;
-mod remote;
+pub(crate) mod remote;
 mod reports;
 mod reset;
 mod shape;
@@ -61,7 +61,8 @@ pub(crate) enum Command {
 #[derive(Args, Debug, Default)]
 #[command(
     after_help = "Every broker config of Kafka can be set: with --set, in the file, or in the environment, where \
-                        log.retention.ms is QUIPU_LOG_RETENTION_MS. Quipu's own begin with quipu."
+                        log.retention.ms is QUIPU_LOG_RETENTION_MS. Quipu's own begin with quipu. The variables of \
+                        Kafka's images (KAFKA_*, KAFKA_CFG_*) apply where nothing else sets a config."
 )]
 pub(crate) struct ServeArgs {
     /// The data directory, created if it is missing [default: ./quipu-data] [env: QUIPU_DATA_DIR]
@@ -93,6 +94,10 @@ pub(crate) struct ServeArgs {
     /// [default: this broker alone] [env: QUIPU_VOTERS]
     #[arg(long, value_name = "ID@HOST:PORT,...")]
     pub(crate) voters: Option<String>,
+
+    /// The address for /metrics, /health/live and /health/ready [default: none] [env: QUIPU_HTTP_LISTEN]
+    #[arg(long, value_name = "HOST:PORT")]
+    pub(crate) http_listen: Option<String>,
 
     /// Start without a usable recovery point: read every log in full, and truncate it at an invalid batch in its last
     /// segment

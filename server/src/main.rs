@@ -9,6 +9,7 @@ mod disk;
 mod home;
 mod listeners;
 mod logs;
+mod monitoring;
 mod plan;
 #[cfg(test)]
 mod scratch;

@@ -15,7 +15,7 @@ use quipu_core::config::value::words;
 use quipu_core::config::{BrokerConfig, Settings};
 
 use crate::cli::ServeArgs;
-use crate::listeners::Endpoint;
+use crate::listeners::{Endpoint, is_bare};
 use crate::settings::kafka_environment::KafkaEnvironment;
 use crate::settings::{Given, Origin, from_environment, from_file, from_sets, merge, resolve};
 use crate::voter_search::VoterSearch;
@@ -24,6 +24,9 @@ use kraft::Quorum;
 
 /// The variable that the container image sets.
 pub(crate) const CONTAINER: &str = "QUIPU_CONTAINER";
+
+const NO_ZOOKEEPER: &str = "zookeeper.connect is ignored, and this broker is a cluster of its own: it shares no \
+    topics with other brokers. To form one cluster, give all of them the same controller.quorum.voters";
 
 /// The checked settings of a broker.
 #[derive(Debug)]
@@ -35,6 +38,8 @@ pub(crate) struct Plan {
     pub(crate) listeners: Vec<Door>,
     /// The address that other brokers connect to, if there are any.
     pub(crate) peer_listen: Option<Endpoint>,
+    /// The address of the HTTP endpoint.
+    pub(crate) http_listen: Option<Endpoint>,
     /// The options for this start only.
     pub(crate) start: StartOptions,
 }
@@ -50,6 +55,7 @@ pub(crate) struct Draft {
     /// What the operator may not expect, one line each.
     pub(crate) warnings: Vec<String>,
     start: StartOptions,
+    in_container: bool,
 }
 
 impl Draft {
@@ -71,15 +77,12 @@ impl Draft {
         layers.insert(0, kafkas.settings.clone());
         resolve(&mut layers, &variables)?;
         let mut settings = merge(&layers)?;
-        let search = complete(&mut settings, &kafkas, variables.contains_key(CONTAINER)).map_err(one)?;
+        let in_container = variables.contains_key(CONTAINER);
+        let search = complete(&mut settings, &kafkas, in_container).map_err(one)?;
         let mut warnings = kafkas.ignored;
         let is_alone = search.is_none() && BrokerConfig::new(settings.clone()).is_alone();
         if is_alone && layers.iter().flatten().any(|given| given.name == "zookeeper.connect") {
-            warnings.push(format!(
-                "zookeeper.connect is ignored, and this broker is a cluster of its own: it shares no topics with other \
-                 brokers. To form one cluster, give all of them the same {}",
-                kraft::VOTERS
-            ));
+            warnings.push(NO_ZOOKEEPER.to_string());
         }
         if is_alone && args.recover_quorum {
             return Err(one(
@@ -87,13 +90,8 @@ impl Draft {
             ));
         }
         let start = StartOptions { new_cluster: args.new_cluster, recover_quorum: args.recover_quorum };
-        Ok(Draft {
-            without_effect: effect::without_effect(&settings, &layers),
-            settings,
-            search,
-            warnings,
-            start,
-        })
+        let without_effect = effect::without_effect(&settings, &layers, is_alone);
+        Ok(Draft { settings, search, without_effect, warnings, start, in_container })
     }
 
     /// Checks the settings and returns the plan. `found` is the result of the search, as a list of `id@host:port`.
@@ -101,7 +99,10 @@ impl Draft {
         if let Some(voters) = found {
             kraft::adopt(&mut self.settings, voters).map_err(|why| vec![why])?;
         }
-        Ok(Plan { start: self.start, ..Plan::of(self.settings)? })
+        let http = self.settings.get("quipu.http.listen").or(self.in_container.then_some(container::HTTP));
+        let http_listen =
+            http.filter(|at| !at.is_empty()).map(http_endpoint).transpose().map_err(|why| vec![why])?;
+        Ok(Plan { start: self.start, http_listen, ..Plan::of(self.settings)? })
     }
 }
 
@@ -147,11 +148,27 @@ impl Plan {
         match (data_dir, listeners, peer_listen) {
             (Ok(data_dir), Ok(listeners), Ok(peer_listen)) if wrong.is_empty() => {
                 let config = BrokerConfig::new(doors::spelled_out(config.settings(), &listeners));
-                Ok(Plan { config, data_dir, listeners, peer_listen, start: StartOptions::default() })
+                Ok(Plan {
+                    config,
+                    data_dir,
+                    listeners,
+                    peer_listen,
+                    http_listen: None,
+                    start: StartOptions::default(),
+                })
             }
             _ => Err(wrong),
         }
     }
+}
+
+fn http_endpoint(address: &str) -> Result<Endpoint, String> {
+    let parsed = if is_bare(address) {
+        Err(format!("'{address}' has no port; write {address}:9404"))
+    } else {
+        Endpoint::parse(address)
+    };
+    parsed.map_err(|why| format!("quipu.http.listen (--http-listen): {why}"))
 }
 
 /// Returns the flags that set a config.
@@ -167,6 +184,7 @@ fn flags(args: &ServeArgs) -> Result<Vec<Given>, String> {
         ("--node-id", "node.id", args.node_id.map(|id| id.to_string())),
         ("--peer-listen", "quipu.peer.listen", args.peer_listen.clone()),
         ("--peer-advertise", "quipu.peer.advertised", args.peer_advertise.clone()),
+        ("--http-listen", "quipu.http.listen", args.http_listen.clone()),
         ("--voters", "quipu.voters", args.voters.clone()),
     ];
     let given = all.into_iter().filter_map(|(flag, name, value)| {

@@ -25,6 +25,7 @@ use crate::disk::RealDisk;
 use crate::home::{Guard, GuardedDisk, Home};
 use crate::listeners::Endpoint;
 use crate::logs;
+use crate::monitoring::Monitoring;
 use crate::plan::doors::Door;
 use crate::plan::{Draft, Plan};
 use crate::signals::{Asked, Signals};
@@ -104,6 +105,7 @@ fn start(
         Home::in_use(&plan.data_dir).into_iter().chain([cannot_start(&e)]).collect::<Vec<_>>()
     })?;
     Home::check_broker(&plan.data_dir, plan.config.node_id.0).map_err(one)?;
+    let monitoring = Monitoring::start(plan).map_err(one)?;
     let held = Home::hold(&plan.data_dir).map_err(one)?;
     let (store, found) = open(plan, &held, args.rescan, descriptors).map_err(one)?;
     tell_what_was_found(&found);
@@ -117,7 +119,8 @@ fn start(
             let signals = signals.map_or_else(Signals::listen, Ok)?;
             let signals = if args.stop_at_eof { signals.with_input() } else { signals };
             let node = Node::start_at(ports, options, store, found).await.map_err(|e| cannot_start(&e))?;
-            live(plan, &held, node, signals).await
+            let http = monitoring.map(|monitoring| monitoring.watch(plan, &node)).transpose()?;
+            live(plan, &held, (node, http), signals).await
         })
         .map_err(one)
 }
@@ -156,7 +159,12 @@ fn node_options(plan: &Plan, descriptors: Descriptors) -> Result<NodeOptions, St
     Ok(NodeOptions { config: plan.config.clone(), start: plan.start, seed, listeners, limits, peer_listen })
 }
 
-async fn live(plan: &Plan, held: &Home, node: Node, mut signals: Signals) -> Result<(), String> {
+async fn live(
+    plan: &Plan,
+    held: &Home,
+    (node, http): (Node, Option<SocketAddr>),
+    mut signals: Signals,
+) -> Result<(), String> {
     if let Some(at) = node.peer_addr() {
         let voters: Vec<String> = plan.config.voters.keys().map(ToString::to_string).collect();
         info!(
@@ -172,7 +180,7 @@ async fn live(plan: &Plan, held: &Home, node: Node, mut signals: Signals) -> Res
             phase = node.ready(), if !is_greeted => {
                 is_greeted = true;
                 if phase == Phase::Ready {
-                    greet(plan, held, &node);
+                    greet(plan, held, &node, http);
                 }
             }
             asked = signals.next() => {
@@ -212,7 +220,7 @@ fn tell_what_was_found(found: &Recovered) {
     }
 }
 
-fn greet(plan: &Plan, held: &Home, node: &Node) {
+fn greet(plan: &Plan, held: &Home, node: &Node, http: Option<SocketAddr>) {
     let doors = plan.listeners.iter().zip(node.local_addrs());
     let listeners: Vec<(String, String)> = doors.map(|(door, local)| shown(door, *local)).collect();
     let cluster_id = node.status().cluster_id.expect("a broker that answers clients belongs to a cluster");
@@ -221,6 +229,7 @@ fn greet(plan: &Plan, held: &Home, node: &Node) {
         node_id: plan.config.node_id.0,
         listeners: &listeners,
         peers: node.peer_addr().map(|at| at.to_string()),
+        http: http.map(|at| at.to_string()),
         data_dir: held.path(),
         durability: plan.config.durability,
     };

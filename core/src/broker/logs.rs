@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use crate::broker::counters::Counters;
 use crate::broker::door::Caller;
 use crate::broker::partitions::compaction_state::Compactions;
 use crate::broker::partitions::damaged_logs::DamagedLogs;
@@ -43,6 +44,7 @@ pub(crate) struct Logs {
     pub(crate) touched: BTreeSet<LogId>,
     /// The partitions led here that may have something new for their followers.
     pub(crate) news: Vec<LogId>,
+    pub(crate) counters: Counters,
     pub(crate) space: DiskSpace,
     /// True if the metadata log has changed since the quorum last looked at it.
     pub(crate) metadata_changed: bool,
@@ -74,6 +76,7 @@ impl Logs {
             moved: BTreeSet::new(),
             touched: BTreeSet::new(),
             news: Vec::new(),
+            counters: Counters::default(),
             space: DiskSpace::new(found.space),
             metadata_changed: false,
             answers: VecDeque::new(),

@@ -74,6 +74,8 @@ pub struct BrokerConfig {
     pub durability: Durability,
     /// `quipu.validate.records`.
     pub validation: Validation,
+    /// `quipu.metrics.max.series`.
+    pub metrics_series: usize,
     /// `quipu.hot.tail.bytes`.
     pub hot_tail_bytes: u64,
     /// `quipu.disk.reserve.bytes`: if less disk space is free, produce requests are refused.
@@ -178,11 +180,7 @@ impl BrokerConfig {
             fetch_max_bytes: s.number("fetch.max.bytes"),
             fetch_session_slots: s.number("max.incremental.fetch.session.cache.slots"),
             partitions_per_page: s.number("max.request.partition.size.limit"),
-            quorum: QuorumConfig {
-                election_timeout_ms: s.number("controller.quorum.election.timeout.ms"),
-                fetch_timeout_ms: s.number("controller.quorum.fetch.timeout.ms"),
-                request_timeout_ms: s.number("controller.quorum.request.timeout.ms"),
-            },
+            quorum: QuorumConfig::new(s),
             voters,
             cluster: ClusterConfig::new(s),
             groups: GroupSettings::new(s),
@@ -191,6 +189,7 @@ impl BrokerConfig {
             limits: Limits::new(s),
             durability: Durability::of(&s.text("quipu.durability")),
             validation: Validation::of(&s.text("quipu.validate.records")),
+            metrics_series: s.number("quipu.metrics.max.series"),
             hot_tail_bytes: s.number("quipu.hot.tail.bytes"),
             disk_reserve_bytes: s.number("quipu.disk.reserve.bytes"),
             settings: Arc::new(settings),
@@ -256,6 +255,16 @@ impl BrokerConfig {
     /// Returns the configs of a topic without overrides.
     pub fn topic_defaults(&self) -> &TopicConfig {
         &self.topics
+    }
+}
+
+impl QuorumConfig {
+    fn new(s: &Settings) -> QuorumConfig {
+        QuorumConfig {
+            election_timeout_ms: s.number("controller.quorum.election.timeout.ms"),
+            fetch_timeout_ms: s.number("controller.quorum.fetch.timeout.ms"),
+            request_timeout_ms: s.number("controller.quorum.request.timeout.ms"),
+        }
     }
 }
 

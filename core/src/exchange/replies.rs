@@ -2,10 +2,11 @@
 
 use std::collections::VecDeque;
 
+use crate::time::Instant;
 use crate::wire::Response;
 
 /// The data of a request that is needed to write its response.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Ask {
     /// The version of the response.
     pub version: i16,
@@ -17,6 +18,8 @@ pub struct Ask {
     pub fetch: bool,
     /// Whether the request gets no response: a produce request with acks=0.
     pub silent: bool,
+    /// When the request arrived, if the shell measures that.
+    pub arrived: Option<Instant>,
 }
 
 #[derive(Debug)]
@@ -126,7 +129,7 @@ mod tests {
     use crate::wire::messages::heartbeat::HeartbeatResponse;
 
     fn ask(correlation: i32, silent: bool) -> Ask {
-        Ask { version: 0, correlation, bytes: 10, fetch: false, silent }
+        Ask { version: 0, correlation, bytes: 10, silent, ..Ask::default() }
     }
 
     fn answer() -> Response {

@@ -73,7 +73,7 @@ pub fn decode(frame: &Bytes, bytes: usize) -> Result<Decoded, Unreadable> {
     let (header, request) = match wire::decode_request(frame) {
         Ok(decoded) => decoded,
         Err(Unreadable::ApiVersions { correlation_id, .. }) => {
-            let ask = Ask { version: 0, correlation: correlation_id, bytes, fetch: false, silent: false };
+            let ask = Ask { version: 0, correlation: correlation_id, bytes, ..Ask::default() };
             let dialect = Dialect::of(ApiKey::ApiVersions, 0);
             return Ok(Decoded { ask, client_id: String::new(), dialect, asked: RequestKind::Unsupported });
         }
@@ -85,6 +85,7 @@ pub fn decode(frame: &Bytes, bytes: usize) -> Result<Decoded, Unreadable> {
         bytes,
         fetch: header.api_key == ApiKey::Fetch,
         silent: matches!(&request, wire::Request::Produce(produce) if produce.acks == 0),
+        arrived: None,
     };
     let dialect = Dialect::of(header.api_key, header.version);
     let asked = match request {

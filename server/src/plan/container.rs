@@ -15,6 +15,8 @@ const DIRECTORIES: [&str; 6] = [
     OWN,
 ];
 const OWN: &str = "/var/lib/quipu";
+/// The HTTP endpoint, at the usual port of the JMX exporter.
+pub(super) const HTTP: &str = ":9404";
 
 /// Sets the listeners and the data directory, unless they are set.
 pub(super) fn add_defaults(settings: &mut Settings) -> Result<(), String> {

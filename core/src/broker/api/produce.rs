@@ -134,11 +134,17 @@ impl Logs {
         terms: Terms<'_>,
         batch: Result<Batch, Refused>,
     ) -> Result<Verdict, Refused> {
-        match (batch, terms.refusal) {
+        let judged = match (batch, terms.refusal) {
             (Ok(batch), _) => Ok(self.judge(cluster, turn, place, terms, batch)),
             (Err(_), Some(refusal)) => Ok(Err(refusal.clone())),
             (Err(refused), None) => Err(refused),
+        };
+        if !matches!(judged, Ok(Ok(_)))
+            && let Some(topic) = cluster.image().topic(place.1)
+        {
+            self.counters.produced.entry(topic.id).or_default().refused += 1;
         }
+        judged
     }
 
     /// Appends a batch or refuses it. Remembers the sequence number of a batch that was refused with a retriable error:
@@ -213,6 +219,10 @@ impl Logs {
             return Ok((log, placed));
         }
         let appended_at = appended_at(batch.header(), batch.header().max_timestamp);
+        let counted = self.counters.produced.entry(log.topic).or_default();
+        counted.batches += 1;
+        counted.records += batch.header().count as u64;
+        counted.bytes += batch.size() as u64;
         let appended = self.append(cluster, turn, log, batch);
         Ok((log, Placed { base: appended.base, end: appended.end, appended_at }))
     }

@@ -45,7 +45,7 @@ pub(crate) struct Member {
     /// The run that was unregistered while it was running.
     taken_out: Option<Incarnation>,
     /// The last logged reason why this broker could not register.
-    refused: String,
+    pub(crate) refused: String,
     /// The brokers whose addresses refuse connections and that have sent nothing since.
     pub(crate) absent: BTreeSet<BrokerId>,
     /// The last leader of the metadata quorum other than this broker, and when its last message arrived.

@@ -175,6 +175,7 @@ impl Broker {
         for log in self.logs.logs_of(id) {
             name = self.remove_log(turn, log, "the topic has been deleted").unwrap_or_default();
         }
+        self.logs.counters.produced.remove(&id);
         if self.cluster.topic_configs.remove(&id).is_some() {
             self.cluster.rules_stale = true;
         }

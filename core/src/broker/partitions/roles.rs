@@ -87,7 +87,24 @@ impl Broker {
             let name = self.cluster.image().topic_by_id(log.topic).map(|t| t.name.clone());
             return self.make_log(turn, log, name.unwrap_or_default());
         }
+        self.count_changes(log, &state);
         self.take_role(turn, log, &state);
+    }
+
+    /// Counts how the new state of a partition that this broker leads differs from the one that it has acted on.
+    fn count_changes(&mut self, log: LogId, state: &PartitionState) {
+        let Some(partition) =
+            self.logs.partitions.get(&log).filter(|_| state.leader == Some(self.cluster.me))
+        else {
+            return;
+        };
+        let changes = &mut self.logs.counters.changes;
+        if let Role::Leads(leading) = &partition.role {
+            changes.isr_shrinks += u64::from(state.isr.len() < leading.isr().len());
+            changes.isr_expands += u64::from(state.isr.len() > leading.isr().len());
+        }
+        let is_unclean = self.cluster.image().unclean_election(log) == Some(state.leader_epoch);
+        changes.unclean_elections += u64::from(is_unclean && partition.epoch < state.leader_epoch);
     }
 
     /// Takes the role that the metadata gives this broker in a partition that it has.

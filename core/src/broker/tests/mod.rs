@@ -23,6 +23,7 @@ mod full_disks;
 mod gaps;
 mod groups;
 mod in_sync;
+mod metrics;
 mod moving;
 mod observers;
 mod peer_links;

@@ -1,0 +1,176 @@
+//! The state of the broker for metrics and health checks. Lists come in pages, so that no call takes long in a large
+//! cluster.
+
+use std::sync::Arc;
+
+use crate::broker::Broker;
+pub use crate::broker::counters::{Produced, ReplicaChanges};
+use crate::broker::view::QuorumView;
+use crate::cluster::partition::PartitionState;
+use crate::group::{GroupCursor, GroupOffsets};
+use crate::ids::{BrokerId, LogId, Offset, TopicId};
+
+/// The figures of the broker as a whole.
+#[derive(Clone, Debug)]
+pub struct Summary {
+    /// This broker.
+    pub id: BrokerId,
+    /// The metadata quorum, once the broker has joined it.
+    pub quorum: Option<QuorumView>,
+    /// The high watermark and the log end offset of the metadata log.
+    pub metadata: (Offset, Offset),
+    /// Whether this run of the broker is registered and not fenced.
+    pub takes_part: bool,
+    /// Why the cluster has refused to register this broker. Empty if it has not.
+    pub refusal: String,
+    /// The brokers that are not fenced, without dedicated controllers.
+    pub active_brokers: usize,
+    /// The fenced brokers.
+    pub fenced_brokers: usize,
+    /// Changes of the partitions that this broker leads.
+    pub changes: ReplicaChanges,
+    /// The memory of the newest records, in bytes.
+    pub tail_bytes: usize,
+    /// The free and the total bytes of the disk.
+    pub disk: (u64, u64),
+}
+
+/// A topic of the cluster.
+#[derive(Debug)]
+pub struct TopicMetrics {
+    /// Its name.
+    pub name: String,
+    /// Its id.
+    pub id: TopicId,
+    /// What this broker has received for it.
+    pub produced: Produced,
+    /// Its `min.insync.replicas`.
+    pub min_in_sync: usize,
+}
+
+/// A partition of the cluster.
+#[derive(Clone, Debug)]
+pub struct PartitionMetrics {
+    /// Its topic.
+    pub topic: Arc<TopicMetrics>,
+    /// Its index.
+    pub index: i32,
+    /// Its leader.
+    pub leader: Option<BrokerId>,
+    /// Whether its first replica leads.
+    pub has_preferred_leader: bool,
+    /// The number of replicas, without those that a reassignment adds.
+    pub replicas: usize,
+    /// The number of in-sync replicas.
+    pub in_sync: usize,
+    /// The replica on this broker.
+    pub local: Option<ReplicaMetrics>,
+}
+
+/// A replica on this broker.
+#[derive(Clone, Copy, Debug)]
+pub struct ReplicaMetrics {
+    /// The log start offset.
+    pub start: Offset,
+    /// The high watermark.
+    pub high: Offset,
+    /// The log end offset.
+    pub end: Offset,
+    /// The size of its segments, in bytes.
+    pub bytes: u64,
+    /// Whether it is in the ISR.
+    pub is_in_sync: bool,
+    /// Whether a reassignment is adding it.
+    pub is_new: bool,
+    /// Whether it is offline, as after damage.
+    pub is_offline: bool,
+}
+
+impl Summary {
+    /// Returns whether this node is the active controller.
+    pub fn is_controller(&self) -> bool {
+        self.quorum.is_some_and(|quorum| quorum.leads)
+    }
+}
+
+impl PartitionMetrics {
+    /// Returns whether a replica is out of sync.
+    pub fn is_under_replicated(&self) -> bool {
+        self.in_sync < self.replicas
+    }
+
+    /// Returns how many replicas may leave the ISR before writes with acks=all are refused. It is negative if they are.
+    pub fn spare_replicas(&self) -> i64 {
+        self.in_sync as i64 - self.topic.min_in_sync.min(self.replicas) as i64
+    }
+}
+
+impl Broker {
+    /// Returns the figures of the broker as a whole.
+    pub fn summary(&self) -> Summary {
+        let brokers = self.image().brokers().values().filter(|node| !node.is_controller_only());
+        Summary {
+            id: self.cluster.me,
+            quorum: self.quorum(),
+            metadata: self.log(LogId::METADATA).map(|log| (log.high(), log.end())).unwrap_or_default(),
+            takes_part: self.cluster.is_alone() || self.cluster.takes_part(),
+            refusal: if self.cluster.is_registered() {
+                String::new()
+            } else {
+                self.cluster.member.refused.clone()
+            },
+            active_brokers: brokers.clone().filter(|broker| !broker.fenced).count(),
+            fenced_brokers: brokers.filter(|broker| broker.fenced).count(),
+            changes: self.logs.counters.changes,
+            tail_bytes: self.logs.tails.used(),
+            disk: (self.logs.space.free, self.logs.space.total),
+        }
+    }
+
+    /// Returns up to `most` partitions of the cluster that follow `after`, ordered by topic name and index.
+    pub fn partition_metrics(&self, after: Option<&PartitionMetrics>, most: usize) -> Vec<PartitionMetrics> {
+        let (first, next) = after.map_or(("", 0), |last| (&last.topic.name, last.index as usize + 1));
+        let all = self.image().topics_from(first).flat_map(|topic| {
+            let shared = Arc::new(TopicMetrics {
+                name: topic.name.clone(),
+                id: topic.id,
+                produced: self.logs.counters.produced.get(&topic.id).copied().unwrap_or_default(),
+                min_in_sync: self.cluster.topic_config(topic.id).min_insync_replicas as usize,
+            });
+            let states = topic.partitions.iter().enumerate().skip(if topic.name == first { next } else { 0 });
+            states.map(move |(index, state)| self.of_partition(&shared, index as i32, state))
+        });
+        all.take(most).collect()
+    }
+
+    /// Returns the next groups that this broker coordinates. See [`crate::group::Groups::offsets_page`].
+    pub fn group_offsets(&self, cursor: &mut GroupCursor, most: usize) -> Vec<GroupOffsets> {
+        self.coordinators.groups.offsets_page(cursor, most)
+    }
+
+    fn of_partition(
+        &self,
+        topic: &Arc<TopicMetrics>,
+        index: i32,
+        state: &PartitionState,
+    ) -> PartitionMetrics {
+        let replica = self.logs.partitions.get(&LogId { topic: topic.id, partition: index });
+        PartitionMetrics {
+            topic: Arc::clone(topic),
+            index,
+            leader: state.leader,
+            has_preferred_leader: state.leader.as_ref() == state.replicas.first(),
+            replicas: state.replicas.len() - state.adding.len(),
+            in_sync: state.isr.len(),
+            local: replica.map(|replica| ReplicaMetrics {
+                start: replica.log.start(),
+                high: replica.log.high(),
+                end: replica.log.end(),
+                bytes: replica.log.segments().bytes(),
+                is_in_sync: state.isr.contains(&self.cluster.me),
+                is_new: state.adding.contains(&self.cluster.me),
+                is_offline: replica.offline.is_some(),
+            }),
+        }
+    }
+}

@@ -1,0 +1,82 @@
+//! Reads the state of a running node for metrics and health checks. It copies one short page at a time out of the
+//! machine, and lets requests go first between two pages.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quipu_core::broker::metrics::{PartitionMetrics, Summary};
+use quipu_core::group::{GroupCursor, GroupOffsets};
+
+use crate::driver::Driver;
+use crate::peer::{PeerCounts, Peers};
+use crate::phase::Phase;
+use crate::rt;
+use crate::stats::Stats;
+
+/// The partitions or offsets of one page. Copying them takes some tens of microseconds.
+const PAGE: usize = 256;
+/// The pause between two pages. The lock is not fair: without a pause, this thread would get it again first.
+const PAUSE: Duration = Duration::from_micros(100);
+
+/// A handle for watching a node. Methods that read the machine block, so they are for threads outside of the runtime.
+#[derive(Clone)]
+pub struct Monitor(pub(crate) Arc<Driver>);
+
+impl Monitor {
+    /// Returns the phase of the node.
+    pub fn phase(&self) -> Phase {
+        self.0.phases.now()
+    }
+
+    /// Returns the counters of the shell.
+    pub fn stats(&self) -> &Stats {
+        self.0.stats()
+    }
+
+    /// Returns the counters of the links to other brokers.
+    pub fn peer_counts(&self) -> PeerCounts {
+        self.0.peers.get().map(Peers::counts).unwrap_or_default()
+    }
+
+    /// Returns the bytes of requests read and not yet answered.
+    pub fn queued_bytes(&self) -> usize {
+        self.0.shell.queued.taken()
+    }
+
+    /// Reads the figures of the machine as a whole.
+    pub fn summary(&self) -> Summary {
+        self.0.read(|broker| broker.summary())
+    }
+
+    /// Reads all partitions of the cluster, ordered by topic name and index.
+    pub fn partitions(&self) -> Vec<PartitionMetrics> {
+        let mut all = Vec::new();
+        loop {
+            let page = self.0.read(|broker| broker.partition_metrics(all.last(), PAGE));
+            if page.is_empty() {
+                return all;
+            }
+            all.extend(page);
+            rt::pause(PAUSE);
+        }
+    }
+
+    /// Reads the groups that this node coordinates, until about `most` groups and offsets are read.
+    pub fn groups(&self, most: usize) -> Vec<GroupOffsets> {
+        let (mut all, mut cursor) = (Vec::<GroupOffsets>::new(), GroupCursor::default());
+        for _ in 0..=most / PAGE {
+            let page = self.0.read(|broker| broker.group_offsets(&mut cursor, PAGE));
+            if page.is_empty() {
+                break;
+            }
+            for group in page {
+                match all.last_mut() {
+                    Some(last) if last.id == group.id => last.offsets.extend(group.offsets),
+                    _ => all.push(group),
+                }
+            }
+            rt::pause(PAUSE);
+        }
+        all
+    }
+}

@@ -1,0 +1,117 @@
+//! The offsets and the lag of the groups that this broker coordinates, with the names of kafka_exporter.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use quipu_client::{Address, ClientSettings, TopicPartition};
+use quipu_core::broker::metrics::PartitionMetrics;
+use quipu_core::group::GroupOffsets;
+use quipu_core::ids::{BrokerId, Offset};
+use quipu_net::client::Kafka;
+use tokio::task::JoinSet;
+
+use super::exposition::{Page, label};
+use crate::cli::offsets::{END, Question, offsets};
+use crate::cli::remote::Cluster;
+
+/// The longest wait for the leaders of partitions that are not on this broker.
+const PATIENCE: Duration = Duration::from_secs(2);
+
+/// A topic, a partition and the offset that a group has committed there.
+type Committed = (String, i32, Offset);
+/// The high watermarks by topic and partition.
+type Ends<'a> = BTreeMap<(&'a str, i32), Option<i64>>;
+
+/// Writes the metrics. A lag that is not known is left out, and so is a sum that would lack it.
+pub(super) async fn write(
+    page: &mut Page,
+    groups: &[GroupOffsets],
+    partitions: &[PartitionMetrics],
+    own: Option<&Address>,
+) {
+    let ends = ends(groups, partitions, own).await;
+    let members = groups.iter().map(|group| (label("consumergroup", &group.id), group.members));
+    page.gauge("kafka_consumergroup_members", "Members of a group.").each(members);
+    let lag = |(topic, index, offset): &Committed| Some((ends[&(topic.as_str(), *index)]? - offset.0).max(0));
+    write_offsets(page, groups, ("kafka_consumergroup_lag", "Records after the committed offset."), lag);
+    write_offsets(
+        page,
+        groups,
+        ("kafka_consumergroup_current_offset", "The committed offset."),
+        |(.., at)| Some(at.0),
+    );
+}
+
+/// Writes a value for each committed offset, after their sums by topic.
+fn write_offsets(
+    page: &mut Page,
+    groups: &[GroupOffsets],
+    (name, help): (&str, &str),
+    value: impl Fn(&Committed) -> Option<i64>,
+) {
+    let topics = || {
+        groups.iter().flat_map(|group| {
+            group.offsets.chunk_by(|a, b| a.0 == b.0).map(|of_topic| {
+                let labels =
+                    format!("{},{}", label("consumergroup", &group.id), label("topic", &of_topic[0].0));
+                (labels, of_topic.iter().filter(|(.., offset)| offset.0 >= 0))
+            })
+        })
+    };
+    let sums = topics().filter_map(|(labels, all)| {
+        Some((labels, all.map(|one| value(one).map(i128::from)).sum::<Option<i128>>()?))
+    });
+    page.gauge(&format!("{name}_sum"), "The sum over the partitions of a topic.").each(sums);
+    let mut family = page.gauge(name, help);
+    for (labels, all) in topics() {
+        family.each(all.filter_map(|one| Some((format!("{labels},partition=\"{}\"", one.1), value(one)?))));
+    }
+}
+
+/// Returns the high watermark of each partition with a committed offset: that of an in-sync replica here, or the leader's.
+async fn ends<'a>(
+    groups: &'a [GroupOffsets],
+    partitions: &'a [PartitionMetrics],
+    own: Option<&Address>,
+) -> Ends<'a> {
+    let mut ends: Ends = groups
+        .iter()
+        .flat_map(|group| &group.offsets)
+        .map(|(topic, index, _)| ((topic.as_str(), *index), None))
+        .collect();
+    let mut elsewhere: BTreeMap<BrokerId, Vec<Question>> = BTreeMap::new();
+    for partition in partitions {
+        let (topic, index) = (partition.topic.name.as_str(), partition.index);
+        let Some((end, leader)) = ends.get_mut(&(topic, index)).zip(partition.leader) else { continue };
+        match partition.local.filter(|own| own.is_in_sync) {
+            Some(own) => *end = Some(own.high.0),
+            None => {
+                elsewhere.entry(leader).or_default().push((TopicPartition::new(topic, index), leader, END))
+            }
+        }
+    }
+    if let Some(own) = own.filter(|_| !elsewhere.is_empty()) {
+        let found = ask_leaders(own, elsewhere).await;
+        for ((topic, index), end) in ends.iter_mut().filter(|(_, end)| end.is_none()) {
+            *end = found.get(&TopicPartition::new(*topic, *index)).copied();
+        }
+    }
+    ends
+}
+
+/// Asks all leaders at once, so that one that is down hides only its own partitions.
+async fn ask_leaders(
+    own: &Address,
+    questions: BTreeMap<BrokerId, Vec<Question>>,
+) -> BTreeMap<TopicPartition, i64> {
+    let usual = ClientSettings::new(vec![own.clone()]);
+    let (kafka, _events) =
+        Kafka::open(ClientSettings { client_id: "quipu-metrics".into(), auto_create_topics: false, ..usual });
+    let mut asked = JoinSet::new();
+    for of_leader in questions.into_values() {
+        let cluster = Cluster { kafka: kafka.clone(), timeout: PATIENCE };
+        asked.spawn(async move { offsets(&cluster, &of_leader).await.unwrap_or_default() });
+    }
+    let answers = asked.join_all().await.into_iter().flatten();
+    answers.filter_map(|(partition, end)| Some((partition, end.ok().filter(|end| *end >= 0)?))).collect()
+}

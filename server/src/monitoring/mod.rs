@@ -1,0 +1,82 @@
+//! The HTTP endpoint (`quipu.http.listen`): `/metrics`, `/health/live` and `/health/ready`.
+//!
+//! ```text
+//! machine ──short pages──► sampler thread ──health, metrics page──► HTTP thread ──► Prometheus, probes
+//! ```
+//!
+//! The HTTP thread never takes the machine's lock and shares no runtime with it, so it also answers for a broker that hangs.
+
+mod broker_metrics;
+mod exposition;
+mod group_metrics;
+mod health;
+mod http;
+mod sampler;
+mod topic_metrics;
+
+use std::net::{SocketAddr, TcpListener};
+use std::sync::Arc;
+
+use quipu_client::Address;
+use quipu_net::Node;
+use tokio::sync::mpsc;
+use tracing::warn;
+
+use crate::addresses;
+use crate::plan::{Plan, doors};
+use health::Health;
+use sampler::{Sampler, Scrape};
+
+/// The endpoint of a broker that has not started yet.
+pub(crate) struct Monitoring {
+    health: Arc<Health>,
+    scrapes: mpsc::Receiver<Scrape>,
+    address: SocketAddr,
+}
+
+impl Monitoring {
+    /// Starts to answer health checks, if the plan has an endpoint.
+    pub(crate) fn start(plan: &Plan) -> Result<Option<Monitoring>, String> {
+        let Some(endpoint) = &plan.http_listen else { return Ok(None) };
+        let failed = |e| {
+            format!(
+                "cannot serve HTTP at {endpoint}: {e}; choose another address with --http-listen (quipu.http.listen)"
+            )
+        };
+        let listener = match TcpListener::bind(addresses::of(endpoint)?[0]) {
+            Ok(listener) => listener,
+            // Containers on the host's network share the image's default port.
+            Err(e) if plan.config.settings().get("quipu.http.listen").is_none() => {
+                warn!("{}", failed(e));
+                return Ok(None);
+            }
+            Err(e) => return Err(failed(e)),
+        };
+        let (health, address) = (Arc::new(Health::default()), listener.local_addr().map_err(failed)?);
+        let (sender, scrapes) = mpsc::channel(http::CONNECTIONS);
+        let routes = http::Routes { health: Arc::clone(&health), scrapes: sender };
+        listener.set_nonblocking(true).map_err(failed)?;
+        on_thread("quipu-http", http::serve(listener, routes))?;
+        Ok(Some(Monitoring { health, scrapes, address }))
+    }
+
+    /// Begins to report on a node. Returns the address of the endpoint.
+    pub(crate) fn watch(self, plan: &Plan, node: &Node) -> Result<SocketAddr, String> {
+        let settings = plan.config.settings();
+        let own = node.local_addrs().get(doors::between_brokers(settings, &plan.listeners));
+        let own = own.map(|at| Address { host: at.ip().to_string(), port: at.port() });
+        self.health.watch(node.monitor());
+        let sampler = Sampler::new(node.monitor(), self.health, own, plan.config.metrics_series);
+        on_thread("quipu-metrics", sampler.run(self.scrapes))?;
+        Ok(self.address)
+    }
+}
+
+/// Runs a task on a thread and a runtime of its own, until the process ends.
+fn on_thread(name: &str, task: impl Future<Output = ()> + Send + 'static) -> Result<(), String> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let thread = runtime.and_then(|runtime| {
+        std::thread::Builder::new().name(name.into()).spawn(move || runtime.block_on(task))
+    });
+    thread.map(drop).map_err(|e| format!("cannot start threads: {e}"))
+}

@@ -1,0 +1,98 @@
+//! The thread that reads the broker's state: regularly for its health, and on demand for the metrics page.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use quipu_client::Address;
+use quipu_core::broker::metrics::PartitionMetrics;
+use quipu_net::Phase;
+use quipu_net::monitor::Monitor;
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::timeout;
+
+use super::broker_metrics::{self, RecentRequests};
+use super::exposition::Page;
+use super::health::Health;
+use super::{group_metrics, topic_metrics};
+
+/// A request for the metrics page.
+pub(super) type Scrape = oneshot::Sender<Bytes>;
+
+/// How often the health is read.
+const INTERVAL: Duration = Duration::from_millis(250);
+/// How long a page is served again. This bounds the work that scrapers can cause.
+const FRESH: Duration = Duration::from_secs(1);
+
+pub(super) struct Sampler {
+    node: Monitor,
+    health: Arc<Health>,
+    /// The listener through which other brokers are found.
+    own: Option<Address>,
+    most_series: usize,
+    recent: RecentRequests,
+    /// The replicas that have not caught up since the start. It stays 0 once it has reached that.
+    behind: Option<usize>,
+}
+
+impl Sampler {
+    pub(super) fn new(
+        node: Monitor,
+        health: Arc<Health>,
+        own: Option<Address>,
+        most_series: usize,
+    ) -> Sampler {
+        Sampler { recent: RecentRequests::new(&node), node, health, own, most_series, behind: None }
+    }
+
+    pub(super) async fn run(mut self, mut scrapes: mpsc::Receiver<Scrape>) {
+        let mut cached: Option<(Bytes, Instant)> = None;
+        let mut next_sample = Instant::now();
+        while self.node.phase() <= Phase::Stopping {
+            if Instant::now() >= next_sample {
+                self.sample();
+                next_sample = Instant::now() + INTERVAL;
+            }
+            let scrape = timeout(INTERVAL, scrapes.recv()).await;
+            cached.take_if(|(_, made)| made.elapsed() > FRESH);
+            match (scrape, &cached) {
+                (Ok(Some(scrape)), Some((page, _))) => drop(scrape.send(page.clone())),
+                (Ok(Some(scrape)), None) => {
+                    drop(scrape.send(cached.insert((self.page().await, Instant::now())).0.clone()))
+                }
+                (Ok(None), _) => return,
+                (Err(_), _) => {}
+            }
+        }
+    }
+
+    fn sample(&mut self) {
+        if self.behind != Some(0) && self.node.phase() == Phase::Ready {
+            self.behind =
+                Some(self.node.partitions().iter().filter(|partition| is_catching_up(partition)).count());
+        }
+        self.health.note(&self.node.summary(), self.behind);
+        self.recent.advance(&self.node);
+    }
+
+    /// Writes the metrics. The most detailed come last, and are the first to be left out.
+    async fn page(&self) -> Bytes {
+        let (summary, partitions) = (self.node.summary(), self.node.partitions());
+        let mut page = Page::default();
+        page.gauge("quipu_ready", "1 if /health/ready succeeds.")
+            .one(u8::from(self.health.why_not_ready().is_empty()));
+        broker_metrics::write(&mut page, &self.node, &summary, &partitions);
+        self.recent.write(&mut page, &self.node);
+        page.allow_only(self.most_series);
+        topic_metrics::write_topics(&mut page, &self.node, &summary, &partitions);
+        group_metrics::write(&mut page, &self.node.groups(self.most_series), &partitions, self.own.as_ref())
+            .await;
+        topic_metrics::write_partitions(&mut page, &summary, &partitions);
+        page.finish()
+    }
+}
+
+fn is_catching_up(partition: &PartitionMetrics) -> bool {
+    partition.leader.is_some()
+        && partition.local.is_some_and(|own| !(own.is_in_sync || own.is_new || own.is_offline))
+}
