@@ -7,6 +7,7 @@ mod cluster;
 mod cluster_view;
 mod consume;
 mod doctor;
+mod doctor_local;
 mod group;
 mod group_view;
 mod health;

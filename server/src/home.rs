@@ -125,7 +125,8 @@ impl Home {
         match field("node.id") {
             Some(id) if id != node_id.to_string() => Err(format!(
                 "the data directory {path} belongs to the broker with node.id {id}, not to node.id {node_id}; start this \
-                 broker with --node-id {id}, or choose another directory with --data-dir"
+                 broker with --node-id {id}, or choose another directory with --data-dir. If the volumes of two \
+                 containers are swapped, swap them back"
             )),
             _ => Ok(()),
         }

@@ -7,6 +7,10 @@ use super::doctor::Status;
 /// The setting for the address that clients connect to.
 const SETTING: &str = "advertised.listeners (quipu serve --advertise)";
 
+/// What to do about a broker that is down.
+pub(crate) const DOES_NOT_START: &str = "if a broker ends at its start, run `quipu doctor --local` with its settings \
+    and its volume: it finds swapped volumes and wrong permissions";
+
 fn whose(addr: &Address, broker: Option<i32>) -> String {
     match broker {
         Some(id) => format!("broker {id} sends clients to {addr}, but"),
@@ -53,6 +57,23 @@ pub(crate) fn another_cluster(addr: &Address, first: &str, other: &str) -> Strin
     format!(
         "{addr} belongs to another cluster ({other}) than the first address ({first}): clients would write to either. \
          Two brokers share an address, or one is advertised under the other's"
+    )
+}
+
+/// Describes two brokers that advertise the same address.
+pub(crate) fn shared_address(addr: &Address, broker: i32, other: i32) -> String {
+    format!(
+        "brokers {broker} and {other} both advertise {addr}, so clients reach only one of them. Give each its own host or \
+         published port in {SETTING}"
+    )
+}
+
+/// Describes an advertised address that leads to another broker.
+pub(crate) fn another_broker(addr: &Address, broker: i32) -> String {
+    format!(
+        "{} another broker answers there, so clients get NOT_LEADER_OR_FOLLOWER. Compare the published port of each \
+         broker with its {SETTING}",
+        whose(addr, Some(broker))
     )
 }
 

@@ -1,6 +1,7 @@
 //! `quipu doctor`: connects to every advertised address as a client would, and names the setting that is wrong.
 
 use std::net::ToSocketAddrs;
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use clap::Args;
@@ -10,16 +11,25 @@ use quipu_core::wire::messages::metadata::{MetadataResponse, MetadataResponseBro
 use quipu_net::client::{Kafka, dial};
 use serde_json::{Value, json};
 
-use super::advice;
 use super::cluster_view::ClusterView;
 use super::health::{Health, UNREACHABLE, configs};
 use super::remote::{Answer, Cluster, Failed, Format, Remote, put, words};
+use super::{advice, doctor_local, reports};
 
 /// Flags of `quipu doctor`.
 #[derive(Args, Debug)]
 pub(crate) struct DoctorArgs {
     #[command(flatten)]
     remote: Remote,
+
+    /// Check the settings and the data directory that `quipu serve` would use here, instead of a cluster; for a broker
+    /// that does not start
+    #[arg(long)]
+    local: bool,
+
+    /// The broker's config file, for --local
+    #[arg(long, value_name = "FILE", env = "QUIPU_CONFIG")]
+    config: Option<PathBuf>,
 }
 
 /// The result of a check.
@@ -51,6 +61,11 @@ impl DoctorArgs {
             findings: Vec::new(),
             bad: 0,
         };
+        if self.local {
+            exam.headline("this broker");
+            doctor_local::check(self.config, |status, check, text| exam.note(status, check, text));
+            return exam.verdict("the settings and the data directory fit together");
+        }
         let mut seen: Option<(Address, MetadataResponse)> = None;
         for addr in &self.remote.bootstrap {
             exam.headline(&format!("bootstrap server {addr}"));
@@ -68,7 +83,7 @@ impl DoctorArgs {
                 exam.broker(&from, broker, &metadata).await;
             }
         }
-        exam.verdict()
+        exam.verdict("everything a client needs works from here")
     }
 }
 
@@ -196,6 +211,9 @@ impl Examination {
         for finding in health.findings.into_iter().filter(|finding| finding.kind != UNREACHABLE) {
             self.note(if finding.bad { Status::Bad } else { Status::Warning }, finding.kind, finding.text);
         }
+        if view.silent.keys().any(|id| is_down(view, *id)) {
+            self.note(Status::Warning, "start", advice::DOES_NOT_START);
+        }
     }
 
     /// Checks the advertised address of a broker.
@@ -216,22 +234,31 @@ impl Examination {
                 return;
             }
         }
-        if addr == *from {
-            return self.note(Status::Good, "advertised", "the same address as above");
+        let is_twin = |other: &&MetadataResponseBroker| {
+            other.node_id != id && (&other.host, other.port) == (&broker.host, broker.port)
+        };
+        if let Some(twin) = cluster.brokers.iter().find(is_twin) {
+            return self.note(Status::Bad, "shared_address", advice::shared_address(&addr, id, twin.node_id));
         }
-        if let Some(metadata) = self.visit(&addr, Some(id)).await {
+        if addr == *from {
+            self.note(Status::Good, "advertised", "the same address as above");
+        } else {
+            let Some(metadata) = self.visit(&addr, Some(id)).await else { return };
             self.same_cluster(&addr, &metadata, Some(cluster));
+        }
+        if reports::is_another_broker(&addr, id, self.timeout).await {
+            self.note(Status::Bad, "another_broker", advice::another_broker(&addr, id));
         }
     }
 
-    fn verdict(self) -> Result<(), Failed> {
+    fn verdict(self, all_is_well: &str) -> Result<(), Failed> {
         if self.format == Format::Json {
             put(json!({"ok": self.bad == 0, "checks": self.findings}));
         }
         match self.bad {
             0 => {
                 if self.format == Format::Text {
-                    put("everything a client needs works from here");
+                    put(all_is_well);
                 }
                 Ok(())
             }

@@ -1,13 +1,14 @@
 //! What each broker reports about itself: its voters, its clock, its disk and its damaged logs.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use quipu_client::{Address, CallError};
-use quipu_core::wire::Response;
 use quipu_core::wire::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse,
 };
 use quipu_core::wire::resource_type::BROKER;
+use quipu_core::wire::{ErrorCode, Response};
 use tokio::task::JoinSet;
 
 use super::cluster_view::{ASKED_AT_ONCE, BrokerView, PATIENCE, ask};
@@ -80,13 +81,7 @@ pub(crate) async fn ask_each(
         for broker in some {
             let Ok(port) = u16::try_from(broker.port) else { continue };
             let (addr, id) = (Address { host: broker.host.clone(), port }, broker.id);
-            let resource = DescribeConfigsResource {
-                resource_type: BROKER,
-                resource_name: id.to_string(),
-                configuration_keys: Some(ASKED.map(str::to_string).to_vec()),
-            };
-            let request = DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
-            asked.spawn(async move { (id, ask(addr, request.into(), limit).await) });
+            asked.spawn(async move { (id, ask(addr, request(id).into(), limit).await) });
         }
         while let Some(Ok((id, answer))) = asked.join_next().await {
             match answer {
@@ -98,4 +93,23 @@ pub(crate) async fn ask_each(
         }
     }
     (found, silent)
+}
+
+/// Returns whether the broker at an address denies that it has this id. A broker describes only its own configs.
+pub(crate) async fn is_another_broker(addr: &Address, id: i32, timeout: Duration) -> bool {
+    match ask(addr.clone(), request(id).into(), timeout.min(PATIENCE)).await {
+        Ok(Response::DescribeConfigs(r)) => {
+            r.results.iter().any(|of| of.error_code == ErrorCode::INVALID_REQUEST)
+        }
+        _ => false,
+    }
+}
+
+fn request(id: i32) -> DescribeConfigsRequest {
+    let resource = DescribeConfigsResource {
+        resource_type: BROKER,
+        resource_name: id.to_string(),
+        configuration_keys: Some(ASKED.map(str::to_string).to_vec()),
+    };
+    DescribeConfigsRequest { resources: vec![resource], ..Default::default() }
 }

@@ -133,7 +133,10 @@ pub(super) fn check(config: &BrokerConfig) -> Result<(), String> {
     if !roles.is_empty() && !config.cluster.is_controller_only && words(roles).all(|role| role != "broker") {
         return Err(format!("process.roles={roles}: write broker, controller, or broker,controller"));
     }
-    if config.cluster.is_controller_only && config.is_alone() {
+    if config.cluster.is_controller_only
+        && config.is_alone()
+        && config.settings().get(SERVERS).is_none_or(|list| words(list).next().is_none())
+    {
         return Err(format!(
             "process.roles=controller needs a cluster: name its voters in {VOTERS} or --voters"
         ));

@@ -1,0 +1,45 @@
+//! `quipu doctor --local`: checks the settings and the data directory of a broker without starting it. Writes nothing.
+
+use std::path::{Path, PathBuf};
+
+use quipu_core::config::BrokerConfig;
+use rustix::fs::{Access, access};
+use rustix::process::{getgid, getuid};
+
+use super::ServeArgs;
+use super::doctor::Status;
+use crate::home::Home;
+use crate::plan::{self, Draft};
+
+/// Calls `note` with the status, the name and the text of each check.
+pub(super) fn check(config: Option<PathBuf>, mut note: impl FnMut(Status, &str, String)) {
+    let draft = match Draft::read(&ServeArgs { config, ..ServeArgs::default() }, std::env::vars_os()) {
+        Ok(draft) => draft,
+        Err(wrong) => return wrong.into_iter().for_each(|why| note(Status::Bad, "settings", why)),
+    };
+    draft.warnings.iter().for_each(|warning| note(Status::Warning, "settings", warning.clone()));
+    let node = BrokerConfig::new(draft.settings.clone()).node_id;
+    if let Ok(path) = plan::data_dir(&draft.settings) {
+        match Home::check_broker(&path, node.0).and_then(|()| writable(&path)) {
+            Ok(()) => {
+                note(Status::Good, "volume", format!("{} is new or belongs to node {node}", path.display()))
+            }
+            Err(why) => note(Status::Bad, "volume", why),
+        }
+    }
+    match draft.plan(None) {
+        Ok(_) => note(Status::Good, "settings", "the settings are valid".into()),
+        Err(wrong) => wrong.into_iter().for_each(|why| note(Status::Bad, "settings", why)),
+    }
+}
+
+fn writable(path: &Path) -> Result<(), String> {
+    let existing = path.ancestors().find(|part| part.exists()).unwrap_or(Path::new("."));
+    access(existing, Access::WRITE_OK | Access::EXEC_OK).map_err(|e| {
+        let (user, group) = (getuid().as_raw(), getgid().as_raw());
+        format!(
+            "cannot write to {}: {e}. Mount a writable volume there, and `chown -R {user}:{group}` it",
+            existing.display()
+        )
+    })
+}
