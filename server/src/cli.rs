@@ -35,6 +35,7 @@ use std::path::PathBuf;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
 use crate::dev::DevArgs;
+use crate::generate::Generate;
 
 /// A replicated commit log that speaks Kafka's protocol.
 #[derive(Debug, Parser)]
@@ -52,6 +53,9 @@ pub(crate) enum Command {
     Serve(ServeArgs),
     /// Run a test cluster on this machine: several brokers that start and stop together.
     Dev(DevArgs),
+    /// Generate shell completion or man pages.
+    #[command(subcommand)]
+    Generate(Generate),
     /// The commands that talk to a cluster.
     #[command(flatten)]
     Tool(tools::Tool),

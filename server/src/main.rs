@@ -6,6 +6,7 @@ mod cli;
 mod descriptors;
 mod dev;
 mod disk;
+mod generate;
 mod home;
 mod listeners;
 mod logs;
@@ -16,11 +17,12 @@ mod scratch;
 mod serve;
 mod settings;
 mod signals;
+mod systemd;
 mod voter_search;
 
 use std::process::ExitCode;
 
-use clap::Parser;
+use clap::{CommandFactory, Parser};
 use mimalloc::MiMalloc;
 
 use crate::cli::{Cli, Command};
@@ -33,6 +35,7 @@ static ALLOCATOR: MiMalloc = MiMalloc;
 fn main() -> ExitCode {
     match Cli::parse().command {
         Command::Serve(args) => serve::run(&args),
+        Command::Generate(what) => what.run(Cli::command()),
         Command::Dev(args) => dev::run(&args),
         Command::Tool(tool) => tool.run(),
     }

@@ -29,6 +29,7 @@ use crate::monitoring::Monitoring;
 use crate::plan::doors::Door;
 use crate::plan::{Draft, Plan};
 use crate::signals::{Asked, Signals};
+use crate::systemd;
 use crate::voter_search::{self, VoterSearch};
 
 /// Runs a broker until it is asked to stop or fails.
@@ -166,6 +167,7 @@ async fn live(
     mut signals: Signals,
 ) -> Result<(), String> {
     if let Some(at) = node.peer_addr() {
+        systemd::notify("STATUS=waiting for the voters to elect a controller");
         let voters: Vec<String> = plan.config.voters.keys().map(ToString::to_string).collect();
         info!(
             "listening for other brokers at {at}; clients are answered once the voters ({}) have elected a controller",
@@ -181,6 +183,7 @@ async fn live(
                 is_greeted = true;
                 if phase == Phase::Ready {
                     greet(plan, held, &node, http);
+                    systemd::notify("READY=1\nSTATUS=ready");
                 }
             }
             asked = signals.next() => {
@@ -194,6 +197,7 @@ async fn live(
 }
 
 async fn stop(held: &Home, node: Node, mut signals: Signals) -> Result<(), String> {
+    systemd::notify("STOPPING=1\nSTATUS=stopping in order");
     tokio::select! {
         biased;
         phase = node.stop() => match phase {

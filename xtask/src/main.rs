@@ -44,6 +44,7 @@ cargo xtask COMMAND
   upgrade COMMIT                a running cluster of that version, or of --binary PATH, becomes one of today's
   crowd [CONNECTIONS]           memory and throughput with thousands of connections, and after an overload (10000)
   instructions                  instructions for a request, compared with the recorded ones
+  package [KIND..]              a static tarball, a .deb and the container image, in target/packages
   bench [ARGS]                  figures of a release build (tests/bench/run --help)
 ";
 
@@ -66,6 +67,7 @@ fn main() -> ExitCode {
         ["failover", rest @ ..] => tools::FAILOVER.run(rest),
         ["upgrade", rest @ ..] => upgrade::upgrade(rest),
         ["crowd", rest @ ..] => tools::CROWD.run(rest),
+        ["package", rest @ ..] => tools::package(rest),
         ["bench", rest @ ..] => tools::script("tests/bench/run", "--binary", rest),
         [] | ["help" | "--help" | "-h"] => {
             print!("{USAGE}");

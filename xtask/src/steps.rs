@@ -6,7 +6,7 @@ use crate::builds::{self, tested_server};
 use crate::dependencies;
 use crate::documents;
 use crate::instructions;
-use crate::process::{cargo, command, root};
+use crate::process::{cargo, command, exists, output, root};
 use crate::programs;
 use crate::scripts;
 use crate::simulators::{self, drawn};
@@ -83,6 +83,13 @@ pub(crate) const STEPS: &[Step] = &[
     step(Turn::Test, "tests", "every test of the workspace", Work::Command(tests)).counts(50),
     step(Turn::Test, "clients", "real clients against the server", Work::Command(clients)).counts(20),
     step(Turn::Test, "kill9", "kill -9 under load", Work::Command(kill9)).counts(1),
+    step(
+        Turn::Test,
+        "packages",
+        "each package is installed, and a compose file runs",
+        Work::Possible(packages),
+    )
+    .counts(6),
     step(Turn::Test, "wire", "our wire tables against Kafka's definitions", Work::Possible(wire)),
     step(Turn::Beside, "seeds", "one, three and five simulated brokers, a few seeds", Work::Command(seeds))
         .counts(FEW_SEEDS as usize / 2),
@@ -232,6 +239,16 @@ fn wire() -> Result<Command, String> {
 
 fn clients() -> Command {
     command("python3", &["tests/clients/run", "--server", &tested_server().to_string_lossy()])
+}
+
+/// Builds and tests the packages. Only a developer's machine may lack what that needs.
+fn packages() -> Result<Command, String> {
+    let is_root = output(command("id", &["-u"])).is_ok_and(|id| id.trim() == "0");
+    let has_tools = ["podman-compose", "buildah", "debootstrap"].iter().all(|tool| exists(tool, &["--help"]));
+    if !(is_root && has_tools) && std::env::var_os("CI").is_none() {
+        return Err("it needs root, podman-compose, buildah and debootstrap".into());
+    }
+    Ok(command("python3", &["tests/packages/run", "--profile", "sim"]))
 }
 
 fn kill9() -> Command {

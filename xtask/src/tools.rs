@@ -83,6 +83,11 @@ pub(crate) fn script(path: &str, flag: &str, args: &[&str]) -> Result<(), String
     run(command, LIMIT).1
 }
 
+/// Builds the packages.
+pub(crate) fn package(args: &[&str]) -> Result<(), String> {
+    run(command("python3", &[&["server/packaging/build"], args].concat()), LIMIT).1
+}
+
 /// A long test of the server in real processes that is also a command. It takes a number from an environment variable.
 pub(crate) struct Ordeal {
     test: &'static str,

@@ -1,0 +1,18 @@
+# `cargo xtask package image` builds this file. It first collects the context: the static binary, a shell and basic tools.
+FROM scratch
+COPY . /
+RUN ["/usr/bin/busybox", "sh", "/lay-out-image"]
+
+LABEL org.opencontainers.image.title="Quipu" \
+      org.opencontainers.image.description="A replicated commit log that speaks Apache Kafka's protocol"
+# QUIPU_CONTAINER selects the defaults in docs/containers.md.
+ENV PATH=/usr/local/bin:/usr/bin QUIPU_CONTAINER=1
+# The data directories belong to group 0, so the image also runs as any other user id.
+USER 1000:0
+VOLUME /var/lib/quipu
+EXPOSE 9092 9404
+HEALTHCHECK --interval=5s --timeout=5s --start-period=10m \
+    CMD at=${QUIPU_HTTP_LISTEN:-:9404}; wget -q -Y off -O- "http://${at/#:/127.0.0.1:}/health/ready"
+STOPSIGNAL SIGTERM
+# There is no ENTRYPOINT, because compose files replace the command by scripts of their own.
+CMD ["quipu", "serve"]
