@@ -167,7 +167,11 @@ mod tests {
     #[test]
     fn changed_package_affects_its_dependents() {
         check("xtask/src/main.rs", &["xtask"], &["tidy"]);
-        check("server/src/main.rs", &["quipu", "quipu-tests"], &["dev", "port", "serve", "tidy", "tools"]);
+        check(
+            "server/src/main.rs",
+            &["quipu", "quipu-tests"],
+            &["deployment", "dev", "port", "scripts", "serve", "tidy", "tools"],
+        );
         let all = ["quipu", "quipu-core", "quipu-fuzz", "quipu-net", "quipu-sim", "quipu-tests"];
         check("core/src/lib.rs", &all, &["port", "scenarios", "serve", "tidy"]);
         let all = ["quipu", "quipu-client", "quipu-fuzz", "quipu-net", "quipu-sim", "quipu-tests"];
