@@ -1,5 +1,6 @@
 //! The command line: its commands and flags, with the defaults that `--help` shows.
 
+mod admin;
 mod advice;
 mod alter;
 mod cells;

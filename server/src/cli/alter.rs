@@ -1,24 +1,16 @@
 //! `quipu topic alter`: changes a topic's configs and adds partitions.
 
 use clap::Args;
-use quipu_client::Target;
-use quipu_core::wire::messages::create_partitions::{
-    CreatePartitionsRequest, CreatePartitionsResponse, CreatePartitionsTopic,
-};
-use quipu_core::wire::messages::incremental_alter_configs::{
-    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
-};
+use quipu_core::wire::messages::create_partitions::CreatePartitionsTopic;
+use quipu_core::wire::messages::incremental_alter_configs::AlterConfigsResource;
 use quipu_core::wire::resource_type::TOPIC;
 use serde_json::{Map, json};
 
+use super::admin::{self, Verdict};
 use super::names::TopicName;
 use super::offsets::topic_of;
 use super::remote::{Cluster, Failed, Format, Remote, put, told};
 use super::topic::pair;
-
-/// The operations of IncrementalAlterConfigs.
-const SET: i8 = 0;
-const DELETE: i8 = 1;
 
 /// Flags of `quipu topic alter`.
 #[derive(Args, Debug)]
@@ -65,42 +57,26 @@ impl AlterArgs {
     }
 
     async fn alter_configs(&self, cluster: &Cluster, validate_only: bool) -> Result<(), Failed> {
-        let set = self.config.iter().map(|(name, value)| (name, SET, Some(value.clone())));
-        let deleted = self.delete_config.iter().map(|name| (name, DELETE, None));
-        let config = |(name, config_operation, value): (&String, i8, Option<String>)| AlterableConfig {
-            name: name.clone(),
-            config_operation,
-            value,
-        };
-        let configs: Vec<AlterableConfig> = set.chain(deleted).map(config).collect();
+        let configs = admin::config_changes(&self.config, &self.delete_config);
         if configs.is_empty() {
             return Ok(());
         }
         let resource =
             AlterConfigsResource { resource_type: TOPIC, resource_name: self.topic.to_string(), configs };
-        let request = IncrementalAlterConfigsRequest { resources: vec![resource], validate_only };
-        let r: IncrementalAlterConfigsResponse = cluster.ask(Target::Controller, request).await?;
-        let answer = r.responses.into_iter().next().map(|r| (r.error_code, r.error_message));
-        self.judge(answer)
+        self.judge(admin::alter_configs(cluster, resource, validate_only).await?)
     }
 
     async fn add_partitions(&self, cluster: &Cluster, validate_only: bool) -> Result<(), Failed> {
         let Some(count) = self.partitions else { return Ok(()) };
         let topic = CreatePartitionsTopic { name: self.topic.to_string(), count, assignments: None };
-        let timeout_ms = i32::try_from(cluster.timeout.as_millis()).unwrap_or(i32::MAX);
-        let request = CreatePartitionsRequest { topics: vec![topic], timeout_ms, validate_only };
-        let r: CreatePartitionsResponse = cluster.ask(Target::Controller, request).await?;
-        self.judge(r.results.into_iter().next().map(|r| (r.error_code, r.error_message)))
+        self.judge(admin::add_partitions(cluster, topic, validate_only).await?)
     }
 
-    fn judge(&self, answer: Option<(quipu_core::wire::ErrorCode, Option<String>)>) -> Result<(), Failed> {
-        match answer {
-            Some((code, _)) if code.is_none() => Ok(()),
-            Some((code, why)) => {
-                Err(Failed::one(format!("topic {}: {}", self.topic, told(code, why.as_deref()))))
-            }
-            None => Err(Failed::one(format!("the broker's response does not contain topic {}", self.topic))),
+    fn judge(&self, (code, why): Verdict) -> Result<(), Failed> {
+        if code.is_err() {
+            return Err(Failed::one(format!("topic {}: {}", self.topic, told(code, why.as_deref()))));
         }
+        Ok(())
     }
 
     fn tell(&self, before: usize) {

@@ -1,12 +1,10 @@
 //! `quipu group`: lists, describes and deletes consumer groups, and moves their offsets.
 
 use clap::{Args, Subcommand};
-use quipu_client::Target;
 use quipu_core::wire::ErrorCode;
-use quipu_core::wire::messages::delete_groups::{DeleteGroupsRequest, DeleteGroupsResponse};
-use quipu_core::wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse};
 use serde_json::{Value, json};
 
+use super::admin;
 use super::group_view::GroupView;
 use super::names::GroupName;
 use super::remote::{Failed, Format, Remote, put, told};
@@ -66,15 +64,8 @@ impl GroupCommand {
     }
 }
 
-/// Lists the groups of every broker: only its coordinator knows a group.
 async fn list(args: ListArgs) -> Result<(), Failed> {
-    let cluster = args.remote.open();
-    let none: Vec<String> = Vec::new();
-    let brokers = cluster.metadata(Some(&none)).await?.brokers;
-    let code = |r: &ListGroupsResponse| r.error_code;
-    let (answers, wrong) = cluster.ask_each(&brokers, &ListGroupsRequest::default().into(), code).await;
-    let mut groups: Vec<_> = answers.into_iter().flat_map(|(_, r)| r.groups).collect();
-    groups.sort_by(|a, b| a.group_id.cmp(&b.group_id));
+    let (groups, wrong) = admin::list_groups(&args.remote.open()).await?;
     match args.remote.format {
         Format::Json => {
             let one = |g: &quipu_core::wire::messages::list_groups::ListedGroup| json!({"group": g.group_id, "state": g.group_state, "type": g.group_type, "protocol": g.protocol_type});
@@ -105,17 +96,14 @@ async fn delete(args: ManyArgs) -> Result<(), Failed> {
     let cluster = args.remote.open();
     let (mut gone, mut wrong) = (Vec::new(), Vec::new());
     for group in args.groups.into_iter().chain(args.group) {
-        let request = DeleteGroupsRequest { groups_names: vec![group.clone()] };
-        let r: DeleteGroupsResponse = cluster.ask(Target::Group(group.clone()), request).await?;
-        match r.results.first().map(|r| r.error_code) {
-            Some(ErrorCode::NONE) => gone.push(group),
-            Some(ErrorCode::NON_EMPTY_GROUP) => {
+        match admin::delete_group(&cluster, &group).await? {
+            ErrorCode::NONE => gone.push(group),
+            ErrorCode::NON_EMPTY_GROUP => {
                 wrong.push(format!(
                     "group {group} has members: stop them first; `quipu group describe {group}` shows them"
                 ));
             }
-            Some(code) => wrong.push(format!("group {group}: {}", told(code, None))),
-            None => wrong.push(format!("group {group}: the broker's response does not contain it")),
+            code => wrong.push(format!("group {group}: {}", told(code, None))),
         }
     }
     match args.remote.format {

@@ -3,21 +3,14 @@
 use std::collections::BTreeMap;
 
 use clap::{Args, Subcommand};
-use quipu_client::{Target, TopicPartition};
+use quipu_client::TopicPartition;
 use quipu_core::wire::ErrorCode;
-use quipu_core::wire::messages::create_topics::{
-    CreatableTopic, CreatableTopicConfig, CreateTopicsRequest, CreateTopicsResponse,
-};
-use quipu_core::wire::messages::delete_topics::{
-    DeleteTopicState, DeleteTopicsRequest, DeleteTopicsResponse,
-};
-use quipu_core::wire::messages::describe_configs::{
-    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse,
-};
+use quipu_core::wire::messages::create_topics::{CreatableTopic, CreatableTopicConfig};
 use quipu_core::wire::messages::metadata::MetadataResponseTopic;
 use quipu_core::wire::resource_type::TOPIC;
 use serde_json::{Value, json};
 
+use super::admin;
 use super::alter::AlterArgs;
 use super::names::TopicName;
 use super::offsets::{END, Offsets, START, offsets, questions, topic_of};
@@ -126,14 +119,7 @@ async fn create(args: CreateArgs) -> Result<(), Failed> {
         configs: args.config.into_iter().map(config).collect(),
         ..Default::default()
     };
-    let timeout_ms = i32::try_from(cluster.timeout.as_millis()).unwrap_or(i32::MAX);
-    let request = CreateTopicsRequest { topics: vec![topic], timeout_ms, ..Default::default() };
-    let r: CreateTopicsResponse = cluster.ask(Target::Controller, request).await?;
-    let made = r
-        .topics
-        .into_iter()
-        .next()
-        .ok_or_else(|| Failed::one("the broker's response does not contain the topic"))?;
+    let made = admin::create_topic(&cluster, topic).await?;
     let existed = made.error_code == ErrorCode::TOPIC_ALREADY_EXISTS && args.if_not_exists;
     if made.error_code.is_err() && !existed {
         let why = told(made.error_code, made.error_message.as_deref());
@@ -223,19 +209,9 @@ async fn changed_configs(
     cluster: &Cluster,
     topics: &[MetadataResponseTopic],
 ) -> Result<BTreeMap<String, Vec<(String, String)>>, Failed> {
-    let resource = |t: &MetadataResponseTopic| DescribeConfigsResource {
-        resource_type: TOPIC,
-        resource_name: t.name.clone().unwrap_or_default(),
-        configuration_keys: None,
-    };
-    let resources: Vec<_> = topics.iter().map(resource).collect();
-    if resources.is_empty() {
-        return Ok(BTreeMap::new());
-    }
-    let request = DescribeConfigsRequest { resources, ..Default::default() };
-    let r: DescribeConfigsResponse = cluster.ask(Target::Any, request).await?;
+    let names: Vec<String> = topics.iter().filter_map(|t| t.name.clone()).collect();
     let mut changed = BTreeMap::new();
-    for result in r.results {
+    for result in admin::describe_configs(cluster, TOPIC, &names).await? {
         let set = result.configs.into_iter().filter(|c| c.config_source == SET_FOR_TOPIC);
         let configs = set.map(|c| (c.name, c.value.unwrap_or_else(|| "(hidden)".into()))).collect();
         changed.insert(result.resource_name, configs);
@@ -304,14 +280,7 @@ fn described_json(
 
 async fn delete(args: DeleteArgs) -> Result<(), Failed> {
     let cluster = args.remote.open();
-    let topic = |name: &String| DeleteTopicState { name: Some(name.clone()), ..Default::default() };
-    let timeout_ms = i32::try_from(cluster.timeout.as_millis()).unwrap_or(i32::MAX);
-    let request = DeleteTopicsRequest {
-        topics: args.names.iter().chain(&args.topic).map(topic).collect(),
-        timeout_ms,
-        ..Default::default()
-    };
-    let r: DeleteTopicsResponse = cluster.ask(Target::Controller, request).await?;
+    let r = admin::delete_topics(&cluster, &[args.names, args.topic].concat()).await?;
     let (mut gone, mut wrong) = (Vec::new(), Vec::new());
     for result in r.responses {
         let name = result.name.unwrap_or_default();
