@@ -17,6 +17,7 @@ mod moment;
 mod names;
 pub(crate) mod offsets;
 mod produce;
+mod reading;
 mod reassign;
 pub(crate) mod remote;
 mod reports;

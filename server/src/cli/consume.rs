@@ -1,13 +1,10 @@
 //! `quipu consume`: reads a topic, alone or as a member of a group, and writes its records in the requested format.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::io::{self, Write};
-use std::time::{Duration, Instant};
+use std::collections::BTreeSet;
 
 use clap::Args;
 use quipu_client::{
-    ClientSettings, Command, ConsumerSettings, Event, Fetched, Isolation, MemberSettings, Outcome, Reset,
-    Start, TopicPartition,
+    ClientSettings, Command, ConsumerSettings, Isolation, MemberSettings, Reset, Start, TopicPartition,
 };
 use quipu_core::ids::Offset;
 use quipu_net::client::{Events, Kafka};
@@ -15,10 +12,9 @@ use quipu_net::client::{Events, Kafka};
 use super::moment;
 use super::names::TopicName;
 use super::offsets::{END, Offsets, START, offsets, questions, topic_of};
-use super::remote::{self, Cluster, Failed, Format, Remote, complain_once, told};
+use super::reading::{Print, Reading, ReadingSettings};
+use super::remote::{Cluster, Failed, Format, Remote, complain_once, told};
 use super::shape::{self, Shape};
-use super::table;
-use super::unread::unread;
 
 /// Flags of `quipu consume`.
 #[derive(Args, Debug)]
@@ -87,30 +83,6 @@ fn from(text: &str) -> Result<From, String> {
     }
 }
 
-/// The state of a running consumer.
-struct Reading {
-    kafka: Kafka,
-    shape: Shape,
-    count: Option<u64>,
-    exit_at_end: bool,
-    grouped: bool,
-    written: u64,
-    /// The partitions being read. True for those whose end has been reached.
-    ends: BTreeMap<TopicPartition, bool>,
-    /// True once the partitions to read are known. With a group, the assignment may take a while.
-    assigned: bool,
-    wrong: Vec<String>,
-    said: BTreeSet<String>,
-    out: Vec<u8>,
-}
-
-/// Whether to continue after an event.
-#[derive(Debug, PartialEq, Eq)]
-enum Then {
-    GoOn,
-    Stop,
-}
-
 impl ConsumeArgs {
     pub(crate) async fn run(self) -> Result<(), Failed> {
         let settings = ClientSettings { unknown_topic_timeout_ms: 3_000, ..self.remote.settings() };
@@ -122,19 +94,14 @@ impl ConsumeArgs {
         let isolation = if self.committed { Isolation::ReadCommitted } else { Isolation::ReadUncommitted };
         let consumer = ConsumerSettings { isolation, reset, ..ConsumerSettings::default() };
         kafka.tell(Command::Consumer(consumer)).await;
-        let mut reading = Reading {
-            kafka: kafka.clone(),
-            shape: self.shape(),
-            count: self.count,
-            exit_at_end: self.exit_at_end,
-            grouped: self.group.is_some(),
-            written: 0,
-            ends: BTreeMap::new(),
-            assigned: false,
-            wrong: Vec::new(),
-            said: BTreeSet::new(),
-            out: Vec::new(),
-        };
+        let shape = self.shape();
+        let print: Print = Box::new(move |out, of, fetched, number| {
+            shape.write(out, of, fetched, number);
+            Ok(())
+        });
+        let (count, exit_at_end, grouped) = (self.count, self.exit_at_end, self.group.is_some());
+        let settings = ReadingSettings { print, count, exit_at_end, grouped, shows_rebalances: true };
+        let mut reading = Reading::new(kafka.clone(), settings);
         match &self.group {
             Some(group) => self.join(&kafka, group).await?,
             None => {
@@ -145,12 +112,8 @@ impl ConsumeArgs {
             }
         }
         let ended = reading.run(&mut events, self.remote.timeout).await;
-        if reading.grouped {
-            kafka.leave().await;
-            reading.last_words(&mut events).await;
-        }
-        ended?;
-        if reading.wrong.is_empty() { Ok(()) } else { Err(Failed(reading.wrong)) }
+        reading.leave(&mut events).await;
+        ended.and(reading.outcome())
     }
 
     fn shape(&self) -> Shape {
@@ -248,161 +211,6 @@ async fn with_complaints<T>(wanted: impl Future<Output = T>, events: &mut Events
             Some(event) = events.next() => complain_once(&mut said, &event),
         }
     }
-}
-
-impl Reading {
-    /// Reads until there is a reason to stop. Fails if no broker has answered within `patience`.
-    async fn run(&mut self, events: &mut Events, patience: Duration) -> Result<(), Failed> {
-        let mut interrupt = std::pin::pin!(tokio::signal::ctrl_c());
-        let mut unread = std::pin::pin!(unread());
-        let mut heard = Instant::now();
-        let mut silent = true;
-        self.kafka.tell(Command::Poll).await;
-        while self.count != Some(0) {
-            let left = patience.saturating_sub(heard.elapsed());
-            let event = tokio::select! {
-                biased;
-                _ = &mut interrupt => return Ok(()),
-                () = &mut unread => return Ok(()),
-                event = events.next() => event,
-                () = tokio::time::sleep(left), if silent => {
-                    return Err(Failed::one(format!("no answer within {} s", patience.as_secs_f64())));
-                }
-            };
-            let Some(event) = event else { return Err(Failed::one("the client has ended")) };
-            if !matches!(event, Event::Unreachable { .. } | Event::Astray { .. }) {
-                (silent, heard) = (false, Instant::now());
-            }
-            if self.take(event).await == Then::Stop {
-                return Ok(());
-            }
-        }
-        Ok(())
-    }
-
-    fn assign(&mut self, partitions: impl Iterator<Item = TopicPartition>) {
-        self.ends = partitions.map(|of| (of, false)).collect();
-        self.assigned = true;
-    }
-
-    async fn take(&mut self, event: Event) -> Then {
-        match event {
-            Event::Records { partition, records, next, end } => {
-                return self.records(partition, records, (next, end)).await;
-            }
-            Event::Assigned(assigned) => {
-                self.note(&format!(
-                    "assigned in generation {}: {}",
-                    assigned.generation,
-                    named(&assigned.partitions)
-                ));
-                self.assign(assigned.partitions.into_iter());
-            }
-            Event::Revoked { partitions, lost } => {
-                let how = if lost { "lost" } else { "given back" };
-                self.note(&format!("{how}: {}", named(&partitions)));
-                (self.ends, self.assigned) = (BTreeMap::new(), false);
-            }
-            Event::Positioned { partition, offset, instead_of: Some(gone) } => {
-                self.note(&format!(
-                    "{partition}: offset {gone} does not exist (any more); continuing at {offset}"
-                ));
-            }
-            Event::Unreadable { partition, failure } => {
-                self.wrong.push(format!("cannot read {partition}: {failure}"));
-                self.ends.remove(&partition);
-                if self.ends.is_empty() {
-                    return Then::Stop;
-                }
-            }
-            Event::Expelled(failure) => {
-                self.wrong.push(format!("removed from the group: {failure}"));
-                return Then::Stop;
-            }
-            other => self.aside(other),
-        }
-        self.at_end()
-    }
-
-    fn aside(&mut self, event: Event) {
-        match event {
-            event @ (Event::Unreachable { .. } | Event::Astray { .. }) => {
-                complain_once(&mut self.said, &event)
-            }
-            Event::Delayed { failure, .. } => {
-                eprintln!("warning: {failure}; trying again. `quipu cluster health` may tell why");
-            }
-            Event::Committed { outcome: Outcome::Failed(why) | Outcome::Unknown(why), .. } => {
-                self.note(&format!("offsets were not committed: {why}"));
-            }
-            _ => {}
-        }
-    }
-
-    async fn records(
-        &mut self,
-        of: TopicPartition,
-        records: Vec<Fetched>,
-        (next, end): (Offset, Option<Offset>),
-    ) -> Then {
-        let mut processed = next;
-        for fetched in &records {
-            if self.count == Some(self.written) {
-                processed = fetched.record.offset;
-                break;
-            }
-            self.written += 1;
-            self.shape.write(&mut self.out, &of, fetched, self.written);
-        }
-        if let Err(error) = self.flush() {
-            self.wrong.extend(remote::unwritten(&error));
-            return Then::Stop;
-        }
-        if end.is_some_and(|end| processed >= end)
-            && let Some(reached) = self.ends.get_mut(&of)
-        {
-            *reached = true;
-        }
-        if self.grouped {
-            self.kafka.tell(Command::Processed { partition: of, next: processed }).await;
-        }
-        if self.count == Some(self.written) {
-            return Then::Stop;
-        }
-        if !records.is_empty() {
-            self.kafka.tell(Command::Poll).await;
-        }
-        self.at_end()
-    }
-
-    fn at_end(&self) -> Then {
-        let all = self.assigned && self.ends.values().all(|reached| *reached);
-        if self.exit_at_end && all { Then::Stop } else { Then::GoOn }
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        let mut stdout = io::stdout().lock();
-        let written = stdout.write_all(&self.out).and_then(|()| stdout.flush());
-        self.out.clear();
-        written
-    }
-
-    fn note(&self, text: &str) {
-        eprintln!("note: {text}");
-    }
-
-    /// Reports the events that are left after the member has left its group.
-    async fn last_words(&mut self, events: &mut Events) {
-        while let Some(event) = events.next_within(Duration::from_millis(1)).await {
-            self.aside(event);
-        }
-    }
-}
-
-fn named(partitions: &[TopicPartition]) -> String {
-    let mut all: Vec<(String, i32)> = partitions.iter().map(|p| (p.topic.to_string(), p.partition)).collect();
-    all.sort();
-    if all.is_empty() { "no partition".into() } else { table::named(&all) }
 }
 
 #[cfg(test)]

@@ -86,7 +86,7 @@ pub(crate) enum CodecName {
 }
 
 impl CodecName {
-    fn codec(self) -> Codec {
+    pub(crate) fn codec(self) -> Codec {
         match self {
             CodecName::None => Codec::None,
             CodecName::Gzip => Codec::Gzip,
@@ -97,7 +97,7 @@ impl CodecName {
     }
 }
 
-fn acks(text: &str) -> Result<Acks, String> {
+pub(crate) fn acks(text: &str) -> Result<Acks, String> {
     match text {
         "0" => Ok(Acks::None),
         "1" => Ok(Acks::Leader),
@@ -121,7 +121,7 @@ struct Tally {
 
 /// The outcome of the records so far.
 #[derive(Debug, Default)]
-struct Report {
+pub(crate) struct Report {
     written: u64,
     partitions: BTreeMap<i32, Tally>,
     wrong: Vec<String>,
@@ -144,34 +144,9 @@ impl ProduceArgs {
     pub(crate) async fn run(self) -> Result<(), Failed> {
         let settings = quipu_client::ClientSettings { auto_create_topics: true, ..self.remote.settings() };
         let cluster = self.remote.open_with(settings);
-        let mut lines = self.input()?;
-        let producer = cluster.kafka.producer(self.settings()).await;
-        let mut report = Report::default();
-        let mut under_way: VecDeque<(u64, Delivery)> = VecDeque::new();
-        let mut number = 0;
-        while let Some(line) = next(&mut lines, &mut under_way, &mut report).await {
-            let line = line.map_err(|e| Failed::one(format!("cannot read the input: {e}")))?;
-            number += 1;
-            match self.record(&line) {
-                Ok(record) => {
-                    report.look_at(&record);
-                    under_way.push_back((number, producer.send(record).await));
-                }
-                Err(why) => {
-                    report.wrong.push(format!("record {number} {why}"));
-                    report.failed += 1;
-                }
-            }
-            if report.failed + report.unknown > 0 {
-                break;
-            }
-        }
-        producer.flush().await;
-        while let Some((number, delivery)) = under_way.pop_front() {
-            report.note(number, delivery.fate().await);
-        }
+        let report = send_lines(&cluster, self.settings(), self.input()?, |line| self.record(line)).await?;
         if self.acks == Acks::None {
-            self.wait_for_brokers(&cluster, &report).await?;
+            report.wait_for_brokers(&cluster, &self.topic).await?;
         }
         self.tell(report)
     }
@@ -191,7 +166,6 @@ impl ProduceArgs {
         }
     }
 
-    /// Reads the input on a thread that may block. Returns its lines as they arrive.
     fn input(&self) -> Result<mpsc::Receiver<io::Result<Vec<u8>>>, Failed> {
         let input: Box<dyn BufRead + Send> = match &self.file {
             Some(path) => match File::open(path) {
@@ -200,27 +174,7 @@ impl ProduceArgs {
             },
             None => Box::new(BufReader::with_capacity(1 << 16, io::stdin())),
         };
-        let (send, lines) = mpsc::channel(LINES_AHEAD);
-        let (whole, limit) = (self.whole, self.max_bytes as u64 + 2);
-        std::thread::spawn(move || {
-            if whole {
-                let mut all = Vec::new();
-                let read = input.take(limit).read_to_end(&mut all);
-                if !matches!(read, Ok(0)) {
-                    // After an error elsewhere, there is no receiver any more.
-                    let _ = send.blocking_send(read.map(|_| all));
-                }
-                return;
-            }
-            let mut lines = Lines::new(input, limit);
-            while let Some(item) = lines.next().transpose() {
-                let is_last = item.is_err();
-                if send.blocking_send(item).is_err() || is_last {
-                    return;
-                }
-            }
-        });
-        Ok(lines)
+        Ok(read_lines(input, self.whole, self.max_bytes))
     }
 
     /// Converts a line to a record, or returns what is wrong with it.
@@ -245,16 +199,6 @@ impl ProduceArgs {
         })
     }
 
-    /// With acks=0 there are no responses. The response to a later request proves that the records have arrived.
-    async fn wait_for_brokers(&self, cluster: &Cluster, report: &Report) -> Result<(), Failed> {
-        for partition in report.partitions.keys() {
-            let leader = Target::Leader(TopicPartition::new(self.topic.as_str(), *partition));
-            let none: Vec<String> = Vec::new();
-            let _: MetadataResponse = cluster.ask(leader, quipu_client::metadata_of(Some(&none))).await?;
-        }
-        Ok(())
-    }
-
     fn tell(&self, report: Report) -> Result<(), Failed> {
         if self.key_separator.is_some() && report.keyless > 0 {
             eprintln!("warning: {} records have no key: their lines have no separator (-K)", report.keyless);
@@ -269,14 +213,72 @@ impl ProduceArgs {
             Format::Json => put(report.json(&self.topic)),
             Format::Text => eprintln!("{}", report.text(&self.topic)),
         }
-        let more = (report.failed + report.unknown).saturating_sub(ERRORS_SHOWN as u64);
-        let mut wrong = report.wrong;
-        wrong.truncate(ERRORS_SHOWN);
-        if more > 0 {
-            wrong.push(format!("and {more} more records"));
-        }
-        if wrong.is_empty() { Ok(()) } else { Err(Failed(wrong)) }
+        report.outcome()
     }
+}
+
+/// Reads the input on a thread that may block. Returns its lines as they arrive, or the `whole` input as one.
+pub(crate) fn read_lines(
+    input: Box<dyn BufRead + Send>,
+    whole: bool,
+    max_bytes: usize,
+) -> mpsc::Receiver<io::Result<Vec<u8>>> {
+    let (send, lines) = mpsc::channel(LINES_AHEAD);
+    let limit = (max_bytes as u64).saturating_add(2);
+    std::thread::spawn(move || {
+        if whole {
+            let mut all = Vec::new();
+            let read = input.take(limit).read_to_end(&mut all);
+            if !matches!(read, Ok(0)) {
+                // After an error elsewhere, there is no receiver any more.
+                let _ = send.blocking_send(read.map(|_| all));
+            }
+            return;
+        }
+        let mut lines = Lines::new(input, limit);
+        while let Some(item) = lines.next().transpose() {
+            let is_last = item.is_err();
+            if send.blocking_send(item).is_err() || is_last {
+                return;
+            }
+        }
+    });
+    lines
+}
+
+/// Writes a record for each line, up to the first failure, and waits for the outcome of all.
+pub(crate) async fn send_lines(
+    cluster: &Cluster,
+    settings: ProducerSettings,
+    mut lines: mpsc::Receiver<io::Result<Vec<u8>>>,
+    to_record: impl Fn(&[u8]) -> Result<NewRecord, String>,
+) -> Result<Report, Failed> {
+    let producer = cluster.kafka.producer(settings).await;
+    let mut report = Report::default();
+    let mut under_way: VecDeque<(u64, Delivery)> = VecDeque::new();
+    let mut number = 0;
+    while let Some(line) = next(&mut lines, &mut under_way, &mut report).await {
+        let line = line.map_err(|e| Failed::one(format!("cannot read the input: {e}")))?;
+        number += 1;
+        match to_record(&line) {
+            Ok(record) => {
+                report.look_at(&record);
+                under_way.push_back((number, producer.send(record).await));
+            }
+            Err(why) => {
+                report.wrong.push(format!("record {number} {why}"));
+                report.failed += 1;
+            }
+        }
+        if report.failed + report.unknown > 0 {
+            break;
+        }
+    }
+    producer.flush().await;
+    while let Some((number, delivery)) = under_way.pop_front() {
+        report.note(number, delivery.fate().await);
+    }
+    Ok(report)
 }
 
 /// Returns the next line. Meanwhile, notes the outcome of records sent earlier.
@@ -304,6 +306,27 @@ async fn next(
 }
 
 impl Report {
+    /// With acks=0 there are no responses. The response to a later request proves that the records have arrived.
+    pub(crate) async fn wait_for_brokers(&self, cluster: &Cluster, topic: &str) -> Result<(), Failed> {
+        for partition in self.partitions.keys() {
+            let leader = Target::Leader(TopicPartition::new(topic, *partition));
+            let none: Vec<String> = Vec::new();
+            let _: MetadataResponse = cluster.ask(leader, quipu_client::metadata_of(Some(&none))).await?;
+        }
+        Ok(())
+    }
+
+    /// Fails with the first errors, unless all records were written.
+    pub(crate) fn outcome(self) -> Result<(), Failed> {
+        let more = (self.failed + self.unknown).saturating_sub(ERRORS_SHOWN as u64);
+        let mut wrong = self.wrong;
+        wrong.truncate(ERRORS_SHOWN);
+        if more > 0 {
+            wrong.push(format!("and {more} more records"));
+        }
+        if wrong.is_empty() { Ok(()) } else { Err(Failed(wrong)) }
+    }
+
     /// Counts records that the user may not have meant this way.
     fn look_at(&mut self, record: &NewRecord) {
         self.keyless += u64::from(record.key.is_none());
