@@ -1,88 +1,11 @@
 //! Tests of the commands that talk to a cluster, as processes with a broker for each test.
 
-use std::io::{BufRead, BufReader, Write};
+mod broker;
+
+use std::io::{BufRead, BufReader};
 use std::os::unix::fs::FileExt;
-use std::path::PathBuf;
-use std::process::{Child, ChildStdout, Command, Output, Stdio};
-use std::sync::atomic::{AtomicU32, Ordering};
 
-/// A broker with its own data directory. Dropping it kills the broker and deletes the directory.
-struct Broker {
-    child: Child,
-    dir: PathBuf,
-    bootstrap: String,
-    _stdout: BufReader<ChildStdout>,
-}
-
-fn quipu() -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
-    command.env_clear().stdout(Stdio::piped()).stderr(Stdio::piped());
-    command
-}
-
-impl Broker {
-    fn start() -> Broker {
-        Broker::start_with("group.initial.rebalance.delay.ms=0")
-    }
-
-    fn start_with(set: &str) -> Broker {
-        static NEXT: AtomicU32 = AtomicU32::new(0);
-        let number = NEXT.fetch_add(1, Ordering::Relaxed);
-        let dir = std::env::temp_dir().join(format!("quipu-tools-{}-{number}", std::process::id()));
-        let mut command = quipu();
-        command.args(["serve", "--listen", "127.0.0.1:0", "--set", set]);
-        command.arg("--data-dir").arg(&dir).stdin(Stdio::null()).stderr(Stdio::null());
-        let mut child = command.spawn().unwrap();
-        let mut stdout = BufReader::new(child.stdout.take().unwrap());
-        let mut bootstrap = String::new();
-        let mut line = String::new();
-        while !line.starts_with("durability") {
-            line.clear();
-            assert!(stdout.read_line(&mut line).unwrap() > 0, "the broker ended before it was ready");
-            if let Some(address) = line.strip_prefix("listening") {
-                bootstrap = address.trim().to_string();
-            }
-        }
-        Broker { child, dir, bootstrap, _stdout: stdout }
-    }
-
-    /// Runs a command with this standard input.
-    fn run_with(&self, args: &[&str], input: &str) -> Output {
-        let mut command = quipu();
-        command.args(args).env("QUIPU_BOOTSTRAP", &self.bootstrap).stdin(Stdio::piped());
-        let mut child = command.spawn().unwrap();
-        // A command that fails early does not read its input.
-        let _ = child.stdin.take().unwrap().write_all(input.as_bytes());
-        child.wait_with_output().unwrap()
-    }
-
-    /// Runs a command that must succeed. Returns its standard output.
-    fn said(&self, args: &[&str]) -> String {
-        self.said_with(args, "")
-    }
-
-    fn said_with(&self, args: &[&str], input: &str) -> String {
-        let output = self.run_with(args, input);
-        let errors = String::from_utf8_lossy(&output.stderr).into_owned();
-        assert!(output.status.success(), "{args:?}: {errors}");
-        String::from_utf8(output.stdout).unwrap()
-    }
-
-    /// Runs a command that must fail. Returns its standard error.
-    fn complained(&self, args: &[&str]) -> String {
-        let output = self.run_with(args, "");
-        assert!(!output.status.success(), "{args:?} succeeded: {}", String::from_utf8_lossy(&output.stdout));
-        String::from_utf8(output.stderr).unwrap()
-    }
-}
-
-impl Drop for Broker {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-        let _ = std::fs::remove_dir_all(&self.dir);
-    }
-}
+use broker::{Broker, quipu};
 
 #[test]
 fn topic_is_created_described_and_deleted() {
