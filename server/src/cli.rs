@@ -22,6 +22,7 @@ mod reassign;
 pub(crate) mod remote;
 mod reports;
 mod reset;
+pub(crate) mod scripts;
 mod shape;
 mod table;
 mod tools;
@@ -61,6 +62,8 @@ pub(crate) enum Command {
     /// The commands that talk to a cluster.
     #[command(flatten)]
     Tool(tools::Tool),
+    /// Run one of Kafka's scripts, such as kafka-topics, with its flags and its output.
+    Kafka(scripts::KafkaArgs),
 }
 
 /// Flags of `quipu serve`. A flag overrides the environment, the environment overrides the config file, and the file

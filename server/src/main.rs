@@ -33,10 +33,14 @@ use crate::cli::{Cli, Command};
 static ALLOCATOR: MiMalloc = MiMalloc;
 
 fn main() -> ExitCode {
+    if let Some(code) = cli::scripts::run_if_linked() {
+        return code;
+    }
     match Cli::parse().command {
         Command::Serve(args) => serve::run(&args),
         Command::Generate(what) => what.run(Cli::command()),
         Command::Dev(args) => dev::run(&args),
         Command::Tool(tool) => tool.run(),
+        Command::Kafka(args) => args.run(),
     }
 }

@@ -59,19 +59,19 @@ impl GroupView {
         self.group.members.is_empty()
     }
 
-    fn partitions(&self) -> BTreeSet<&TopicPartition> {
+    pub(crate) fn partitions(&self) -> BTreeSet<&TopicPartition> {
         self.committed.keys().chain(self.readers.keys()).collect()
     }
 
-    fn end(&self, of: &TopicPartition) -> Option<i64> {
+    pub(crate) fn end(&self, of: &TopicPartition) -> Option<i64> {
         self.ends.get(of).and_then(|found| found.ok())
     }
 
-    fn lag(&self, of: &TopicPartition) -> Option<i64> {
+    pub(crate) fn lag(&self, of: &TopicPartition) -> Option<i64> {
         Some((self.end(of)? - self.committed.get(of)?).max(0))
     }
 
-    fn reader(&self, of: &TopicPartition) -> Option<&DescribedGroupMember> {
+    pub(crate) fn reader(&self, of: &TopicPartition) -> Option<&DescribedGroupMember> {
         self.readers.get(of).and_then(|i| self.group.members.get(*i))
     }
 

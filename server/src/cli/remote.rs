@@ -212,6 +212,8 @@ answers! {
     UnregisterBroker: unregister_broker::UnregisterBrokerResponse,
     DescribeLogDirs: describe_log_dirs::DescribeLogDirsResponse,
     DescribeConfigs: describe_configs::DescribeConfigsResponse,
+    DescribeTopicPartitions: describe_topic_partitions::DescribeTopicPartitionsResponse,
+    FindCoordinator: find_coordinator::FindCoordinatorResponse,
     ListOffsets: list_offsets::ListOffsetsResponse,
     ListGroups: list_groups::ListGroupsResponse,
     DescribeGroups: describe_groups::DescribeGroupsResponse,

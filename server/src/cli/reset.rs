@@ -40,11 +40,15 @@ pub(crate) struct ResetArgs {
 
 /// The new position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum To {
+pub(crate) enum To {
     Earliest,
     Latest,
     Offset(i64),
     Time(i64),
+    /// This many records after the committed offset.
+    Shift(i64),
+    /// The committed offset, or the end if there is none.
+    Current,
 }
 
 fn to(text: &str) -> Result<To, String> {
@@ -59,10 +63,10 @@ fn to(text: &str) -> Result<To, String> {
 
 /// The change of one partition's committed offset.
 #[derive(Debug, PartialEq, Eq)]
-struct Move {
-    partition: i32,
+pub(crate) struct Move {
+    pub(crate) partition: i32,
     from: Option<i64>,
-    to: i64,
+    pub(crate) to: i64,
 }
 
 impl ResetArgs {
@@ -82,81 +86,14 @@ impl ResetArgs {
         };
         let names = [self.topic.clone()];
         let r = cluster.metadata(Some(&names)).await?;
-        let moves = self.moves(&cluster, topic_of(&r, &self.topic)?, &committed).await?;
+        let reset =
+            TopicReset { group: &self.group, topic: &self.topic, partitions: &self.partition, to: self.to };
+        let moves = reset.moves(&cluster, topic_of(&r, &self.topic)?, &committed).await?;
         if !self.dry_run {
-            self.commit(&cluster, &moves).await?;
+            reset.commit(&cluster, &moves).await?;
         }
         self.tell(&moves);
         Ok(())
-    }
-
-    async fn moves(
-        &self,
-        cluster: &Cluster,
-        topic: &MetadataResponseTopic,
-        committed: &BTreeMap<TopicPartition, i64>,
-    ) -> Result<Vec<Move>, Failed> {
-        let (asked, leaderless) = questions(topic, START);
-        if let Some(partition) = leaderless.first() {
-            return Err(Failed::one(format!("partition {partition} of {} has no leader now", self.topic)));
-        }
-        let starts = offsets(cluster, &asked).await?;
-        let ends = offsets(cluster, &questions(topic, END).0).await?;
-        let times = match self.to {
-            To::Time(at) => offsets(cluster, &questions(topic, at).0).await?,
-            _ => Offsets::new(),
-        };
-        let mut chosen: Vec<i32> = topic.partitions.iter().map(|p| p.partition_index).collect();
-        chosen.sort_unstable();
-        if let Some(missing) = self.partition.iter().find(|p| !chosen.contains(p)) {
-            return Err(Failed::one(format!("topic {} has no partition {missing}", self.topic)));
-        }
-        chosen.retain(|p| self.partition.is_empty() || self.partition.contains(p));
-        let mut moves = Vec::new();
-        for partition in chosen {
-            let of = TopicPartition::new(self.topic.as_str(), partition);
-            let (start, end) = (found(&starts, &of)?, found(&ends, &of)?);
-            let to = match self.to {
-                To::Earliest => start,
-                To::Latest => end,
-                To::Offset(offset) => within(&of, offset, (start, end)),
-                To::Time(_) => match found(&times, &of)? {
-                    offset @ 0.. => offset,
-                    _ => end,
-                },
-            };
-            moves.push(Move { partition, from: committed.get(&of).copied(), to });
-        }
-        Ok(moves)
-    }
-
-    async fn commit(&self, cluster: &Cluster, moves: &[Move]) -> Result<(), Failed> {
-        let partition = |m: &Move| OffsetCommitRequestPartition {
-            partition_index: m.partition,
-            committed_offset: m.to,
-            ..Default::default()
-        };
-        let topic = OffsetCommitRequestTopic {
-            name: self.topic.clone(),
-            partitions: moves.iter().map(partition).collect(),
-            ..Default::default()
-        };
-        // A commit without a generation is accepted only while the group has no members.
-        let request = OffsetCommitRequest {
-            group_id: self.group.clone(),
-            generation_id_or_member_epoch: -1,
-            topics: vec![topic],
-            ..Default::default()
-        };
-        let r: OffsetCommitResponse = cluster.ask(Target::Group(self.group.clone()), request).await?;
-        let wrong: Vec<String> = r
-            .topics
-            .iter()
-            .flat_map(|t| &t.partitions)
-            .filter(|p| p.error_code.is_err())
-            .map(|p| format!("partition {}: {}", p.partition_index, told(p.error_code, None)))
-            .collect();
-        if wrong.is_empty() { Ok(()) } else { Err(Failed(wrong)) }
     }
 
     fn tell(&self, moves: &[Move]) {
@@ -179,6 +116,97 @@ impl ResetArgs {
                 }
             }
         }
+    }
+}
+
+/// The reset of a group's offsets in one topic.
+pub(crate) struct TopicReset<'a> {
+    pub(crate) group: &'a str,
+    pub(crate) topic: &'a str,
+    /// Empty for all partitions.
+    pub(crate) partitions: &'a [i32],
+    pub(crate) to: To,
+}
+
+impl TopicReset<'_> {
+    /// Returns the new offsets, without committing them.
+    pub(crate) async fn moves(
+        &self,
+        cluster: &Cluster,
+        topic: &MetadataResponseTopic,
+        committed: &BTreeMap<TopicPartition, i64>,
+    ) -> Result<Vec<Move>, Failed> {
+        let (asked, leaderless) = questions(topic, START);
+        if let Some(partition) = leaderless.first() {
+            return Err(Failed::one(format!("partition {partition} of {} has no leader now", self.topic)));
+        }
+        let starts = offsets(cluster, &asked).await?;
+        let ends = offsets(cluster, &questions(topic, END).0).await?;
+        let times = match self.to {
+            To::Time(at) => offsets(cluster, &questions(topic, at).0).await?,
+            _ => Offsets::new(),
+        };
+        let mut moves = Vec::new();
+        for partition in self.chosen(topic)? {
+            let of = TopicPartition::new(self.topic, partition);
+            let (start, end) = (found(&starts, &of)?, found(&ends, &of)?);
+            let from = committed.get(&of).copied();
+            let to = match self.to {
+                To::Earliest => start,
+                To::Latest => end,
+                To::Offset(offset) => within(&of, offset, (start, end)),
+                To::Current => from.unwrap_or(end),
+                To::Shift(by) => {
+                    let from = from.ok_or_else(|| format!("{of} has no committed offset to shift"))?;
+                    within(&of, from.saturating_add(by), (start, end))
+                }
+                To::Time(_) => match found(&times, &of)? {
+                    offset @ 0.. => offset,
+                    _ => end,
+                },
+            };
+            moves.push(Move { partition, from, to });
+        }
+        Ok(moves)
+    }
+
+    fn chosen(&self, topic: &MetadataResponseTopic) -> Result<Vec<i32>, Failed> {
+        let mut chosen: Vec<i32> = topic.partitions.iter().map(|p| p.partition_index).collect();
+        chosen.sort_unstable();
+        if let Some(missing) = self.partitions.iter().find(|p| !chosen.contains(p)) {
+            return Err(Failed::one(format!("topic {} has no partition {missing}", self.topic)));
+        }
+        chosen.retain(|p| self.partitions.is_empty() || self.partitions.contains(p));
+        Ok(chosen)
+    }
+
+    pub(crate) async fn commit(&self, cluster: &Cluster, moves: &[Move]) -> Result<(), Failed> {
+        let partition = |m: &Move| OffsetCommitRequestPartition {
+            partition_index: m.partition,
+            committed_offset: m.to,
+            ..Default::default()
+        };
+        let topic = OffsetCommitRequestTopic {
+            name: self.topic.into(),
+            partitions: moves.iter().map(partition).collect(),
+            ..Default::default()
+        };
+        // A commit without a generation is accepted only while the group has no members.
+        let request = OffsetCommitRequest {
+            group_id: self.group.into(),
+            generation_id_or_member_epoch: -1,
+            topics: vec![topic],
+            ..Default::default()
+        };
+        let r: OffsetCommitResponse = cluster.ask(Target::Group(self.group.into()), request).await?;
+        let wrong: Vec<String> = r
+            .topics
+            .iter()
+            .flat_map(|t| &t.partitions)
+            .filter(|p| p.error_code.is_err())
+            .map(|p| format!("partition {}: {}", p.partition_index, told(p.error_code, None)))
+            .collect();
+        if wrong.is_empty() { Ok(()) } else { Err(Failed(wrong)) }
     }
 }
 

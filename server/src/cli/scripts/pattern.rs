@@ -1,0 +1,48 @@
+//! Topics chosen by a regular expression, as by Kafka's `TopicFilter`.
+
+use std::str::FromStr;
+
+use quipu_core::wire::messages::metadata::MetadataResponseTopic;
+use regex_lite::Regex;
+
+use crate::cli::remote::{Cluster, Failed};
+
+/// A regular expression for whole topic names. A comma separates alternatives.
+#[derive(Clone, Debug)]
+pub(super) struct Pattern(Regex);
+
+impl Pattern {
+    /// Compiles an expression in which commas have no special meaning, as in a consumer's subscription.
+    pub(super) fn verbatim(text: &str) -> Result<Pattern, String> {
+        let regex = Regex::new(&format!("^(?:{text})$"));
+        regex.map(Pattern).map_err(|why| format!("{text} is an invalid regex: {why}"))
+    }
+
+    pub(super) fn matches(&self, topic: &str) -> bool {
+        self.0.is_match(topic)
+    }
+}
+
+impl FromStr for Pattern {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Pattern, String> {
+        Pattern::verbatim(text.replace(',', "|").replace(' ', "").trim_matches(['"', '\'']))
+    }
+}
+
+/// Returns the topics that match, or all without a pattern, sorted by name.
+pub(super) async fn matching(
+    cluster: &Cluster,
+    pattern: Option<&Pattern>,
+    exclude_internal: bool,
+) -> Result<Vec<MetadataResponseTopic>, Failed> {
+    let mut topics = cluster.metadata(None).await?.topics;
+    topics.retain(|t| !(exclude_internal && t.is_internal) && pattern.is_none_or(|p| p.matches(name_of(t))));
+    topics.sort_by(|a, b| a.name.cmp(&b.name));
+    Ok(topics)
+}
+
+pub(super) fn name_of(topic: &MetadataResponseTopic) -> &str {
+    topic.name.as_deref().unwrap_or_default()
+}

@@ -1,0 +1,72 @@
+//! Properties from a file and from flags. A script takes those that it supports, and the rest is an error.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::path::Path;
+use std::str::FromStr;
+
+use crate::settings;
+
+/// The properties that have not been taken yet.
+#[derive(Debug)]
+pub(super) struct Properties {
+    values: BTreeMap<String, String>,
+    /// The names that were asked for.
+    supported: Vec<&'static str>,
+}
+
+impl Properties {
+    /// Reads a file of Java properties. The pairs override it.
+    pub(super) fn read(file: Option<&Path>, pairs: &[(String, String)]) -> Result<Properties, String> {
+        let given = file.map(settings::from_file).transpose()?.unwrap_or_default();
+        let values = given.into_iter().map(|g| (g.name, g.value)).chain(pairs.iter().cloned()).collect();
+        Ok(Properties { values, supported: Vec::new() })
+    }
+
+    /// Takes a value as it is, with any spaces.
+    pub(super) fn text(&mut self, name: &'static str) -> Option<String> {
+        self.supported.push(name);
+        self.values.remove(name)
+    }
+
+    pub(super) fn text_or(&mut self, name: &'static str, default: &str) -> String {
+        self.text(name).unwrap_or_else(|| default.into())
+    }
+
+    pub(super) fn parsed<T, E: Display>(
+        &mut self,
+        name: &'static str,
+        parse: impl Fn(&str) -> Result<T, E>,
+    ) -> Result<Option<T>, String> {
+        let read = |text: String| parse(text.trim()).map_err(|why| format!("property {name}={text}: {why}"));
+        self.text(name).map(read).transpose()
+    }
+
+    pub(super) fn flag(&mut self, name: &'static str, default: bool) -> Result<bool, String> {
+        Ok(self.parsed(name, |text| text.to_lowercase().parse::<bool>())?.unwrap_or(default))
+    }
+
+    /// Takes a number from 0 to `i32::MAX`, the range of Kafka's sizes and times.
+    pub(super) fn number<T: FromStr>(&mut self, name: &'static str, default: T) -> Result<T, String> {
+        let read = |text: &str| match (text.parse::<i32>(), text.parse::<T>()) {
+            (Ok(0..), Ok(number)) => Ok(number),
+            _ => Err("expected a number from 0 to 2147483647"),
+        };
+        Ok(self.parsed(name, read)?.unwrap_or(default))
+    }
+
+    pub(super) fn discard(&mut self, has_no_effect: impl Fn(&str) -> bool) {
+        self.values.retain(|name, _| !has_no_effect(name));
+    }
+
+    /// Fails if a property is left.
+    pub(super) fn finish(mut self) -> Result<(), String> {
+        let Some(name) = self.values.keys().next() else { return Ok(()) };
+        self.supported.sort_unstable();
+        Err(format!(
+            "property {name} is not supported here; remove it, or run the original script against this broker. \
+             Supported: {}",
+            self.supported.join(", ")
+        ))
+    }
+}

@@ -1,0 +1,34 @@
+//! `kafka-server-start`: replaces this process with `quipu serve`.
+
+use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
+use std::process::Command;
+
+use clap::Args;
+
+use crate::cli::remote::Failed;
+
+/// Run a broker
+#[derive(Args, Debug)]
+pub(super) struct ServerStart {
+    /// The server.properties
+    file: PathBuf,
+    /// Set one config; may be given more than once
+    #[arg(long = "override", value_name = "NAME=VALUE")]
+    overrides: Vec<String>,
+    #[arg(long, hide = true)]
+    daemon: bool,
+}
+
+impl ServerStart {
+    pub(super) fn run(self) -> Result<(), Failed> {
+        if self.daemon {
+            return Err(Failed::one("-daemon is not supported; leave it out, and end the command with &"));
+        }
+        let failed = |error| Failed::one(format!("cannot run `quipu serve`: {error}"));
+        let mut serve = Command::new(std::env::current_exe().map_err(failed)?);
+        serve.arg0("quipu").args(["serve", "--config"]).arg(self.file);
+        serve.args(self.overrides.iter().map(|set| format!("--set={set}")));
+        Err(failed(serve.exec()))
+    }
+}

@@ -1,0 +1,63 @@
+//! `kafka-storage`: the steps that start-up scripts take before `kafka-server-start`.
+
+use std::path::PathBuf;
+
+use clap::Subcommand;
+use quipu_core::ids::base64;
+use rustix::rand::{GetRandomFlags, getrandom};
+
+use crate::cli::remote::{Failed, put};
+use crate::settings;
+
+/// Prepare the start of a broker
+#[derive(Debug, Subcommand)]
+pub(super) enum Storage {
+    /// Show a new random id
+    RandomUuid,
+    /// Check that the config file can be read; Quipu needs no formatting
+    Format {
+        /// The server.properties
+        #[arg(short, long, value_name = "FILE")]
+        config: PathBuf,
+        /// Not stored
+        #[arg(short = 't', long, value_name = "ID", allow_hyphen_values = true)]
+        cluster_id: Option<String>,
+        /// No effect: existing files are never touched
+        #[arg(short = 'g', long = "ignore-formatted")]
+        _ignore_formatted: bool,
+        /// No effect: a broker without a list of voters is the only voter
+        #[arg(short = 's', long = "standalone")]
+        _standalone: bool,
+    },
+}
+
+impl Storage {
+    pub(super) fn run(self) -> Result<(), Failed> {
+        match self {
+            Storage::RandomUuid => put(random_uuid()?),
+            Storage::Format { config, cluster_id, .. } => {
+                settings::from_file(&config)?;
+                put("Quipu needs no formatting: it prepares its data directory at the first start.");
+                if let Some(id) = cluster_id {
+                    eprintln!(
+                        "note: the cluster id {id} is not stored; the cluster gets its id at its first start"
+                    );
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns an id that does not begin with a dash, so that it is not taken for a flag.
+fn random_uuid() -> Result<String, String> {
+    loop {
+        let mut bytes = [0; 16];
+        getrandom(&mut bytes, GetRandomFlags::empty())
+            .map_err(|e| format!("cannot get random bytes: {e}"))?;
+        let id = base64::encode16(&bytes);
+        if !id.starts_with('-') {
+            return Ok(id);
+        }
+    }
+}

@@ -1,0 +1,164 @@
+//! `kafka-topics --describe`: a line for each topic and partition, and the filters that choose among them.
+
+use std::collections::BTreeMap;
+
+use clap::Args;
+use quipu_client::{Target, TopicPartition};
+use quipu_core::wire::messages::describe_configs::DescribeConfigsResourceResult as Config;
+use quipu_core::wire::messages::describe_topic_partitions::{
+    DescribeTopicPartitionsRequest, DescribeTopicPartitionsRequestCursor, DescribeTopicPartitionsResponse,
+    DescribeTopicPartitionsResponsePartition as Partition, DescribeTopicPartitionsResponseTopic as Topic,
+    TopicRequest,
+};
+use quipu_core::wire::messages::list_partition_reassignments::{
+    ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
+    OngoingPartitionReassignment as Reassignment,
+};
+use quipu_core::wire::resource_type::TOPIC;
+
+use crate::cli::admin::describe_configs;
+use crate::cli::remote::{Cluster, Failed, put, told};
+use crate::cli::scripts::layout::sort_as_hash_map;
+use crate::cli::table::list;
+
+/// The source that DescribeConfigs returns for a config that is set nowhere.
+const DEFAULT_CONFIG: i8 = 5;
+
+type Reassignments = BTreeMap<TopicPartition, Reassignment>;
+
+#[derive(Args, Debug)]
+#[group(conflicts_with_all = ["create", "list", "alter", "delete"])]
+pub(super) struct Filters {
+    /// Describe only partitions with replicas that are not in sync
+    #[arg(long)]
+    under_replicated_partitions: bool,
+    /// Describe only partitions without a leader
+    #[arg(long)]
+    unavailable_partitions: bool,
+    /// Describe only partitions with fewer in-sync replicas than min.insync.replicas
+    #[arg(long)]
+    under_min_isr_partitions: bool,
+    /// Describe only partitions with exactly min.insync.replicas in sync
+    #[arg(long)]
+    at_min_isr_partitions: bool,
+    /// Describe only topics with changed configs, without their partitions
+    #[arg(long, conflicts_with_all = ["under_replicated_partitions", "unavailable_partitions"])]
+    #[arg(conflicts_with_all = ["under_min_isr_partitions", "at_min_isr_partitions"])]
+    topics_with_overrides: bool,
+}
+
+impl Filters {
+    pub(super) async fn describe(&self, cluster: &Cluster, names: &[String]) -> Result<(), Failed> {
+        let topics = topics(cluster, names).await?;
+        let moving = reassignments(cluster).await?;
+        for mut result in describe_configs(cluster, TOPIC, names).await? {
+            let name = &result.resource_name;
+            let Some(topic) = topics.get(name) else { continue };
+            if let Some(code) = [topic.error_code, result.error_code].into_iter().find(|code| code.is_err()) {
+                return Err(Failed::one(format!("topic {name}: {}", told(code, None))));
+            }
+            sort_as_hash_map(&mut result.configs, |config| &config.name);
+            self.show(topic, &result.configs, &moving);
+        }
+        Ok(())
+    }
+
+    fn show(&self, topic: &Topic, configs: &[Config], moving: &Reassignments) {
+        let name = topic.name.as_deref().unwrap_or_default();
+        let move_of = |p: &Partition| moving.get(&TopicPartition::new(name, p.partition_index));
+        let factor = |p: &Partition| {
+            move_of(p)
+                .map_or(p.replica_nodes.len(), |m| m.replicas.len().saturating_sub(m.adding_replicas.len()))
+        };
+        let changed = configs.iter().filter(|c| c.config_source != DEFAULT_CONFIG);
+        let changed: Vec<_> =
+            changed.map(|c| format!("{}={}", c.name, c.value.as_deref().unwrap_or("null"))).collect();
+        if !(self.chooses_partitions() || self.topics_with_overrides && changed.is_empty()) {
+            put(format!(
+                "Topic: {name}\tTopicId: {}\tPartitionCount: {}\tReplicationFactor: {}\tConfigs: {}",
+                topic.topic_id,
+                topic.partitions.len(),
+                topic.partitions.first().map_or(0, factor),
+                changed.join(",")
+            ));
+        }
+        let min_isr = configs.iter().find(|c| c.name == "min.insync.replicas");
+        let min_isr = min_isr.and_then(|c| c.value.as_ref()?.parse().ok()).unwrap_or(1);
+        for partition in topic.partitions.iter().filter(|p| self.shows(p, factor(p), min_isr)) {
+            put(partition_line(name, partition, move_of(partition)));
+        }
+    }
+
+    fn chooses_partitions(&self) -> bool {
+        self.under_replicated_partitions
+            || self.unavailable_partitions
+            || self.under_min_isr_partitions
+            || self.at_min_isr_partitions
+    }
+
+    fn shows(&self, partition: &Partition, replication_factor: usize, min_isr: usize) -> bool {
+        let (in_sync, leaderless) = (partition.isr_nodes.len(), partition.leader_id < 0);
+        !(self.chooses_partitions() || self.topics_with_overrides)
+            || self.under_replicated_partitions && in_sync < replication_factor
+            || self.unavailable_partitions && leaderless
+            || self.under_min_isr_partitions && (leaderless || in_sync < min_isr)
+            || self.at_min_isr_partitions && in_sync == min_isr
+    }
+}
+
+fn partition_line(topic: &str, partition: &Partition, moving: Option<&Reassignment>) -> String {
+    let leader = if partition.leader_id < 0 { "none".into() } else { partition.leader_id.to_string() };
+    let moving = moving.map_or(String::new(), |m| {
+        format!(
+            "\tAdding Replicas: {}\tRemoving Replicas: {}",
+            list(&m.adding_replicas),
+            list(&m.removing_replicas)
+        )
+    });
+    format!(
+        "\tTopic: {topic}\tPartition: {}\tLeader: {leader}\tReplicas: {}\tIsr: {}{moving}\tElr: {}\tLastKnownElr: {}",
+        partition.partition_index,
+        list(&partition.replica_nodes),
+        list(&partition.isr_nodes),
+        list(partition.eligible_leader_replicas.as_deref().unwrap_or_default()),
+        list(partition.last_known_elr.as_deref().unwrap_or_default()),
+    )
+}
+
+/// Requests the partitions of these topics, page by page. Metadata lacks the eligible leader replicas.
+async fn topics(cluster: &Cluster, names: &[String]) -> Result<BTreeMap<String, Topic>, Failed> {
+    let topics = names.iter().map(|name| TopicRequest { name: name.clone() }).collect();
+    let mut request = DescribeTopicPartitionsRequest { topics, ..Default::default() };
+    let mut found: BTreeMap<String, Topic> = BTreeMap::new();
+    loop {
+        let page: DescribeTopicPartitionsResponse = cluster.ask(Target::Any, request.clone()).await?;
+        for mut topic in page.topics {
+            let partitions = std::mem::take(&mut topic.partitions);
+            found
+                .entry(topic.name.clone().unwrap_or_default())
+                .or_insert(topic)
+                .partitions
+                .extend(partitions);
+        }
+        let Some(next) = page.next_cursor else { return Ok(found) };
+        request.cursor = Some(DescribeTopicPartitionsRequestCursor {
+            topic_name: next.topic_name,
+            partition_index: next.partition_index,
+        });
+    }
+}
+
+async fn reassignments(cluster: &Cluster) -> Result<Reassignments, Failed> {
+    let r: ListPartitionReassignmentsResponse =
+        cluster.ask(Target::Controller, ListPartitionReassignmentsRequest::default()).await?;
+    let mut all = Reassignments::new();
+    for topic in r.topics {
+        all.extend(
+            topic
+                .partitions
+                .into_iter()
+                .map(|p| (TopicPartition::new(topic.name.as_str(), p.partition_index), p)),
+        );
+    }
+    Ok(all)
+}
