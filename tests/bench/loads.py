@@ -26,7 +26,7 @@ class Loads:
         self.where = "" if brokers.count == 1 else "three brokers: "
 
     def quipu(self, *words, **more):
-        return sh(self.args.binary, *words, "--bootstrap", self.brokers.address, **more)
+        return sh(self.args.binary, *words, "--bootstrap-server", self.brokers.address, **more)
 
     @contextlib.contextmanager
     def topic(self, partitions, *configs):

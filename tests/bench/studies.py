@@ -1,8 +1,8 @@
 """Measurements that compare no brokers: the limits of the disk and the client, and Quipu's starts and many partitions."""
-import concurrent.futures, os, socket, time
+import concurrent.futures, os, socket, statistics, time, urllib.request
 
 import machine
-from brokers import Quipu
+from brokers import Quipu, free_port
 from loads import GB, Loads, partitions_of, sh
 
 
@@ -76,6 +76,26 @@ class Studies:
                 for state in ("just written to", "at rest"):
                     yield f"next to 20,000 partitions {state}", loads.requests(topic, 1, 1, self.args.seconds)
 
+    def metrics(self):
+        """What /metrics costs with 10,000 partitions and a group that has read them all, if it is scraped as often as it is made."""
+        address = f"127.0.0.1:{free_port()}"
+        with self.broker(f"quipu.http.listen={address}") as broker, concurrent.futures.ThreadPoolExecutor(1) as pool:
+            loads = Loads(self.args, self.work, broker)
+            fill(loads, 10)
+            for n in range(10):
+                loads.quipu("kafka", "kafka-consumer-groups", "--group=g", f"--topic=many-{n}", "--reset-offsets", "--to-latest", "--execute")
+            with loads.topic(1) as topic:
+                os.sync()
+                yield "one producer, /metrics not scraped", loads.requests(topic, 1, 1, self.args.seconds)
+                producing, took = pool.submit(loads.requests, topic, 1, 1, self.args.seconds), []
+                while not producing.done():
+                    begin = time.perf_counter()
+                    page = urllib.request.urlopen(f"http://{address}/metrics").read()
+                    took.append(time.perf_counter() - begin)
+                    time.sleep(1.05)
+                yield "one producer, /metrics scraped each second", producing.result()
+                yield "/metrics with 10,000 partitions", {"ms": statistics.median(took) * 1000, "MB": len(page) / 1e6, "lines": page.count(b"\n")}
+
 
 def send(path):
     """Copies a file to a socket of this machine. Returns the CPU seconds of the sender."""
@@ -101,4 +121,4 @@ def fill(loads, thousands):
         loads.quipu("produce", f"many-{n}", "--round-robin", input="x\n" * 1000)
 
 
-STUDIES = ["floor", "ceiling", "recovery", "partitions", "neighbours"]
+STUDIES = ["floor", "ceiling", "recovery", "partitions", "neighbours", "metrics"]
