@@ -256,7 +256,28 @@ impl Listener {
 
 /// Connects to a host name or address, with Nagle's algorithm off. Returns the two halves of the connection.
 pub(crate) async fn connect(host: &str, port: u16) -> io::Result<(ReadSide, WriteSide)> {
+    #[cfg(not(madsim))]
+    if host.parse::<std::net::IpAddr>().is_err() {
+        let name = (host.to_owned(), port);
+        let found = look_up(move || std::net::ToSocketAddrs::to_socket_addrs(&name)).await?;
+        return tokio::net::TcpStream::connect(found.as_slice()).await.map(halves);
+    }
     tokio::net::TcpStream::connect((host, port)).await.map(halves)
+}
+
+/// Runs a name lookup on a thread of its own. The name of a stopped container can take 20 s, and a lookup cannot be
+/// cancelled. On the runtime's threads it would delay reads from disk, and the end of the process.
+#[cfg(not(madsim))]
+async fn look_up<T: Send + 'static>(
+    lookup: impl FnOnce() -> io::Result<T> + Send + 'static,
+) -> io::Result<T> {
+    static THREADS: Semaphore = Semaphore::const_new(256);
+    let permit = THREADS.acquire().await.map_err(io::Error::other)?;
+    let (answer, answered) = oneshot::channel();
+    std::thread::Builder::new()
+        .name("quipu-lookup".into())
+        .spawn(move || drop((answer.send(lookup()), permit)))?;
+    answered.await.map_err(io::Error::other)?
 }
 
 fn halves(stream: tokio::net::TcpStream) -> (ReadSide, WriteSide) {
@@ -315,4 +336,15 @@ impl WriteSide {
         self.0.flush().await?;
         Ok(written)
     }
+}
+
+#[cfg(not(madsim))]
+#[test]
+fn lookup_that_hangs_delays_neither_reads_nor_the_end_of_the_runtime() {
+    let runtime = tokio::runtime::Builder::new_current_thread().max_blocking_threads(1).build().unwrap();
+    let (release, released) = std::sync::mpsc::channel();
+    let hanging = look_up(move || released.recv_timeout(Duration::from_secs(60)).map_err(io::Error::other));
+    assert!(matches!(runtime.block_on(first(hanging, blocking(|| ()))), Either::Second(())));
+    drop(runtime);
+    release.send(()).expect("the lookup is still running");
 }

@@ -21,8 +21,9 @@ use crate::time::{Instant, Timestamp};
 
 /// The first version of the brokers' protocol whose heartbeats contain reports.
 const REPORTS: u16 = 3;
-/// How long a shutdown waits until other brokers lead the partitions that this one led, in milliseconds.
-const HANDOVER_MS: i64 = 10_000;
+/// How long a shutdown waits until other brokers lead the partitions that this one led, in milliseconds. Docker kills a
+/// container after 10 s, and the disk needs some of that time.
+const HANDOVER_MS: i64 = 7_000;
 
 /// The state of this broker's membership in its cluster.
 #[derive(Debug)]

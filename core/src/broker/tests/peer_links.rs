@@ -35,3 +35,14 @@ fn broken_peer_link_does_not_delay_writes() {
         assert_eq!(trio.rigs[leader].produced(written).error_code, ErrorCode::NONE, "{is_answer}");
     }
 }
+
+#[test]
+fn last_broker_stops_before_docker_would_kill_it() {
+    let mut trio = Trio::new();
+    [1, 2].into_iter().for_each(|at| trio.crash(at));
+    trio.rigs[0].step(Input::Stop);
+    trio.run(1_000);
+    assert!(trio.rigs[0].broker.is_ready(), "the others may only be slow");
+    trio.run(7_000);
+    assert!(!trio.rigs[0].broker.is_ready());
+}
