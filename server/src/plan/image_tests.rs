@@ -53,6 +53,14 @@ fn broker_without_a_vote_is_reached_at_its_inter_broker_host() {
 fn only_voter_is_open_to_brokers_unless_it_is_at_localhost() {
     assert!(plan("KAFKA_CONTROLLER_QUORUM_VOTERS=1@localhost:9093").config.is_alone());
     assert!(plan("KAFKA_CONTROLLER_QUORUM_VOTERS=1@kafka:9093").config.is_voter());
+    for (port, joins) in [(9093, false), (9094, true)] {
+        let servers =
+            "KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS=localhost:9093 KAFKA_CONTROLLER_LISTENER_NAMES=C";
+        assert_eq!(
+            draft(&format!("{servers} KAFKA_LISTENERS=a:1,C://:{port}")).unwrap().search.is_some(),
+            joins
+        );
+    }
 }
 
 #[test]

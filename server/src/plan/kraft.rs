@@ -40,7 +40,7 @@ pub(super) fn quorum(config: &BrokerConfig, by_variable: bool) -> Result<Quorum,
             let (is_own, is_here) = (id == config.node_id.to_string(), is_loopback(address));
             if by_variable { is_own && is_here } else { is_own || is_here }
         }
-        ([], [only]) => !by_variable || is_loopback(only) && may_vote(config.settings()),
+        ([], [only]) => !by_variable || is_loopback(only) && is_own_port(config.settings(), only),
         _ => false,
     };
     if is_single {
@@ -68,6 +68,11 @@ fn no_strangers(config: &BrokerConfig, voters: &[&str]) -> Result<(), String> {
 fn is_loopback(address: &str) -> bool {
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
     host.eq_ignore_ascii_case("localhost") || host.starts_with("127.") || host == "[::1]"
+}
+
+/// Returns whether an address has the port of this node's controller listener.
+fn is_own_port(settings: &Settings, address: &str) -> bool {
+    matches!(doors::of_controller(settings), Ok(Some(own)) if address.ends_with(&format!(":{}", own.listen.port)))
 }
 
 fn may_vote(settings: &Settings) -> bool {
