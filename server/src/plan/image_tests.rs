@@ -68,7 +68,7 @@ fn variables_of_the_jvm_and_kubernetes_are_no_settings() {
     let plan = plan(
         "KAFKA_OPTS=-Da KAFKA_HEAP_OPTS=-Xmx1g KAFKA_JMX_PORT=9101 KAFKA_LOG4J_ROOT_LOGLEVEL=WARN CLUSTER_ID=of-the-cloud
          KAFKA_PORT=tcp://10.0.0.7:9092 KAFKA_PORT_9092_TCP_PORT=9092 KAFKA_SERVICE_HOST=10.0.0.7
-         KAFKA_UI_SERVICE_PORT=80 KAFKA_UI_PORT=tcp://10.0.0.8:80",
+         KAFKA_LOG_DIR=/var/log/kafka KAFKA_UI_SERVICE_PORT=80 KAFKA_UI_PORT=tcp://10.0.0.8:80",
     );
     assert_eq!(plan.config, self::plan("").config);
 }

@@ -49,6 +49,9 @@ impl KafkaEnvironment {
         if is_brokers {
             allow_plaintext(variables)?;
             all.extend(cluster_id(variables));
+        } else {
+            // In scripts, KAFKA_LOG_DIR is where log4j writes.
+            all.retain(|given| given.name != "log.dir");
         }
         let mut read = KafkaEnvironment::default();
         for given in all {
