@@ -48,7 +48,7 @@ pub(super) struct Configs {
     /// The same as --entity-type brokers --entity-default
     #[arg(long, groups = ["kind", "entity"])]
     broker_defaults: bool,
-    /// The configs to set, with lists in brackets: retention.ms=1000,cleanup.policy=[compact,delete]
+    /// The configs to set, with lists in brackets: `retention.ms=1000,cleanup.policy=[compact,delete]`
     #[arg(long, group = "change", value_name = "NAME=VALUE,...")]
     add_config: Vec<String>,
     /// The configs to remove
