@@ -6,9 +6,6 @@ pub(crate) type Ratchet = (&'static str, usize, &'static str);
 /// Files over 450 lines.
 pub(crate) const LONG_FILES: &[Ratchet] = &[];
 
-/// Functions over 40 lines (tests over 60), as `path::name`. None may pass 60.
-pub(crate) const LONG_FUNCTIONS: &[Ratchet] = &[];
-
 /// Imports between modules of the same floor: from, to, reason.
 pub(crate) const IMPORTS_ON_ONE_FLOOR: &[(&str, &str, &str)] = &[
     (

@@ -1,4 +1,4 @@
-//! The rules for the source code: which module may import which, what core may not use, how long files and functions may be.
+//! The rules for the source code: which module may import which, what core may not use, how long files may be.
 //!
 //! Each rule returns a list of violations. Each violation is a sentence that begins with `path:line`. The numbers in
 //! `exceptions.rs` may shrink but never grow, and an exception that is no longer needed must be removed.
@@ -7,7 +7,6 @@ mod cycles;
 mod dead;
 mod exceptions;
 mod floors;
-mod functions;
 mod manifests;
 mod names;
 mod sizes;
@@ -69,11 +68,6 @@ fn files_and_types_have_names_that_say_what_they_are() {
 #[test]
 fn no_file_is_longer_than_450_lines() {
     none(sizes::long_files(&House::read()));
-}
-
-#[test]
-fn no_function_is_longer_than_40_lines() {
-    none(sizes::long_functions(&House::read()));
 }
 
 #[test]

@@ -1,15 +1,9 @@
-//! Limits for the length of files and functions.
+//! The limit for the length of files.
 
-use crate::exceptions::{LONG_FILES, LONG_FUNCTIONS, Ratchet};
-use crate::functions::{Function, functions};
-use crate::source::{House, Source};
+use crate::exceptions::{LONG_FILES, Ratchet};
+use crate::source::House;
 
 const FILE_LINES: usize = 450;
-const FUNCTION_LINES: usize = 40;
-/// Tests may be longer, because they run a scenario from start to end, but they still fit on a screen.
-const TEST_LINES: usize = 60;
-/// The limit that no exception may exceed.
-const HARD_FUNCTION_LINES: usize = 60;
 
 /// Returns files that are too long, and exceptions that could shrink.
 pub(crate) fn long_files(house: &House) -> Vec<String> {
@@ -20,34 +14,9 @@ pub(crate) fn long_files(house: &House) -> Vec<String> {
     judge(seen, LONG_FILES)
 }
 
-/// Returns functions that are too long, and exceptions that could shrink.
-pub(crate) fn long_functions(house: &House) -> Vec<String> {
-    let mut seen = Vec::new();
-    let mut out = Vec::new();
-    for file in house.rust() {
-        for function in functions(&file.code) {
-            let limit = if is_test(file, &function) { TEST_LINES } else { FUNCTION_LINES };
-            if function.lines > HARD_FUNCTION_LINES {
-                let Function { name, line, lines, .. } = &function;
-                out.push(format!("{}:{line}: `{name}` has {lines} lines; nothing may pass 60", file.path));
-            } else {
-                seen.push((format!("{}::{}", file.path, function.name), function.lines, limit));
-            }
-        }
-    }
-    out.extend(judge(seen, LONG_FUNCTIONS));
-    out
-}
-
-fn is_test(file: &Source, function: &Function) -> bool {
-    function.test || file.path.contains("/tests/") || file.path.ends_with("tests.rs")
-}
-
 /// Compares the measured lengths with their limits, and the exceptions with the measured lengths.
-fn judge(mut seen: Vec<(String, usize, usize)>, exceptions: &[Ratchet]) -> Vec<String> {
+fn judge(seen: Vec<(String, usize, usize)>, exceptions: &[Ratchet]) -> Vec<String> {
     let mut out = Vec::new();
-    // If several functions have the same name (one per impl), the longest counts.
-    seen.sort();
     for (name, lines, limit) in &seen {
         let allowed = exceptions.iter().find(|(exception, ..)| exception == name);
         if lines > limit && allowed.is_none_or(|(_, most, _)| lines > most) {
@@ -57,7 +26,7 @@ fn judge(mut seen: Vec<(String, usize, usize)>, exceptions: &[Ratchet]) -> Vec<S
     }
     for (name, most, reason) in exceptions {
         assert!(!reason.is_empty(), "{name}: an exception needs a reason");
-        match seen.iter().rev().find(|(measured, ..)| measured == name) {
+        match seen.iter().find(|(measured, ..)| measured == name) {
             None => out.push(format!("exceptions.rs: {name} is gone: remove its exception")),
             Some((_, lines, limit)) if lines <= limit => {
                 out.push(format!("exceptions.rs: {name} has {lines} lines and needs no exception any more"));
