@@ -83,6 +83,18 @@ pub trait Disk: Clone + Send + Sync + 'static {
     fn remove(&self, path: &str) -> DiskResult<()>;
     /// Removes a directory and everything in it.
     fn remove_dir(&self, path: &str) -> DiskResult<()>;
+    /// Frees the space of a file that is no longer needed, and keeps its name. A disk with links leaves the contents
+    /// that another name leads to.
+    fn empty_file(&self, path: &str) -> DiskResult<()> {
+        self.set_len(&self.open(path)?, 0)
+    }
+    /// Removes everything in a directory that is no longer needed, and keeps its name. A disk with links follows none.
+    fn empty_dir(&self, path: &str) -> DiskResult<()> {
+        self.list(path)?.iter().try_for_each(|(name, bytes)| match bytes {
+            Some(_) => self.remove(&format!("{path}/{name}")),
+            None => self.remove_dir(&format!("{path}/{name}")),
+        })
+    }
     /// Lists the names in a directory, sorted, with the length of each file; `None` for a directory.
     fn list(&self, path: &str) -> DiskResult<Vec<(String, Option<u64>)>>;
     /// Returns the free and the total bytes of the volume, as `statvfs` reports them to an unprivileged user.

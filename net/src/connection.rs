@@ -131,12 +131,13 @@ impl Connection {
         while let Some(frame) = self.next_frame()? {
             count += 1;
             bytes += PREFIX + frame.len();
+            let mut may_write = false;
             if self.passes_sasl(&frame).await? {
                 let taken = self.charge(frame.len()).await?;
-                self.take_frame(&frame, taken).await?;
+                may_write = self.take_frame(&frame, taken).await?;
             }
-            if !self.conn.has_room() || self.driver.lane().is_full() {
-                self.wait_for_room().await?;
+            if !self.conn.has_room() || may_write && self.driver.lane().is_full() {
+                self.wait_for_room(may_write).await?;
             }
         }
         self.frames.learn(count, bytes);
@@ -193,7 +194,8 @@ impl Connection {
         until_end(&self.conn, self.conn.shell.queued.take(bytes)).await
     }
 
-    async fn take_frame(&mut self, frame: &Bytes, taken: usize) -> Result<(), End> {
+    /// Takes a request. Returns whether it may add to the writes that wait for the disk.
+    async fn take_frame(&mut self, frame: &Bytes, taken: usize) -> Result<bool, End> {
         let began = self.start_timing();
         let decoded = request_decoding::decode(frame, taken);
         self.stop_timing(began);
@@ -213,15 +215,17 @@ impl Connection {
                         .inspect_err(|_| self.conn.shell.queued.give(taken))?;
                 }
                 let to = Caller { conn: self.conn.id, seq: self.conn.open(ask) };
+                let may_write = !asks_about_cluster(&request);
                 self.inputs.push(Input::Request { to, from: Arc::clone(&self.client), dialect, request });
+                Ok(may_write)
             }
             Entry::Answer { ask, response, software } => {
                 self.software = software.unwrap_or_default();
                 let seq = self.conn.open(ask);
                 self.conn.complete(seq, response);
+                Ok(false)
             }
         }
-        Ok(())
     }
 
     /// Checks the batches of a request. Each batch waits until there is memory to decompress it.
@@ -300,10 +304,13 @@ impl Connection {
         self.conn.flush(usize::MAX);
     }
 
-    async fn wait_for_room(&mut self) -> Result<(), End> {
+    async fn wait_for_room(&mut self, may_write: bool) -> Result<(), End> {
         self.hand_in();
         until_end(&self.conn, self.conn.room()).await?;
-        until_end(&self.conn, self.driver.lane().room()).await
+        if may_write {
+            until_end(&self.conn, self.driver.lane().room()).await?;
+        }
+        Ok(())
     }
 
     /// Waits while this client is muted.
@@ -326,6 +333,14 @@ impl Connection {
             quote(&self.software)
         ))
     }
+}
+
+/// Returns whether a request only asks for the state of the cluster. Such requests do not wait for a disk that is behind:
+/// clients and operators need them most when it hangs.
+fn asks_about_cluster(request: &Request) -> bool {
+    use quipu_core::wire::Request::{DescribeCluster, DescribeConfigs, DescribeQuorum, Metadata};
+
+    matches!(request, Request::Api(Metadata(_) | DescribeCluster(_) | DescribeConfigs(_) | DescribeQuorum(_)))
 }
 
 /// Waits for `something`, or returns an error if the connection ends first.

@@ -237,10 +237,14 @@ fn weight(op: &StoreOp) -> usize {
         | StoreOp::Trim { .. }
         | StoreOp::Replace { .. }
         | StoreOp::Compacted { .. }
+        | StoreOp::BeginCopy { .. }
+        | StoreOp::FinishCopy { .. }
+        | StoreOp::AbandonCopy { .. }
         | StoreOp::Remove { .. }
         | StoreOp::Producers { .. }
         | StoreOp::Election { .. }
         | StoreOp::Directory { .. }
+        | StoreOp::ForgetCrash
         | StoreOp::SetAside { .. }
         | StoreOp::HighWatermarks { .. }
         | StoreOp::Tidy { .. }

@@ -281,14 +281,13 @@ impl Node {
             while let Either::Second(met) =
                 rt::first(told.phases.at_least(Phase::Stopping), told.shell.damage.next()).await
             {
-                told.drive(met.into_iter().map(|(log, why)| Input::Damaged { log, why }));
+                told.drive(met.into_values());
             }
         });
         for entrance in entrances {
-            // Clients that connect before the broker is ready wait in the backlog.
             let driver = Arc::clone(driver);
             self.driver.shell.spawner.spawn(async move {
-                driver.phases.at_least(Phase::Ready).await;
+                until_clients_are_answered(&driver).await;
                 entrance.serve().await;
             });
         }
@@ -397,6 +396,18 @@ async fn patrol(driver: Arc<Driver>) {
                     }
                 }
             }
+        }
+    }
+}
+
+/// Waits until the broker is ready, or can tell why it will not be without an operator. Until then, clients wait in the
+/// backlog.
+async fn until_clients_are_answered(driver: &Driver) {
+    const LOOK_EVERY: Duration = Duration::from_millis(250);
+
+    while rt::timeout(LOOK_EVERY, driver.phases.at_least(Phase::Ready)).await.is_none() {
+        if driver.read(Broker::awaits_operator) {
+            return;
         }
     }
 }

@@ -148,6 +148,9 @@ async fn read_now(
                 // The machine logs it.
                 ReadError::Damaged(why) => shared.damage.met(range.log, why),
                 _ => {
+                    if let ReadError::Io(error) = error {
+                        shared.damage.unreadable(range.log, error.to_string());
+                    }
                     let what = format_args!("{:?} cannot be read from {} on: {error}", range.log, range.from);
                     shared.complaints.warn(client, shared.clock.mono(), what);
                 }

@@ -11,6 +11,7 @@ mod cluster_view;
 mod consume;
 mod doctor;
 mod doctor_local;
+mod elect;
 mod group;
 mod group_kinds;
 mod group_view;

@@ -2,6 +2,7 @@
 
 mod foreign;
 mod guard;
+mod volatile;
 
 use std::fs::{self, File, TryLockError};
 use std::io;
@@ -17,6 +18,7 @@ use tracing::{info, warn};
 use crate::disk::sync_directory;
 
 pub(crate) use guard::{Guard, GuardedDisk};
+pub(crate) use volatile::check_lasting;
 
 const LOCK_FILE: &str = ".lock";
 /// The file with the ids of the cluster and the broker to which the directory belongs.

@@ -167,6 +167,7 @@ impl Plan {
         let mut wrong = config.check();
         wrong.extend(effect::missing_protection(config.settings()));
         wrong.extend(kraft::check(&config).err());
+        wrong.extend(config.settings().check_cordon(config.settings().static_cordon()).err());
         let data_dir = data_dir(config.settings()).map_err(|why| wrong.push(why));
         let listeners = match config.cluster.is_controller_only {
             true => Ok(Vec::new()),

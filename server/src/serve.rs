@@ -23,12 +23,12 @@ use crate::banner::Banner;
 use crate::cli::ServeArgs;
 use crate::descriptors::{self, Descriptors};
 use crate::disk::RealDisk;
-use crate::home::{Guard, GuardedDisk, Home};
+use crate::home::{Guard, GuardedDisk, Home, check_lasting};
 use crate::listeners::Endpoint;
 use crate::logs;
 use crate::monitoring::Monitoring;
 use crate::plan::doors::Door;
-use crate::plan::{Draft, Plan};
+use crate::plan::{self, Draft, Plan};
 use crate::signals::{Asked, Signals};
 use crate::systemd;
 use crate::voter_search::{self, VoterSearch};
@@ -57,6 +57,11 @@ fn serve(args: &ServeArgs) -> Result<(), Vec<String>> {
     draft.warnings.iter().chain(&draft.protection.warnings).for_each(|warning| warn!("{warning}"));
     if !draft.without_effect.is_empty() {
         info!("settings without effect in this version: {}", draft.without_effect.join(", "));
+    }
+    if let Ok(data_dir) = plan::data_dir(&draft.settings)
+        && let Some(warning) = check_lasting(&data_dir).map_err(one)?
+    {
+        warn!("{warning}");
     }
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()

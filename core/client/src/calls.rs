@@ -81,17 +81,19 @@ impl Calls {
                 _ => finish(net, call.tag, Ok(response)),
             },
             Err(Lost::Unsupported(text)) => finish(net, call.tag, Err(CallError::Unsupported(text))),
-            Err(Lost::Unknown(text)) if !only_reads(call.request.key()) => {
-                finish(net, call.tag, Err(CallError::Unknown(Failure::local(text))));
-            }
-            Err(Lost::Unknown(text) | Lost::NotSent(text)) => {
+            Err(lost @ (Lost::Unknown(_) | Lost::NotSent(_))) => {
                 if let Some(what) = coordinated(&call.target) {
                     coordinators.doubt(&what);
                 }
                 if call.target != Target::Any {
                     cluster.doubt();
                 }
-                call.retry(net, Failure::local(text));
+
+                let failure = Failure::local(lost.text());
+                if matches!(lost, Lost::Unknown(_)) && !only_reads(call.request.key()) {
+                    return finish(net, call.tag, Err(CallError::Unknown(failure)));
+                }
+                call.retry(net, failure);
                 self.open.push(call);
             }
         }

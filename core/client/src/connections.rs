@@ -329,8 +329,11 @@ impl Net {
             self.routes.remove(&(link.peer, link.line));
         }
         let addr = link.addr.clone();
-        if !link.is_ready() {
+        // A broker may accept connections and close them at each request, as while its disk is stalled.
+        if !link.is_ready() || !link.in_flight.is_empty() {
             self.turn = self.turn.wrapping_add(1);
+        }
+        if !link.is_ready() {
             self.event(Event::Unreachable { addr: addr.clone(), why: why.to_string() });
         }
         for sent in link.in_flight.into_iter().filter(|s| s.owner != Owner::Link) {

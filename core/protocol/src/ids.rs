@@ -116,6 +116,12 @@ pub struct LogId {
 impl LogId {
     /// The metadata log.
     pub const METADATA: LogId = LogId { topic: TopicId::METADATA, partition: 0 };
+
+    /// Returns the id by which the old log of this partition is read while the log is copied anew. No partition has it.
+    #[must_use]
+    pub fn outdated(self) -> LogId {
+        LogId { partition: !self.partition, ..self }
+    }
 }
 
 impl fmt::Debug for LogId {

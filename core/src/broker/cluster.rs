@@ -3,12 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
+use crate::broker::bounds::Bounds;
 use crate::broker::membership::active_controller::Active;
 use crate::broker::membership::broker_lifecycle::Member;
 use crate::broker::membership::forwarding::Forwards;
 use crate::broker::membership::greetings::Greetings;
 use crate::broker::membership::incarnations;
 use crate::broker::membership::pending_requests::BrokerRequests;
+use crate::broker::metadata::lost_votes::LostVotes;
 use crate::broker::metadata::snapshots::Snapshots;
 use crate::broker::startup_checks::StartOptions;
 use crate::cluster::controller::Controller;
@@ -26,6 +28,7 @@ use crate::storage::ops::{Identity, Recovered};
 /// The broker's view of its cluster: the metadata, the other brokers, and its own configs and registration.
 pub(crate) struct Cluster {
     pub(crate) config: BrokerConfig,
+    pub(crate) bounds: Bounds,
     pub(crate) identity: Identity,
     /// True if this broker belongs to the cluster that `identity` names. Until then that is only the id of the cluster
     /// that it would form.
@@ -53,6 +56,8 @@ pub(crate) struct Cluster {
     pub(crate) supports: FeatureLevel,
     /// The newest greeting of each other broker.
     pub(crate) greetings: Greetings,
+    /// Whether too few voters have their votes to elect a leader.
+    pub(crate) lost_votes: LostVotes,
     /// The broker's own registration and heartbeats.
     pub(crate) member: Member,
     /// The state of the active controller, while this broker is that.
@@ -83,6 +88,7 @@ impl Cluster {
         Cluster {
             me: BrokerId(found.identity.node_id),
             identity: found.identity,
+            bounds: Bounds::default(),
             belongs: false,
             seed,
             draws: 0,
@@ -97,6 +103,7 @@ impl Cluster {
             has_recovered_quorum: false,
             supports: FeatureLevel::NEWEST,
             greetings: Greetings::default(),
+            lost_votes: LostVotes::default(),
             member: Member::new((found.run, seed), runs, &config),
             active: None,
             forwards: Forwards::default(),
@@ -124,7 +131,7 @@ impl Cluster {
 
     /// Returns the dynamic configs that are set for `of`: one broker, or all brokers.
     pub(crate) fn dynamic_configs(&self, of: ConfigOwner) -> crate::cluster::image::Configs {
-        self.controller.image().broker_configs(of).cloned().unwrap_or_default()
+        self.controller.image().dynamic_configs(of)
     }
 
     /// Returns a number that this run has not drawn before: a hash of the run's seed and a counter.

@@ -88,6 +88,13 @@ pub enum Input {
         /// A description of the damage, for people.
         why: String,
     },
+    /// A connection could not read records for a client, because the disk has returned an error.
+    Unreadable {
+        /// The log.
+        log: LogId,
+        /// The error, for people.
+        why: String,
+    },
     /// A connection has closed. Its pending requests need no answer any more.
     Gone {
         /// The connection.

@@ -6,9 +6,13 @@ use crate::broker::counters::Counters;
 use crate::broker::door::Caller;
 use crate::broker::partitions::compaction_state::Compactions;
 use crate::broker::partitions::damaged_logs::DamagedLogs;
-use crate::broker::partitions::disk_errors::DiskSpace;
+use crate::broker::partitions::disk_space::DiskSpace;
+use crate::broker::partitions::disk_stall::DiskStall;
+use crate::broker::partitions::failing_logs::FailingLogs;
 use crate::broker::partitions::lane::Lane;
+use crate::broker::partitions::log_reports::LogReports;
 use crate::broker::partitions::truncate_retry::TruncateRetries;
+use crate::broker::partitions::truncation_reports::Truncations;
 use crate::broker::periodic_tasks::PeriodicTasks;
 use crate::broker::start::Phase;
 use crate::broker::waiting::delayed_answers::Part;
@@ -36,6 +40,8 @@ pub(crate) struct Logs {
     pub(crate) marks: BTreeMap<LogId, Offset>,
     pub(crate) tasks: PeriodicTasks,
     pub(crate) damaged: DamagedLogs,
+    pub(crate) reports: LogReports,
+    pub(crate) truncations: Truncations,
     pub(crate) compactions: Compactions,
     pub(crate) truncate_retries: TruncateRetries,
     /// The logs whose high watermark has advanced in this step.
@@ -46,6 +52,8 @@ pub(crate) struct Logs {
     pub(crate) news: Vec<LogId>,
     pub(crate) counters: Counters,
     pub(crate) space: DiskSpace,
+    pub(crate) stall: DiskStall,
+    pub(crate) failing: FailingLogs,
     /// True if the metadata log has changed since the quorum last looked at it.
     pub(crate) metadata_changed: bool,
     /// Answers to decisions of this step, which wait until those are committed.
@@ -71,6 +79,8 @@ impl Logs {
             marks: found.marks.clone(),
             tasks: PeriodicTasks::default(),
             damaged: DamagedLogs::default(),
+            reports: LogReports::new(found.crash),
+            truncations: Truncations::new(found.damaged_journal.take()),
             compactions: Compactions::default(),
             truncate_retries: TruncateRetries::default(),
             moved: BTreeSet::new(),
@@ -78,6 +88,8 @@ impl Logs {
             news: Vec::new(),
             counters: Counters::default(),
             space: DiskSpace::new(found.space),
+            stall: DiskStall::default(),
+            failing: FailingLogs::default(),
             metadata_changed: false,
             answers: VecDeque::new(),
         }

@@ -24,6 +24,8 @@ pub struct Summary {
     pub takes_part: bool,
     /// Why the cluster has refused to register this broker. Empty if it has not.
     pub refusal: String,
+    /// The cause and the way out, if too few voters have their votes to elect a leader.
+    pub lost_votes: Option<String>,
     /// The brokers that are not fenced, without dedicated controllers.
     pub active_brokers: usize,
     /// The fenced brokers.
@@ -34,6 +36,10 @@ pub struct Summary {
     pub tail_bytes: usize,
     /// The free and the total bytes of the disk.
     pub disk: (u64, u64),
+    /// Whether the disk has needed longer than `quipu.disk.timeout.ms`, and has not been quick since.
+    pub is_disk_stalled: bool,
+    /// The number of logs that could not be read or written for that long.
+    pub failing_logs: usize,
 }
 
 /// A topic of the cluster.
@@ -119,6 +125,7 @@ impl Broker {
             }),
             metadata: self.log(LogId::METADATA).map(|log| (log.high(), log.end())).unwrap_or_default(),
             takes_part: self.cluster.is_alone() || self.cluster.takes_part(),
+            lost_votes: self.cluster.lost_votes.report().map(str::to_string),
             refusal: if self.cluster.is_registered() {
                 String::new()
             } else {
@@ -129,6 +136,8 @@ impl Broker {
             changes: self.logs.counters.changes,
             tail_bytes: self.logs.tails.used(),
             disk: (self.logs.space.free, self.logs.space.total),
+            is_disk_stalled: self.logs.stall.is_stalled(),
+            failing_logs: self.logs.failing.lasting().len(),
         }
     }
 

@@ -3,6 +3,7 @@
 mod api;
 mod audit_log;
 mod authorization;
+pub mod bounds;
 mod cluster;
 mod coordinators;
 mod counters;
@@ -31,6 +32,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::broker::api::leader_hints::LeaderHints;
 use crate::broker::audit_log::AuditLog;
 use crate::broker::authorization::amendments::Amendment;
+use crate::broker::bounds::Bounds;
 use crate::broker::cluster::Cluster;
 use crate::broker::coordinators::Coordinators;
 use crate::broker::door::{Caller, Effect, Input};
@@ -109,6 +111,13 @@ impl Broker {
         }
     }
 
+    /// Replaces the internal bounds, before the first step. For simulations.
+    #[must_use]
+    pub fn within(mut self, bounds: Bounds) -> Broker {
+        self.cluster.bounds = bounds;
+        self
+    }
+
     /// Handles one input completely: no partial state remains after a step. Appends the effects to `out`.
     pub fn step(&mut self, now: Now, input: Input, out: &mut Vec<Effect>) {
         let first = out.len();
@@ -121,12 +130,18 @@ impl Broker {
             Input::Peer { from, message } => self.peer_message(turn, from, message),
             Input::Absent { broker } => self.absent(turn, broker),
             Input::Unlinked { broker } => self.peer_link_broken(turn, broker),
-            Input::Stored { lane: _, result } => self.stored(turn, result),
+            Input::Stored { lane: _, result } => {
+                if let Ok(stored) = &result {
+                    self.round_ended(turn, stored.done);
+                }
+                self.stored(turn, result);
+            }
             Input::Loaded { load, result } => self.loaded(turn, load, result),
             Input::Read { load, result } => self.share_read(turn, load, result),
             Input::Looked { lookup, result } => self.looked(turn, lookup, result),
             Input::Cleaned { result } => self.cleaned(turn, result),
             Input::Damaged { log, why } => self.logs.log_damaged(&mut self.cluster, turn, log, &why),
+            Input::Unreadable { log, why } => self.logs.read_failed(&self.cluster, turn, log, &why),
             Input::Gone { conn } => self.gone(turn, conn),
             Input::Wake => self.wake(turn),
             Input::Stop => self.stop(turn),
@@ -137,6 +152,8 @@ impl Broker {
             self.settle(turn);
             self.cluster.return_responses(turn, first);
         }
+        self.test_stalled_disk(turn);
+        self.logs.stall.time_writes(now.mono, &turn.out[first..]);
         self.amend_replies(turn, first);
         self.cluster.return_forwarded(turn, first);
         self.hint_leaders(turn, first);
@@ -164,6 +181,10 @@ impl Broker {
             self.logs.tasks.next(),
             self.logs.truncate_retries.next(),
             self.logs.compactions.next(),
+            self.logs.space.next(),
+            self.logs.failing.next(),
+            self.coordinators.loads.next_retry(),
+            self.disk_stalls_at(),
             quorum,
             cluster,
         ]
@@ -204,6 +225,7 @@ impl Broker {
             self.settle_queues(turn);
         }
         self.logs.keep_starts(turn);
+        self.logs.forget_crash_when_verified(turn);
         self.cluster.checkpoint_when_much(&mut self.logs, turn);
         if std::mem::take(&mut self.cluster.rules_stale) {
             self.cluster.publish_rules(turn);
@@ -238,7 +260,9 @@ impl Broker {
                 break;
             }
         }
-        self.logs.news.drain(..).for_each(|log| self.replication.serving.changed(log));
+        if !self.logs.news.is_empty() {
+            self.logs.news.drain(..).for_each(|log| self.replication.serving.changed(log));
+        }
     }
 
     fn gone(&mut self, turn: &mut Turn, conn: crate::ids::ConnId) {

@@ -11,13 +11,11 @@ use crate::broker::start::Phase;
 use crate::broker::turn::Turn;
 use crate::ids::{LogId, Offset};
 use crate::quorum::Quorum;
+use crate::replica::log_copy::LogCopy;
 use crate::storage::ops::StoreOp;
 use crate::time::{Instant, Timestamp};
 use crate::wire::Response;
 use crate::wire::error::ErrorCode;
-
-/// The most logs that one wake handles, so that a step stays short with ten thousand logs.
-const SLICE: usize = 256;
 
 /// The timers of the periodic tasks, and what has changed since they last ran.
 #[derive(Debug, Default)]
@@ -48,6 +46,8 @@ pub(super) enum Chore {
     HighWatermarks,
     /// When logs may need to be compacted.
     Compaction,
+    /// When the active controller should learn how far logs are compacted, and copies of outdated logs may be finished.
+    CompactionReports,
 }
 
 impl PeriodicTasks {
@@ -97,6 +97,7 @@ impl Cluster {
             Chore::Leaders => self.config.cluster.balance_ms,
             Chore::HighWatermarks => self.config.cluster.keep_marks_ms,
             Chore::Compaction => self.config.cleaner.backoff_ms,
+            Chore::CompactionReports => self.config.cleaner.backoff_ms.clamp(250, 15_000),
         }
         .max(1)
     }
@@ -114,7 +115,7 @@ impl Logs {
     pub(super) fn begin_upkeep(&mut self, cluster: &Cluster, turn: &mut Turn) {
         let shared: &[Chore] = match cluster.is_alone() {
             true => &[],
-            false => &[Chore::Followers, Chore::Leaders, Chore::HighWatermarks],
+            false => &[Chore::Followers, Chore::Leaders, Chore::HighWatermarks, Chore::CompactionReports],
         };
         let all = [Chore::Retention, Chore::Checkpoint, Chore::ExpireProducers, Chore::Compaction];
         for chore in all.iter().chain(shared) {
@@ -128,7 +129,9 @@ impl Logs {
         if cluster.is_alone() || !std::mem::take(&mut self.tasks.marks_moved) {
             return;
         }
-        let logs = self.partitions.values().map(|partition| &partition.log);
+        // A start would find the outdated log of a copy that is incomplete.
+        let logs =
+            self.partitions.values().map(|p| p.copy.as_ref().and_then(LogCopy::outdated).unwrap_or(&p.log));
         let marks = logs.filter(|log| log.id() != LogId::METADATA).map(|log| (log.id(), log.high()));
         let marks = marks.chain(self.marks.iter().map(|(log, mark)| (*log, *mark))).collect();
         self.lane.store(turn, StoreOp::HighWatermarks { marks });
@@ -193,6 +196,7 @@ impl Broker {
         if matches!(self.logs.phase, Phase::Found { .. }) {
             return self.begin(turn);
         }
+        self.time_disk(turn);
         if self.cluster.quorum.as_ref().and_then(Quorum::next_deadline).is_some_and(|at| at <= turn.now.mono)
         {
             self.drive_quorum(turn, |quorum, now, log, out| quorum.tick(now, log, out));
@@ -205,6 +209,9 @@ impl Broker {
             self.cluster.wake_forwards(turn);
         }
         self.logs.retry_truncations(turn);
+        self.logs.measure_space(turn);
+        self.logs.failing.forget_old(turn.now.mono);
+        self.retry_shard_loads(turn);
         self.logs.resume_compaction(turn);
         self.answer_overdue(turn);
         self.wake_shares(turn);
@@ -250,27 +257,36 @@ impl Broker {
                 self.logs.keep_high_watermarks(&self.cluster, turn);
                 return false;
             }
-            Chore::Followers | Chore::Retention | Chore::ExpireProducers | Chore::Compaction => {}
+            Chore::Followers
+            | Chore::Retention
+            | Chore::ExpireProducers
+            | Chore::Compaction
+            | Chore::CompactionReports => {}
         }
         let from = self.logs.tasks.cursors.remove(&chore);
         let after = from.map_or(std::ops::Bound::Unbounded, std::ops::Bound::Excluded);
         let rest = (after, std::ops::Bound::Unbounded);
+        let at_once = self.cluster.bounds.logs_per_wake;
         let slice: Vec<LogId> = match chore {
-            Chore::Followers => self.replication.watched(rest).take(SLICE).collect(),
-            _ => self.logs.partitions.range(rest).map(|(log, _)| *log).take(SLICE).collect(),
+            Chore::Followers => self.replication.watched(rest).take(at_once).collect(),
+            _ => self.logs.partitions.range(rest).map(|(log, _)| *log).take(at_once).collect(),
         };
         for log in &slice {
             match chore {
                 Chore::Followers => self.logs.touched.extend([*log]),
                 Chore::Retention => self.logs.retain(&self.cluster, turn, *log),
                 Chore::Compaction => self.logs.consider_compaction(&self.cluster, turn, *log),
+                Chore::CompactionReports => self.logs.finish_copy(turn, *log),
                 _ if self.cluster.clock_is_trusted(turn.now) => {
                     self.logs.expire_producers(&self.cluster, turn.now.wall, *log)
                 }
                 _ => {}
             }
         }
-        let more = slice.len() == SLICE;
+        if chore == Chore::CompactionReports {
+            self.cluster.report_compactions(&self.logs, turn, &slice);
+        }
+        let more = slice.len() == at_once;
         if let Some(last) = slice.last().filter(|_| more) {
             self.logs.tasks.cursors.insert(chore, *last);
         } else if chore == Chore::Compaction {

@@ -86,7 +86,9 @@ impl DelayedRequests {
 impl Broker {
     /// Handles a client request.
     pub(super) fn request(&mut self, turn: &mut Turn, held: HeldRequest) {
-        if let Some(held) = self.waiting.delay_metadata(turn, held) {
+        if self.waiting.should_delay(turn, &held.request, self.cluster.bounds.metadata_requests) {
+            self.waiting.delay_metadata(turn, held);
+        } else {
             self.serve(turn, held);
         }
     }
@@ -94,9 +96,10 @@ impl Broker {
     /// Answers a client request now, unless the broker is still starting, or is stopping or dead.
     pub(super) fn serve(&mut self, turn: &mut Turn, held: HeldRequest) {
         match &self.logs.phase {
+            _ if self.turns_away(turn, held.to, &held.request) => {}
             Phase::Ready => self.route(turn, held),
             Phase::Found { .. } | Phase::Replaying { .. } | Phase::Starting { .. } => {
-                self.waiting.held.push_back(held)
+                self.waiting.held.extend(self.cluster.explain_lost_votes(turn, held))
             }
             Phase::Stopping => turn.close(held.to.conn, "the broker is stopping"),
             Phase::Dead(why) => turn.close(held.to.conn, format!("the broker cannot serve: {why}")),
@@ -123,6 +126,7 @@ impl Broker {
                 if !is_forwarded(to) {
                     self.audit_log.ask(turn, to, &from, &api);
                 }
+                self.refuse_wrong_cordons(to, &mut api);
                 if self.cluster.is_for_controller(&api) {
                     return self.cluster.forward(turn, (to, &from, dialect), &api);
                 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::broker::cluster::Cluster;
-use crate::broker::coordinators::loads::Purpose;
+use crate::broker::coordinators::loads::{Load, Purpose};
 use crate::broker::coordinators::state_topics::StateTopic;
 use crate::broker::door::{Effect, Note};
 use crate::broker::logs::Logs;
@@ -16,6 +16,7 @@ use crate::cluster::image::MetadataImage;
 use crate::cluster::topic_names;
 use crate::ids::{LeaderEpoch, LoadId, LogId, Offset};
 use crate::log::Log;
+use crate::quorum::Quorum;
 use crate::record::iter::Record;
 use crate::record::{Batch, RecordError, Records};
 use crate::replica::divergence::Tip;
@@ -92,20 +93,27 @@ impl Broker {
         let Phase::Found { logs } = &mut self.logs.phase else { return };
         let mut logs: BTreeMap<LogId, RecoveredLog> =
             std::mem::take(logs).into_iter().map(|l| (l.log, l)).collect();
-        let Some(found) = logs.remove(&LogId::METADATA) else {
-            if !logs.is_empty() {
+        let metadata = logs.remove(&LogId::METADATA);
+        let is_empty = logs.is_empty();
+        self.logs.phase = Phase::Replaying { logs };
+
+        let found = match metadata {
+            Some(found) => found,
+            None if is_empty => return self.make_metadata_log(turn),
+            None => {
                 let why = "the data directory has logs of topics, but no metadata log. Restore the directory of \
                            __cluster_metadata, or start with an empty data directory";
-                return self.die(turn, why.into());
+                return self.metadata_unusable(turn, why.into());
             }
-            return self.make_metadata_log(turn);
         };
-        if let Some(damage) = found.damage.clone() {
-            return self.die(turn, format!("the metadata log is damaged: {damage}"));
+        if let Some(damage) = &found.damage {
+            return self.metadata_unusable(turn, format!("the metadata log is damaged: {damage}"));
         }
         if let Err(why) = self.cluster.restore_snapshot(&found) {
-            return self.die(turn, why);
+            return self.metadata_unusable(turn, why);
         }
+
+        self.logs.truncations.found_at_start(turn, &found, self.cluster.is_alone());
         let last =
             found.epochs.last().map(|e| e.epoch).max(found.snapshot.as_ref().map(|(_, epoch, _)| *epoch));
         let epoch = last.unwrap_or_default();
@@ -114,9 +122,8 @@ impl Broker {
         self.begin_behind_snapshot(turn, &found);
         let from = self.cluster.controller.position().0.max(found.start);
         let upto = self.logs.partitions[&LogId::METADATA].log.end();
-        self.logs.phase = Phase::Replaying { logs };
         if from < upto {
-            self.coordinators.loads.begin(turn, LogId::METADATA, from, upto)
+            self.coordinators.loads.begin(turn, &self.cluster.bounds, LogId::METADATA, from..upto)
         } else {
             self.replayed(turn)
         }
@@ -155,7 +162,7 @@ impl Broker {
         self.logs.lane.append(turn, op, *at, cuts);
     }
 
-    fn make_metadata_log(&mut self, turn: &mut Turn) {
+    pub(super) fn make_metadata_log(&mut self, turn: &mut Turn) {
         let name = topic_names::CLUSTER_METADATA.to_string();
         self.logs.lane.store(
             turn,
@@ -167,7 +174,6 @@ impl Broker {
             },
         );
         self.logs.keep(Replica::new(Log::empty(LogId::METADATA), name, LeaderEpoch(0), None));
-        self.logs.phase = Phase::Replaying { logs: BTreeMap::new() };
         self.replayed(turn);
     }
 
@@ -182,14 +188,22 @@ impl Broker {
 
     /// Handles the result of a read.
     pub(super) fn loaded(&mut self, turn: &mut Turn, load: LoadId, result: Result<Vec<Batch>, ReadError>) {
-        let Some((log, purpose)) = self.coordinators.loads.take(load) else { return };
-        if let Err(ReadError::Damaged(why)) = &result {
-            self.logs.log_damaged(&mut self.cluster, turn, log, why);
+        let Some(Load { log, purpose, began }) = self.coordinators.loads.take(load) else { return };
+        self.disk_responded(turn, began);
+        match &result {
+            Err(ReadError::Damaged(why)) => self.logs.log_damaged(&mut self.cluster, turn, log, why),
+            Err(ReadError::Io(error)) if matches!(purpose, Purpose::Serve(_) | Purpose::Follower(_)) => {
+                self.logs.read_failed(&self.cluster, turn, log, &error.message);
+            }
+            _ => {}
         }
-        let result = result.map_err(|error| error.to_string());
+
         let upto = match purpose {
             Purpose::Replay(upto) => upto,
-            Purpose::Serve(serving) => return self.metadata_read(turn, serving, result),
+            Purpose::Serve(serving) => {
+                return self.metadata_read(turn, serving, result.map_err(|error| error.to_string()));
+            }
+            Purpose::OldRecords(of, from) => return self.old_records_read(turn, of, from, result),
             Purpose::Follower(answer) => return self.follower_read(turn, (answer, log), result),
         };
         let batches = match result {
@@ -197,14 +211,17 @@ impl Broker {
                 return self.load_failed(turn, log, format!("nothing could be read below offset {upto}"));
             }
             Ok(batches) => batches,
-            Err(why) => return self.load_failed(turn, log, why),
+            Err(error @ ReadError::Damaged(_)) => return self.replay_failed(turn, log, error.to_string()),
+            Err(error) => return self.load_failed(turn, log, error.to_string()),
         };
         let next = batches.last().map_or(upto, |b| b.header().next_offset());
         let replayed = batches.iter().try_for_each(|batch| self.replay(log, batch));
         match replayed {
             Err(Unfit::Newer(why)) => self.refuse(turn, why),
-            Err(Unfit::Unreadable(why)) => self.load_failed(turn, log, why),
-            Ok(()) if next < upto => self.coordinators.loads.begin(turn, log, next, upto),
+            Err(Unfit::Unreadable(why)) => self.replay_failed(turn, log, why),
+            Ok(()) if next < upto => {
+                self.coordinators.loads.begin(turn, &self.cluster.bounds, log, next..upto)
+            }
             Ok(()) if log == LogId::METADATA => self.replayed(turn),
             Ok(()) => self.shard_loaded(turn, log),
         }
@@ -230,6 +247,15 @@ impl Broker {
             }
         }
         Ok(())
+    }
+
+    /// Handles records that a later attempt could not read either.
+    fn replay_failed(&mut self, turn: &mut Turn, log: LogId, why: String) {
+        if log == LogId::METADATA && matches!(self.logs.phase, Phase::Replaying { .. }) {
+            self.metadata_unusable(turn, format!("the metadata log cannot be read: {why}"));
+        } else {
+            self.load_failed(turn, log, why);
+        }
     }
 
     fn load_failed(&mut self, turn: &mut Turn, log: LogId, why: String) {
@@ -265,8 +291,10 @@ impl Broker {
         self.brokers_changed(turn);
         StateTopic::ALL.into_iter().for_each(|topic| self.count_shards(topic));
         self.open_partitions(turn, logs);
+        self.cluster.quorum.iter_mut().for_each(Quorum::trust_log);
         self.logs.begin_upkeep(&self.cluster, turn);
         turn.out.push(Effect::Note(Note::Ready));
+        self.logs.watch_space(&self.cluster, turn);
         while let Some(held) = self.waiting.held.pop_front() {
             self.request(turn, held);
         }
@@ -284,7 +312,15 @@ impl Broker {
             }
         }
         for (log, name, epoch) in wanted {
-            match logs.remove(&log) {
+            let high = self.logs.marks.get(&log).copied().unwrap_or_default();
+            let found = logs.remove(&log);
+            let is_truncated = match &found {
+                Some(found) => self.logs.truncations.found(turn, &name, found, high),
+                None => self.logs.truncations.missing(turn, &name, log, high),
+            };
+            self.logs.reports.recovered(log, is_truncated);
+
+            match found {
                 Some(found) => self.open_found(turn, found, name, epoch),
                 None => self.make_log(turn, log, name),
             }
@@ -296,10 +332,11 @@ impl Broker {
 
     fn open_found(&mut self, turn: &mut Turn, found: RecoveredLog, name: String, epoch: LeaderEpoch) {
         let id = found.log;
-        if found.damage.is_some() {
+        let damage = found.damage.clone().or_else(|| from_the_future(&found, epoch));
+        if damage.is_some() {
             self.logs.damaged.note(id, NO_ROLE);
         }
-        let damage = found.damage.clone().or_else(|| from_the_future(&found, epoch));
+
         let mut log = Log::recovered(&found);
         if let Some(mark) = self.logs.marks.remove(&id) {
             // What was committed stays committed: no leader may have it truncated. Without synced durability the disk
@@ -313,9 +350,14 @@ impl Broker {
         if let Some((damage, name)) =
             self.logs.partitions.get(&id).and_then(|p| Some((p.offline.as_ref()?, &p.topic)))
         {
+            let remedy = match self.cluster.image().partition(id) {
+                Some(state) if state.replicas.len() > 1 => {
+                    "It is copied again as soon as another replica leads"
+                }
+                _ => "Restore the file from a copy, or delete the topic",
+            };
             turn.warn(format!(
-                "{name}-{} is offline: {damage}. The log was not truncated. Restore the file from a copy, or delete \
-                 the topic",
+                "{name}-{} is offline: {damage}. The log was not truncated. {remedy}",
                 id.partition
             ));
         }

@@ -65,6 +65,11 @@ impl Broker {
         self.logs.partitions.get(&id).is_some_and(Partition::knows_end)
     }
 
+    /// Returns whether this broker reports damaged logs.
+    pub fn has_damaged_logs(&self) -> bool {
+        self.logs.damaged_partitions().next().is_some()
+    }
+
     /// Returns every group that this broker coordinates.
     pub fn groups(&self) -> Vec<GroupView> {
         self.coordinators.groups.view()
@@ -78,6 +83,11 @@ impl Broker {
     /// Returns whether the broker has loaded its state and answers all requests.
     pub fn is_ready(&self) -> bool {
         self.logs.is_ready()
+    }
+
+    /// Returns whether the metadata quorum cannot elect a leader until an operator acts.
+    pub fn awaits_operator(&self) -> bool {
+        self.cluster.lost_votes.report().is_some()
     }
 
     /// Returns whether the log directory has failed and the broker does nothing any more. The reason is in

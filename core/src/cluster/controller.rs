@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use crate::cluster::facts::Fact;
 use crate::cluster::image::MetadataImage;
+use crate::cluster::log_comparison::MetadataPosition;
 use crate::cluster::registration::DirectoryId;
 use crate::ids::TopicId;
 use crate::ids::{BrokerId, LeaderEpoch, Offset};
@@ -20,6 +21,9 @@ pub struct Controller {
     position: (Offset, LeaderEpoch),
     /// The names of the topics that the last committed decision has deleted.
     deleted: BTreeMap<TopicId, String>,
+    /// For each broker that is not active, a place in the log since which it has been in no ISR. After a snapshot, this is
+    /// the end of the snapshot.
+    away_since: BTreeMap<BrokerId, MetadataPosition>,
 }
 
 /// The facts of one decision, which are appended as one batch.
@@ -37,6 +41,7 @@ impl Controller {
         self.speculative = image.clone();
         self.committed = image;
         self.position = position;
+        self.note_away_in_snapshot();
     }
 
     /// Replaces the image with a snapshot from another broker. Decisions in flight here are either in the snapshot or
@@ -46,7 +51,41 @@ impl Controller {
         self.under_way.clear();
         self.speculative = image.clone();
         self.position = position;
-        std::mem::replace(&mut self.committed, image)
+
+        let before = std::mem::replace(&mut self.committed, image);
+        self.note_away_in_snapshot();
+        before
+    }
+
+    fn note_away_in_snapshot(&mut self) {
+        let (end, epoch) = self.position;
+        let away = self.committed.brokers().iter().filter(|(_, registration)| !registration.is_active());
+
+        self.away_since = away.map(|(broker, _)| (*broker, (epoch, end))).collect();
+    }
+
+    /// Notes a fact that was committed at the current position.
+    fn note_away(&mut self, fact: &Fact) {
+        let (Fact::BrokerRegistered { broker, .. }
+        | Fact::BrokerFenced { broker, .. }
+        | Fact::BrokerUnfenced { broker, .. }
+        | Fact::BrokerStopping { broker, .. }
+        | Fact::BrokerUnregistered { broker, .. }) = fact
+        else {
+            return;
+        };
+
+        let (end, epoch) = self.position;
+        if self.committed.brokers().get(broker).is_some_and(|registration| !registration.is_active()) {
+            self.away_since.entry(*broker).or_insert((epoch, end));
+        } else {
+            self.away_since.remove(broker);
+        }
+    }
+
+    /// Returns a place in the committed log since which a broker has been in no ISR, if it is not active.
+    pub fn away_since(&self, broker: BrokerId) -> Option<MetadataPosition> {
+        self.away_since.get(&broker).copied()
     }
 
     /// Applies a committed fact that is read back from the log. `next` is the offset after it.
@@ -54,6 +93,7 @@ impl Controller {
         self.committed.apply(fact);
         self.speculative.apply(fact);
         self.position = (next, epoch);
+        self.note_away(fact);
     }
 
     /// Applies facts that were appended to the log and end before `end`, but are not committed yet.
@@ -72,6 +112,7 @@ impl Controller {
         self.deleted = deleted.collect();
         decided.facts.iter().for_each(|f| self.committed.apply(f));
         self.position = (decided.end, decided.epoch);
+        decided.facts.iter().for_each(|fact| self.note_away(fact));
         Some(decided.facts)
     }
 

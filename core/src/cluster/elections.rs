@@ -8,7 +8,7 @@ use crate::cluster::facts::Fact;
 use crate::cluster::partition::PartitionState;
 use crate::cluster::partition_change::{Election, Target};
 use crate::cluster::view::{ControllerView, Movement};
-use crate::ids::BrokerId;
+use crate::ids::{BrokerId, LogId};
 use crate::quoted::quoted;
 use crate::wire::error::ErrorCode;
 
@@ -27,7 +27,7 @@ pub fn elect(
     let state = place.2;
     let needless = match election {
         Election::Preferred => state.has_preferred_leader(),
-        Election::Online | Election::Unclean => state.leader.is_some(),
+        Election::Online | Election::Unclean | Election::Chosen(_) => state.leader.is_some(),
     };
     if needless {
         return Err((
@@ -41,10 +41,48 @@ pub fn elect(
             ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE,
             "The preferred leader is not available, or not in sync.".into(),
         ),
-        Election::Online | Election::Unclean => {
+        Election::Online | Election::Unclean | Election::Chosen(_) => {
             (ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE, "No replica that may lead is available.".into())
         }
     })
+}
+
+/// Why a replica was chosen for a partition without a leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Choice {
+    /// A comparison has shown that it has at least the records of the eligible leader replicas.
+    Compared,
+    /// An operator accepts that absent replicas may have more records.
+    Forced,
+}
+
+/// Elects a chosen replica. Followers give up committed records only after an election from outside the eligible leader
+/// replicas, so a first fact changes those to say which kind this one is.
+pub fn elect_chosen(view: &ControllerView<'_>, log: LogId, leader: BrokerId, choice: Choice) -> Vec<Fact> {
+    let Some(topic) = view.image.topic_by_id(log.topic) else { return Vec::new() };
+    let Some(state) = view.image.partition(log) else { return Vec::new() };
+
+    let is_eligible = |broker: &BrokerId| match choice {
+        Choice::Compared => state.elr.contains(broker) || *broker == leader && !state.elr.is_empty(),
+        Choice::Forced => false,
+    };
+    let elr = state.replicas.iter().copied().filter(is_eligible).collect();
+    let prepared = PartitionState { elr, ..state.clone() };
+
+    let mut facts = Vec::new();
+    if prepared != *state {
+        let change = state.difference(&prepared, false);
+        facts.push(Fact::PartitionChanged { topic: log.topic, partition: log.partition, change });
+    }
+
+    let election = Some(Election::Chosen(leader));
+    facts.extend(view.change(
+        (topic, log.partition, &prepared),
+        Target::of(state),
+        election,
+        Movement::default(),
+    ));
+    facts
 }
 
 /// Elects leaders for partitions without one, where a replica may lead by now. This runs every

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::cluster::features::FeatureLevel;
 use crate::cluster::partition::PartitionChange;
 use crate::cluster::registration::{DirectoryId, Endpoint, PeerAddress};
-use crate::ids::{BrokerId, LeaderEpoch, Offset, TopicId};
+use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset, TopicId};
 use crate::security::state::SecurityFact;
 use crate::time::Instant;
 
@@ -183,6 +183,13 @@ pub enum Fact {
         group: String,
         /// All that are set.
         configs: BTreeMap<String, String>,
+    },
+    /// The compaction watermark of a partition was raised.
+    CompactionWatermarkRaised {
+        /// The partition.
+        log: LogId,
+        /// The offset below which its replicas have compacted their logs.
+        below: Offset,
     },
 }
 

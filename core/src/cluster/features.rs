@@ -10,6 +10,9 @@
 //! |---|---|---|
 //! | 1 | 2 | everything from before feature levels |
 //! | 2 | 3 | this level itself; runs and marks of a directory; removed voters; holders of leaderless partitions; snapshot format 4; transactions; compaction; dedicated controllers; ACLs, credentials, quotas and tokens with snapshot format 5; consumer, share and streams groups, and group configs |
+//! | 3 | 4 | replicas outside the ISR are elected by a comparison of their logs |
+//! | 4 | 5 | leaders with a full or failing disk ask for a hand-over |
+//! | 5 | 6 | compaction watermarks, with snapshot format 6; outdated logs |
 //!
 //! To add a level, add a row here, change [`FeatureLevel::NEWEST`], and add a peer protocol if brokers have new
 //! messages.
@@ -37,8 +40,14 @@ impl FeatureLevel {
     pub const SECURITY: FeatureLevel = FeatureLevel(2);
     /// The level from which on every coordinator can read groups with the consumer protocol.
     pub const CONSUMER_GROUPS: FeatureLevel = FeatureLevel(2);
+    /// The level from which on every broker reports its logs of partitions without a leader.
+    pub const COMPARED_LOGS: FeatureLevel = FeatureLevel(3);
+    /// The level from which on every controller moves leadership away from a full or failing disk.
+    pub const HAND_OVER: FeatureLevel = FeatureLevel(4);
+    /// The level from which on replicas report their compactions, and the metadata has compaction watermarks.
+    pub const COMPACTION_WATERMARKS: FeatureLevel = FeatureLevel(5);
     /// The newest level that this release supports.
-    pub const NEWEST: FeatureLevel = FeatureLevel::RUNS;
+    pub const NEWEST: FeatureLevel = FeatureLevel::COMPACTION_WATERMARKS;
 
     /// Returns the oldest peer protocol that every broker of a cluster at this level supports.
     pub fn oldest_protocol(self) -> u16 {

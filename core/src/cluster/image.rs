@@ -12,7 +12,7 @@ use crate::cluster::partition::{PartitionChange, PartitionState};
 use crate::cluster::registration::{DirectoryId, Holder, Registration};
 use crate::cluster::topic_names::shown_ambiguously;
 use crate::config::consumer_groups::GroupOverrides;
-use crate::ids::{BrokerId, LeaderEpoch, LogId, TopicId};
+use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset, TopicId};
 use crate::security::state::SecurityState;
 
 /// Configs that were set, by name.
@@ -47,6 +47,9 @@ pub struct MetadataImage {
     /// The same holds for these.
     #[serde(skip)]
     pub(super) group_configs: Arc<GroupOverrides>,
+    /// Only snapshots of format 6 have them.
+    #[serde(skip)]
+    pub(super) compaction_watermarks: BTreeMap<LogId, Offset>,
 }
 
 /// A topic.
@@ -94,6 +97,7 @@ impl MetadataImage {
             Fact::Security(fact) => self.security.apply(fact),
             Fact::LeaseGranted { .. } => {}
             Fact::GroupConfigured { group, configs } => self.group_configured(group, configs),
+            Fact::CompactionWatermarkRaised { log, below } => self.compaction_watermark_raised(*log, *below),
             Fact::BrokerRegistered { .. }
             | Fact::BrokerFenced { .. }
             | Fact::BrokerUnfenced { .. }
@@ -180,6 +184,7 @@ impl MetadataImage {
             self.names.remove(&topic.name);
             self.unclean.retain(|log, _| log.topic != id);
             self.holders.retain(|log, _| log.topic != id);
+            self.compaction_watermarks.retain(|log, _| log.topic != id);
             if let Some(shown) = shown_ambiguously(&topic.name) {
                 self.shown.remove(&shown);
             }
@@ -194,6 +199,7 @@ impl MetadataImage {
         let after = state.clone();
         if unclean {
             self.unclean.insert(log, after.leader_epoch);
+            self.compaction_watermarks.entry(log).and_modify(|below| *below = Offset(0));
         }
         if self.level >= FeatureLevel::RUNS {
             self.keep_holder(log, &before, &after);

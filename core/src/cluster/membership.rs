@@ -159,7 +159,7 @@ fn check_controller(view: &ControllerView<'_>, node: BrokerId) -> Result<(), Str
 /// returns with its id may have another disk.
 ///
 /// # Errors
-/// Fails if the broker is not registered, or if it is running and no other replica may lead one of its partitions:
+/// Fails if the broker is not registered, or if no other replica may lead one of its partitions:
 /// the records that only it has would be lost without need. (Kafka keeps it as the last in-sync replica, and lets it
 /// lead when it comes back, on any disk.)
 pub fn unregister(view: &ControllerView<'_>, broker: BrokerId) -> Result<Vec<Fact>, ApiError> {
@@ -167,10 +167,17 @@ pub fn unregister(view: &ControllerView<'_>, broker: BrokerId) -> Result<Vec<Fac
         let why = format!("Broker ID {broker} is not currently registered.");
         return Err((ErrorCode::BROKER_ID_NOT_REGISTERED, why));
     };
-    if let Some((topic, partition)) = only_here(view, broker).filter(|_| !registration.fenced) {
-        let why = format!(
-            "Broker {broker} is running, and no other replica has all committed records of {topic}-{partition}; reassign that partition first."
-        );
+    if let Some((topic, partition)) = only_here(view, broker) {
+        let why = match registration.fenced {
+            false => format!(
+                "Broker {broker} is running, and no other replica has all committed records of {topic}-{partition}; reassign that partition first."
+            ),
+            true => format!(
+                "No other replica has all committed records of {topic}-{partition}. Start broker {broker}, and run `quipu \
+                 cluster reassign --from {broker} --wait`. If it is lost for good, delete the topic, or give up those \
+                 records: run `quipu cluster reassign --from {broker}`, then `quipu cluster elect --unclean -t {topic}`."
+            ),
+        };
         return Err((ErrorCode::INVALID_REQUEST, why));
     }
     let mut facts = view.leave(broker, Some(Lost::All(broker)));

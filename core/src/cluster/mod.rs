@@ -3,7 +3,9 @@
 pub mod alter_partition;
 pub mod api_error;
 pub mod clock_check;
+pub mod compaction_watermarks;
 pub mod controller;
+pub(crate) mod cordon;
 pub mod creation_limits;
 pub mod elections;
 pub mod facts;
@@ -12,6 +14,7 @@ pub mod heartbeats;
 pub mod image;
 pub mod last_holders;
 pub mod liveness;
+pub mod log_comparison;
 pub mod membership;
 pub mod partition;
 pub mod partition_change;

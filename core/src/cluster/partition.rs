@@ -119,6 +119,11 @@ impl PartitionState {
         }
     }
 
+    /// Returns whether a replica is in sync or eligible to lead, or was so until it crashed.
+    pub fn may_lead(&self, broker: BrokerId) -> bool {
+        [&self.isr, &self.elr, &self.last_known_elr].iter().any(|list| list.contains(&broker))
+    }
+
     /// Returns whether a reassignment is in progress.
     pub fn is_reassigning(&self) -> bool {
         !self.adding.is_empty() || !self.removing.is_empty()

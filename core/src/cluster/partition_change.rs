@@ -16,6 +16,8 @@ pub enum Election {
     Online,
     /// As `Online`. If no replica may lead, the first one that is available, although records are lost.
     Unclean,
+    /// This replica, which a comparison of the logs has chosen for a partition without a leader.
+    Chosen(BrokerId),
 }
 
 /// The conditions of a partition change.
@@ -29,6 +31,8 @@ pub struct ChangeTerms<'a> {
     pub election: Election,
     /// The replica that has lost records, if there is one.
     pub lost: Option<Lost>,
+    /// Whether a replica outside the ISR leads only after a comparison of the logs ([`Election::Chosen`]).
+    pub compares_logs: bool,
 }
 
 /// A replica that has lost records that it had acknowledged.
@@ -113,6 +117,7 @@ pub fn change(
     };
     keep_eligible(state, &mut next, terms);
     elect(state, &mut next, terms);
+    complete_after_election(&mut next);
     if commits(&next, terms) {
         // From now on the high watermark moves without the replicas that are out of sync. Kafka's builder keeps them
         // in the ELR until the next change; if one of them were elected in between, records committed since would be
@@ -124,6 +129,17 @@ pub fn change(
     let drops = state.replicas.iter().any(|b| !next.replicas.contains(b));
     let change = state.difference(&next, drops);
     (!change.is_nothing()).then_some(change)
+}
+
+/// Completes a reassignment whose only remaining replica was just elected. No follower will join the ISR and do that.
+fn complete_after_election(next: &mut PartitionState) {
+    let mut target = Target::of(next);
+    target.complete();
+
+    next.replicas = target.replicas;
+    next.isr = target.isr;
+    next.adding = target.adding;
+    next.removing = target.removing;
 }
 
 /// Returns the replicas for which `is` holds, in the order of `replicas`.
@@ -149,6 +165,18 @@ fn keep_eligible(state: &PartitionState, next: &mut PartitionState, terms: &Chan
 
 /// Elects the leader, and changes the ISR if the election requires it.
 fn elect(state: &PartitionState, next: &mut PartitionState, terms: &ChangeTerms<'_>) {
+    if let Election::Chosen(leader) = terms.election {
+        let is_eligible = next.elr.contains(&leader);
+        next.elr.retain(|b| is_eligible && *b != leader);
+        next.isr = vec![leader];
+        next.leader = Some(leader);
+        return;
+    }
+    if awaits_comparison(state, next, terms) {
+        next.leader = None;
+        return;
+    }
+
     // In-sync replicas may lead or, if there are none, the eligible ones.
     let may = |b: BrokerId| {
         (next.isr.contains(&b) || next.isr.is_empty() && next.elr.contains(&b)) && (terms.acceptable)(b)
@@ -171,6 +199,14 @@ fn elect(state: &PartitionState, next: &mut PartitionState, terms: &ChangeTerms<
     if let Some(leader) = forced {
         (next.isr, next.elr) = (vec![leader], Vec::new());
     }
+}
+
+/// Returns whether a replica outside the ISR could lead, and must first be compared with the others.
+fn awaits_comparison(state: &PartitionState, next: &PartitionState, terms: &ChangeTerms<'_>) -> bool {
+    let has_candidate =
+        next.elr.iter().any(|b| (terms.acceptable)(*b)) || last_leader(state, next, terms).is_some();
+
+    terms.compares_logs && next.replicas.len() > 1 && next.isr.is_empty() && has_candidate
 }
 
 /// Returns the last known leader if it is back and no replica has all committed records any more. Of all replicas, it

@@ -24,12 +24,14 @@ pub fn place(
     let all: usize = racks.iter().map(|r| r.unfenced.len() + r.fenced.len()).sum();
     let refused = |why: String| Err((ErrorCode::INVALID_REPLICATION_FACTOR, why));
     if racks.iter().all(|rack| rack.unfenced.is_empty()) {
-        return refused("All brokers are currently fenced.".into());
+        return refused(
+            "All brokers are currently fenced, or have all their log directories cordoned.".into(),
+        );
     }
     if factor > all {
         return refused(format!(
             "Unable to replicate the partition {factor} time(s): The target replication factor of {factor} cannot be reached because only {all} \
-             broker(s) are registered."
+             broker(s) are registered or some brokers have all their log directories cordoned."
         ));
     }
     Ok(range.map(|partition| one(&racks, partition, factor, seed)).collect())

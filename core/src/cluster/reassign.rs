@@ -83,6 +83,9 @@ fn set_out(
     factor_may_change: bool,
 ) -> Result<Target, ApiError> {
     let wanted = one_assignment(asked, view.image.brokers())?;
+    let new: Vec<BrokerId> = wanted.iter().copied().filter(|b| !state.replicas.contains(b)).collect();
+    view.image.check_not_cordoned(&new)?;
+
     let originals = state.original_replicas();
     if !factor_may_change && wanted.len() != originals.len() {
         let why = format!(

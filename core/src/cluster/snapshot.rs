@@ -12,6 +12,8 @@ use crate::cluster::registration::Registration;
 use crate::ids::{BrokerId, LeaderEpoch, TopicId};
 use crate::security::state::SecurityState;
 
+/// Format 5, followed by the compaction watermarks. It is written only if there are any.
+const COMPACTED: u8 = 6;
 /// Format 4, followed by the ACLs, credentials, quotas, tokens and group configs. It is written only if there are any.
 const SECURED: u8 = 5;
 /// The format for feature level 2 and later.
@@ -33,6 +35,10 @@ const NO_RUNS: &[u8] = &[1, 0, 0, 0];
 impl MetadataImage {
     /// Encodes the image as a snapshot. The same facts give the same bytes.
     pub fn encode(&self) -> Vec<u8> {
+        if !self.compaction_watermarks.is_empty() {
+            let parts = (self, &self.security, &self.group_configs, &self.compaction_watermarks);
+            return postcard::to_extend(&parts, vec![COMPACTED]).expect("an image has a postcard form");
+        }
         if self.security != SecurityState::default() || !self.group_configs.is_empty() {
             return postcard::to_extend(&(self, &self.security, &self.group_configs), vec![SECURED])
                 .expect("an image has a postcard form");
@@ -50,6 +56,11 @@ impl MetadataImage {
     /// Decodes a snapshot.
     pub fn decode(bytes: &[u8]) -> Result<MetadataImage, String> {
         let read = match bytes.split_first() {
+            Some((&COMPACTED, body)) => {
+                postcard::from_bytes(body).map(|(rest, security, group_configs, compaction_watermarks)| {
+                    MetadataImage { security, group_configs, compaction_watermarks, ..rest }
+                })
+            }
             Some((&SECURED, body)) => postcard::from_bytes(body)
                 .map(|(rest, security, group_configs)| MetadataImage { security, group_configs, ..rest }),
             Some((&FORMAT, body)) => postcard::from_bytes(body),
@@ -60,7 +71,7 @@ impl MetadataImage {
             other => {
                 let found = other.map(|o| o.0);
                 return Err(format!(
-                    "the metadata snapshot has format {found:?}, this version reads {ALONE} to {SECURED}"
+                    "the metadata snapshot has format {found:?}, this version reads {ALONE} to {COMPACTED}"
                 ));
             }
         };

@@ -42,9 +42,9 @@ pub(super) fn create(image: &MetadataImage, topic: NewTopic, id: TopicId) -> Res
     }
     let replicas = if topic.assignments.is_empty() {
         let factor = replication_factor(topic.replication_factor)?;
-        place(image.brokers(), 0..partition_count(topic.partitions)?, factor, seed(id))?
+        place(&image.uncordoned_brokers(), 0..partition_count(topic.partitions)?, factor, seed(id))?
     } else {
-        given(&topic, image.brokers())?
+        given(&topic, image)?
     };
     Ok(Fact::TopicCreated { id, name: topic.name, replicas, configs: topic.configs })
 }
@@ -72,7 +72,7 @@ pub(super) fn grow(
     let first = &topic.partitions[0];
     let factor = first.replicas.len() - first.removing.len();
     let replicas = match given {
-        None => place(image.brokers(), has..wants, factor, seed(topic.id))?,
+        None => place(&image.uncordoned_brokers(), has..wants, factor, seed(topic.id))?,
         Some(given) => given_partitions(image, given, wants - has, factor)?,
     };
     Ok(Fact::PartitionsAdded { id: topic.id, replicas })
@@ -91,7 +91,7 @@ fn given_partitions(
             given.len()
         ));
     }
-    let replicas = given.iter().map(|r| new_assignment(r, image.brokers())).collect::<Result<Vec<_>, _>>()?;
+    let replicas = given.iter().map(|r| new_assignment(r, image)).collect::<Result<Vec<_>, _>>()?;
     match replicas.iter().find(|r| r.len() != factor) {
         Some(other) => refused(format!(
             "The manual partition assignment includes a partition with {} replica(s), but this is not consistent with \
@@ -122,10 +122,7 @@ fn replication_factor(asked: i16) -> Result<usize, ApiError> {
     asked.ok_or((ErrorCode::INVALID_REPLICATION_FACTOR, why.into()))
 }
 
-fn given(
-    topic: &NewTopic,
-    brokers: &BTreeMap<BrokerId, Registration>,
-) -> Result<Vec<Vec<BrokerId>>, ApiError> {
+fn given(topic: &NewTopic, image: &MetadataImage) -> Result<Vec<Vec<BrokerId>>, ApiError> {
     if topic.partitions != -1 || topic.replication_factor != -1 {
         let why = "A manual partition assignment was specified, but numPartitions or replicationFactor was not set to -1.";
         return Err((ErrorCode::INVALID_REQUEST, why.into()));
@@ -141,16 +138,14 @@ fn given(
         let why = "All partitions should have the same number of replicas.";
         return Err((ErrorCode::INVALID_REPLICA_ASSIGNMENT, why.into()));
     }
-    sorted.iter().map(|(_, replicas)| new_assignment(replicas, brokers)).collect()
+    sorted.iter().map(|(_, replicas)| new_assignment(replicas, image)).collect()
 }
 
 /// Checks the assigned replicas of a new partition. At least one must be able to lead at once.
-fn new_assignment(
-    replicas: &[i32],
-    brokers: &BTreeMap<BrokerId, Registration>,
-) -> Result<Vec<BrokerId>, ApiError> {
-    let replicas = one_assignment(replicas, brokers)?;
-    if replicas.iter().any(|id| brokers[id].is_active()) {
+fn new_assignment(replicas: &[i32], image: &MetadataImage) -> Result<Vec<BrokerId>, ApiError> {
+    let replicas = one_assignment(replicas, image.brokers())?;
+    image.check_not_cordoned(&replicas)?;
+    if replicas.iter().any(|id| image.is_active(*id)) {
         return Ok(replicas);
     }
     let why =

@@ -1,12 +1,13 @@
 //! The inputs of the controller's decisions: the metadata, including decisions in flight, and its configs.
 
 use crate::cluster::facts::Fact;
+use crate::cluster::features::FeatureLevel;
 use crate::cluster::image::{MetadataImage, Topic};
-use crate::cluster::partition::PartitionState;
+use crate::cluster::partition::{PartitionChange, PartitionState};
 use crate::cluster::partition_change::{self, ChangeTerms, Election, Lost, Target};
 use crate::config::min_isr::MinIsr;
 use crate::config::{BrokerConfig, TopicConfig};
-use crate::ids::{BrokerId, LeaderEpoch, LogId};
+use crate::ids::{BrokerId, LeaderEpoch, LogId, TopicId};
 
 /// One partition with its topic and index.
 pub type PartitionPlace<'a> = (&'a Topic, i32, &'a PartitionState);
@@ -52,6 +53,7 @@ impl<'a> ControllerView<'a> {
             min_isr,
             election: election.unwrap_or(online),
             lost: movement.lost,
+            compares_logs: self.image.level() >= FeatureLevel::COMPARED_LOGS,
         };
         let change = partition_change::change(state, target, &terms)?;
         Some(Fact::PartitionChanged { topic: topic.id, partition, change })
@@ -64,6 +66,11 @@ impl<'a> ControllerView<'a> {
             return of(self.config.topic_defaults());
         }
         of(&TopicConfig::resolve(self.config, &topic.configs))
+    }
+
+    /// Returns whether a topic prefers a leader that may lack records to none.
+    pub fn allows_unclean(&self, topic: TopicId) -> bool {
+        self.image.topic_by_id(topic).is_some_and(|topic| self.rules_of(topic).1)
     }
 
     /// Returns a partition by topic name and index.
@@ -108,19 +115,32 @@ impl<'a> ControllerView<'a> {
         !silent.is_empty() && self.image.partitions().any(|(.., state)| is_left(state))
     }
 
-    /// Replaces a damaged replica that leads or is eligible to lead: the other replicas continue without it, in a new
-    /// leader epoch. Returns `None` if no other replica is in sync.
+    /// Replaces a damaged replica: the other replicas continue without it, in a new leader epoch. Returns `None` if no
+    /// other replica is in sync, or eligible to take over from a leader.
     pub fn replace(&self, broker: BrokerId, log: LogId, epoch: LeaderEpoch) -> Option<Fact> {
         let topic = self.image.topic_by_id(log.topic)?;
         let state = topic.partitions.get(usize::try_from(log.partition).ok()?)?;
-        let counts = state.leader == Some(broker) || state.elr.contains(&broker);
-        let another = |b: &BrokerId| *b != broker && self.image.is_active(*b);
-        if !counts || state.leader_epoch != epoch || !state.isr.iter().any(another) {
+        if state.leader_epoch != epoch || !state.replicas.contains(&broker) {
             return None;
         }
-        let lost = Some(Lost::Some(broker));
-        let movement = Movement { leaves: &[broker], joins: None, lost };
-        self.change((topic, log.partition, state), Target::of(state).without(broker), None, movement)
+
+        let another = |b: &BrokerId| *b != broker && self.image.is_active(*b);
+        let may_elect = state.leader == Some(broker) && self.image.level() >= FeatureLevel::COMPARED_LOGS;
+        let has_successor = state.isr.iter().any(another) || may_elect && state.elr.iter().any(another);
+        if !has_successor {
+            return None;
+        }
+
+        let movement = Movement { leaves: &[broker], joins: None, lost: Some(Lost::Some(broker)) };
+        let target = Target::of(state).without(broker);
+        let mut change = match self.change((topic, log.partition, state), target, None, movement) {
+            Some(Fact::PartitionChanged { change, .. }) => change,
+            _ => PartitionChange::default(),
+        };
+
+        // A leader that stays must forget how far the damaged log went.
+        change.leader.get_or_insert(state.leader);
+        Some(Fact::PartitionChanged { topic: topic.id, partition: log.partition, change })
     }
 
     /// Elects a broker that is unfenced now for partitions that have no leader, where it may lead.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::cleaner::CleanerConfig;
 use super::cluster::ClusterConfig;
@@ -84,6 +85,8 @@ pub struct BrokerConfig {
     pub hot_tail_bytes: u64,
     /// `quipu.disk.reserve.bytes`: if less disk space is free, produce requests are refused.
     pub disk_reserve_bytes: u64,
+    /// `quipu.disk.timeout.ms`: how long the disk may hang or fail before other brokers take over.
+    pub disk_timeout: Duration,
 }
 
 /// The timeouts of the metadata quorum, in milliseconds.
@@ -201,6 +204,7 @@ impl BrokerConfig {
             metrics_series: s.number("quipu.metrics.max.series"),
             hot_tail_bytes: s.number("quipu.hot.tail.bytes"),
             disk_reserve_bytes: s.number("quipu.disk.reserve.bytes"),
+            disk_timeout: Duration::from_millis(s.number("quipu.disk.timeout.ms")),
             settings: Arc::new(settings),
         }
     }

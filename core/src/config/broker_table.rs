@@ -28,6 +28,7 @@ pub const BROKER_CONFIGS: &[ConfigDef] = &[
     unset("advertised.listeners", List).at_start().doc("The address that clients are told; that of listeners when unset."),
     def("log.dir", List, "./quipu-data").valid(Valid::NonEmpty).at_start().doc("The data directory."),
     unset("log.dirs", List).at_start().doc("The data directory, when log.dir is not used; one."),
+    def("cordoned.log.dirs", List, "").doc("The data directory, or *: this broker gets no new replicas (KIP-1066)."),
     unset("process.roles", List).at_start().doc("With only 'controller', this node votes and holds no partitions."),
     unset("controller.listener.names", List).at_start().doc("The listener at which other nodes connect."),
     def("controller.quorum.voters", List, "").at_start().doc("The voters as id@host:port, unless quipu.voters is set."),
@@ -101,12 +102,15 @@ pub const BROKER_CONFIGS: &[ConfigDef] = &[
     def("log.cleaner.backoff.ms", Long, "15000").at_least(0).doc("How often to look for logs to compact."),
     def("log.cleaner.dedupe.buffer.size", Long, "134217728")
         .at_least(0)
-        .doc("The memory for the keys of the log that is being compacted, at least 1 MiB. It is taken only as far as it is needed."),
+        .doc("The memory for the keys of the log that is being compacted, at least 1 KiB. It is taken only as far as it is needed."),
     def("log.cleaner.io.buffer.size", Int, "524288")
         .at_least(0)
         .doc("How many bytes of a log compaction reads at once."),
     def("log.cleaner.io.max.bytes.per.second", Double, "1.7976931348623157E308")
         .doc("The most bytes that compaction reads and writes in a second."),
+    def("quipu.cleaner.replica.timeout.ms", Long, "86400000")
+        .at_least(0)
+        .doc("How long a replica whose broker is away keeps tombstones and markers. After that, it copies the log anew."),
     def("log.cleaner.delete.retention.ms", Long, "86400000").at_least(0).doc("Default of delete.retention.ms."),
     def("log.cleaner.min.compaction.lag.ms", Long, "0").at_least(0).doc("Default of min.compaction.lag.ms."),
     def("log.cleaner.max.compaction.lag.ms", Long, FOREVER).at_least(1).doc("Default of max.compaction.lag.ms."),
@@ -219,6 +223,10 @@ pub const BROKER_CONFIGS: &[ConfigDef] = &[
         .at_least(0)
         .at_start()
         .doc("Below this much free space on the volume, produce requests are refused until there is more."),
+    def("quipu.disk.timeout.ms", Int, "5000")
+        .at_least(100)
+        .at_start()
+        .doc("A disk that hangs or fails for longer is reported, and other brokers take over."),
     def("quipu.connection.max.requests", Int, "128")
         .valid(Valid::Between(1, 65_536))
         .at_start()
@@ -239,6 +247,11 @@ pub const BROKER_CONFIGS: &[ConfigDef] = &[
         .at_least(1)
         .at_start()
         .doc("How often a broker of a cluster marks its data directory, so that an older copy of it is known as one."),
+    def("quipu.replica.crash.wait.ms", Int, "0").at_least(0).at_start().doc("The least that crashed replicas wait for others."),
+    def("quipu.voter.crash.wait.ms", Int, "5000")
+        .at_least(0)
+        .at_start()
+        .doc("How long a voter that has crashed waits for absent voters before it helps to elect a controller."),
     unset("broker.rack", String).at_start().doc("Where this broker stands; replicas are spread over racks."),
     unset("replica.selector.class", String)
         .valid(Valid::OneOf(&["", LEADER_SELECTOR, RACK_SELECTOR]))

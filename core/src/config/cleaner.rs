@@ -13,6 +13,8 @@ pub struct CleanerConfig {
     pub keys_bytes: usize,
     /// `log.cleaner.io.buffer.size`: how much it reads at once.
     pub step_bytes: usize,
+    /// `quipu.cleaner.replica.timeout.ms`: how long a replica whose broker is away holds back the compaction watermark.
+    pub replica_timeout_ms: i64,
     /// `log.cleaner.io.max.bytes.per.second`, for what it reads and writes.
     pub bytes_per_second: f64,
 }
@@ -22,7 +24,8 @@ impl CleanerConfig {
         CleanerConfig {
             enabled: s.flag("log.cleaner.enable"),
             backoff_ms: s.number("log.cleaner.backoff.ms"),
-            keys_bytes: s.number::<usize>("log.cleaner.dedupe.buffer.size").max(1 << 20),
+            replica_timeout_ms: s.number("quipu.cleaner.replica.timeout.ms"),
+            keys_bytes: s.number::<usize>("log.cleaner.dedupe.buffer.size").max(1 << 10),
             // A step reads at least one batch, and does not hold the whole log.
             step_bytes: s.number::<usize>("log.cleaner.io.buffer.size").clamp(1, 1 << 30),
             bytes_per_second: s

@@ -17,6 +17,10 @@ pub struct ClusterConfig {
     pub heartbeat_ms: i64,
     /// `quipu.directory.mark.interval.ms`.
     pub mark_ms: i64,
+    /// `quipu.voter.crash.wait.ms`.
+    pub crash_wait: Duration,
+    /// `quipu.replica.crash.wait.ms`.
+    pub replica_crash_wait_ms: i64,
     /// `broker.session.timeout.ms`.
     pub session_ms: i64,
     /// `broker.rack`.
@@ -60,6 +64,8 @@ impl ClusterConfig {
             follower_rate: rate("follower.replication.throttled.rate"),
             heartbeat_ms: s.number("broker.heartbeat.interval.ms"),
             mark_ms: s.number("quipu.directory.mark.interval.ms"),
+            replica_crash_wait_ms: s.number("quipu.replica.crash.wait.ms"),
+            crash_wait: ms("quipu.voter.crash.wait.ms"),
             session_ms: s.number("broker.session.timeout.ms"),
             rack: s.get("broker.rack").filter(|rack| !rack.is_empty()).map(str::to_string),
             reads_in_rack: s.get("replica.selector.class") == Some(RACK_SELECTOR),

@@ -9,7 +9,6 @@ use super::definition::{ConfigDef, ConfigEffect};
 const ALTERED: &[&str] = &[
     "background.threads",
     "compression.lz4.level",
-    "cordoned.log.dirs",
     "follower.fetch.last.tiered.offset.enable",
     "group.consumer.assignment.interval.ms",
     "group.coordinator.cached.buffer.max.bytes",

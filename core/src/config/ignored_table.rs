@@ -37,7 +37,6 @@ pub const KNOWN_CONFIGS: &[ConfigDef] = &[
     known("log.local.retention.ms", Long, "-2"),
     known("log.initial.task.delay.ms", Long, "30000"),
     known("log.dir.failure.timeout.ms", Long, "30000"),
-    known("cordoned.log.dirs", List, ""),
     known_unset("create.topic.policy.class.name", Class),
     known_unset("alter.config.policy.class.name", Class),
     // The cleaner.

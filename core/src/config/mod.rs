@@ -9,6 +9,7 @@ pub mod broker_table;
 pub mod cleaner;
 pub mod cluster;
 pub mod consumer_groups;
+pub mod cordon;
 pub mod definition;
 pub mod describe;
 mod dynamic;

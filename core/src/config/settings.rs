@@ -1,6 +1,7 @@
 //! The settings of this broker by source: the file, the environment and flags, or dynamic configs.
 
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
 use super::broker_table::{broker_configs, broker_def};
 use super::definition::{ConfigDef, ConfigEffect};
@@ -8,6 +9,11 @@ use super::dynamic::is_alterable;
 use super::nearest::unknown;
 use super::value::{boolean, validate};
 use crate::quoted::quoted;
+
+/// The broker configs by name. Building a broker's config reads hundreds of them, at the start and after every change.
+/// The names share long prefixes, so their lengths are compared first.
+static DEFS: LazyLock<BTreeMap<(usize, &str), &ConfigDef>> =
+    LazyLock::new(|| broker_configs().map(|def| ((def.name.len(), def.name), def)).collect());
 
 /// The source of a value (Kafka: `DescribeConfigsResponse.ConfigSource`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -126,7 +132,8 @@ impl Settings {
     }
 
     pub(super) fn optional(&self, name: &str) -> Option<String> {
-        let def = broker_def(name).unwrap_or_else(|| panic!("no broker config is called {name}"));
+        let def =
+            DEFS.get(&(name.len(), name)).unwrap_or_else(|| panic!("no broker config is called {name}"));
         self.effective(def)
     }
 

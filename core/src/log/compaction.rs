@@ -35,7 +35,7 @@ impl Log {
     /// It consists of closed segments. All of their records are committed, flushed here, and in no open transaction, so
     /// none of them can be truncated any more, and each has decided whether its key counts.
     pub fn cleanable(&self, rules: &CompactionRules, now: Timestamp) -> Option<Cleanable> {
-        let from = self.compacted_to.max(self.start);
+        let from = self.compacted_below();
         // The segment after the end must have begun on disk: a truncation then never restores the one before it.
         let settled = self.stable().min(Offset(self.flushed.0 - 1));
         let (mut clean, mut dirty, mut below, mut oldest) = (0, 0, from, None);
@@ -60,6 +60,29 @@ impl Log {
     /// Notes that the log is compacted below `to`.
     pub fn compacted(&mut self, to: Offset) {
         self.compacted_to = self.compacted_to.max(to);
+    }
+
+    /// Notes that a recovery point has stored that the log is compacted below `to`.
+    pub fn compaction_kept(&mut self, to: Offset) {
+        self.kept_compacted_to = to.min(self.compacted_to);
+    }
+
+    /// Notes that nothing from `to` on is compacted. Returns true if it counted as compacted before.
+    pub fn limit_compacted(&mut self, to: Offset) -> bool {
+        let is_lower = to < self.compacted_to;
+        self.compacted_to = self.compacted_to.min(to);
+        self.kept_compacted_to = self.kept_compacted_to.min(to);
+        is_lower
+    }
+
+    /// Returns the offset below which the log is compacted or deleted.
+    pub fn compacted_below(&self) -> Offset {
+        self.compacted_to.max(self.start)
+    }
+
+    /// Returns the offset below which the log is compacted or deleted, also after a crash.
+    pub fn kept_compacted_below(&self) -> Offset {
+        self.kept_compacted_to.max(self.kept_start)
     }
 
     /// Notes that compaction has put a new segment in the place of old ones, and drops its records from the tail. If the

@@ -53,6 +53,11 @@ impl Epochs {
         self.starts.last().copied()
     }
 
+    /// Returns the newest epochs, at most `count`, in order.
+    pub fn newest(&self, count: usize) -> &[EpochStart] {
+        &self.starts[self.starts.len().saturating_sub(count)..]
+    }
+
     /// Returns the epoch in which the record at `offset` was written.
     pub fn of(&self, offset: Offset) -> Option<LeaderEpoch> {
         self.starts.iter().rev().find(|e| e.start <= offset).map(|e| e.epoch)

@@ -49,6 +49,8 @@ pub struct Log {
     kept_start: Offset,
     /// The first offset that was not compacted yet.
     compacted_to: Offset,
+    /// The same offset after a crash, or a lower one.
+    kept_compacted_to: Offset,
 }
 
 /// The result of an append.
@@ -100,6 +102,7 @@ impl Log {
             cuts: 0,
             kept_start: Offset(0),
             compacted_to: Offset(0),
+            kept_compacted_to: Offset(0),
         }
     }
 
@@ -134,6 +137,7 @@ impl Log {
             cuts: 0,
             kept_start: found.start,
             compacted_to: found.compacted_to,
+            kept_compacted_to: found.compacted_to,
         };
         log.assert_marks();
         log
@@ -225,7 +229,7 @@ impl Log {
         );
         self.end = to;
         self.flushed = self.flushed.min(to);
-        self.compacted_to = self.compacted_to.min(to);
+        self.limit_compacted(to);
         self.epochs.truncate(to);
         self.segments.truncate(to);
         self.producers.truncate(to);

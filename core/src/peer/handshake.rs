@@ -11,9 +11,9 @@ use crate::peer::stream_prefix::FRONT;
 
 /// The newest protocol version that this release writes. It uses an older one with brokers that do not read this
 /// version.
-pub const SPEAKS: u16 = 3;
+pub const SPEAKS: u16 = 6;
 /// The protocol versions that this release reads and can write.
-pub const READS: RangeInclusive<u16> = 2..=3;
+pub const READS: RangeInclusive<u16> = 2..=6;
 /// The first version in which greetings contain runs.
 const RUNS: u16 = 3;
 /// The size of the longest greeting or answer in bytes, without its length. A broker that is not accepted yet gets no

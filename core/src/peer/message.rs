@@ -3,8 +3,10 @@
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::clock_check::ClockVerdict;
+use crate::cluster::compaction_watermarks::CompactedLog;
 use crate::cluster::features::FeatureLevel;
 use crate::cluster::heartbeats::{BrokerControlState, Heartbeat};
+use crate::cluster::log_comparison::LogReport;
 use crate::cluster::membership::RegistrationRequest;
 use crate::cluster::registration::DirectoryId;
 use crate::ids::{BrokerId, LeaderEpoch, LogId};
@@ -159,6 +161,21 @@ pub enum ToController {
     ShapedTopics(Vec<String>, TopicShape),
     /// The broker asks for a lease on its ACLs, from this time of its clock. Since version 3.
     Lease(Incarnation, Instant),
+    /// The broker's logs of partitions without a leader. Since version 4.
+    Logs(Incarnation, Vec<LogReport>),
+    /// The broker asks that other in-sync replicas lead its partitions. Since version 5.
+    HandOver(Incarnation, HandOver),
+    /// The broker has compacted these logs beyond their compaction watermarks. Since version 6.
+    Compacted(Incarnation, Vec<CompactedLog>),
+}
+
+/// Why a broker asks that other replicas lead.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum HandOver {
+    /// Its disk is below its reserve, so it refuses writes to all partitions.
+    DiskFull,
+    /// It keeps failing to read or write these logs.
+    Failing(Vec<LogId>),
 }
 
 /// The size of a topic that is created on first use.
@@ -218,6 +235,9 @@ impl PeerMessage {
                 ToController::Report(..) | ToController::ShapedTopics(..) | ToController::Lease(..),
             )
             | PeerMessage::FromController(FromController::Clock(..)) => 3,
+            PeerMessage::ToController(ToController::Logs(..)) => 4,
+            PeerMessage::ToController(ToController::HandOver(..)) => 5,
+            PeerMessage::ToController(ToController::Compacted(..)) => 6,
             _ => 2,
         }
     }

@@ -10,8 +10,10 @@
 //! - An answer is used only if it belongs to the question in flight: a stale "diverging" must not truncate a log.
 //! - A node that led an epoch and has restarted never leads in that epoch again.
 
+mod cautious_votes;
 mod config;
 pub mod conflict;
+mod distrusted_log;
 mod election;
 mod election_state;
 mod follower;
@@ -35,6 +37,7 @@ use std::time::Duration;
 use crate::ids::{BrokerId, LeaderEpoch};
 use crate::log::Log;
 pub use crate::quorum::config::{Config, QuorumTimeouts};
+use crate::quorum::distrusted_log::DistrustedLog;
 pub use crate::quorum::election_state::{ElectionState, WriteId};
 pub use crate::quorum::leader_state::NodeProgress;
 use crate::quorum::messages::{Body, Message, Question, QuorumRefusal};
@@ -73,6 +76,8 @@ pub struct Quorum {
     /// Whether outputs that change the log are not carried out yet. Until then, decisions based on the log have to
     /// wait.
     log_changes: bool,
+    /// Set from a start that may have lost records until this node has caught up with a leader.
+    distrusted: Option<DistrustedLog>,
 }
 
 impl Quorum {
@@ -89,6 +94,7 @@ impl Quorum {
             is_leaving: false,
             knows_cluster: false,
             log_changes: false,
+            distrusted: None,
             config,
             voters,
             election: found,
@@ -300,7 +306,10 @@ impl Quorum {
             Question::Vote(vote) => self.asked_for_vote(now, from, correlation, &vote, log, out),
             Question::Begin => self.begun(now, from, correlation, out),
             Question::End { successors } => self.ended(now, from, &successors, out),
-            Question::Fetch(fetch) => self.fetched_by(now, from, correlation, &fetch, log, out),
+            Question::Fetch(fetch) => {
+                self.saw_fetch(now, &fetch);
+                self.fetched_by(now, from, correlation, &fetch, log, out);
+            }
             Question::Piece(wanted) => self.piece_wanted(now, from, correlation, &wanted, out),
         }
     }

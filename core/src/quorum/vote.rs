@@ -48,7 +48,8 @@ impl Quorum {
         let others = self.voters.others(me.id);
         let asked = others.into_iter().map(|id| (id, self.ask(id, Question::Vote(vote), out))).collect();
         let until = self.patience(now);
-        let own = self.is_voter().then_some((me.id, me.directory));
+        let has_own_vote = self.is_voter() && self.covers_lost_records(vote.tip);
+        let own = has_own_vote.then_some((me.id, me.directory));
         self.role =
             QuorumRole::Canvassing(CandidateState { pre, until, asked, granted: own.into_iter().collect() });
         self.count_votes(now, log, out);
@@ -75,7 +76,9 @@ impl Quorum {
         log: &Log,
         out: &mut Vec<Output>,
     ) {
-        let long_enough = vote.tip >= self.tip(log);
+        self.saw_log(now, from, vote.tip);
+
+        let long_enough = vote.tip >= self.tip(log) && self.covers_lost_records(vote.tip);
         let granted = if vote.pre {
             // A node that has a leader does not grant pre-votes.
             long_enough && !matches!(self.role, QuorumRole::Following(_) | QuorumRole::Leading(_))

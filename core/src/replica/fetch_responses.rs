@@ -74,6 +74,13 @@ impl Serving {
         self.sessions.values_mut().filter(|s| s.held.contains_key(&log)).for_each(|s| s.queue(log));
     }
 
+    /// Notes that a refusal has taken the place of a partition's answer, so that the follower lacks its offsets.
+    pub fn withheld(&mut self, follower: BrokerId, log: LogId) {
+        if let Some(held) = self.sessions.get_mut(&follower).and_then(|session| session.held.get_mut(&log)) {
+            held.told = None;
+        }
+    }
+
     /// Notes that the in-sync replicas of a partition have changed. The quota may no longer apply to followers that
     /// wait for it there.
     pub fn isr_changed(&mut self, log: LogId) {

@@ -26,6 +26,7 @@ pub mod follower_read;
 pub mod isr;
 mod isr_changes;
 pub mod leader;
+pub mod log_copy;
 pub mod messages;
 pub mod progress;
 pub mod refused_batches;
@@ -41,6 +42,7 @@ use crate::ids::{LeaderEpoch, Offset};
 use crate::log::Log;
 use crate::replica::follower::Following;
 use crate::replica::leader::Leading;
+use crate::replica::log_copy::LogCopy;
 use crate::replica::waiters::Waiters;
 
 /// The role of this broker for a partition.
@@ -80,6 +82,8 @@ pub struct Partition<W, F> {
     pub parked: BTreeSet<F>,
     /// Why the partition is offline, if it is, in words for an operator.
     pub offline: Option<String>,
+    /// Set while the log is copied anew, because it was outdated.
+    pub copy: Option<LogCopy>,
 }
 
 impl<W, F: Ord> Partition<W, F> {
@@ -96,6 +100,7 @@ impl<W, F: Ord> Partition<W, F> {
             deleting: Waiters::default(),
             parked: BTreeSet::new(),
             offline,
+            copy: None,
         }
     }
 

@@ -1,8 +1,8 @@
 //! Removing logs, and setting logs aside.
 
-use super::names;
 use super::shared_state::read;
 use super::store::{Reclaim, Store, Trouble};
+use super::{crash_file, names};
 use crate::disk::{Disk, DiskErrorKind};
 use crate::ids::LogId;
 
@@ -17,6 +17,14 @@ impl<D: Disk> Store<D> {
 
     /// Takes a log out of use and keeps its files.
     pub(crate) fn set_aside(&mut self, log: LogId) -> Result<(), Trouble> {
+        if log == LogId::METADATA {
+            crash_file::note_lost_metadata(&self.shelf.disk)?;
+
+            if !self.logs.contains_key(&log) {
+                return Ok(());
+            }
+        }
+
         self.take_out(log, names::aside_dir).map(|_| ())
     }
 
@@ -28,6 +36,7 @@ impl<D: Disk> Store<D> {
         renamed: impl Fn(&str, u64) -> String,
     ) -> Result<Option<String>, Trouble> {
         self.lane(log);
+        self.remove_outdated(log)?;
         self.round.pending.remove(&log);
         if self.journal.has_log(log) {
             // Otherwise a start could write its records to a later log with the same id.

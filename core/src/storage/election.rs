@@ -8,6 +8,7 @@ use bytes::Bytes;
 
 use super::checksummed_file::{self, FRAME_BYTES};
 use super::names;
+use super::zeros::are_zeros;
 use crate::disk::{Disk, DiskError, DiskErrorKind, DiskResult};
 
 /// The version of a slot's contents.
@@ -95,7 +96,7 @@ impl<F> ElectionFile<F> {
 
 /// Returns the turn number and the state of a slot, or `None` if it was never written.
 fn read_place(place: &Bytes) -> Result<Option<(u64, Bytes)>, String> {
-    if place.iter().all(|byte| *byte == 0) {
+    if are_zeros(place) {
         return Ok(None);
     }
     let claimed: [u8; 8] =

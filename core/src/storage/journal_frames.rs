@@ -13,6 +13,8 @@ use crate::ids::{LogId, Offset};
 
 /// The version of the journal's frames.
 const VERSION: u32 = 1;
+/// The most frames that are checked after an invalid one.
+const MOST_SEARCHED: usize = 16;
 
 /// The journal of a log directory: two files, which are written in turns. One is emptied once all segments that its
 /// appends belong to are synced.
@@ -108,33 +110,80 @@ fn decode(journal: &Bytes) -> Option<(Head, Bytes, Bytes)> {
     (wanted == Some(bytes.len() as u64)).then(|| (head, bytes, journal.slice(end..)))
 }
 
-/// Writes what the journal has to the segments again, durably, and removes the journal. `dirs` are the directories of the
-/// logs. Segments that no longer exist were trimmed or removed.
-pub(crate) fn replay<D: Disk>(disk: &D, dirs: &BTreeMap<LogId, String>, at_once: usize) -> DiskResult<()> {
-    let mut found = Vec::new();
-    for name in names::JOURNAL {
-        found.extend(checksummed_file::read_whole(disk, name)?);
-    }
-    if found.is_empty() {
-        return Ok(());
-    }
-    // The file with the earlier appends comes first.
-    found.sort_by_key(|file| decode(file).map(|(head, ..)| head.generation));
-    let mut files = BTreeMap::new();
-    for file in found {
-        replay_file(disk, dirs, (file, at_once), &mut files)?;
-    }
-    sync_all(disk, &mut files)?;
-    names::JOURNAL.iter().try_for_each(|name| checksummed_file::remove_if_there(disk, name))?;
-    disk.sync(&[], &[""])
+/// A journal whose appends are in their segments.
+pub(crate) struct Replayed {
+    /// Whether there was a journal.
+    exists: bool,
+    /// A file in which synced frames follow an invalid one. They were not replayed.
+    pub(crate) damaged: Option<&'static str>,
 }
 
+impl Replayed {
+    /// Removes the journal, durably. Returns the name under which a damaged file is kept.
+    pub(crate) fn remove<D: Disk>(self, disk: &D) -> DiskResult<Option<String>> {
+        if !self.exists {
+            return Ok(None);
+        }
+
+        if let Some(damaged) = self.damaged {
+            disk.rename(damaged, names::DAMAGED_JOURNAL)?;
+        }
+        names::JOURNAL.iter().try_for_each(|name| checksummed_file::remove_if_there(disk, name))?;
+        disk.sync(&[], &[""])?;
+
+        Ok(self.damaged.map(|_| names::DAMAGED_JOURNAL.to_string()))
+    }
+}
+
+/// Writes what the journal has to the segments again, durably. `dirs` are the directories of the logs. Segments that no
+/// longer exist were trimmed or removed.
+pub(crate) fn replay<D: Disk>(
+    disk: &D,
+    dirs: &BTreeMap<LogId, String>,
+    at_once: usize,
+) -> DiskResult<Replayed> {
+    let mut found = Vec::new();
+    for name in names::JOURNAL {
+        found.extend(checksummed_file::read_whole(disk, name)?.map(|file| (name, file)));
+    }
+
+    let mut replayed = Replayed { exists: !found.is_empty(), damaged: None };
+    if !replayed.exists {
+        return Ok(replayed);
+    }
+
+    // The file with the earlier appends comes first.
+    found.sort_by_key(|(_, file)| decode(file).map(|(head, ..)| head.generation));
+    let mut files = BTreeMap::new();
+    for (name, file) in found {
+        let generation = decode(&file).map(|(head, ..)| head.generation);
+        let rest = replay_file(disk, dirs, (file, at_once), &mut files)?;
+
+        if has_later_frame(&rest, generation) {
+            replayed.damaged = Some(name);
+        }
+    }
+    sync_all(disk, &mut files)?;
+
+    Ok(replayed)
+}
+
+/// Returns whether a frame of this generation follows the invalid bytes that `rest` begins with. Each frame is synced
+/// before the next is written, so no crash leaves that. Such a frame is not replayed: it may be the value of a record.
+fn has_later_frame(rest: &Bytes, generation: Option<u64>) -> bool {
+    let starts = (1..rest.len()).filter(|at| checksummed_file::length(&rest[*at..]).is_some());
+    let mut frames = starts.take(MOST_SEARCHED).filter_map(|at| decode(&rest.slice(at..)));
+
+    frames.any(|(head, ..)| generation.is_none_or(|generation| generation == head.generation))
+}
+
+/// Replays the valid frames at the start of a file, and returns what follows them.
 fn replay_file<D: Disk>(
     disk: &D,
     dirs: &BTreeMap<LogId, String>,
     (mut rest, at_once): (Bytes, usize),
     files: &mut BTreeMap<(LogId, Offset), D::File>,
-) -> DiskResult<()> {
+) -> DiskResult<Bytes> {
     let mut generation = None;
     while let Some((head, mut bytes, next)) = decode(&rest) {
         if *generation.get_or_insert(head.generation) != head.generation {
@@ -156,7 +205,7 @@ fn replay_file<D: Disk>(
         }
         rest = next;
     }
-    Ok(())
+    Ok(rest)
 }
 
 fn sync_all<D: Disk>(disk: &D, files: &mut BTreeMap<(LogId, Offset), D::File>) -> DiskResult<()> {

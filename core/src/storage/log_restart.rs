@@ -151,7 +151,7 @@ impl<D: Disk> Store<D> {
 /// Removes all files of a log but its snapshots, and creates the file of its first segment. The caller syncs the file
 /// and the directory.
 fn sweep<D: Disk>(disk: &D, dir: &str, base: Offset) -> DiskResult<D::File> {
-    for (name, _) in disk.list(dir)? {
+    for (name, _) in disk.list(dir)?.into_iter().filter(|(_, bytes)| bytes.is_some()) {
         if matches!(
             names::parse(&name),
             Some(Named::File(..) | Named::Cleaned(..) | Named::Epochs | Named::Tmp)
@@ -199,6 +199,7 @@ fn empty(log: LogId, state: &LogState, snapshot: Option<(Offset, LeaderEpoch, By
         snapshot,
         compacted_to: Offset(0),
         damage: None,
+        truncated: None,
         known_at: None,
     }
 }

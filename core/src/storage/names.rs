@@ -1,5 +1,6 @@
 //! The names of the files and directories in a log directory, and parsing them.
 
+use super::ops::TailKind;
 use crate::ids::{LeaderEpoch, LogId, Offset, TopicId};
 
 /// The cluster and broker that the directory belongs to.
@@ -10,12 +11,19 @@ pub(crate) const ELECTION: &str = "quorum-state";
 pub(crate) const RECOVERY_POINT: &str = "recovery-point";
 /// Small appends that are not synced to their segments yet. The two files are written in turns.
 pub(crate) const JOURNAL: [&str; 2] = ["append-journal-1", "append-journal-2"];
+/// The journal of the last start that has found it damaged.
+pub(crate) const DAMAGED_JOURNAL: &str = "append-journal.damaged";
+/// What elections must know about the last crash.
+pub(crate) const CRASH: &str = "last-crash";
 /// The start offsets of a log's leader epochs, in Kafka's text format.
 pub(crate) const EPOCHS: &str = "leader-epoch-checkpoint";
 /// The mark of a log whose offsets may have gaps, because compaction has removed batches here or on its leader.
 pub(crate) const COMPACTED: &str = "compacted";
 /// The suffix of a segment that compaction writes, until it is in its place.
 const CLEANED: &str = ".cleaned";
+/// The suffixes of the files that keep truncated bytes.
+const TAILS: [(TailKind, &str); 3] =
+    [(TailKind::Torn, ".torn"), (TailKind::Holed, ".holed"), (TailKind::Damaged, ".damaged")];
 /// The suffix of a file or directory that is being removed.
 pub(crate) const DELETED: &str = ".deleted";
 /// The suffix of the directory of a log that is set aside.
@@ -131,6 +139,13 @@ pub(crate) fn known(dir: &str, (at, epoch): (Offset, LeaderEpoch)) -> String {
     format!("{dir}/{:020}-{:010}.known", at.0, epoch.0)
 }
 
+/// Returns the path of the file that keeps the bytes of truncated offsets, such as `<from>-<to>.damaged`.
+pub(crate) fn tail(dir: &str, from: Offset, to: Offset, kind: TailKind) -> String {
+    let (_, suffix) = TAILS.iter().find(|(known, _)| *known == kind).expect("every kind has a suffix");
+
+    format!("{dir}/{:020}-{:020}{suffix}", from.0, to.0)
+}
+
 /// Returns the path of the mark of a compacted log.
 pub(crate) fn compacted(dir: &str) -> String {
     format!("{dir}/{COMPACTED}")
@@ -147,6 +162,8 @@ pub(crate) enum Named {
     Snapshot(Offset, LeaderEpoch),
     /// The end of the metadata log when this log was created here.
     Known(Offset, LeaderEpoch),
+    /// Bytes that recovery has truncated: their first offset, their end offset, and what they look like.
+    Tail(Offset, Offset, TailKind),
     /// The leader epochs.
     Epochs,
     /// The mark of a compacted log.
@@ -163,13 +180,18 @@ pub(crate) fn parse(name: &str) -> Option<Named> {
     if name == COMPACTED {
         return Some(Named::Compacted);
     }
-    if name.ends_with(TMP) {
-        return Some(Named::Tmp);
+    if let Some(unfinished) = name.strip_suffix(TMP) {
+        // Other programs use the suffix too.
+        return parse(unfinished).map(|_| Named::Tmp);
     }
     if let Some((base, n)) = name.strip_suffix(CLEANED).and_then(|name| name.split_once('.')) {
         return Some(Named::Cleaned(number(base)?, n.parse().ok()?));
     }
     let (stem, suffix) = name.split_at(name.find('.')?);
+    if let Some((kind, _)) = TAILS.iter().find(|(_, known)| *known == suffix) {
+        let (from, to) = stem.split_once('-')?;
+        return Some(Named::Tail(number(from)?, number(to)?, *kind));
+    }
     if let Some((at, epoch)) = stem.split_once('-') {
         let (at, epoch) = (number(at)?, LeaderEpoch(epoch.parse().ok()?));
         return match suffix {
@@ -213,12 +235,17 @@ mod tests {
             let path = file("d", offset, kind);
             assert_eq!(parse(&path[2..]), Some(Named::File(offset, kind)));
         }
+        for (kind, _) in TAILS {
+            let path = tail("d", offset, offset + 3, kind);
+            assert_eq!(parse(&path[2..]), Some(Named::Tail(offset, offset + 3, kind)));
+        }
         assert_eq!(parse(&compacted("d")[2..]), Some(Named::Compacted));
         assert_eq!(parse(&cleaned("d", offset, 17)[2..]), Some(Named::Cleaned(offset, 17)));
         let path = snapshot("d", offset, LeaderEpoch(5));
         assert_eq!(parse(&path[2..]), Some(Named::Snapshot(offset, LeaderEpoch(5))));
         assert_eq!(parse("00000000000000000000.log.tmp"), Some(Named::Tmp));
         assert_eq!(parse("notes.txt"), None);
+        assert_eq!(parse("notes.tmp"), None);
         assert_eq!(parse("1.log"), None);
     }
 }

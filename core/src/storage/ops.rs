@@ -84,6 +84,23 @@ pub enum StoreOp {
         /// The first offset that was not compacted yet.
         to: Offset,
     },
+    /// Takes an outdated log out of use, and puts an empty one in its place, to which the log is copied anew. Until
+    /// `FinishCopy`, a start finds the outdated log again.
+    BeginCopy {
+        /// The log.
+        log: LogId,
+    },
+    /// Makes the copy of a log the one that a start finds, and removes the outdated log. If the disk is full, the log
+    /// refuses appends until a `Truncate` arrives, which tries again.
+    FinishCopy {
+        /// The log.
+        log: LogId,
+    },
+    /// Removes a copy that is not finished, and uses the outdated log again.
+    AbandonCopy {
+        /// The log.
+        log: LogId,
+    },
     /// Removes a log and its files.
     Remove {
         /// The log.
@@ -131,6 +148,8 @@ pub enum StoreOp {
         /// The new id.
         directory_id: [u8; 16],
     },
+    /// Forgets [`Recovered::crash`], because no election depends on it any more.
+    ForgetCrash,
     /// Writes the index files and leader epoch files of these logs, and releases memory and disk space that a log needs
     /// only while it is being written. Recovery works without these files.
     Tidy {
@@ -155,7 +174,7 @@ pub struct Stored {
     /// The logs for which an operation of this round failed or was refused. None of their operations in this round
     /// count.
     pub failed: Vec<LogFailure>,
-    /// Whether every `Checkpoint` of the round has moved the recovery point. On a full disk it stays where it was, and
+    /// Whether every `Checkpoint` and `FinishCopy` of the round has moved the recovery point. On a full disk it stays where it was, and
     /// so do the log start offsets that `Trim` has moved.
     pub kept: bool,
     /// Whether removed files still use disk space. Each round frees some of it, even a round without operations on a
@@ -208,6 +227,10 @@ pub struct Recovered {
     /// Whether the logs may lack records that were acknowledged. This is so if a run without sync was killed, or if it
     /// is not known how the last run ended.
     pub lost_tail: bool,
+    /// The crash before this run or an earlier one, until [`StoreOp::ForgetCrash`].
+    pub crash: Option<Crash>,
+    /// The file that keeps the append journal, if this start has found it damaged.
+    pub damaged_journal: Option<String>,
     /// The logs, by id.
     pub logs: Vec<RecoveredLog>,
     /// The election state of the metadata quorum that was written last, `None` if there is none, or the reason why it
@@ -217,6 +240,41 @@ pub struct Recovered {
     pub marks: BTreeMap<LogId, Offset>,
     /// Free and total bytes of the volume.
     pub space: (u64, u64),
+}
+
+/// A crash after which logs may be shorter than they were.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct Crash {
+    /// The last epoch and the end offset of the metadata log in the last recovery point before the crash.
+    pub checkpoint: Option<(LeaderEpoch, Offset)>,
+    /// Whether the append journal was damaged, so that any log may lack records.
+    pub is_journal_damaged: bool,
+    /// Whether the metadata log was set aside, so that the new one may lack committed records.
+    pub has_lost_metadata: bool,
+}
+
+/// Bytes that recovery has truncated from the end of a log.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TruncatedTail {
+    /// The offset at which the log was truncated.
+    pub from: Offset,
+    /// The end offset of the last truncated batch whose header can be read, or `from`.
+    pub to: Offset,
+    /// What the bytes look like.
+    pub kind: TailKind,
+    /// The file that keeps the bytes, unless the disk was full.
+    pub file: Option<String>,
+}
+
+/// What truncated bytes look like, from the least to the most suspicious.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum TailKind {
+    /// One batch that was not written to its end, as a crash leaves it.
+    Torn,
+    /// Missing sectors before later batches. A power loss can leave that, but so can a disk that loses synced data.
+    Holed,
+    /// A batch that is wrong although none of its sectors is missing. No crash leaves that.
+    Damaged,
 }
 
 /// One log, as recovered.
@@ -243,6 +301,8 @@ pub struct RecoveredLog {
     pub compacted_to: Offset,
     /// A description of damage below the recovery point, with the file and the offset. The log is then offline.
     pub damage: Option<String>,
+    /// The bytes that this start or an earlier one has truncated at `end`.
+    pub truncated: Option<TruncatedTail>,
     /// The end of the metadata log when this log was created here. Unknown for logs created before feature level 2.
     pub known_at: Option<(Offset, LeaderEpoch)>,
 }

@@ -13,6 +13,7 @@ use super::recover_log::{Files, standing};
 use super::recovery_point::LogPoint;
 use super::shared_state::read;
 use super::store::{Store, Trouble};
+use super::zeros::are_zeros;
 use crate::disk::{Disk, DiskErrorKind, DiskResult};
 use crate::ids::LogId;
 
@@ -39,7 +40,7 @@ pub(crate) fn cut_left_over<D: Disk>(
         let file = disk.open(&names::file(dir, span.base, FileKind::Log))?;
         let beyond = (*bytes - span.bytes) as usize;
         let rest = disk.read_at(&file, span.bytes, beyond)?;
-        if rest.len() == beyond && rest.iter().all(|byte| *byte == 0) {
+        if rest.len() == beyond && are_zeros(&rest) {
             disk.set_len(&file, span.bytes)?;
             *bytes = span.bytes;
         }

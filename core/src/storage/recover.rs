@@ -8,12 +8,13 @@ use super::error::StorageError;
 use super::identity::{self, FreshIdentity};
 use super::journal_frames::{self, AppendJournal};
 use super::ops::{Identity, Recovered};
+use super::outdated_logs::OutdatedDir;
 use super::recover_log::{Found, recover_log};
 use super::recovery_point::{self, Ending, LogPoint, RecoveryPoint};
 use super::shared_state::Shelf;
 use super::store::{Reclaim, Round, Store, StoreOptions, Trouble};
 use super::sync::remove_dir_if_there;
-use super::{checksummed_file, election, high_watermark_file, names};
+use super::{checksummed_file, crash_file, election, high_watermark_file, names};
 use crate::disk::{Disk, DiskResult};
 use crate::ids::LogId;
 use crate::time::Timestamp;
@@ -26,6 +27,8 @@ struct Root {
     deleted: Vec<(LogId, u64, String)>,
     /// The logs that are set aside, with the number of the removal.
     aside: Vec<(LogId, u64)>,
+    /// The logs that were being copied anew.
+    outdated: Vec<OutdatedDir>,
 }
 
 /// See [`Store::open`].
@@ -38,7 +41,13 @@ pub(crate) fn open<D: Disk>(
     let mut root = look_around(&disk)?;
     let identity = identify(&disk, &root, fresh)?;
     let (point, rescan) = load_point(&disk, options.rescan)?;
-    journal_frames::replay(&disk, &root.logs, options.max_open_files)?;
+    let journal = journal_frames::replay(&disk, &root.logs, options.max_open_files)?;
+    let crash = crash_file::note(&disk, &point, journal.damaged.is_some())?;
+    let damaged_journal = journal.remove(&disk)?;
+    for outdated in std::mem::take(&mut root.outdated) {
+        outdated.recover(&disk, &point, &mut root.logs)?;
+    }
+
     let clean = point.ending == Ending::InOrder;
     let lost_tail = rescan || point.ending == Ending::Unsynced;
     let removals = removed(&root).map(|(_, n)| n).max().unwrap_or(0).max(point.removals);
@@ -67,7 +76,10 @@ pub(crate) fn open<D: Disk>(
     let marks = high_watermark_file::load(&store.shelf.disk)?;
     store.space = store.shelf.disk.space()?;
     let space = store.space;
-    Ok((store, Recovered { identity, run, clean, lost_tail, logs, election, marks, space }))
+    Ok((
+        store,
+        Recovered { identity, run, clean, lost_tail, crash, damaged_journal, logs, election, marks, space },
+    ))
 }
 
 fn look_around<D: Disk>(disk: &D) -> Result<Root, StorageError> {
@@ -86,6 +98,8 @@ fn look_around<D: Disk>(disk: &D) -> Result<Root, StorageError> {
             root.deleted.push((log, n, name));
         } else if let Some(aside) = names::parse_aside_dir(&name) {
             root.aside.push(aside);
+        } else if let Some(outdated) = OutdatedDir::parse(&name) {
+            root.outdated.push(outdated);
         }
     }
     Ok(root)
@@ -152,6 +166,7 @@ fn empty_store<D: Disk>(shelf: Shelf<D>, options: StoreOptions) -> Store<D> {
         shelf,
         options,
         logs: BTreeMap::new(),
+        outdated: BTreeMap::new(),
         dead: Arc::default(),
         round: Round::new(),
         unsynced: BTreeMap::new(),

@@ -7,7 +7,7 @@ use super::compaction::recover::{SegmentFiles, finish_compaction};
 use super::error::StorageError;
 use super::log_restart::{is_bare, redo};
 use super::names::{self, FileKind, Named};
-use super::ops::RecoveredLog;
+use super::ops::{RecoveredLog, TruncatedTail};
 use super::preallocation::cut_left_over;
 use super::recover_producers::producers;
 use super::recovery_point::{LogPoint, ProducersKept, Witness};
@@ -16,7 +16,7 @@ use super::shared_state::{LogState, Segment};
 use super::store::{Lane, Store};
 use super::sync::KEPT_VERSION;
 use super::write_times::written;
-use super::{checksummed_file, epoch_file};
+use super::{checksummed_file, epoch_file, truncated_tails};
 use crate::disk::Disk;
 use crate::ids::{LeaderEpoch, LogId, Offset};
 use crate::producer_state::ProducerTable;
@@ -52,6 +52,10 @@ pub(crate) struct Files {
     pub(crate) cleaned: BTreeMap<(Offset, u64), u64>,
     /// The base offsets of the files with aborted transactions.
     pub(crate) aborted: Vec<Offset>,
+    /// The tails that earlier starts have truncated.
+    pub(crate) tails: Vec<TruncatedTail>,
+    /// Whether the directory holds only what other programs have made. Its name may look like a log's by chance.
+    are_all_foreign: bool,
 }
 
 /// Recovers a log and adds it to the store. Returns `None` if the log does not exist because its creation was not
@@ -74,7 +78,9 @@ pub(crate) fn recover_log<D: Disk>(
     }
     drop_trimmed(&mut files, &found, &dir, &mut own);
     if files.segments.is_empty() && found.point.is_none() {
-        leftovers.push(dir);
+        if !files.are_all_foreign {
+            leftovers.push(dir);
+        }
         return Ok(None);
     }
     let segments = SegmentFiles { segments: &mut files.segments, cleaned: &files.cleaned };
@@ -122,7 +128,9 @@ fn recover_files<D: Disk>(
     };
     admit(store, found.log, &scanned, (kept, producer_files), snapshot.as_ref().map(|s| (s.0, s.1)));
     store.lane(found.log).epochs_changed = !epoch_file::may_have(files.epochs, &scanned.epochs);
-    let log = told(found.log, start, scanned);
+    let tails = files.tails.iter().cloned().chain(scanned.truncated.take()).collect();
+    let truncated = truncated_tails::at_end(scanned.end, tails, leftovers);
+    let log = RecoveredLog { truncated, ..told(found.log, start, scanned) };
     let written = written(&store.shelf.disk, dir, &log.segments)?;
     let compacted_to = compacted_to(point, log.end);
     let whole =
@@ -156,6 +164,7 @@ fn told(log: LogId, start: Offset, scanned: Scanned) -> RecoveredLog {
         producers: ProducerTable::default(),
         snapshot: None,
         damage: None,
+        truncated: None,
         known_at: None,
     }
 }
@@ -179,8 +188,11 @@ fn shared<D: Disk>(store: &Store<D>, found: &Found, dir: &str, log: (Offset, &Sc
 }
 
 fn look_inside<D: Disk>(disk: &D, dir: &str, leftovers: &mut Vec<String>) -> Result<Files, StorageError> {
-    let mut files = Files::default();
-    for (name, bytes) in disk.list(dir)? {
+    let is_own = |(name, bytes): &(String, Option<u64>)| bytes.is_some() && names::parse(name).is_some();
+    let (own, foreign): (Vec<_>, Vec<_>) = disk.list(dir)?.into_iter().partition(is_own);
+
+    let mut files = Files { are_all_foreign: own.is_empty() && !foreign.is_empty(), ..Files::default() };
+    for (name, bytes) in own {
         match (names::parse(&name), bytes) {
             (Some(Named::File(base, FileKind::Log)), Some(bytes)) => drop(files.segments.insert(base, bytes)),
             (Some(Named::File(base, FileKind::DeletedLog)), _) => {
@@ -195,6 +207,9 @@ fn look_inside<D: Disk>(disk: &D, dir: &str, leftovers: &mut Vec<String>) -> Res
             (Some(Named::Compacted), _) => files.compacted = true,
             (Some(Named::Cleaned(base, n)), Some(bytes)) => drop(files.cleaned.insert((base, n), bytes)),
             (Some(Named::Tmp), _) => leftovers.push(format!("{dir}/{name}")),
+            (Some(Named::Tail(from, to, kind)), _) => {
+                files.tails.push(TruncatedTail { from, to, kind, file: Some(format!("{dir}/{name}")) });
+            }
             _ => {}
         }
     }

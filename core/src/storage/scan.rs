@@ -7,11 +7,12 @@ use super::aborted::aborted_by;
 use super::batch_walk::{Step, Stumble, Walk};
 use super::error::{ReadError, StorageError};
 use super::names::{self, FileKind};
-use super::ops::EpochStart;
+use super::ops::{EpochStart, TruncatedTail};
 use super::recover_log::{Files, Found, standing};
 use super::recovery_point::Witness;
 use super::shared_state::{LogState, Segment};
 use super::store::Store;
+use super::truncated_tails::{self, Stretch};
 use crate::disk::{Disk, DiskResult};
 use crate::ids::{LeaderEpoch, Offset};
 
@@ -30,6 +31,8 @@ pub(crate) struct Scanned {
     pub(crate) compacted: bool,
     /// The base offsets of the segments with markers of aborted transactions.
     pub(crate) aborted: BTreeSet<Offset>,
+    /// The bytes that were truncated after the last valid batch.
+    pub(crate) truncated: Option<TruncatedTail>,
 }
 
 /// Reads a log from its recovery point on, or completely if there is none. The inner error says why the log is damaged.
@@ -63,6 +66,7 @@ pub(crate) fn scan<D: Disk>(
         if found.rescan && next.is_some() {
             return Ok(Err(why));
         }
+        scanned.truncated = scanned.keep_tail(&store.shelf.disk, dir, files, from)?;
         // Later segments go before the torn end is truncated: they would seem to follow the truncated segment.
         drop_later(&store.shelf.disk, dir, files, from)?;
         break;
@@ -117,7 +121,16 @@ fn begin<D: Disk>(store: &mut Store<D>, found: &Found, files: &Files) -> Scanned
     let has = |base: &&Offset| segments.iter().any(|segment| segment.span.base == **base);
     let (epochs, aborted) = (point.epochs.clone(), point.aborted.iter().filter(has).copied().collect());
     let lacks_epochs = segments.is_empty();
-    Scanned { segments, end, epochs, lacks_epochs, last, compacted: files.compacted, aborted }
+    Scanned {
+        segments,
+        end,
+        epochs,
+        lacks_epochs,
+        last,
+        compacted: files.compacted,
+        aborted,
+        truncated: None,
+    }
 }
 
 impl Scanned {
@@ -131,7 +144,23 @@ impl Scanned {
             last: None,
             compacted: false,
             aborted: BTreeSet::new(),
+            truncated: None,
         }
+    }
+
+    /// Keeps the bytes after the last valid batch, and the segments from `later` on, before they are truncated.
+    fn keep_tail<D: Disk>(
+        &self,
+        disk: &D,
+        dir: &str,
+        files: &Files,
+        later: Offset,
+    ) -> DiskResult<Option<TruncatedTail>> {
+        let stretch = |base: Offset, from: u64| Stretch { path: names::file(dir, base, FileKind::Log), from };
+        let active = self.segments.last().map(|segment| stretch(segment.span.base, segment.span.bytes));
+        let whole = files.segments.range(later..).map(|(base, _)| stretch(*base, 0));
+
+        truncated_tails::keep(disk, dir, self.end, &active.into_iter().chain(whole).collect::<Vec<_>>())
     }
 
     fn active_base(&self) -> Offset {

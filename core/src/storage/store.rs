@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock, RwLock};
 
 use super::append::{MAX_BATCHES, Pending};
 use super::compaction::cleaner::Cleaner;
+use super::crash_file;
 use super::early_sync::Early;
 use super::election::{self, ElectionFile};
 use super::error::StorageError;
@@ -72,6 +73,8 @@ pub struct Store<D: Disk> {
     pub(crate) shelf: Shelf<D>,
     pub(crate) options: StoreOptions,
     pub(crate) logs: BTreeMap<LogId, Lane>,
+    /// The logs that are being copied anew, as they were before. Their copies are in `logs`.
+    pub(crate) outdated: BTreeMap<LogId, OutdatedLog>,
     /// Logs for which the disk was full or no file could be opened. They stay here until they are truncated.
     pub(crate) full: BTreeSet<LogId>,
     /// The error of the disk, once it has failed. It stays set until the process ends.
@@ -141,6 +144,20 @@ pub(crate) enum Reclaim {
     Segment { path: String, dir: String },
     /// The directory of a removed log.
     Directory(String),
+}
+
+/// A log that is out of use while it is copied anew.
+pub(crate) struct OutdatedLog {
+    /// The log as it was. Its state has the name that the directory gets back.
+    pub(crate) lane: Lane,
+    /// The number in the name of its directory.
+    pub(crate) number: u64,
+    /// Its compacted segments that are not in their places yet.
+    pub(crate) replaced: Vec<Replaced>,
+    /// Its trimmed segments that are not removed yet.
+    pub(crate) trimmed: Vec<Reclaim>,
+    /// True once the copy is complete: the next recovery point describes the copy.
+    pub(crate) is_superseded: bool,
 }
 
 /// A segment that compaction has written and that is in use. Its file gets its final name after the next recovery point.
@@ -314,6 +331,9 @@ impl<D: Disk> Store<D> {
                 write(&self.lane(log).state).compacted_to = to;
                 Ok(())
             }
+            StoreOp::BeginCopy { log } => self.begin_copy(log),
+            StoreOp::FinishCopy { log } => self.finish_copy(log),
+            StoreOp::AbandonCopy { log } => self.abandon_copy(log),
             StoreOp::Remove { log } => self.remove(log),
             StoreOp::SetAside { log } => self.set_aside(log),
             StoreOp::HighWatermarks { marks } => Ok(high_watermark_file::save(&self.shelf.disk, &marks)?),
@@ -323,6 +343,7 @@ impl<D: Disk> Store<D> {
             StoreOp::Directory { directory_id } => {
                 identity::change_directory_id(&self.shelf.disk, directory_id).map_err(Trouble::Dead)
             }
+            StoreOp::ForgetCrash => crash_file::forget(&self.shelf.disk).map_err(Trouble::from),
             StoreOp::Tidy { logs } => self.tidy(&logs, false),
             StoreOp::Checkpoint { clean } => {
                 let kept = self.checkpoint(clean);

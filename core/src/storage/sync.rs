@@ -155,7 +155,7 @@ impl<D: Disk> Store<D> {
 
     /// Writes a recovery point with the current state of every log. Returns false if the disk is full.
     pub(crate) fn save_point(&mut self, clean: bool) -> Result<bool, Trouble> {
-        let logs = self.logs.iter().filter_map(|(log, lane)| log_point(*log, lane)).collect();
+        let logs = self.logs.iter().filter_map(|(log, lane)| self.point_of(*log, lane)).collect();
         // The entry of an offline log is copied from the last recovery point. Its files may contain more, which an
         // orderly shutdown must not vouch for.
         let ending = match clean {
@@ -174,6 +174,7 @@ impl<D: Disk> Store<D> {
             lane.rebirth.take_if(|rebirth| matches!(rebirth, Rebirth::Made));
         }
         self.finish_replacements()?;
+        self.remove_superseded_logs()?;
         for marker in self.markers.drain(..) {
             match marker {
                 Reclaim::Segment { path, .. } => checksummed_file::remove_if_there(&self.shelf.disk, &path)?,
@@ -326,7 +327,8 @@ fn is_from_before(lane: &Lane) -> bool {
     lane.damaged.is_some() || lane.missing
 }
 
-fn log_point(log: LogId, lane: &Lane) -> Option<LogPoint> {
+/// Returns the recovery point's entry for a log.
+pub(crate) fn log_point(log: LogId, lane: &Lane) -> Option<LogPoint> {
     if is_from_before(lane) {
         return lane.damaged.clone();
     }
@@ -355,11 +357,8 @@ fn log_point(log: LogId, lane: &Lane) -> Option<LogPoint> {
 
 fn empty<D: Disk>(disk: &D, item: &Reclaim) -> DiskResult<()> {
     match item {
-        Reclaim::Segment { path, .. } => disk.set_len(&disk.open(path)?, 0),
-        Reclaim::Directory(path) => {
-            let names = disk.list(path)?;
-            names.iter().try_for_each(|(name, _)| disk.remove(&format!("{path}/{name}")))
-        }
+        Reclaim::Segment { path, .. } => disk.empty_file(path),
+        Reclaim::Directory(path) => disk.empty_dir(path),
     }
 }
 

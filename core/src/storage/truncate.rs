@@ -35,6 +35,7 @@ impl<D: Disk> Store<D> {
         if let Some(why) = offline {
             return Err(self.take_offline(log, why));
         }
+        self.finish_copy_again(log)?;
         if let Some(rebirth) = self.lane(log).rebirth.clone() {
             return self.restart_again(log, rebirth, to);
         }

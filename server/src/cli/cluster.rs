@@ -7,7 +7,8 @@ use quipu_core::ids::TopicId;
 use quipu_core::wire::messages::describe_quorum::ReplicaState;
 use serde_json::{Value, json};
 
-use super::cluster_view::{BrokerView, ClusterView, QuorumView};
+use super::cluster_view::{BrokerView, ClusterView, QuorumView, why_no_quorum};
+use super::elect::ElectArgs;
 use super::health::{Finding, Health, configs};
 use super::reassign::ReassignArgs;
 use super::remote::{Failed, Format, Remote, put};
@@ -32,6 +33,8 @@ pub(crate) enum ClusterCommand {
     RemoveVoter(VoterArgs),
     /// Move replicas of partitions to other brokers, show the progress, or cancel it
     Reassign(ReassignArgs),
+    /// Put preferred leaders back, or let a replica lead that may lack records
+    Elect(ElectArgs),
     /// Unregister a broker that is gone for good
     Unregister(UnregisterArgs),
 }
@@ -62,6 +65,7 @@ impl ClusterCommand {
             ClusterCommand::AddVoter(args) => voters::add(args).await.map(|()| ExitCode::SUCCESS),
             ClusterCommand::RemoveVoter(args) => voters::remove(args).await.map(|()| ExitCode::SUCCESS),
             ClusterCommand::Reassign(args) => args.run().await.map(|()| ExitCode::SUCCESS),
+            ClusterCommand::Elect(args) => args.run().await.map(|()| ExitCode::SUCCESS),
             ClusterCommand::Unregister(args) => unregister(args).await.map(|()| ExitCode::SUCCESS),
         }
     }
@@ -80,11 +84,7 @@ async fn info(args: OverviewArgs) -> Result<(), Failed> {
 }
 
 async fn health(args: HealthArgs) -> Result<ExitCode, Failed> {
-    let cluster = args.remote.open();
-    let metadata = cluster.metadata(None).await?;
-    let view = ClusterView::look(&cluster, &metadata).await;
-    let required = configs(&cluster, &metadata).await?;
-    let health = Health::of(&view, &metadata, &required);
+    let health = examine(&args.remote).await?;
     match args.remote.format {
         Format::Json => put(health_json(&health)),
         Format::Text => {
@@ -94,6 +94,25 @@ async fn health(args: HealthArgs) -> Result<ExitCode, Failed> {
         }
     }
     Ok(if health.is_well() { ExitCode::SUCCESS } else { ExitCode::from(UNHEALTHY) })
+}
+
+async fn examine(remote: &Remote) -> Result<Health, Failed> {
+    let cluster = remote.open();
+    let metadata = match cluster.metadata(None).await {
+        Ok(metadata) => metadata,
+        Err(failed) => return why_no_quorum(&remote.bootstrap).await.map(without_quorum).ok_or(failed),
+    };
+
+    let view = ClusterView::look(&cluster, &metadata).await;
+    let required = configs(&cluster, &metadata).await?;
+    Ok(Health::of(&view, &metadata, &required))
+}
+
+/// Returns the health of a cluster whose brokers cannot finish their start.
+fn without_quorum(text: String) -> Health {
+    let finding =
+        Finding { bad: true, kind: "quorum_unknown", partitions: Vec::new(), nodes: Vec::new(), text };
+    Health { findings: vec![finding], verdict: "unhealthy: 1 problem; no broker serves clients".into() }
 }
 
 fn told(view: &ClusterView) -> String {

@@ -11,7 +11,7 @@ use quipu_core::wire::messages::describe_quorum::{
     DescribeQuorumResponse, DescribeQuorumResponsePartition, ReplicaState,
 };
 use quipu_core::wire::messages::metadata::MetadataResponse;
-use quipu_core::wire::{Request, Response};
+use quipu_core::wire::{ErrorCode, Request, Response};
 use quipu_net::client::dial;
 use tokio::task::JoinSet;
 
@@ -21,6 +21,8 @@ use crate::security::client;
 
 /// The longest wait for an answer once any broker has answered. A quorum without a leader sends none.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(5);
+/// The longest wait for an answer once the command's timeout is over.
+const LAST_QUESTION: Duration = Duration::from_secs(2);
 /// The most brokers that are sent the same request at once.
 pub(crate) const ASKED_AT_ONCE: usize = 5;
 /// The topic of the metadata log.
@@ -167,11 +169,32 @@ pub(crate) async fn ask(addr: Address, request: Request, limit: Duration) -> Res
     kafka.call(Target::Any, request, limit).await
 }
 
-async fn quorum(cluster: &Cluster, metadata: &MetadataResponse) -> Result<QuorumView, NoQuorum> {
+/// Asks brokers that give no metadata why their quorum has no leader. One that waits for an operator says so at once.
+pub(crate) async fn why_no_quorum(brokers: &[Address]) -> Option<String> {
+    let mut asked = JoinSet::new();
+    for address in brokers.iter().take(ASKED_AT_ONCE) {
+        asked.spawn(ask(address.clone(), describe_quorum().into(), LAST_QUESTION));
+    }
+
+    while let Some(Ok(answer)) = asked.join_next().await {
+        if let Ok(Response::DescribeQuorum(response)) = answer
+            && response.error_code == ErrorCode::BROKER_NOT_AVAILABLE
+        {
+            return response.error_message;
+        }
+    }
+    None
+}
+
+fn describe_quorum() -> DescribeQuorumRequest {
     let partitions = vec![DescribeQuorumRequestPartition { partition_index: 0 }];
     let topics = vec![DescribeQuorumRequestTopic { topic_name: METADATA_TOPIC.into(), partitions }];
+    DescribeQuorumRequest { topics }
+}
+
+async fn quorum(cluster: &Cluster, metadata: &MetadataResponse) -> Result<QuorumView, NoQuorum> {
     let known = |why: String| NoQuorum { unsupported: false, why };
-    match first(cluster, metadata, DescribeQuorumRequest { topics }).await {
+    match first(cluster, metadata, describe_quorum()).await {
         Ok(Response::DescribeQuorum(response)) => QuorumView::read(response).map_err(known),
         Ok(other) => Err(known(format!("the broker sent an unexpected response: {}", other.key()))),
         Err(CallError::Unsupported(why)) => Err(NoQuorum { unsupported: true, why }),

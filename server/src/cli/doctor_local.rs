@@ -8,7 +8,7 @@ use rustix::process::{getgid, getuid};
 
 use super::ServeArgs;
 use super::doctor::Status;
-use crate::home::Home;
+use crate::home::{Home, check_lasting};
 use crate::plan::{self, Draft};
 
 /// Calls `note` with the status, the name and the text of each check.
@@ -20,8 +20,10 @@ pub(super) fn check(config: Option<PathBuf>, mut note: impl FnMut(Status, &str, 
     draft.warnings.iter().for_each(|warning| note(Status::Warning, "settings", warning.clone()));
     let node = BrokerConfig::new(draft.settings.clone()).node_id;
     if let Ok(path) = plan::data_dir(&draft.settings) {
-        match Home::check_broker(&path, node.0).and_then(|()| writable(&path)) {
-            Ok(()) => {
+        let usable = Home::check_broker(&path, node.0).and_then(|()| writable(&path));
+        match usable.and_then(|()| check_lasting(&path)) {
+            Ok(Some(warning)) => note(Status::Warning, "volume", warning),
+            Ok(None) => {
                 note(Status::Good, "volume", format!("{} is new or belongs to node {node}", path.display()))
             }
             Err(why) => note(Status::Bad, "volume", why),

@@ -1,5 +1,7 @@
 //! `quipu cluster reassign`: moves replicas of partitions, shows the progress, and cancels it.
 
+mod cordons;
+mod outcome;
 mod placement;
 mod progress;
 
@@ -18,6 +20,7 @@ use serde_json::{Value, json};
 
 use super::remote::{Cluster, Failed, Format, Remote, put, told};
 use super::table::{list, table};
+use cordons::cordoned;
 use placement::{Move, Wish, place};
 use progress::{Ongoing, Partition, under_way};
 
@@ -47,7 +50,7 @@ pub(crate) struct ReassignArgs {
     #[arg(long, value_name = "ID,...", value_delimiter = ',')]
     from: Vec<i32>,
     /// Spread replicas evenly over these brokers only; with --from, the brokers that those replicas move to [default:
-    /// all running brokers]
+    /// all running brokers that are not cordoned]
     #[arg(long, value_name = "ID,...", value_delimiter = ',', requires = "which")]
     to: Vec<i32>,
     /// The number of replicas of each partition [default: as many as it has]
@@ -100,7 +103,7 @@ impl ReassignArgs {
         if self.wait {
             let ours = moves.iter().map(|m| (m.topic.clone(), m.partition)).collect();
             self.follow(&cluster, &ours).await?;
-            check(&cluster, &moves).await?;
+            outcome::check(&cluster, &moves).await?;
         }
         Ok(())
     }
@@ -125,6 +128,8 @@ impl ReassignArgs {
         chosen.retain(|(_, p)| self.from.is_empty() || !p.replica_nodes.iter().all(is_left));
         let mut open = if self.to.is_empty() { running } else { Vec::new() };
         open.retain(is_left);
+        let cordoned = cordoned(cluster, &metadata, &[&open[..], &self.to].concat()).await;
+        open.retain(|id| !cordoned.contains(id));
         for id in &self.to {
             if !open.contains(id) {
                 open.push(*id);
@@ -137,7 +142,8 @@ impl ReassignArgs {
             // Replicas that need not move stay where they are, even on a broker that is down for a while.
             false => chosen.iter().flat_map(|(_, p)| p.replica_nodes.clone()).filter(is_left).collect(),
         };
-        place(&metadata, &chosen, &Wish { open, keeping, replicas, spread }).map_err(Failed::one)
+        let placed = place(&metadata, &chosen, &Wish { open, keeping, replicas, spread });
+        respect_cordons(placed, &cordoned).map_err(Failed::one)
     }
 
     fn chosen(
@@ -249,6 +255,23 @@ impl ReassignArgs {
     }
 }
 
+/// Refuses moves that give a cordoned broker a new replica, before any partition has moved. If there are no moves because
+/// brokers are missing, names the cordoned ones.
+fn respect_cordons(placed: Result<Vec<Move>, String>, cordoned: &[i32]) -> Result<Vec<Move>, String> {
+    let moves = placed.map_err(|why| match cordoned {
+        [] => why,
+        _ => format!("{why}. These brokers are cordoned (cordoned.log.dirs): {}", list(cordoned)),
+    })?;
+
+    let gets_replica = |id: &&i32| moves.iter().any(|m| m.to.contains(id) && !m.from.contains(id));
+    match cordoned.iter().find(gets_replica) {
+        Some(id) => Err(format!(
+            "--to: broker {id} is cordoned and takes no new replicas; leave it out, or remove its cordoned.log.dirs"
+        )),
+        None => Ok(moves),
+    }
+}
+
 /// Requests new replicas for partitions. `None` cancels the reassignment of a partition.
 async fn alter(cluster: &Cluster, asked: BTreeMap<Partition, Option<Vec<i32>>>) -> Result<(), Failed> {
     let timeout_ms = i32::try_from(cluster.timeout.as_millis()).unwrap_or(i32::MAX);
@@ -283,27 +306,5 @@ async fn alter(cluster: &Cluster, asked: BTreeMap<Partition, Option<Vec<i32>>>) 
             }));
         }
     }
-    if wrong.is_empty() { Ok(()) } else { Err(Failed(wrong)) }
-}
-
-/// Checks that the partitions have the requested replicas. Another user may have cancelled the reassignment.
-async fn check(cluster: &Cluster, moves: &[Move]) -> Result<(), Failed> {
-    let metadata = cluster.metadata(None).await?;
-    let replicas = |m: &Move| {
-        let topic = metadata.topics.iter().find(|topic| topic.name.as_ref() == Some(&m.topic))?;
-        let p = topic.partitions.iter().find(|p| p.partition_index == m.partition)?;
-        Some(p.replica_nodes.iter().copied().collect::<BTreeSet<i32>>())
-    };
-    let is_elsewhere = |m: &&Move| replicas(m).is_some_and(|found| found != m.to.iter().copied().collect());
-    let wrong = moves.iter().filter(is_elsewhere);
-    let wrong = wrong.map(|m| {
-        format!(
-            "{}-{} does not have the replicas {}: the reassignment was cancelled or replaced",
-            m.topic,
-            m.partition,
-            list(&m.to)
-        )
-    });
-    let wrong: Vec<String> = wrong.collect();
     if wrong.is_empty() { Ok(()) } else { Err(Failed(wrong)) }
 }

@@ -226,6 +226,7 @@ answers! {
     AlterPartitionReassignments: alter_partition_reassignments::AlterPartitionReassignmentsResponse,
     ListPartitionReassignments: list_partition_reassignments::ListPartitionReassignmentsResponse,
     UnregisterBroker: unregister_broker::UnregisterBrokerResponse,
+    ElectLeaders: elect_leaders::ElectLeadersResponse,
     DescribeLogDirs: describe_log_dirs::DescribeLogDirsResponse,
     DescribeConfigs: describe_configs::DescribeConfigsResponse,
     DescribeTopicPartitions: describe_topic_partitions::DescribeTopicPartitionsResponse,

@@ -21,8 +21,22 @@ const CLOCK_AHEAD: &str = "quipu.clock.ahead.ms";
 const CLOCK_LIMIT: &str = "quipu.clock.max.offset.ms";
 const DISK_FREE: &str = "quipu.disk.free.bytes";
 const DISK_RESERVE: &str = "quipu.disk.reserve.bytes";
+const STALLED: &str = "quipu.disk.stalled";
+const FAILING: &str = "quipu.failing.partitions";
 const DAMAGED: &str = "quipu.damaged.partitions";
-const ASKED: [&str; 7] = [QUORUM_VOTERS, VOTERS, CLOCK_AHEAD, CLOCK_LIMIT, DISK_FREE, DISK_RESERVE, DAMAGED];
+const LOSSES: &str = "quipu.lost.records";
+const ASKED: [&str; 10] = [
+    QUORUM_VOTERS,
+    VOTERS,
+    CLOCK_AHEAD,
+    CLOCK_LIMIT,
+    DISK_FREE,
+    DISK_RESERVE,
+    STALLED,
+    FAILING,
+    DAMAGED,
+    LOSSES,
+];
 
 /// What a broker reports about itself. Other versions of Kafka report none of it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -38,8 +52,14 @@ pub(crate) struct Settings {
     pub(crate) clock_limit_ms: Option<i64>,
     /// The free bytes on its disk, and the number below which the broker refuses writes.
     pub(crate) disk: Option<(i64, i64)>,
+    /// Whether its disk has needed longer than `quipu.disk.timeout.ms`.
+    pub(crate) is_stalled: bool,
+    /// The partitions that it keeps failing to read or write, by topic and number.
+    pub(crate) failing: BTreeSet<(String, i32)>,
     /// The partitions whose logs are damaged on this broker, by topic and number.
     pub(crate) damaged: BTreeSet<(String, i32)>,
+    /// Descriptions of the records that its start has truncated and that no other replica had.
+    pub(crate) losses: Vec<String>,
 }
 
 impl Settings {
@@ -63,6 +83,9 @@ impl Settings {
             clock_ahead_ms: values.get(CLOCK_AHEAD).map(number),
             clock_limit_ms: values.get(CLOCK_LIMIT).and_then(number),
             disk: values.get(DISK_FREE).and_then(number).zip(values.get(DISK_RESERVE).and_then(number)),
+            is_stalled: words(STALLED) == "true",
+            failing: words(FAILING).split(',').filter_map(partition).collect(),
+            losses: words(LOSSES).split_terminator("; ").map(str::to_string).collect(),
             damaged: words(DAMAGED).split(',').filter_map(partition).collect(),
         }
     }

@@ -12,7 +12,8 @@ use super::remote::{Failed, Format, Remote, put, told};
 #[derive(Args, Debug)]
 #[command(
     after_help = "For a broker that will not come back. Stop it first: when it starts again, it registers again. \
-                  Move its replicas away with `quipu cluster reassign --from ID`, and remove its vote, if it has \
+                  Move its replicas away with `quipu cluster reassign --from ID`: a broker that alone has all \
+                  records of a partition is not unregistered. Also remove its vote, if it has \
                   one, with `quipu cluster remove-voter ID`."
 )]
 pub(crate) struct UnregisterArgs {

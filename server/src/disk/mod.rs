@@ -1,5 +1,6 @@
 //! The log directory on a real file system: implements `Disk` with `std::fs` and a few system calls that it lacks.
 
+mod removal;
 mod replaced_files;
 mod sync;
 
@@ -56,6 +57,12 @@ impl RealDisk {
         let inside = Path::new(path).components().all(|part| matches!(part, Component::Normal(_)));
         assert!(inside, "the storage asked for {path:?}, which is not inside its directory");
         self.root.join(path)
+    }
+
+    fn empty(&self, path: &str) -> DiskResult<()> {
+        assert!(!path.is_empty(), "the log directory itself is never emptied");
+        let path = self.at(path);
+        removal::empty(&path, &self.replaced).map_err(|e| failed("empty", &path, &e))
     }
 
     fn open_with(&self, path: &str, options: &OpenOptions, doing: &str) -> DiskResult<RealFile> {
@@ -147,7 +154,15 @@ impl Disk for RealDisk {
     fn remove_dir(&self, path: &str) -> DiskResult<()> {
         assert!(!path.is_empty(), "the log directory itself is never removed");
         let path = self.at(path);
-        fs::remove_dir_all(&path).map_err(|e| failed("remove the directory", &path, &e))
+        removal::remove_tree(&path, &self.replaced).map_err(|e| failed("remove the directory", &path, &e))
+    }
+
+    fn empty_file(&self, path: &str) -> DiskResult<()> {
+        self.empty(path)
+    }
+
+    fn empty_dir(&self, path: &str) -> DiskResult<()> {
+        self.empty(path)
     }
 
     fn list(&self, path: &str) -> DiskResult<Vec<(String, Option<u64>)>> {
@@ -228,8 +243,8 @@ fn read_up_to(file: &File, at: u64, len: usize) -> Result<Bytes, Errno> {
     Ok(Bytes::from(buffer))
 }
 
-/// Lists a directory. Skips names that are not UTF-8, which the storage never creates, and files that disappear
-/// meanwhile.
+/// Lists a directory. Skips names that are not UTF-8, which the storage never creates, files that disappear
+/// meanwhile, and links that lead nowhere.
 fn names(path: &Path) -> io::Result<Vec<(String, Option<u64>)>> {
     let mut out = Vec::new();
     for entry in fs::read_dir(path)? {
@@ -238,11 +253,17 @@ fn names(path: &Path) -> io::Result<Vec<(String, Option<u64>)>> {
         match fs::metadata(entry.path()) {
             Ok(found) => out.push((name, (!found.is_dir()).then_some(found.len()))),
             Err(e) if e.kind() == io::ErrorKind::NotFound => {}
+            Err(e) if leads_nowhere(&e) && entry.file_type()?.is_symlink() => {}
             Err(e) => return Err(e),
         }
     }
     out.sort();
     Ok(out)
+}
+
+/// Returns true if following a link failed because of the link, not because of a disk.
+fn leads_nowhere(e: &io::Error) -> bool {
+    matches!(Errno::from_io_error(e), Some(Errno::LOOP | Errno::NOTDIR | Errno::ACCESS | Errno::NAMETOOLONG))
 }
 
 #[cfg(test)]

@@ -19,8 +19,9 @@ pub(super) struct ReplacedFiles(Arc<OnceLock<SyncSender<File>>>);
 impl ReplacedFiles {
     /// Runs `change`, which takes the name from the file at this path. The file is closed later.
     pub(super) fn after<T>(&self, path: &Path, change: impl FnOnce() -> T) -> T {
-        // Its space is in use until it is closed.
-        let file = File::open(path).ok().filter(|file| file.metadata().is_ok_and(|m| m.len() >= LARGE));
+        // Its space is in use until it is closed. Only regular files are opened: opening a pipe would block.
+        let is_large = path.symlink_metadata().is_ok_and(|found| found.is_file() && found.len() >= LARGE);
+        let file = is_large.then(|| File::open(path).ok()).flatten();
         let result = change();
         if let Some(file) = file {
             // If the thread is busy or cannot run, the file is closed here.

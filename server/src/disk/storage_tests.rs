@@ -1,11 +1,15 @@
 //! Tests of the storage on real files: the next process finds what a round has written.
 
-use quipu_core::ids::LogRange;
-use quipu_core::ids::{LeaderEpoch, LogId, Mark, Offset};
+use std::fs;
+use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
+
+use quipu_core::ids::{LeaderEpoch, LogId, LogRange, Mark, Offset};
 use quipu_core::record::{Batch, BatchBuilder};
 use quipu_core::storage::ops::{Recovered, StoreOp};
 use quipu_core::storage::{FreshIdentity, Store, StoreOptions};
 use quipu_core::time::Timestamp;
+use rustix::fs::{CWD, FileType, Mode, mknodat};
 
 use super::RealDisk;
 use crate::scratch::Scratch;
@@ -70,4 +74,119 @@ fn clean_shutdown_is_recognised() {
     let (_, found) = open(&scratch);
     assert!(found.clean);
     assert_eq!(found.logs[0].end, Offset(1));
+}
+
+const SEGMENT: &str = "00000000000000000000.log";
+
+/// Runs one operation and two checkpoints, after which nothing is left of removed files.
+fn run_and_settle(store: &mut Store<RealDisk>, op: StoreOp) {
+    let checkpoint = || StoreOp::Checkpoint { clean: false };
+    for (mark, op) in (10..).zip([op, checkpoint(), checkpoint()]) {
+        assert_eq!(store.run(&mut vec![(Mark(mark), op)]).unwrap().failed, []);
+    }
+}
+
+/// Returns the directories of the log that these tests create, under whatever name.
+fn log_dirs(scratch: &Scratch) -> Vec<PathBuf> {
+    let entries = fs::read_dir(scratch.path()).unwrap().flatten();
+    entries
+        .filter(|entry| entry.file_name().to_string_lossy().starts_with("m-0-"))
+        .map(|e| e.path())
+        .collect()
+}
+
+/// Puts into a directory what other programs leave there, with links to `outside`, which gets a file to lose.
+fn litter(directory: &Path, outside: &Path) {
+    fs::write(outside.join("precious"), "kept").unwrap();
+
+    fs::create_dir_all(directory.join("@eaDir/thumbnails")).unwrap();
+    fs::create_dir(directory.join("00000000000000000007.log.tmp")).unwrap();
+    fs::write(directory.join("notes.tmp"), "of an editor").unwrap();
+    mknodat(CWD, directory.join("pipe"), FileType::Fifo, Mode::RWXU, 0).unwrap();
+
+    symlink(outside, directory.join("to-a-directory")).unwrap();
+    symlink(outside, directory.join("@eaDir/nested")).unwrap();
+    symlink(outside.join("precious"), directory.join("to-a-file")).unwrap();
+    symlink(outside.join("precious/below"), directory.join("through-a-file")).unwrap();
+    symlink("nowhere", directory.join("dangling")).unwrap();
+    symlink("circle", directory.join("circle")).unwrap();
+}
+
+#[test]
+fn start_leaves_foreign_entries_alone() {
+    let (scratch, outside) = (Scratch::new("storage"), Scratch::new("outside"));
+    litter(scratch.path(), outside.path());
+    let (mut store, _) = open(&scratch);
+    create_and_append(&mut store, vec![batch(0, "first")]);
+    drop(store);
+
+    let log_dir = log_dirs(&scratch).remove(0);
+    litter(&log_dir, outside.path());
+    let named_like_a_log = scratch.path().join("backup-2-copied-before-the-draw/notes");
+    fs::create_dir_all(&named_like_a_log).unwrap();
+
+    let (mut store, found) = open(&scratch);
+    assert_eq!((found.logs.len(), found.logs[0].end, &found.logs[0].damage), (1, Offset(1), &None));
+    run_and_settle(&mut store, StoreOp::Restart { log: LogId::METADATA, at: Offset(5), epoch: None });
+    assert!(log_dir.join("notes.tmp").exists() && named_like_a_log.exists());
+}
+
+#[test]
+fn removed_log_takes_foreign_entries_along_and_follows_no_link() {
+    for is_killed in [false, true] {
+        let (scratch, outside) = (Scratch::new("storage"), Scratch::new("outside"));
+        let (mut store, _) = open(&scratch);
+        create_and_append(&mut store, vec![batch(0, "first")]);
+        let log_dir = log_dirs(&scratch).remove(0);
+        litter(&log_dir, outside.path());
+
+        if is_killed {
+            drop(store);
+            fs::rename(&log_dir, format!("{}.1.deleted", log_dir.display())).unwrap();
+            assert!(open(&scratch).1.logs.is_empty());
+        } else {
+            run_and_settle(&mut store, StoreOp::Remove { log: LogId::METADATA });
+        }
+
+        assert_eq!(log_dirs(&scratch), [] as [PathBuf; 0]);
+        assert_eq!(fs::read_to_string(outside.path().join("precious")).unwrap(), "kept");
+    }
+}
+
+#[test]
+fn linked_log_is_served_and_only_its_link_is_removed() {
+    let (scratch, outside) = (Scratch::new("storage"), Scratch::new("outside"));
+    create_and_append(&mut open(&scratch).0, vec![batch(0, "first")]);
+    let (log_dir, moved) = (log_dirs(&scratch).remove(0), outside.path().join("moved"));
+    fs::rename(&log_dir, &moved).unwrap();
+    symlink(&moved, &log_dir).unwrap();
+
+    let (mut store, found) = open(&scratch);
+    assert_eq!(found.logs[0].end, Offset(1));
+    run_and_settle(&mut store, StoreOp::Remove { log: LogId::METADATA });
+
+    assert_eq!(log_dirs(&scratch), [] as [PathBuf; 0]);
+    assert!(fs::metadata(moved.join(SEGMENT)).unwrap().len() > 0);
+}
+
+#[test]
+fn trimmed_segment_keeps_its_bytes_under_another_name() {
+    for is_symbolic in [false, true] {
+        let (scratch, outside) = (Scratch::new("storage"), Scratch::new("outside"));
+        let (mut store, _) = open(&scratch);
+        create_and_append(&mut store, vec![batch(0, "first")]);
+        let append = StoreOp::Append { log: LogId::METADATA, batches: vec![batch(1, "second")], roll: true };
+        run_and_settle(&mut store, append);
+
+        let (segment, copy) = (log_dirs(&scratch)[0].join(SEGMENT), outside.path().join(SEGMENT));
+        fs::hard_link(&segment, &copy).unwrap();
+        if is_symbolic {
+            fs::remove_file(&segment).unwrap();
+            symlink(&copy, &segment).unwrap();
+        }
+        run_and_settle(&mut store, StoreOp::Trim { log: LogId::METADATA, start: Offset(1) });
+
+        assert!(segment.symlink_metadata().is_err());
+        assert!(fs::metadata(&copy).unwrap().len() > 0);
+    }
 }

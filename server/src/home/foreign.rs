@@ -35,7 +35,8 @@ fn is_log(path: &Path, name: &str) -> bool {
     let is_number = |text: &str| !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit());
     let is_named =
         name.rsplit_once('-').is_some_and(|(topic, partition)| !topic.is_empty() && is_number(partition));
-    let is_segment = |entry: fs::DirEntry| entry.path().extension().is_some_and(|ending| ending == "log");
+    let is_segment =
+        |entry: fs::DirEntry| entry.file_name().to_string_lossy().strip_suffix(".log").is_some_and(is_number);
     is_named && fs::read_dir(path).is_ok_and(|mut files| files.any(|file| file.is_ok_and(is_segment)))
 }
 
@@ -72,7 +73,7 @@ mod tests {
         for files in [
             &[][..],
             &["orders-0-7sZ2xGd3SZqk1cW0n9bYNg/00000000000000000000.log", "meta.properties"],
-            &["photos-2024/a.jpg", "notes"],
+            &["photos-2024/a.jpg", "logs-2024/server.log", "notes"],
         ] {
             assert_eq!(told(files), None, "{files:?}");
         }

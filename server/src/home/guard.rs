@@ -142,6 +142,14 @@ impl<D: Disk> Disk for GuardedDisk<D> {
         self.writable().remove_dir(path)
     }
 
+    fn empty_file(&self, path: &str) -> DiskResult<()> {
+        self.writable().empty_file(path)
+    }
+
+    fn empty_dir(&self, path: &str) -> DiskResult<()> {
+        self.writable().empty_dir(path)
+    }
+
     fn list(&self, path: &str) -> DiskResult<Vec<(String, Option<u64>)>> {
         self.disk.list(path)
     }

@@ -105,6 +105,9 @@ fn resources(page: &mut Page, node: &Monitor, summary: &Summary) {
         .durations("", &node.stats().syncs.read());
     page.gauge("quipu_disk_free_bytes", "Free space on the volume.").one(summary.disk.0);
     page.gauge("quipu_disk_size_bytes", "Size of the volume.").one(summary.disk.1);
+    page.gauge("quipu_disk_stalled", "1 while the disk needs longer than quipu.disk.timeout.ms.")
+        .one(u8::from(summary.is_disk_stalled));
+    page.gauge("quipu_failing_logs", "Logs that cannot be read or written.").one(summary.failing_logs);
     page.gauge("quipu_hot_tail_bytes", "Memory of the newest records.").one(summary.tail_bytes);
     page.gauge("quipu_queued_request_bytes", "Memory of unanswered requests.").one(node.queued_bytes());
     page.gauge("process_resident_memory_bytes", "Resident memory.")

@@ -31,12 +31,17 @@ impl Health {
     /// Stores a sample. `behind` is the number of replicas that have not caught up since the start, once it is known.
     pub(super) fn note(&self, summary: &Summary, behind: Option<usize>) {
         let mut reasons = Vec::new();
-        if summary.quorum.and_then(|quorum| quorum.leader).is_none() {
+        if let Some(report) = &summary.lost_votes {
+            reasons.push(report.clone());
+        } else if summary.quorum.and_then(|quorum| quorum.leader).is_none() {
             reasons.push("the metadata quorum has no leader: a majority of the voters must run and reach each other, and all of them for a new cluster".into());
         } else if !summary.refusal.is_empty() {
             reasons.push(format!("the cluster has refused to register this broker: {}", summary.refusal));
         } else if !summary.takes_part {
             reasons.push("the broker is fenced: it is reading the metadata, cannot reach the controller, or was unregistered".into());
+        }
+        if summary.is_disk_stalled {
+            reasons.push("the disk is stalled: check the volume of the data directory".into());
         }
         match behind {
             Some(0) => {}

@@ -328,6 +328,11 @@ impl Batch {
         })
     }
 
+    /// Returns a copy of the batch without the transactional flag, for one whose transaction is committed.
+    pub fn committed(&self) -> Batch {
+        self.with_header(BatchHeader { attributes: self.header.attributes & !TRANSACTIONAL, ..self.header })
+    }
+
     /// Returns a copy of the batch with another header and a new CRC.
     pub fn with_header(&self, header: BatchHeader) -> Batch {
         Batch::assemble(header, &self.bytes[HEADER_BYTES..])

@@ -1,6 +1,6 @@
 //! An output buffer for frames. It reuses one buffer for fields and never copies record bytes.
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{Bytes, BytesMut};
 
 use crate::wire::fault::Fault;
 use crate::wire::reader::MAX_STRING;
@@ -69,7 +69,7 @@ impl Out {
     /// Begins a frame and leaves room for its length.
     pub(crate) fn begin_frame(&mut self) -> FrameStart {
         let start = FrameStart { fields: self.fields.len(), spliced: self.spliced.len() };
-        self.fields.put_i32(0);
+        self.put(&0_i32.to_be_bytes());
         start
     }
 
@@ -93,18 +93,19 @@ impl Out {
         self.spliced.push((self.fields.len(), chunk));
     }
 
+    /// Appends bytes. Unlike those of `BufMut`, this copy is inlined, so that a number needs no call.
     #[inline]
     pub(crate) fn put(&mut self, bytes: &[u8]) {
-        self.fields.put_slice(bytes);
+        self.fields.extend_from_slice(bytes);
     }
 
     #[inline]
     pub(crate) fn uvarint(&mut self, mut value: u32) {
         while value >= 0x80 {
-            self.fields.put_u8(value as u8 | 0x80);
+            self.put(&[value as u8 | 0x80]);
             value >>= 7;
         }
-        self.fields.put_u8(value as u8);
+        self.put(&[value as u8]);
     }
 
     /// Writes the length of a string, or null for `None`.
@@ -115,7 +116,7 @@ impl Out {
         if flexible {
             self.uvarint(length.map_or(0, |l| l as u32 + 1));
         } else {
-            self.fields.put_i16(length.map_or(-1, |l| l as i16));
+            self.put(&length.map_or(-1, |l| l as i16).to_be_bytes());
         }
         Ok(())
     }
@@ -128,7 +129,7 @@ impl Out {
         if flexible {
             self.uvarint(length.map_or(0, |l| l as u32 + 1));
         } else {
-            self.fields.put_i32(length.map_or(-1, |l| l as i32));
+            self.put(&length.map_or(-1, |l| l as i32).to_be_bytes());
         }
         Ok(())
     }

@@ -37,10 +37,21 @@ const CLOCK_DOC: &str = "Milliseconds that the wall clock of this broker is ahea
 /// The free space on the volume of the data directory.
 const DISK_FREE: &str = "quipu.disk.free.bytes";
 const DISK_DOC: &str = "Bytes that are free on the volume of the data directory. Not a setting.";
+/// Whether the disk is stalled.
+const STALLED: &str = "quipu.disk.stalled";
+const STALLED_DOC: &str = "Whether the disk has needed longer than quipu.disk.timeout.ms. Not a setting.";
+/// The partitions whose logs keep failing on this broker.
+const FAILING: &str = "quipu.failing.partitions";
+const FAILING_DOC: &str =
+    "Partitions that this broker keeps failing to read or write, as topic-partition. Not a setting.";
 /// The partitions whose logs are damaged on this broker.
 const DAMAGED: &str = "quipu.damaged.partitions";
 const DAMAGED_DOC: &str =
     "Partitions whose logs on this broker are damaged, as topic-partition. Not a setting.";
+/// The records that this broker has lost at its start.
+const LOSSES: &str = "quipu.lost.records";
+const LOSSES_DOC: &str =
+    "Records that this start has truncated and no other replica had, separated by semicolons. Not a setting.";
 /// The voters of the metadata quorum. `quipu.voters` may still name brokers whose votes were removed.
 const QUORUM: &str = "quipu.quorum.voters";
 const QUORUM_DOC: &str =
@@ -242,7 +253,7 @@ impl Cluster {
         let draft = self.controller.draft();
         match owner {
             ConfigOwner::Topic(id) => draft.topic_by_id(id).map(|t| t.configs.clone()).unwrap_or_default(),
-            other => draft.broker_configs(other).cloned().unwrap_or_default(),
+            other => draft.dynamic_configs(other),
         }
     }
 
@@ -335,7 +346,13 @@ impl Cluster {
             ConfigEntry { kind: Kind::List, ..told_entry(QUORUM, Some(ids), QUORUM_DOC) }
         });
         let free = told_entry(DISK_FREE, Some(logs.space.free.to_string()), DISK_DOC);
-        ahead.into_iter().chain([free, damaged]).chain(voters)
+        let stalled = told_entry(STALLED, Some(logs.stall.is_stalled().to_string()), STALLED_DOC);
+        let stalled = ConfigEntry { kind: Kind::Boolean, ..stalled };
+        let failing = told_entry(FAILING, Some(logs.failing_partitions().join(",")), FAILING_DOC);
+        let failing = ConfigEntry { kind: Kind::List, ..failing };
+        let losses = logs.truncations.losses(self.image(), logs.partitions.keys().copied());
+        let losses = told_entry(LOSSES, Some(losses.join("; ")), LOSSES_DOC);
+        ahead.into_iter().chain([free, stalled, failing, damaged, losses]).chain(voters)
     }
 
     /// Handles IncrementalAlterConfigs (KIP-339).
@@ -364,7 +381,8 @@ impl Cluster {
             .collect();
         let response = incremental::IncrementalAlterConfigsResponse { responses, ..Default::default() };
         let facts = if request.validate_only { Vec::new() } else { self.with_what_follows(facts) };
-        self.decide_and_answer(logs, turn, facts, to, response.into());
+        self.decide_and_answer(logs, turn, facts.clone(), to, response.into());
+        self.extend_after_cordon(logs, turn, &facts);
     }
 
     /// Handles AlterConfigs: configs that are not named return to their defaults.
@@ -388,7 +406,8 @@ impl Cluster {
             .collect();
         let response = AlterConfigsResponse { responses, ..Default::default() };
         let facts = if request.validate_only { Vec::new() } else { self.with_what_follows(facts) };
-        self.decide_and_answer(logs, turn, facts, to, response.into());
+        self.decide_and_answer(logs, turn, facts.clone(), to, response.into());
+        self.extend_after_cordon(logs, turn, &facts);
     }
 }
 

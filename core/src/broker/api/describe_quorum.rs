@@ -1,14 +1,16 @@
 //! DescribeQuorum: the leader of the metadata quorum and the progress of the other nodes, which only the leader knows.
 
 use crate::broker::cluster::Cluster;
-use crate::broker::door::Caller;
+use crate::broker::door::{Caller, Request};
 use crate::broker::logs::Logs;
 use crate::broker::turn::Turn;
+use crate::broker::waiting::HeldRequest;
 use crate::cluster::registration::Endpoint;
 use crate::cluster::topic_names::CLUSTER_METADATA;
 use crate::ids::{BrokerId, LogId, Offset};
 use crate::quorum::{NodeProgress, Quorum, Voter};
 use crate::time::{Instant, Now};
+use crate::wire::Request as Api;
 use crate::wire::error::ErrorCode;
 use crate::wire::messages::describe_quorum::{
     DescribeQuorumRequest, DescribeQuorumRequestTopic, DescribeQuorumResponse,
@@ -22,6 +24,10 @@ const UNKNOWN: i64 = -1;
 impl Cluster {
     /// Returns the error message of a broker that knows no leader of the quorum.
     fn leaderless(&self) -> String {
+        if let Some(report) = self.lost_votes.report() {
+            return report.to_string();
+        }
+
         let epoch = self.quorum.as_ref().map(|quorum| quorum.epoch().0);
         let epoch = epoch.map_or(String::new(), |epoch| format!(" in epoch {epoch}"));
         let me = self.me;
@@ -29,6 +35,28 @@ impl Cluster {
             "broker {me} knows no leader of the metadata quorum{epoch}: check that a majority of the voters runs \
              and that they reach each other"
         )
+    }
+
+    /// Answers DescribeQuorum at a broker that cannot start without an operator, and returns any other request. ACLs
+    /// are not known yet, so only clients that they do not apply to get the answer.
+    pub(crate) fn explain_lost_votes(&self, turn: &mut Turn, held: HeldRequest) -> Option<HeldRequest> {
+        // The records were checked without the configs of their topics, so they must not wait to be appended.
+        if self.lost_votes.was_reported && matches!(held.request, Request::Produce(_)) {
+            turn.close(held.to.conn, "the broker is starting");
+            return None;
+        }
+
+        let may_know = !self.config.security.restricts(held.from.user_name());
+        let asks = matches!(held.request, Request::Api(Api::DescribeQuorum(_)));
+        let Some(report) = self.lost_votes.report().filter(|_| asks && may_know) else { return Some(held) };
+
+        let response = DescribeQuorumResponse {
+            error_code: ErrorCode::BROKER_NOT_AVAILABLE,
+            error_message: Some(report.to_string()),
+            ..Default::default()
+        };
+        turn.reply(held.to, response.into());
+        None
     }
 
     /// Returns a voter with its client endpoints: brokers accept what controllers decide, and controllers have no

@@ -6,17 +6,16 @@ use crate::broker::cluster::Cluster;
 use crate::broker::door::Caller;
 use crate::broker::logs::Logs;
 use crate::broker::turn::Turn;
+use crate::cluster::api_error::ApiError;
 use crate::cluster::creation_limits::MAX_PARTITIONS;
 use crate::cluster::elections::{elect, elect_leaderless, rebalance};
 use crate::cluster::facts::Fact;
 use crate::cluster::partition_change::Election;
+use crate::ids::LogId;
 use crate::wire::error::ErrorCode;
 use crate::wire::messages::elect_leaders::{
     ElectLeadersRequest, ElectLeadersResponse, PartitionResult, ReplicaElectionResult, TopicPartitions,
 };
-
-/// The most partitions that get a leader, or return to their preferred one, at once. The rest follow a moment later.
-const BACK_AT_ONCE: usize = 256;
 
 /// The elections of one request: the decided facts, and the results for each topic.
 #[derive(Debug, Default)]
@@ -38,15 +37,27 @@ impl Elections {
 }
 
 impl Cluster {
+    /// Decides the election in one partition. An unclean one takes the replica with the most records, if that is known.
+    fn elect_one(&self, topic: &str, partition: i32, election: Election) -> Result<Vec<Fact>, ApiError> {
+        let view = self.view();
+        let log = view.find(topic, partition).map(|(topic, ..)| LogId { topic: topic.id, partition });
+
+        match log.filter(|_| election == Election::Unclean).and_then(|log| self.elect_with_least_loss(log)) {
+            Some(facts) => Ok(facts),
+            None => elect(&view, topic, partition, election).map(|fact| vec![fact]),
+        }
+    }
+
     /// Elects leaders in the named partitions, each once.
     fn elect_named(&self, topics: &[TopicPartitions], election: Election) -> Elections {
-        let (view, mut seen, mut elections) = (self.view(), BTreeSet::new(), Elections::default());
+        let mut seen = BTreeSet::new();
+        let mut elections = Elections::default();
         for TopicPartitions { topic, partitions } in topics {
             elections.begin(topic);
             for partition in partitions.iter().filter(|p| seen.insert((topic.as_str(), **p))) {
-                let told = match elect(&view, topic, *partition, election) {
-                    Ok(fact) => {
-                        elections.facts.push(fact);
+                let told = match self.elect_one(topic, *partition, election) {
+                    Ok(facts) => {
+                        elections.facts.extend(facts);
                         (ErrorCode::NONE, None)
                     }
                     Err((code, why)) => (code, Some(why)),
@@ -62,12 +73,12 @@ impl Cluster {
     fn elect_everywhere(&self, election: Election) -> Elections {
         let (view, mut elections) = (self.view(), Elections::default());
         for (topic, partition, _) in view.image.partitions() {
-            let told = match elect(&view, &topic.name, partition, election) {
-                Ok(_) if elections.facts.len() == MAX_PARTITIONS => {
+            let told = match self.elect_one(&topic.name, partition, election) {
+                Ok(_) if elections.facts.len() >= MAX_PARTITIONS => {
                     (ErrorCode::POLICY_VIOLATION, Some("Too many elections at once; try again.".into()))
                 }
-                Ok(fact) => {
-                    elections.facts.push(fact);
+                Ok(facts) => {
+                    elections.facts.extend(facts);
                     (ErrorCode::NONE, None)
                 }
                 Err((ErrorCode::ELECTION_NOT_NEEDED, _)) => continue,
@@ -115,13 +126,14 @@ impl Cluster {
             return false;
         }
         let view = self.view();
-        let mut facts = elect_leaderless(&view, BACK_AT_ONCE);
+        let at_once = self.bounds.elections_at_once;
+        let mut facts = elect_leaderless(&view, at_once);
         let found = facts.len();
         if view.config.cluster.balance {
             let percent = view.config.cluster.imbalance_percent;
             // A leaderless partition is never one whose leader is replaced.
-            let fit = |broker| !self.has_wrong_clock(broker);
-            facts.extend(rebalance(&view, Some(percent), BACK_AT_ONCE, fit));
+            let fit = |broker| !self.has_wrong_clock(broker) && !self.has_disk_trouble(broker, turn.now.mono);
+            facts.extend(rebalance(&view, Some(percent), at_once, fit));
         }
         if facts.is_empty() {
             return false;
@@ -132,6 +144,6 @@ impl Cluster {
                            partitions without one"
         ));
         self.decide(logs, turn, facts);
-        found.max(back) == BACK_AT_ONCE
+        found.max(back) == at_once
     }
 }

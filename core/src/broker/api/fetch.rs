@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::broker::Replica;
-use crate::broker::api::fetch_sessions::{SessionId, Told};
+use crate::broker::api::fetch_sessions::{Room, SessionId, Told};
 use crate::broker::api::fetch_topics::FetchTopics;
 use crate::broker::cluster::Cluster;
 use crate::broker::door::Caller;
@@ -29,10 +29,6 @@ use crate::wire::records::Records;
 const READ_COMMITTED: i8 = 1;
 /// The longest that a fetch may wait, whatever its `max_wait_ms`.
 const MAX_WAIT_MS: i64 = 300_000;
-
-/// The most bytes that one partition of a response takes from disk. That much stays in the processor's cache while it
-/// is read, checked and sent, and a consumer that is far behind fetches again at once.
-const MOST_FROM_DISK_BYTES: usize = 1 << 20;
 
 /// A response as far as it is known, and whether it may wait for more records.
 struct Plan {
@@ -123,10 +119,11 @@ impl DelayedRequests {
             // The client no longer waits for the parked fetch of this session. The new request follows after it.
             self.answer_fetch_now(cluster, logs, turn, waiting);
         }
-        let slots = cluster.config.fetch_session_slots;
+        let room =
+            Room { slots: cluster.config.fetch_session_slots, partitions: cluster.bounds.session_partitions };
         let by_id = dialect.fetch_topic_ids;
         let session = refuse(&request).map_or(Ok(()), Err).and_then(|()| {
-            self.fetches.sessions.take_up(turn.now.mono, to.conn, (&mut request, by_id), slots)
+            self.fetches.sessions.take_up(turn.now.mono, to.conn, (&mut request, by_id), room)
         });
         let session = match session {
             Ok(session) => session,
@@ -272,7 +269,8 @@ impl Logs {
         } else {
             match partition.log.read(LogRange { log, from, below, max_bytes, at_least_one: nothing_yet }) {
                 Slice::OnDisk(range) => {
-                    Slice::OnDisk(LogRange { max_bytes: max_bytes.min(MOST_FROM_DISK_BYTES), ..range })
+                    let max_bytes = max_bytes.min(cluster.bounds.fetch_from_disk_bytes);
+                    Slice::OnDisk(LogRange { max_bytes, ..range })
                 }
                 held => held,
             }

@@ -15,11 +15,18 @@ use crate::time::Instant;
 use crate::wire::error::ErrorCode;
 use crate::wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, PartitionData};
 
-/// The most partitions in all sessions together. They take about 30 MiB.
-const MOST_PARTITIONS: usize = 200_000;
 /// How long a session is protected from eviction by later ones, in milliseconds (Kafka:
 /// `MIN_INCREMENTAL_FETCH_SESSION_EVICTION_MS`).
 const SAFE_MS: i64 = 120_000;
+
+/// How much all sessions together may hold.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Room {
+    /// The most sessions.
+    pub(crate) slots: usize,
+    /// The most partitions.
+    pub(crate) partitions: usize,
+}
 
 /// The id of a session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -98,6 +105,16 @@ impl Told {
     }
 }
 
+impl Known {
+    fn ask_again(&mut self, asked: FetchPartition) {
+        // A failed read replaces a response after it was noted here. The client may have read on at another leader.
+        if asked.current_leader_epoch != self.asked.current_leader_epoch {
+            self.told = Told::Nothing;
+        }
+        self.asked = asked;
+    }
+}
+
 impl Session {
     /// Applies the partitions that a fetch adds, changes and removes. Returns the change in the number of partitions.
     fn amend(&mut self, request: &mut FetchRequest) -> isize {
@@ -109,7 +126,7 @@ impl Session {
                     Place { topic_id: topic.topic_id, topic: name.clone(), partition: asked.partition };
                 let known = self.partitions.entry(place);
                 known
-                    .and_modify(|known| known.asked = asked.clone())
+                    .and_modify(|known| known.ask_again(asked.clone()))
                     .or_insert(Known { asked, told: Told::Nothing });
             }
         }
@@ -145,7 +162,7 @@ impl FetchSessions {
         now: Instant,
         conn: ConnId,
         (request, by_id): (&mut FetchRequest, bool),
-        slots: usize,
+        room: Room,
     ) -> Result<Option<SessionId>, ErrorCode> {
         let named = SessionId { conn, id: request.session_id };
         match request.session_epoch {
@@ -156,9 +173,9 @@ impl FetchSessions {
             }
             0 => {
                 self.end(named);
-                Ok(self.begin(now, conn, (request, by_id), slots))
+                Ok(self.begin(now, conn, (request, by_id), room))
             }
-            epoch => self.go_on(now, named, (request, by_id), epoch),
+            epoch => self.go_on(now, named, (request, by_id), epoch, room),
         }
     }
 
@@ -167,10 +184,10 @@ impl FetchSessions {
         now: Instant,
         conn: ConnId,
         (request, by_id): (&mut FetchRequest, bool),
-        slots: usize,
+        room: Room,
     ) -> Option<SessionId> {
         let count = request.topics.iter().map(|topic| topic.partitions.len()).sum::<usize>();
-        if count == 0 || !self.make_room(now, count, slots) {
+        if count == 0 || !self.make_room(now, count, room) {
             return None;
         }
         self.last = if self.last == i32::MAX { 1 } else { self.last + 1 };
@@ -192,12 +209,12 @@ impl FetchSessions {
 
     /// Returns whether there is room for a session with `count` partitions. Evicts a session that was not used for a
     /// long time, or an old one with fewer partitions (Kafka: `FetchSessionCache.tryEvict`).
-    fn make_room(&mut self, now: Instant, count: usize, slots: usize) -> bool {
+    fn make_room(&mut self, now: Instant, count: usize, room: Room) -> bool {
         let fits = |all: &FetchSessions| {
-            all.sessions.len() < slots && all.partitions.saturating_add(count) <= MOST_PARTITIONS
+            all.sessions.len() < room.slots && all.partitions.saturating_add(count) <= room.partitions
         };
-        if fits(self) || slots == 0 {
-            return slots > 0;
+        if fits(self) || room.slots == 0 {
+            return room.slots > 0;
         }
         let safe = |since: Instant| now < since.after_ms(SAFE_MS);
         let idle = self.sessions.iter().min_by_key(|(_, s)| s.used).filter(|(_, s)| !safe(s.used));
@@ -217,6 +234,7 @@ impl FetchSessions {
         id: SessionId,
         (request, by_id): (&mut FetchRequest, bool),
         epoch: i32,
+        room: Room,
     ) -> Result<Option<SessionId>, ErrorCode> {
         let session = self.sessions.get_mut(&id).ok_or(ErrorCode::FETCH_SESSION_ID_NOT_FOUND)?;
         if session.epoch != epoch {
@@ -229,7 +247,7 @@ impl FetchSessions {
         session.used = now;
         let more = session.amend(request);
         self.partitions = self.partitions.saturating_add_signed(more);
-        if session.partitions.is_empty() || self.partitions > MOST_PARTITIONS {
+        if session.partitions.is_empty() || self.partitions > room.partitions {
             let is_empty = session.partitions.is_empty();
             self.end(id);
             // A client whose session exceeds the limit names all partitions again, and gets no session for them.

@@ -20,14 +20,6 @@ use crate::wire::messages::describe_log_dirs::{
     DescribeLogDirsTopic,
 };
 
-impl Cluster {
-    /// Returns the path of the data directory, as it is configured.
-    fn log_dir(&self) -> String {
-        let settings = self.config.settings();
-        settings.get("log.dirs").or_else(|| settings.get("log.dir")).unwrap_or_default().to_string()
-    }
-}
-
 impl Logs {
     /// Handles DescribeLogDirs.
     pub(crate) fn describe_log_dirs(
@@ -52,11 +44,11 @@ impl Logs {
             .map(|(name, partitions)| DescribeLogDirsTopic { name: name.to_string(), partitions });
         let result = DescribeLogDirsResult {
             error_code: if dead { ErrorCode::KAFKA_STORAGE_ERROR } else { ErrorCode::NONE },
-            log_dir: cluster.log_dir(),
+            log_dir: cluster.config.settings().log_dir(),
             topics: topics.collect(),
             total_bytes: i64::try_from(self.space.total).unwrap_or(i64::MAX),
             usable_bytes: i64::try_from(self.space.free).unwrap_or(i64::MAX),
-            is_cordoned: false,
+            is_cordoned: cluster.image().is_cordoned(cluster.me),
         };
         turn.reply(to, DescribeLogDirsResponse { results: vec![result], ..Default::default() }.into());
     }
@@ -72,12 +64,13 @@ impl Logs {
     ) {
         let mut results = Vec::new();
         for dir in request.dirs {
-            let is_known = dir.path == cluster.log_dir();
+            let is_known = dir.path == cluster.config.settings().log_dir();
             let moved = |topic: &str, partition_index: i32| {
                 let here =
                     cluster.log_of(topic, partition_index).ok().and_then(|log| self.partitions.get(&log));
                 let error_code = match here {
                     _ if !is_known => ErrorCode::LOG_DIR_NOT_FOUND,
+                    _ if cluster.image().is_cordoned(cluster.me) => ErrorCode::INVALID_REPLICA_ASSIGNMENT,
                     None => ErrorCode::REPLICA_NOT_AVAILABLE,
                     Some(replica) if replica.offline.is_some() => ErrorCode::KAFKA_STORAGE_ERROR,
                     Some(_) => ErrorCode::NONE,

@@ -14,3 +14,10 @@ pub(crate) struct Amendment {
     pub(super) refused: Vec<Response>,
     pub(super) throttle_ms: i32,
 }
+
+impl Amendment {
+    /// Adds the results of more parts that were taken out of the request.
+    pub(crate) fn add_refused(&mut self, refused: Response) {
+        self.refused.push(refused);
+    }
+}

@@ -17,8 +17,6 @@ use crate::wire::{ErrorCode, Request, Response};
 
 /// The longest time that a request waits.
 const LONGEST_WAIT_MS: i64 = 100;
-/// The most requests that wait at the same time.
-const MOST_WAITING: usize = 10_000;
 /// The most requests that are answered in one wake because they have waited long enough.
 const EXPIRED_PER_WAKE: usize = 256;
 
@@ -55,12 +53,12 @@ impl ConcurrentTransactions {
         });
     }
 
-    /// Lets a request wait, if its response in `outcome` says that a transaction is ending and there is room. Then its
-    /// response is dropped.
+    /// Lets a request wait, if its response in `outcome` says that a transaction is ending and no other request of its id
+    /// waits. Then its response is dropped.
     fn hold(&mut self, asked: Asked, id: &Id, until: Instant, outcome: &mut Outcome) {
         let replies = &mut outcome.decision.replies;
-        let has_room = self.waiting.len() < MOST_WAITING && !self.waiting.contains_key(id);
-        if has_room && replies.pop_if(|answer| is_concurrent(&answer.response)).is_some() {
+        let is_first = !self.waiting.contains_key(id);
+        if is_first && replies.pop_if(|answer| is_concurrent(&answer.response)).is_some() {
             self.waiting.insert(id.clone(), asked);
             self.deadlines.set(id.clone(), until);
         }
@@ -93,7 +91,10 @@ impl Broker {
         let again = Asked { to, dialect, request: request.clone() };
         let mut outcome = self.decide_transaction_request(turn, Asked { to, dialect, request });
         let until = turn.now.mono.after_ms(LONGEST_WAIT_MS);
-        self.coordinators.concurrent_transactions.hold(again, &id, until, &mut outcome);
+        let concurrent = &mut self.coordinators.concurrent_transactions;
+        if concurrent.waiting.len() < self.cluster.bounds.transaction_requests {
+            concurrent.hold(again, &id, until, &mut outcome);
+        }
         self.carry_out_transactions(turn, outcome);
         self.give_producer_ids(turn);
         self.answer_after_transaction(turn, &id);

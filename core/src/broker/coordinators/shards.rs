@@ -1,9 +1,12 @@
 //! The shards of all coordinators: this broker loads those whose partitions it leads, and appends their facts there.
 //! Answers wait until the facts are committed, for `offsets.commit.timeout.ms` at most.
 
+use std::time::Duration;
+
 use crate::broker::Broker;
 use crate::broker::coordinators::state_topics::{StateTopic, Topics};
 use crate::broker::coordinators::{Coordinators, groups};
+use crate::broker::partitions::failing_logs::Access;
 use crate::broker::turn::Turn;
 use crate::broker::waiting::delayed_answers::Part;
 use crate::cluster::image::MetadataImage;
@@ -17,12 +20,14 @@ use crate::record::iter::Record;
 use crate::share::coordinator::ShareCoordinator;
 use crate::wire::ErrorCode;
 
-/// The most facts in one batch.
-const FACTS_IN_A_BATCH: usize = 1000;
 /// The size in bytes at which a batch ends, so that batches are not much larger than those that clients may send.
 const FULL_BATCH_BYTES: usize = 512 << 10;
 /// The sequence number of batches that a coordinator writes for a producer.
 const NO_SEQUENCE: i32 = -1;
+/// The shortest pause before a failed load is retried.
+const FIRST_RETRY: Duration = Duration::from_millis(100);
+/// The longest such pause. Each try reads the log from its start.
+const LONGEST_RETRY: Duration = Duration::from_secs(2);
 
 impl Coordinators {
     /// Returns the coordinator that stores its state in a topic.
@@ -108,7 +113,7 @@ impl Broker {
             return;
         }
         if start < end {
-            self.coordinators.loads.begin(turn, log, start, end)
+            self.coordinators.loads.begin(turn, &self.cluster.bounds, log, start..end)
         } else {
             self.shard_loaded(turn, log)
         }
@@ -137,6 +142,7 @@ impl Broker {
     /// Starts to answer requests for a shard whose log is replayed.
     pub(crate) fn shard_loaded(&mut self, turn: &mut Turn, log: LogId) {
         let Some(topic) = self.state_topic(log) else { return };
+        self.logs.failing.end(log, Access::Load);
         self.coordinators.groups.configure(self.cluster.image().group_configs());
         let coordinator = self.coordinators.of(topic);
         let decision = coordinator.loaded(turn.now, log.partition, &Topics(self.cluster.image()));
@@ -155,16 +161,29 @@ impl Broker {
         }
     }
 
-    /// Resigns from a shard whose log cannot be read. What it stores is not available.
+    /// Drops what was loaded of a shard whose log cannot be read, and schedules another try.
     pub(crate) fn shard_unreadable(&mut self, turn: &mut Turn, log: LogId, why: String) {
         let Some(topic) = self.state_topic(log) else { return };
         turn.warn(format!(
-            "{}-{} cannot be read, its {} are not available: {why}",
+            "{}-{} cannot be read, its {} are not available until a retry succeeds: {why}",
             topic.name(),
             log.partition,
             topic.contents()
         ));
         self.coordinators.resign_shard(turn, topic, log);
+
+        let failing_for = self.logs.access_failed(&self.cluster, turn, log, Access::Load, &why);
+        let pause = failing_for.clamp(FIRST_RETRY, LONGEST_RETRY);
+        self.coordinators.loads.retry_at(log, turn.now.mono + pause);
+    }
+
+    /// Loads the shards again whose pause after a failed load is over.
+    pub(crate) fn retry_shard_loads(&mut self, turn: &mut Turn) {
+        for log in self.coordinators.loads.take_due_retries(turn.now.mono) {
+            if self.logs.is_ready() {
+                self.lead_shard(turn, log);
+            }
+        }
     }
 
     /// Reloads a shard whose log was truncated, since its state may come from truncated records.
@@ -183,7 +202,7 @@ impl Broker {
         while let Some((shard, first)) = facts.next() {
             let mut bytes = first.bytes();
             let mut batch = vec![first];
-            while batch.len() < FACTS_IN_A_BATCH
+            while batch.len() < self.cluster.bounds.facts_in_a_batch
                 && bytes < FULL_BATCH_BYTES
                 && let Some((_, fact)) = facts.next_if(|(next, _)| *next == shard)
             {

@@ -5,9 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::broker::Broker;
 use crate::broker::cluster::Cluster;
 use crate::broker::logs::Logs;
+use crate::broker::membership::fence_requests::FenceRequests;
+use crate::broker::membership::hand_over::Relieved;
+use crate::broker::membership::log_comparisons::LogComparisons;
 use crate::broker::turn::Turn;
 use crate::cluster::alter_partition::{AlterPartition, IsrMember, alter_partition};
 use crate::cluster::clock_check::Clocks;
+use crate::cluster::compaction_watermarks::CompactionReports;
 use crate::cluster::creation_limits::Additions;
 use crate::cluster::elections::settle_eligible;
 use crate::cluster::facts::{ConfigOwner, Fact};
@@ -28,7 +32,7 @@ pub(crate) const TOPICS_AT_ONCE: usize = 1000;
 /// The state that only the active controller has.
 #[derive(Debug)]
 pub(crate) struct Active {
-    liveness: Liveness,
+    pub(super) liveness: Liveness,
     /// The broker's configs with the dynamic configs of all brokers, and without the dynamic configs of this one.
     config: BrokerConfig,
     /// The newest report of each broker, and the run that sent it.
@@ -36,18 +40,15 @@ pub(crate) struct Active {
     /// The wall clocks of the brokers.
     pub(crate) clocks: Clocks,
     /// Registrations that wait until it is known which other replicas are alive.
-    returning: BTreeMap<BrokerId, membership::RegistrationRequest>,
+    pub(super) returning: BTreeMap<BrokerId, membership::RegistrationRequest>,
     /// True if internal topics may get more replicas once a reassignment has ended.
     pub(crate) extends_later: bool,
-}
-
-impl Active {
-    /// Returns the brokers that may be gone. A broker that waits to return is alive.
-    fn silent(&self, now: Instant) -> Vec<BrokerId> {
-        let mut silent = self.liveness.silent(now);
-        silent.retain(|broker| !self.returning.contains_key(broker));
-        silent
-    }
+    /// The reports about partitions without a leader.
+    pub(super) comparisons: LogComparisons,
+    pub(super) fence_requests: FenceRequests,
+    pub(super) relieved: Relieved,
+    /// How far the replicas have compacted their logs.
+    pub(crate) compactions: CompactionReports,
 }
 
 impl Cluster {
@@ -69,33 +70,6 @@ impl Cluster {
     pub(crate) fn view(&self) -> ControllerView<'_> {
         let config = self.active.as_ref().map_or(&self.config, |active| &active.config);
         ControllerView { image: self.controller.draft(), config }
-    }
-
-    /// Returns whether a broker that is not fenced registers as another run, with the same directory.
-    fn is_another_run(&self, request: &membership::RegistrationRequest) -> bool {
-        let known = self.controller.draft().brokers().get(&request.broker).filter(|known| !known.fenced);
-        known.is_some_and(|known| {
-            known.directory == Some(request.directory) && known.incarnation != request.incarnation
-        })
-    }
-
-    /// Warns if a broker is configured with other voters than this one: which of them count would depend on who leads.
-    fn compare_voter_lists(&self, turn: &mut Turn, broker: BrokerId) {
-        let Some((_, report)) = self.active.as_ref().and_then(|active| active.reports.get(&broker)) else {
-            return;
-        };
-        let words = |ids: &mut dyn Iterator<Item = &BrokerId>| {
-            ids.map(ToString::to_string).collect::<Vec<String>>().join(",")
-        };
-        if !report.voters.iter().eq(self.config.voters.keys()) {
-            turn.warn(format!(
-                "quipu.voters (--voters) is {} at broker {broker}, but {} at broker {}: give all brokers the same \
-                 list. Until then, no other broker gets a vote",
-                words(&mut report.voters.iter()),
-                words(&mut self.config.voters.keys()),
-                self.me
-            ));
-        }
     }
 
     fn asked_isr(&self, leader: (BrokerId, Incarnation), log: LogId, proposal: &Proposal) -> AlterPartition {
@@ -141,15 +115,24 @@ impl Cluster {
         if let Some((before, at)) = self.member.led_by {
             liveness.silent_since(before, at);
         }
-        let config = self.common_config();
-        let (reports, clocks, returning) = (BTreeMap::new(), Clocks::default(), BTreeMap::new());
-        self.active = Some(Active { liveness, config, reports, clocks, returning, extends_later: false });
+        self.active = Some(Active {
+            liveness,
+            config: self.common_config(),
+            reports: BTreeMap::new(),
+            clocks: Clocks::default(),
+            returning: BTreeMap::new(),
+            extends_later: false,
+            comparisons: LogComparisons::default(),
+            fence_requests: FenceRequests::default(),
+            relieved: Relieved::new(),
+            compactions: CompactionReports::default(),
+        });
         // The previous controller may have had another `min.insync.replicas` in its file.
         let settled = settle_eligible(&self.view());
         self.decide_some(logs, turn, settled);
     }
 
-    fn deciding<T>(
+    pub(super) fn deciding<T>(
         &mut self,
         logs: &Logs,
         now: Instant,
@@ -161,87 +144,9 @@ impl Cluster {
         Some(decide(&view, liveness, (now, end)))
     }
 
-    fn decide_some(&mut self, logs: &mut Logs, turn: &mut Turn, facts: Vec<Fact>) {
+    pub(super) fn decide_some(&mut self, logs: &mut Logs, turn: &mut Turn, facts: Vec<Fact>) {
         if !facts.is_empty() {
             self.decide(logs, turn, facts);
-        }
-    }
-
-    fn register(
-        &mut self,
-        logs: &mut Logs,
-        turn: &mut Turn,
-        from: BrokerId,
-        request: &membership::RegistrationRequest,
-    ) {
-        // A broker may only register itself.
-        if request.broker != from {
-            return;
-        }
-        if self.is_older_copy(from) {
-            return self.tell_of_later_run(turn, from);
-        }
-        // The request was sent before the broker took a new directory id, since this directory is an older copy.
-        if self.greeted_directory(from).is_some_and(|directory| directory != request.directory) {
-            return;
-        }
-        if request.lost_tail {
-            // Other replicas may have the records that this broker lost, and must not leave the ISR before it does.
-            self.decide_registration(logs, turn, from, request);
-            return self.let_return(logs, turn);
-        }
-        if self.is_another_run(request)
-            && let Some(active) = &mut self.active
-        {
-            active.returning.insert(from, request.clone());
-            // Brokers that are gone leave the ISR first.
-            self.wake_active(logs, turn);
-            return self.let_return(logs, turn);
-        }
-        self.decide_registration(logs, turn, from, request);
-    }
-
-    /// Registers returning brokers. A returning broker leaves the ISR first. If only silent replicas would remain in
-    /// it, the broker waits until they are heard from or fenced.
-    fn let_return(&mut self, logs: &mut Logs, turn: &mut Turn) {
-        let Some(active) = &self.active else { return };
-        let returning: Vec<BrokerId> = active.returning.keys().copied().collect();
-        let silent = active.silent(turn.now.mono);
-        for broker in returning {
-            if self.view().leaves_only_silent(&[broker], &silent) {
-                continue;
-            }
-            let request = self.active.as_mut().and_then(|active| active.returning.remove(&broker));
-            if let Some(request) = request {
-                self.decide_registration(logs, turn, broker, &request);
-            }
-        }
-    }
-
-    fn decide_registration(
-        &mut self,
-        logs: &mut Logs,
-        turn: &mut Turn,
-        from: BrokerId,
-        request: &membership::RegistrationRequest,
-    ) {
-        let now = turn.now.mono;
-        match self.deciding(logs, now, |view, liveness, (now, at)| {
-            membership::register(view, liveness, request, now, at)
-        }) {
-            Some(Ok(facts)) if facts.is_empty() => {}
-            Some(Ok(facts)) => {
-                turn.cluster_changed(format!("broker {from} registers"));
-                self.decide(logs, turn, facts);
-                if !request.lost_tail {
-                    let held = self.controller.draft().returned(from, request.directory, self.runs_of(from));
-                    self.decide_some(logs, turn, held);
-                }
-            }
-            Some(Err((_, why))) => {
-                self.tell_as_controller(turn, from, FromController::NotRegistered(why));
-            }
-            None => {}
         }
     }
 
@@ -313,14 +218,18 @@ impl Cluster {
         if expired.is_empty() {
             return;
         }
-        let leaving: Vec<BrokerId> = expired.iter().map(|(broker, _)| *broker).collect();
-        let silent = self.active.as_ref().map(|active| active.silent(now)).unwrap_or_default();
+        // The earlier runs of returning brokers have ended, too. They must not be left as the only ones in sync.
+        let ended: BTreeSet<(BrokerId, u64)> = expired.iter().copied().chain(self.ended_runs()).collect();
+        let ended: Vec<(BrokerId, u64)> = ended.into_iter().collect();
+        let leaving: Vec<BrokerId> = ended.iter().map(|(broker, _)| *broker).collect();
+        let silent = self.silent_brokers(now);
         // Other replicas may have the records that this broker has lost. They stay in the ISR until it has left.
         let has_to_leave_first = self.lost_tail && !self.is_registered();
         if has_to_leave_first || self.view().leaves_only_silent(&leaving, &silent) {
             return self.active.iter_mut().for_each(|active| active.liveness.wait(now));
         }
-        for (broker, _) in &expired {
+        let returning = self.ended_runs();
+        for (broker, _) in expired.iter().filter(|run| !returning.contains(run)) {
             let why = match self.member.absent.contains(broker) {
                 true => "its address refuses connections".to_owned(),
                 false => {
@@ -334,7 +243,7 @@ impl Cluster {
         }
         let facts = self.deciding(logs, now, |view, liveness, (_, end)| {
             expired.iter().for_each(|(broker, _)| liveness.fenced(*broker, end));
-            heartbeats::fence_together(view, &expired)
+            heartbeats::fence_together(view, &ended)
         });
         self.decide_some(logs, turn, facts.unwrap_or_default());
         self.let_return(logs, turn);
@@ -372,6 +281,15 @@ impl Broker {
             ToController::Lease(run, since) => {
                 self.cluster.grant_lease(&mut self.logs, turn, (from, run), since)
             }
+            ToController::Logs(run, reports) => {
+                self.cluster.compare_logs(&mut self.logs, turn, from, run, reports)
+            }
+            ToController::HandOver(run, request) => {
+                self.cluster.hand_over(&mut self.logs, turn, from, run, request)
+            }
+            ToController::Compacted(run, reports) => {
+                self.cluster.compactions_reported(&mut self.logs, turn, from, run, reports)
+            }
             ToController::Damaged(run, logs) => {
                 self.cluster.replace_damaged(&mut self.logs, turn, (from, run), logs)
             }
@@ -382,6 +300,7 @@ impl Broker {
         if beat.broker != from {
             return;
         }
+        let Some(beat) = self.weigh_fence_request(turn, beat) else { return };
         let now = turn.now.mono;
         let decided = self.cluster.deciding(&self.logs, now, |view, liveness, (now, end)| {
             heartbeats::heartbeat(view, liveness, beat, now, end)

@@ -51,6 +51,12 @@ pub(crate) struct Member {
     pub(crate) absent: BTreeSet<BrokerId>,
     /// The last leader of the metadata quorum other than this broker, and when its last message arrived.
     pub(crate) led_by: Option<(BrokerId, Instant)>,
+    /// When the active controller last changed, or sent a message.
+    pub(crate) controller_heard: Option<Instant>,
+    /// True if the controller has said that this broker is fenced, while its disk takes no writes.
+    pub(crate) has_withdrawn: bool,
+    /// The earliest time for the next request that other replicas lead.
+    pub(crate) next_hand_over: Instant,
     /// The broker has all ACLs that were committed before this time. A single broker needs no lease.
     pub(crate) lease: Option<Instant>,
     /// The latest verdict on this broker's wall clock.
@@ -83,6 +89,9 @@ impl Member {
             refused: String::new(),
             absent: BTreeSet::new(),
             led_by: None,
+            controller_heard: None,
+            has_withdrawn: false,
+            next_hand_over: Instant::default(),
             lease: None,
             clock: None,
             next_directory: None,
@@ -132,12 +141,12 @@ impl Cluster {
     }
 
     /// Returns a heartbeat, with a report if the active controller supports it.
-    fn heartbeat_with_report(&self, clock: Timestamp) -> ToController {
+    fn heartbeat_with_report(&self, clock: Timestamp, wants_fence: bool) -> ToController {
         let beat = Heartbeat {
             broker: self.me,
             incarnation: self.member.run.0,
             applied: self.controller.position().0,
-            wants_fence: false,
+            wants_fence,
             wants_stop: self.member.is_leaving(),
         };
         let reads = |id| id == self.me || self.greetings.reads(id, REPORTS);
@@ -218,17 +227,28 @@ impl Broker {
         if self.cluster.member.taken_out == Some(self.cluster.member.run) {
             return;
         }
+        self.cluster.check_votes(&self.logs, turn);
         self.cluster.renew_lease(turn);
         self.mark_directory(turn);
+        if self.logs.cannot_write() {
+            let heartbeat = self.cluster.heartbeat_with_report(turn.now.wall, true);
+            return self.cluster.tell_voters(turn, &heartbeat);
+        }
         let message = if self.cluster.is_registered() {
-            self.cluster.heartbeat_with_report(turn.now.wall)
+            self.cluster.report_static_cordon(turn);
+            self.cluster.heartbeat_with_report(turn.now.wall, self.cluster.is_deaf(turn.now.mono))
         } else if self.may_register(turn) {
             ToController::Register(self.cluster.registration())
         } else {
             return;
         };
         self.cluster.tell_controller(turn, message);
+        if !self.cluster.is_registered() {
+            self.cluster.report_static_cordon(turn);
+        }
         self.cluster.ask_to_be_replaced(&self.logs, turn);
+        self.cluster.report_logs(&self.logs, turn);
+        self.cluster.ask_for_hand_over(&self.logs, turn);
         if self.coordinators.producer_ids.is_asked() {
             self.cluster.tell_controller(turn, ToController::ProducerIds(self.cluster.member.run));
         }
@@ -250,6 +270,9 @@ impl Broker {
                 if run == self.cluster.member.run && self.cluster.member.is_leaving() =>
             {
                 self.stop_at_once(turn);
+            }
+            FromController::Standing(run, standing) if run == self.cluster.member.run => {
+                self.standing_told(turn, standing);
             }
             FromController::Standing(..) => {}
             FromController::NotChanged(run, refused) if run == self.cluster.member.run => {

@@ -22,6 +22,11 @@ const VERSIONS: [(ApiKey, i16); 3] =
 /// The connection id of requests from other brokers. No client has it.
 const OF_BROKERS: ConnId = ConnId(u64::MAX - 1);
 
+/// Returns whether a request is one that a broker has sent on its own behalf.
+pub(crate) fn is_of_broker(to: Caller) -> bool {
+    to.conn == OF_BROKERS
+}
+
 impl Cluster {
     /// Sends a request to a broker, which may be this one. Fails if too many requests wait.
     pub(crate) fn ask_broker(
@@ -54,7 +59,7 @@ impl Cluster {
         purpose: Purpose,
     ) -> Result<RequestId, Purpose> {
         let requests = &mut self.requests;
-        if requests.is_full() {
+        if requests.waiting.len() >= self.bounds.broker_requests {
             return Err(purpose);
         }
         let (number, deadline) = (requests.next_number(), turn.now.mono.after_ms(PATIENCE_MS));

@@ -9,10 +9,8 @@ use crate::cluster::facts::Fact;
 use crate::cluster::features::FeatureLevel;
 use crate::cluster::partition::{PartitionChange, PartitionState};
 use crate::ids::BrokerId;
-use crate::time::{Now, Timestamp};
+use crate::time::{Instant, Now, Timestamp};
 
-/// The most partitions that change their leader at once. The others follow with the next heartbeat.
-const MOVED_AT_ONCE: usize = 256;
 /// The number of heartbeat intervals for which a verdict is valid.
 const VERDICT_BEATS: i64 = 20;
 
@@ -92,11 +90,11 @@ impl Cluster {
         matches!(verdict, Some(ClockVerdict::Wrong { .. }))
     }
 
-    fn leaders_to_move(&self, broker: BrokerId) -> Vec<Fact> {
+    fn leaders_to_move(&self, broker: BrokerId, now: Instant) -> Vec<Fact> {
         let view = self.view();
         let successor = |state: &PartitionState| {
             let mut others = state.isr.iter().filter(|id| **id != broker && view.image.is_active(**id));
-            others.find(|id| !self.has_wrong_clock(**id)).copied()
+            others.find(|id| !self.has_wrong_clock(**id) && !self.has_disk_trouble(**id, now)).copied()
         };
         let led = view.image.partitions().filter(|(.., state)| state.leader == Some(broker));
         let moved = led.filter_map(|(topic, partition, state)| {
@@ -104,7 +102,7 @@ impl Cluster {
                 PartitionChange { leader: Some(Some(successor(state)?)), ..PartitionChange::default() };
             Some(Fact::PartitionChanged { topic: topic.id, partition, change })
         });
-        moved.take(MOVED_AT_ONCE).collect()
+        moved.take(self.bounds.elections_at_once).collect()
     }
 
     /// Returns the active controller's verdict on the clock of a broker that has reported it. Once in each heartbeat
@@ -130,7 +128,7 @@ impl Cluster {
     }
 
     fn move_leaders_from(&mut self, logs: &mut Logs, turn: &mut Turn, broker: BrokerId) {
-        let moved = self.leaders_to_move(broker);
+        let moved = self.leaders_to_move(broker, turn.now.mono);
         if !moved.is_empty() {
             turn.warn(format!(
                 "the clock of broker {broker} is wrong: other replicas lead {} partitions that it led",

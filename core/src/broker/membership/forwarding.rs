@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use crate::broker::authorization::refusals::refusal;
 use crate::broker::cluster::Cluster;
 use crate::broker::door::{Caller, Client, Effect, Request};
 use crate::broker::logs::Logs;
@@ -27,8 +28,6 @@ use crate::wire::{ApiKey, ErrorCode, Out};
 /// How long a client waits for the decision, in milliseconds. Then its connection is closed, so that the client asks
 /// again and finds out.
 const PATIENCE_MS: i64 = 30_000;
-/// The most requests that wait for a decision at one broker.
-const MOST_WAITING: usize = 1000;
 /// The most requests that may have been decided since the oldest waiting one was sent. The active controller remembers
 /// them until then.
 const MOST_REMEMBERED: u64 = 100_000;
@@ -69,11 +68,14 @@ pub(crate) struct Forwards {
     seen: SeenRequests,
     /// The requests of this broker's own clients that it decides as the active controller and has not answered yet.
     undecided: BTreeMap<Caller, (Arc<Client>, Api)>,
+    /// The outcomes of requests that this broker forwarded before it became the active controller itself, by their
+    /// numbers. They are known only at the end of a step, so the next wake answers them.
+    own_outcomes: Vec<(u64, ForwardOutcome)>,
 }
 
 impl Forwards {
-    fn is_full(&self) -> bool {
-        self.waiting.len() >= MOST_WAITING || self.next - self.settled() >= MOST_REMEMBERED
+    fn is_full(&self, most_waiting: usize) -> bool {
+        self.waiting.len() >= most_waiting || self.next - self.settled() >= MOST_REMEMBERED
     }
 
     /// Returns the lowest number that is still in use: no request below it waits.
@@ -83,6 +85,9 @@ impl Forwards {
 
     /// Returns the earliest deadline of the waiting requests: that of the oldest, since all wait equally long.
     pub(crate) fn next_deadline(&self) -> Option<Instant> {
+        if !self.own_outcomes.is_empty() {
+            return Some(Instant(0));
+        }
         self.waiting.values().next().map(|waiting| waiting.deadline)
     }
 
@@ -105,13 +110,17 @@ impl Cluster {
     /// Remembers a client's request that is decided here, until it is answered.
     pub(crate) fn remember_undecided(&mut self, to: Caller, from: &Arc<Client>, api: &Api) {
         let decides = !self.is_alone() && self.active.is_some() && is_controllers(api) && !is_forwarded(to);
-        if decides && self.forwards.undecided.len() < MOST_WAITING {
+        if decides && self.forwards.undecided.len() < self.bounds.forwarded_requests {
             self.forwards.undecided.insert(to, (Arc::clone(from), api.clone()));
         }
     }
 
-    /// Closes the connections whose requests have timed out.
+    /// Answers the requests that this broker has decided itself, and closes the connections of those that have timed out.
     pub(crate) fn wake_forwards(&mut self, turn: &mut Turn) {
+        for (correlation, outcome) in std::mem::take(&mut self.forwards.own_outcomes) {
+            self.forwarded(turn, correlation, outcome);
+        }
+
         let now = turn.now.mono;
         while let Some(oldest) = self.forwards.waiting.first_entry().filter(|w| w.get().deadline <= now) {
             let waiting = oldest.remove();
@@ -189,6 +198,14 @@ impl Cluster {
             let Some(Served { to, correlation }) = self.forwards.served.remove(&seq) else { continue };
             *effect = Effect::Send { to, message: PeerMessage::Forwarded { correlation, outcome } };
         }
+
+        // A broker has no link to itself.
+        let is_own = |effect: &mut Effect| matches!(effect, Effect::Send { to, .. } if *to == self.me);
+        for effect in turn.out.extract_if(first.., is_own) {
+            if let Effect::Send { message: PeerMessage::Forwarded { correlation, outcome }, .. } = effect {
+                self.forwards.own_outcomes.push((correlation, outcome));
+            }
+        }
     }
 
     /// Forwards a client's request.
@@ -199,18 +216,13 @@ impl Cluster {
         api: &Api,
     ) {
         let key = api.key();
-        if self.forwards.is_full() {
-            return turn.close(to.conn, "too many requests wait for the active controller; try again later");
+        if self.forwards.is_full(self.bounds.forwarded_requests) {
+            // Closing the connection would also drop the answers to its earlier requests. A client that sends them all
+            // again would never get one.
+            let why = "too many requests wait for the active controller; try again later";
+            return turn.reply(to, refusal(api, ErrorCode::NOT_CONTROLLER, why));
         }
-        let header = RequestHeader {
-            api_key: key,
-            version: newest(key),
-            correlation_id: 0,
-            client_id: Some(from.client_id.clone()),
-        };
-        let mut out = Out::new();
-        let frame = encode_request(&mut out, &header, api).map(|()| joined(out));
-        match frame {
+        match framed(api, &from.client_id) {
             Ok(frame) if frame.len() <= LARGEST_FRAME => {
                 self.forwards.next += 1;
                 let deadline = turn.now.mono.after_ms(PATIENCE_MS);
@@ -230,6 +242,21 @@ impl Cluster {
             ),
             Err(why) => turn.close(to.conn, format!("a {} request cannot be forwarded: {why}", key.name())),
         }
+    }
+
+    /// Sends a request of this broker itself to the active controller. Nothing waits for an answer.
+    pub(crate) fn forward_own(&mut self, turn: &mut Turn, api: &Api) {
+        let Some((controller, epoch)) = self.known_controller().zip(self.quorum_epoch()) else { return };
+        let Ok(frame) = framed(api, &format!("broker-{}", self.me)) else { return };
+
+        self.forwards.next += 1;
+        let id = ForwardId {
+            epoch,
+            run: self.member.run,
+            correlation: self.forwards.next,
+            settled: self.forwards.settled(),
+        };
+        self.tell(turn, controller, PeerMessage::Forward { id, frame });
     }
 
     /// Sends the waiting requests that the current active controller has not received yet.
@@ -324,6 +351,9 @@ impl Broker {
             Ok(read) => read,
             Err(why) => return self.cluster.tell(turn, to, refused(ForwardOutcome::Unanswerable(why))),
         };
+        if self.cluster.static_cordon_reported(&mut self.logs, turn, to, &api) {
+            return;
+        }
         self.cluster.forwards.next += 1;
         let seq = self.cluster.forwards.next;
         let key = api.key();
@@ -334,6 +364,21 @@ impl Broker {
         let to = Caller { conn: FROM_BROKERS, seq };
         self.route(turn, HeldRequest { to, from: from.into(), dialect, request: Request::Api(api) });
     }
+}
+
+/// Encodes a request in its newest version.
+fn framed(api: &Api, client_id: &str) -> Result<Vec<u8>, String> {
+    let key = api.key();
+    let header = RequestHeader {
+        api_key: key,
+        version: newest(key),
+        correlation_id: 0,
+        client_id: Some(client_id.into()),
+    };
+
+    let mut out = Out::new();
+    encode_request(&mut out, &header, api).map_err(|why| why.to_string())?;
+    Ok(joined(out))
 }
 
 /// Decodes a forwarded request, and checks that it is one for the active controller.

@@ -48,6 +48,9 @@ impl Broker {
             self.cluster.member.absent.remove(&from);
             self.peer(turn, from, message);
             let leads = self.cluster.quorum.as_ref().is_some_and(|quorum| quorum.leader() == Some(from));
+            if leads {
+                self.cluster.member.controller_heard = Some(turn.now.mono);
+            }
             if leads || self.cluster.member.led_by.is_some_and(|(last, _)| last == from) {
                 self.cluster.member.led_by = Some((from, turn.now.mono));
             }
@@ -95,6 +98,8 @@ impl Broker {
             PeerMessage::ToController(message) => self.controller_asked(turn, from, message),
             PeerMessage::FromController(message) => self.controller_answered(turn, message),
             PeerMessage::ReplicaFetch(fetch) => self.follower_asks(turn, from, &fetch),
+            // The records would pile up in memory. They are fetched again once the disk responds.
+            PeerMessage::ReplicaAnswer(_) if self.disk_hangs(turn.now.mono) => {}
             PeerMessage::ReplicaAnswer(answer) => self.leader_answers(turn, from, answer),
             PeerMessage::ReplicaFlushed(flushed) => self.logs.follower_flushed(turn, from, &flushed),
             PeerMessage::Forward { id, frame } => {

@@ -11,8 +11,6 @@ use crate::transaction::Markers;
 
 /// How long a broker waits for a response, in milliseconds. The request or the response may be lost with a connection.
 pub(crate) const PATIENCE_MS: i64 = 3_000;
-/// The most requests that wait for a response. Beyond that, new ones fail at once, and are tried again later.
-const MOST_WAITING: usize = 20_000;
 
 /// What a broker does with a response.
 #[derive(Clone, Debug)]
@@ -70,11 +68,6 @@ impl BrokerRequests {
     pub(crate) fn next_number(&mut self) -> u64 {
         self.last += 1;
         self.last
-    }
-
-    /// Returns whether no more requests may wait.
-    pub(crate) fn is_full(&self) -> bool {
-        self.waiting.len() >= MOST_WAITING
     }
 
     /// Removes a request that has timed out, and returns its purpose.

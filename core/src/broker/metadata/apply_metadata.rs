@@ -99,6 +99,7 @@ impl Broker {
             | Fact::ProducerIdsGranted { .. } => {}
             Fact::VoterRemoved { .. } | Fact::VoterAllowed { .. } | Fact::DirectoryMarked { .. } => {}
             Fact::Security(_) | Fact::LeaseGranted { .. } | Fact::GroupConfigured { .. } => {}
+            Fact::CompactionWatermarkRaised { .. } => {}
             Fact::TopicCreated { id, name, replicas: r, .. } => self.begin_topic(turn, *id, name, r.len()),
             Fact::PartitionsAdded { id, .. } => {
                 self.settle_partitions(turn, *id, 0..self.cluster.partition_count(*id));
@@ -191,6 +192,9 @@ impl Broker {
             self.remove_log(turn, log, "the topic has been deleted");
         }
         self.logs.counters.produced.remove(&id);
+        if let Some(active) = &mut self.cluster.active {
+            active.compactions.forget(id);
+        }
         if self.cluster.topic_configs.remove(&id).is_some() {
             self.cluster.rules_stale = true;
         }

@@ -61,7 +61,7 @@ impl Cluster {
     /// Another controller may have been elected without this one knowing it, and may have made decisions that make
     /// "there is nothing to do" untrue. Once this fact is committed, there was no other controller when the request
     /// arrived. An earlier decision that is still pending does not prove that: a majority may have had it before.
-    fn confirm_office(&self, logs: &Logs) -> Option<Fact> {
+    pub(crate) fn confirm_office(&self, logs: &Logs) -> Option<Fact> {
         let epoch = logs.partitions[&LogId::METADATA].epoch;
         let leads = self.active.is_some() && !self.is_alone();
         leads.then_some(Fact::LeaderElected { leader: self.me, epoch })

@@ -1,6 +1,7 @@
 //! The broker's part in the metadata quorum: it carries out what the quorum decides.
 
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::broker::Broker;
@@ -21,15 +22,13 @@ use crate::peer::message::PeerMessage;
 use crate::quorum::messages::{Body, Message, QuorumAnswer};
 use crate::quorum::{Config, ElectionState, Output, Quorum, QuorumTimeouts, ServingRecords, Voter, Voters};
 use crate::record::{Batch, Records};
-use crate::storage::ops::StoreOp;
+use crate::storage::ops::{StoreOp, TailKind};
 use crate::time::Instant;
 use crate::wire::error::ErrorCode;
 
 /// How long a voter that could form a cluster alone waits first. Brokers of an older cluster connect to it at least
 /// once a second.
 const LEADS_AFTER: Duration = Duration::from_millis(1_500);
-/// The most bytes of the metadata log in one answer to another node of the quorum.
-const SERVED_BYTES: usize = 1 << 20;
 
 impl Cluster {
     /// Returns whether this broker is standalone. The only voter of a cluster that others may join is not.
@@ -134,7 +133,8 @@ impl Cluster {
             assert!(matches!(logs.phase, Phase::Starting { .. }), "elected again while {:?}", logs.phase);
             let incarnation = self.draw();
             self.create_initial_users(logs, turn);
-            self.decide(logs, turn, vec![Fact::BrokerStarted { broker: self.me, incarnation }]);
+            let started = Fact::BrokerStarted { broker: self.me, incarnation };
+            self.decide(logs, turn, self.own_static_cordon().into_iter().chain([started]).collect());
             return;
         }
         let cluster_id = self.identity.cluster_id.clone();
@@ -160,6 +160,13 @@ impl Broker {
         if let Err(why) = self.cluster.check_voter_list() {
             return self.refuse(turn, why);
         }
+        if self.logs.reports.has_lost_metadata()
+            && (self.cluster.is_alone() || self.cluster.options.recover_quorum)
+        {
+            let why = "this broker has lost its metadata, and has not finished copying it. Start it with --voters and \
+                       without --recover-quorum, beside a broker that has the metadata";
+            return self.refuse(turn, why.into());
+        }
         self.cluster.find_cluster(&self.logs, turn);
         if let Err(why) = self.cluster.check_cluster_id() {
             return self.refuse(turn, why);
@@ -182,6 +189,7 @@ impl Broker {
         if let Some(newest) = self.cluster.snapshots.newest() {
             quorum.set_snapshot(newest);
         }
+        self.distrust_after_crash(turn, &mut quorum);
         self.cluster.quorum = Some(quorum);
         if !self.cluster.is_alone() {
             self.cluster.voters_changed();
@@ -192,6 +200,33 @@ impl Broker {
             self.cluster.judge_greetings(turn);
         }
         self.drive_quorum(turn, |quorum, now, log, out| quorum.tick(now, log, out));
+    }
+
+    /// Makes the quorum vote cautiously if the metadata log may have lost records.
+    fn distrust_after_crash(&self, turn: &mut Turn, quorum: &mut Quorum) {
+        if self.logs.reports.has_lost_metadata() {
+            turn.warn(
+                "this broker has lost its metadata, so it votes for no controller before it has heard from all other \
+                 voters. If one of them is gone for good, start a broker that has the metadata once with --recover-quorum",
+            );
+            quorum.know_cluster();
+            return quorum.distrust_log(None, BTreeSet::new());
+        }
+
+        // Most crashes lose nothing that was synced, so they must not stop a majority for good.
+        let patience = self.cluster.config.cluster.crash_wait;
+
+        match self.logs.truncations.of_metadata().map(|tail| tail.kind) {
+            Some(TailKind::Damaged) => quorum.distrust_log(None, BTreeSet::new()),
+            Some(_) => quorum.distrust_log(Some(patience), BTreeSet::new()),
+            None if self.logs.reports.has_crashed() => {
+                let image = self.cluster.controller.draft();
+                let gone = quorum.voters().nodes().filter(|voter| !image.is_active(*voter)).collect();
+
+                quorum.distrust_log(Some(patience), gone);
+            }
+            None => {}
+        }
     }
 
     /// Passes an event to the quorum, and carries out everything that follows from it.
@@ -255,6 +290,7 @@ impl Broker {
         }
         let waiting = self.keep_undecided(turn.now.mono);
         self.cluster.active = None;
+        self.cluster.member.controller_heard = Some(turn.now.mono);
         self.cluster.give_up_forwarded(turn);
         self.amendments.retain(|to, _| !is_forwarded(*to));
         if self.cluster.is_alone() {
@@ -321,7 +357,7 @@ impl Broker {
             // The log was trimmed in the meantime. The next fetch is answered with the snapshot.
             return;
         }
-        match log.read_for_replica(serving.from, SERVED_BYTES) {
+        match log.read_for_replica(serving.from, self.cluster.bounds.metadata_fetch_bytes) {
             ForReplica::Held(batches) => serve(turn, serving, batches),
             ForReplica::OnDisk(range) => self.coordinators.loads.read(turn, range, Purpose::Serve(serving)),
         }

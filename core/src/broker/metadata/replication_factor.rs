@@ -12,6 +12,7 @@ use crate::cluster::partition::PartitionState;
 use crate::cluster::partition_change::Target;
 use crate::cluster::topic_names;
 use crate::cluster::view::Movement;
+use crate::config::cordon::CORDONED_LOG_DIRS;
 use crate::ids::BrokerId;
 use crate::wire::error::ErrorCode;
 
@@ -20,16 +21,17 @@ pub(crate) const DEFAULT_FACTOR: &str = "default.replication.factor";
 pub(crate) const OFFSETS_FACTOR: &str = "offsets.topic.replication.factor";
 pub(crate) const SHARES_FACTOR: &str = "share.coordinator.state.topic.replication.factor";
 pub(crate) const TRANSACTIONS_FACTOR: &str = "transaction.state.log.replication.factor";
-/// The most partitions that get more replicas at once. The others follow when the new replicas of these are in sync.
-const EXTENDED_AT_ONCE: usize = 1000;
 
 impl Cluster {
     /// Returns the replication factor of a topic that is created automatically. A configured factor is kept: until
     /// enough brokers are registered, the topic is not created, and clients ask again. A factor that nobody has
     /// configured is lowered to the size of the cluster, so that small clusters work without configuration.
     pub(crate) fn factor_on_first_use(&self, config: &'static str, factor: i16) -> Result<i16, ApiError> {
-        let nodes = self.controller.draft().brokers();
-        let is_broker = |id: &BrokerId| nodes.get(id).is_none_or(|node| !node.is_controller_only());
+        let image = self.controller.draft();
+        let nodes = image.brokers();
+        let is_broker = |id: &BrokerId| {
+            !image.is_cordoned(*id) && nodes.get(id).is_none_or(|node| !node.is_controller_only())
+        };
         let registered = nodes.keys().copied().filter(is_broker).count().clamp(1, i16::MAX as usize) as i16;
         if self.is_alone() {
             // No other broker can join a standalone one.
@@ -41,9 +43,11 @@ impl Cluster {
         if wanted <= registered {
             return Ok(wanted);
         }
-        let why = format!(
-            "{config} is {wanted}, but only {registered} brokers are registered: start the other brokers"
-        );
+        let remedy = match nodes.keys().any(|id| image.is_cordoned(*id)) {
+            true => " and not cordoned: start more brokers, or remove cordoned.log.dirs",
+            false => ": start the other brokers",
+        };
+        let why = format!("{config} is {wanted}, but only {registered} brokers are registered{remedy}");
         Err((ErrorCode::LEADER_NOT_AVAILABLE, why))
     }
 
@@ -53,17 +57,19 @@ impl Cluster {
         let view = self.view();
         let Some(topic) = view.image.topic(topic) else { return (Vec::new(), false) };
         let brokers = view.image.brokers().iter().filter(|(_, r)| r.is_active() && !r.is_controller_only());
-        let mut load: BTreeMap<BrokerId, usize> = brokers.map(|(id, _)| (*id, 0)).collect();
+        let open = brokers.filter(|(id, _)| !view.image.is_cordoned(**id));
+        let mut load: BTreeMap<BrokerId, usize> = open.map(|(id, _)| (*id, 0)).collect();
         for id in topic.partitions.iter().flat_map(|state| &state.replicas) {
             load.entry(*id).and_modify(|count| *count += 1);
         }
-        let wanted = factor.min(load.len());
         let (mut facts, mut waits) = (Vec::new(), false);
         for (partition, state) in topic.partitions.iter().enumerate() {
+            let cordoned = state.replicas.iter().filter(|id| view.image.is_cordoned(**id)).count();
+            let wanted = factor.min(load.len() + cordoned);
             if state.replicas.len() >= wanted || state.leader.is_none() {
                 continue;
             }
-            if state.is_reassigning() || facts.len() >= EXTENDED_AT_ONCE {
+            if state.is_reassigning() || facts.len() >= self.bounds.extensions_at_once {
                 waits = true;
                 continue;
             }
@@ -71,6 +77,15 @@ impl Cluster {
             facts.extend(view.change((topic, partition as i32, state), target, None, Movement::default()));
         }
         (facts, waits)
+    }
+
+    /// Adds replicas to the internal topics if these decided facts may have lifted a cordon.
+    pub(crate) fn extend_after_cordon(&mut self, logs: &mut Logs, turn: &mut Turn, facts: &[Fact]) {
+        let is_cordon =
+            |fact: &Fact| matches!(fact, Fact::ConfigSet { name, .. } if name == CORDONED_LOG_DIRS);
+        if self.active.is_some() && facts.iter().any(is_cordon) {
+            self.extend_internal_topics(logs, turn);
+        }
     }
 
     /// Adds replicas to the partitions of internal topics when a new broker makes that possible, as after the first

@@ -19,6 +19,25 @@ use crate::quorum::Quorum;
 type Electorate = BTreeMap<BrokerId, DirectoryId>;
 
 impl Cluster {
+    /// Warns if a broker is configured with other voters than this one: which of them count would depend on who leads.
+    pub(crate) fn compare_voter_lists(&self, turn: &mut Turn, broker: BrokerId) {
+        let Some((_, report)) = self.active.as_ref().and_then(|active| active.reports.get(&broker)) else {
+            return;
+        };
+        let words = |ids: &mut dyn Iterator<Item = &BrokerId>| {
+            ids.map(ToString::to_string).collect::<Vec<String>>().join(",")
+        };
+        if !report.voters.iter().eq(self.config.voters.keys()) {
+            turn.warn(format!(
+                "quipu.voters (--voters) is {} at broker {broker}, but {} at broker {}: give all brokers the same \
+                 list. Until then, no other broker gets a vote",
+                words(&mut report.voters.iter()),
+                words(&mut self.config.voters.keys()),
+                self.me
+            ));
+        }
+    }
+
     /// Returns the directory for which a broker may get a vote now. `None` if it has not caught up, or while the voters
     /// may not change.
     fn may_vote(&self, broker: BrokerId) -> Option<DirectoryId> {

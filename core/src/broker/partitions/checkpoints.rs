@@ -11,10 +11,6 @@ use crate::broker::turn::Turn;
 use crate::ids::LogId;
 use crate::storage::ops::{StoreOp, Stored, TIDIED_AT_ONCE};
 
-/// The bytes appended to one broker after which the recovery point advances, whatever the time. They bound what a
-/// recovery reads.
-const MOST_BYTES: u64 = 64 << 20;
-
 /// The bytes of a log that a recovery may have to read again to rebuild its producers: as many as one read returns
 /// anyway. A producer snapshot is only written for logs to which more was appended.
 const REPLAYED_BYTES: usize = 4 << 10;
@@ -29,8 +25,8 @@ pub(crate) struct Checkpoints {
     /// The bytes appended since the last request to advance the recovery point.
     bytes: u64,
     step: Step,
-    /// True if logs that this broker follows were trimmed since the last request to advance the recovery point.
-    trimmed: bool,
+    /// True if the recovery point must advance soon, for example because logs that this broker follows were trimmed.
+    is_wanted: bool,
     /// True while a checkpoint is under way that stores the start offsets of those logs.
     keeping_starts: bool,
 }
@@ -75,7 +71,12 @@ impl Checkpoints {
 
     /// Notes that a log that this broker follows was trimmed.
     pub(crate) fn trimmed(&mut self) {
-        self.trimmed = true;
+        self.is_wanted = true;
+    }
+
+    /// Asks for the recovery point to advance at the end of this step.
+    pub(crate) fn ask_for_one(&mut self) {
+        self.is_wanted = true;
     }
 
     /// Ends the checkpoint that stores the start offsets of followed logs. If the disk was full, a later one stores
@@ -122,7 +123,7 @@ impl Logs {
 
     /// Advances the recovery point to the current end of the logs, with the producers as they were last stored.
     pub(crate) fn move_recovery_point(&mut self, turn: &mut Turn, who: Waiting) {
-        (self.tasks.checkpoints.bytes, self.tasks.checkpoints.trimmed) = (0, false);
+        (self.tasks.checkpoints.bytes, self.tasks.checkpoints.is_wanted) = (0, false);
         self.lane.store_and_wait(turn, StoreOp::Checkpoint { clean: false }, who);
     }
 
@@ -145,7 +146,7 @@ impl Logs {
     /// Only one such checkpoint is under way at a time. The next one stores what is trimmed in the meantime.
     pub(crate) fn keep_starts(&mut self, turn: &mut Turn) {
         let ready = self.is_ready();
-        if self.tasks.checkpoints.trimmed && !self.tasks.checkpoints.keeping_starts && ready {
+        if self.tasks.checkpoints.is_wanted && !self.tasks.checkpoints.keeping_starts && ready {
             self.tasks.checkpoints.keeping_starts = true;
             self.move_recovery_point(turn, Waiting::Starts);
         }
@@ -174,7 +175,7 @@ impl Cluster {
     /// Begins a checkpoint early if much was appended. While a checkpoint that has many logs to handle is under way,
     /// only the recovery point advances.
     pub(crate) fn checkpoint_when_much(&mut self, logs: &mut Logs, turn: &mut Turn) {
-        if logs.tasks.checkpoints.bytes < MOST_BYTES || !logs.is_ready() {
+        if logs.tasks.checkpoints.bytes < self.bounds.checkpoint_bytes as u64 || !logs.is_ready() {
             return;
         }
         match logs.tasks.checkpoints.step {

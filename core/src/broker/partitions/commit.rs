@@ -6,6 +6,7 @@ use crate::broker::cluster::Cluster;
 use crate::broker::coordinators::taken_back;
 use crate::broker::door::{Effect, Note};
 use crate::broker::logs::Logs;
+use crate::broker::partitions::failing_logs::Access;
 use crate::broker::partitions::lane::{Append, Waiting};
 use crate::broker::start::Phase;
 use crate::broker::turn::Turn;
@@ -183,6 +184,7 @@ impl Broker {
         let current = self.logs.partitions.get_mut(&append.log).filter(|p| p.log.cuts() == append.cuts);
         let Some(partition) = current else { return };
         partition.log.flushed_to(append.end);
+        self.logs.failing.end(append.log, Access::Write);
         match &partition.role {
             // The quorum determines what is committed in the metadata log.
             _ if append.log == LogId::METADATA => {
@@ -197,6 +199,7 @@ impl Broker {
             Role::Follows(following) => {
                 self.replication.followed_changed(following.leader(), append.log);
                 self.logs.follow_marks(turn, append.log);
+                self.logs.finish_copy(turn, append.log);
             }
             Role::Idle => {}
         }
@@ -232,6 +235,8 @@ impl Broker {
             }
             Waiting::Snapshot => self.snapshot_stored(turn, metadata),
             Waiting::Replaced => self.logs.segment_placed(turn),
+            Waiting::CompactionSaved => self.logs.compaction_saved(turn, kept),
+            Waiting::CopyFinished(log) => self.copy_finished(turn, log, kept),
             Waiting::Directory => self.cluster.directory_changed(turn),
             Waiting::Stop => turn.out.push(Effect::Stopped),
         }

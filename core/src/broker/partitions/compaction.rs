@@ -3,27 +3,31 @@
 //!
 //! ```text
 //! timer ──► dirtiest log ──► Effect::Clean(order) ──► Input::Cleaned: more ─────► after a pause: next step
-//!                                                     a new segment ──► StoreOp::Replace ──► next step
-//!                                                     done ──► StoreOp::Compacted, and a checkpoint
+//!                                                     a new segment ──► StoreOp::Replace ──► checkpoint ──► next step
+//!                                                     done ──► StoreOp::Compacted ──► checkpoint
 //! ```
 //!
-//! Every replica compacts its own log, at its own time.
+//! Every replica compacts its own log, at its own time. A replaced segment stays on disk until a checkpoint, so the
+//! cleaner waits for one whenever it has written half a segment or more.
 
 use crate::broker::Broker;
 use crate::broker::cluster::Cluster;
 use crate::broker::door::Effect;
 use crate::broker::logs::{Logs, Replica};
-use crate::broker::partitions::compaction_state::Current;
+use crate::broker::partitions::compaction_state::{Current, Stage};
 use crate::broker::partitions::lane::Waiting;
 use crate::broker::turn::Turn;
 use crate::cluster::features::FeatureLevel;
-use crate::ids::LogId;
+use crate::ids::{LogId, Offset};
 use crate::log::compaction::CompactionRules;
 use crate::storage::compaction::progress::{CleanerError, CleanerOrder, Compaction, Progress, Summary};
 use crate::storage::ops::{CleanedSegment, StoreOp, Stored};
 
 /// How many rounds of the cleaner a log is left out after it could not be compacted.
 const ROUNDS_LEFT_OUT: u32 = 20;
+
+/// The delay before a checkpoint that found the disk full is retried, in milliseconds.
+const CHECKPOINT_RETRY_MS: i64 = 1_000;
 
 impl Cluster {
     /// Returns whether every broker of the cluster can read logs with gaps, as compaction leaves them.
@@ -51,7 +55,7 @@ impl Logs {
             min_lag_ms: config.min_compaction_lag_ms,
             max_lag_ms: config.max_compaction_lag_ms,
         };
-        let is_usable = |partition: &&Replica| partition.offline.is_none();
+        let is_usable = |partition: &&Replica| partition.offline.is_none() && partition.copy.is_none();
         let Some(partition) = self.partitions.get(&log).filter(is_usable) else { return };
         let Some(found) = partition.log.cleanable(&rules, turn.now.wall) else { return };
         if self.compactions.best.is_none_or(|(_, best)| found.dirty_ratio > best.dirty_ratio) {
@@ -67,7 +71,15 @@ impl Logs {
         let is_idle = self.compactions.current.is_none();
         let Some(partition) = self.partitions.get(&log).filter(|_| allowed && is_idle) else { return };
         let config = cluster.topic_config(log.topic);
-        self.compactions.current = Some(Current { log, resumes: None });
+
+        self.compactions.current = Some(Current {
+            log,
+            stage: Stage::Cleaning,
+            resumes: None,
+            unsaved_bytes: 0,
+            unsaved_limit_bytes: u64::from(config.segment_bytes) / 2,
+            is_void: false,
+        });
         turn.out.push(Effect::Clean(CleanerOrder::Begin(Box::new(Compaction {
             log,
             from: part.from,
@@ -75,26 +87,49 @@ impl Logs {
             producers: partition.log.producers().clone(),
             now: turn.now.wall,
             delete_retention_ms: config.delete_retention_ms,
+            removable_below: cluster.removable_below(log),
             segment_bytes: u64::from(config.segment_bytes),
             keys_bytes: cluster.config.cleaner.keys_bytes,
             step_bytes: cluster.config.cleaner.step_bytes,
+            reserve_bytes: cluster.config.disk_reserve_bytes,
         }))));
     }
 
-    /// Lets the cleaner continue if its pause is over.
+    /// Continues the compaction if its pause is over.
     pub(crate) fn resume_compaction(&mut self, turn: &mut Turn) {
-        if let Some(current) = &mut self.compactions.current
-            && current.resumes.take_if(|at| *at <= turn.now.mono).is_some()
-            && self.is_ready()
-        {
-            turn.out.push(Effect::Clean(CleanerOrder::Continue));
+        let Some(current) = &mut self.compactions.current else { return };
+        if current.resumes.take_if(|at| *at <= turn.now.mono).is_some() {
+            let stage = current.stage;
+            self.enter_stage(turn, stage);
+        }
+    }
+
+    /// Begins the next stage of the compaction under way, or repeats one.
+    fn enter_stage(&mut self, turn: &mut Turn, stage: Stage) {
+        let is_ready = self.is_ready();
+        let Some(current) = self.compactions.current.as_mut().filter(|_| is_ready) else { return };
+        current.stage = stage;
+
+        match stage {
+            Stage::Cleaning => turn.out.push(Effect::Clean(CleanerOrder::Continue)),
+            Stage::Placing => {}
+            Stage::Freeing | Stage::Ending(_) => {
+                let logs = Some(current.log).filter(|log| self.partitions.contains_key(log));
+                self.lane.store(turn, StoreOp::Tidy { logs: logs.into_iter().collect() });
+                self.move_recovery_point(turn, Waiting::CompactionSaved);
+            }
         }
     }
 
     /// Notes the segments that a round of disk operations has replaced.
     pub(crate) fn segments_replaced(&mut self, stored: &Stored) {
+        let Some(current) = &mut self.compactions.current else { return };
+
         for (log, new) in &stored.replaced {
-            if let Some(partition) = self.partitions.get_mut(log) {
+            current.stage = Stage::Cleaning;
+            current.unsaved_bytes += new.span.bytes;
+
+            if let Some(partition) = self.partitions.get_mut(log).filter(|_| !current.is_void) {
                 partition.log.replaced(new, &mut self.tails);
             }
         }
@@ -102,48 +137,79 @@ impl Logs {
 
     /// Continues after a new segment was put in its place, or discarded because the log has changed.
     pub(crate) fn segment_placed(&mut self, turn: &mut Turn) {
-        if self.compactions.current.is_some() && self.is_ready() {
-            turn.out.push(Effect::Clean(CleanerOrder::Continue));
+        let Some(current) = self.compactions.current else { return };
+
+        // The old segments may have values that later tombstones delete. If the compaction went on, it would count
+        // these tombstones as applied, and a later one would remove them.
+        let is_discarded = current.stage == Stage::Placing;
+        let next = if is_discarded {
+            Stage::Ending(None)
+        } else if current.unsaved_bytes >= current.unsaved_limit_bytes {
+            Stage::Freeing
+        } else {
+            Stage::Cleaning
+        };
+        self.enter_stage(turn, next);
+    }
+
+    /// Continues after a checkpoint that the compaction has waited for. `is_saved` is false if the disk was full.
+    pub(crate) fn compaction_saved(&mut self, turn: &mut Turn, is_saved: bool) {
+        let Some(current) = &mut self.compactions.current else { return };
+        if !is_saved {
+            current.resumes = Some(turn.now.mono.after_ms(CHECKPOINT_RETRY_MS));
+            return;
+        }
+
+        current.unsaved_bytes = 0;
+        let current = *current;
+        match current.stage {
+            Stage::Ending(compacted_to) => self.end_compaction(turn, current, compacted_to),
+            Stage::Cleaning | Stage::Placing | Stage::Freeing => self.enter_stage(turn, Stage::Cleaning),
         }
     }
 
     /// Puts a new segment in its place.
     fn place_segment(&mut self, turn: &mut Turn, log: LogId, with: CleanedSegment) {
+        self.enter_stage(turn, Stage::Placing);
+
         if self.partitions.contains_key(&log) {
             self.lane.store_and_wait(turn, StoreOp::Replace { log, with }, Waiting::Replaced);
         } else {
-            // The cleaner finds out that the log was removed, and gives up.
             self.segment_placed(turn);
         }
     }
 
-    fn compaction_done(&mut self, turn: &mut Turn, log: LogId, done: Summary) {
-        // The log may have restarted at a lower offset meanwhile.
-        let partition = self.partitions.get_mut(&log).filter(|partition| partition.log.high() >= done.to);
-        if let Some(partition) = partition {
-            let name = format!("{}-{}", partition.topic, log.partition);
-            partition.log.compacted(done.to);
-            turn.info(format!(
-                "{name}: compacted to offset {}: {} bytes became {}",
-                done.to, done.bytes_before, done.bytes_after
+    /// Notes that a log is compacted. Returns the offset up to which it is, unless the log is gone.
+    fn compaction_done(&mut self, turn: &mut Turn, current: Current, done: Summary) -> Option<Offset> {
+        let log = current.log;
+        let partition = self.partitions.get_mut(&log).filter(|_| !current.is_void)?;
+        partition.log.compacted(done.to);
+
+        let name = format!("{}-{}", partition.topic, log.partition);
+        turn.info(format!(
+            "{name}: compacted to offset {}: {} bytes became {}",
+            done.to, done.bytes_before, done.bytes_after
+        ));
+        if done.keyless > 0 {
+            turn.warn(format!(
+                "{name}: compaction has removed {} records without a key, which were written before \
+                 cleanup.policy was compact",
+                done.keyless
             ));
-            if done.keyless > 0 {
-                turn.warn(format!(
-                    "{name}: compaction has removed {} records without a key, which were written before \
-                     cleanup.policy was compact",
-                    done.keyless
-                ));
-            }
-            self.lane.store(turn, StoreOp::Compacted { log, to: done.to });
-            self.lane.store(turn, StoreOp::Tidy { logs: vec![log] });
-            // The old segments are removed only after a recovery point names the new ones.
-            self.move_recovery_point(turn, Waiting::Nothing);
         }
-        self.end_compaction(turn);
+
+        self.lane.store(turn, StoreOp::Compacted { log, to: done.to });
+        Some(done.to)
     }
 
     /// Ends the compaction under way, and looks for another log at once.
-    fn end_compaction(&mut self, turn: &mut Turn) {
+    fn end_compaction(&mut self, turn: &mut Turn, current: Current, compacted_to: Option<Offset>) {
+        if let Some(to) = compacted_to.filter(|_| !current.is_void)
+            && let Some(partition) = self.partitions.get_mut(&current.log)
+        {
+            partition.log.compaction_kept(to);
+        }
+
         self.compactions.current = None;
         self.tasks.compact_soon(turn.now.mono);
     }
@@ -153,23 +219,32 @@ impl Broker {
     /// Handles the result of a step of the cleaner.
     pub(crate) fn cleaned(&mut self, turn: &mut Turn, result: Result<Progress, CleanerError>) {
         let Some(current) = self.logs.compactions.current.filter(|_| self.logs.is_ready()) else { return };
+        if let Err(CleanerError::Damaged(why)) = &result {
+            self.logs.log_damaged(&mut self.cluster, turn, current.log, why);
+        }
+
         match result {
             Ok(Progress::More { bytes }) => {
                 let pause_ms = self.cluster.config.cleaner.pause_ms(bytes);
                 let resumes = Some(turn.now.mono.after_ms(pause_ms)).filter(|_| pause_ms > 0);
                 self.logs.compactions.current = Some(Current { resumes, ..current });
                 if resumes.is_none() {
-                    turn.out.push(Effect::Clean(CleanerOrder::Continue));
+                    self.logs.enter_stage(turn, Stage::Cleaning);
                 }
             }
             Ok(Progress::Cleaned { segment, .. }) => self.logs.place_segment(turn, current.log, segment),
-            Ok(Progress::Done(done)) => self.logs.compaction_done(turn, current.log, done),
-            Err(CleanerError::Changed) => self.logs.end_compaction(turn),
-            Err(CleanerError::Failed(why)) => {
+            Ok(Progress::Done(done)) => {
+                let compacted_to = self.logs.compaction_done(turn, current, done);
+                self.logs.enter_stage(turn, Stage::Ending(compacted_to));
+            }
+            Err(CleanerError::Changed) => self.logs.enter_stage(turn, Stage::Ending(None)),
+            Err(CleanerError::Failed(why) | CleanerError::Damaged(why)) => {
                 let name = self.logs.partitions.get(&current.log).map_or("", |partition| &partition.topic);
                 turn.warn(format!("{name}-{} is not compacted: {why}", current.log.partition));
                 self.logs.compactions.left_out.insert(current.log, ROUNDS_LEFT_OUT);
-                self.logs.end_compaction(turn);
+
+                // The checkpoint also tells the broker of the space that the cleaner has given back.
+                self.logs.enter_stage(turn, Stage::Ending(None));
             }
             Err(CleanerError::Dead(why)) => self.disk_died(turn, why),
         }

@@ -2,11 +2,14 @@
 //! again.
 //!
 //! ```text
-//! leads, and a record cannot be read ──► asks the active controller, serves the rest ──► another of the ISR leads
-//! the log is offline ──────────────────► asks, or its restart removes it from the ISR ──┴─► log removed and copied
+//! a read or the cleaner meets damage ──► asks the controller, serves the rest ──► copied anew, and kept until then
+//! the log is offline ──────────────────► asks, or its restart removes it from the ISR ──► set aside and copied
 //! ```
 //!
-//! The log may be removed once this broker is neither in the ISR nor in the ELR of the committed metadata, in a leader
+//! A leader that is alone in the ISR waits for a follower to catch up. If the damage keeps an eligible follower from that,
+//! the leader goes offline, and that follower is elected: it has all committed records.
+//!
+//! The log may be replaced once this broker is neither in the ISR nor in the ELR of the committed metadata, in a leader
 //! epoch in which no leader knows what the log contains. The leader of that epoch has all committed records, and cannot
 //! take this broker for in sync before it has all of them again.
 
@@ -16,47 +19,49 @@ use crate::broker::cluster::Cluster;
 use crate::broker::logs::Logs;
 use crate::broker::turn::Turn;
 use crate::broker::{Broker, Replica};
+use crate::cluster::features::FeatureLevel;
 use crate::cluster::partition::PartitionState;
 use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset};
 use crate::peer::message::ToController;
+use crate::record::Batch;
 use crate::replica::Role;
+use crate::storage::ops::{LogFailure, StoreOp};
 
-/// The most partitions in one message to the controller. The others follow with the next one.
-const AT_ONCE: usize = 1000;
-
-/// The damaged logs on this broker, each with the newest leader epoch in which a leader may know what the log contains.
-/// The second map has the damage that no other replica can repair: a description, and an offset that it lies below.
+/// The damaged logs on this broker.
 #[derive(Debug, Default)]
-pub(crate) struct DamagedLogs(BTreeMap<LogId, LeaderEpoch>, BTreeMap<LogId, (String, Offset)>);
+pub(crate) struct DamagedLogs {
+    /// The logs that another replica can repair, each with the newest leader epoch in which a leader may know what the log
+    /// contains.
+    heard_in: BTreeMap<LogId, LeaderEpoch>,
+    /// The damage that no other replica can repair: a description, and an offset that it lies below.
+    beyond_repair: BTreeMap<LogId, (String, Offset)>,
+}
 
 impl DamagedLogs {
     /// Adds a damaged log. Leaders up to the epoch `heard_in` may know how far it goes.
     pub(crate) fn note(&mut self, log: LogId, heard_in: LeaderEpoch) {
-        self.0.insert(log, heard_in);
-    }
-
-    /// Adds a damaged log that only a person may give up: it has records that the metadata knows nothing about.
-    pub(crate) fn note_doubtful(&mut self, log: LogId) {
-        self.0.insert(log, LeaderEpoch(i32::MAX));
+        self.heard_in.insert(log, heard_in);
     }
 
     /// Notes that this broker follows the partition in this epoch, so that the leader may learn what the log contains.
     pub(crate) fn followed(&mut self, log: LogId, epoch: LeaderEpoch) {
-        self.0.entry(log).and_modify(|heard_in| *heard_in = epoch.max(*heard_in));
+        self.heard_in.entry(log).and_modify(|heard_in| *heard_in = epoch.max(*heard_in));
     }
 
     /// Forgets a removed log.
     pub(crate) fn forget(&mut self, log: LogId) {
-        self.0.remove(&log);
-        self.1.remove(&log);
+        self.heard_in.remove(&log);
+        self.beyond_repair.remove(&log);
     }
 
-    /// Returns whether the log may be removed: `me` is neither in the ISR nor in the ELR, and the leader does not know
+    /// Returns whether the log may be replaced: `me` is neither in the ISR nor in the ELR, and the leader does not know
     /// what the log contains.
-    fn may_go(&self, log: LogId, state: &PartitionState, me: BrokerId) -> bool {
+    pub(super) fn may_go(&self, log: LogId, state: &PartitionState, me: BrokerId) -> bool {
         let by_another = state.leader.is_some_and(|leader| leader != me);
         let counts = state.isr.contains(&me) || state.elr.contains(&me);
-        by_another && !counts && self.0.get(&log).is_some_and(|heard_in| state.leader_epoch > *heard_in)
+        by_another
+            && !counts
+            && self.heard_in.get(&log).is_some_and(|heard_in| state.leader_epoch > *heard_in)
     }
 }
 
@@ -65,22 +70,26 @@ impl Logs {
     /// with unreadable records.
     pub(crate) fn damaged_partitions(&self) -> impl Iterator<Item = String> {
         let is_damaged = |log: &LogId, partition: &Replica| {
-            let below = self.damaged.1.get(log);
+            let below = self.damaged.beyond_repair.get(log);
             partition.offline.is_some()
-                || self.damaged.0.contains_key(log)
+                || self.damaged.heard_in.contains_key(log)
                 || below.is_some_and(|(_, end)| partition.log.start() < *end)
         };
         let damaged = self.partitions.iter().filter(move |(log, partition)| is_damaged(log, partition));
         damaged.map(|(log, partition)| format!("{}-{}", partition.topic, log.partition))
     }
 
-    /// Handles damage in a log that this broker leads. Reads of the damaged records fail; the rest is served until
-    /// another replica leads.
+    /// Handles damage in a log that is in use. Reads of the damaged records fail; the rest is served until the log is
+    /// replaced.
     pub(crate) fn log_damaged(&mut self, cluster: &mut Cluster, turn: &mut Turn, log: LogId, why: &str) {
         let Some(partition) = self.partitions.get(&log) else { return };
-        let Role::Leads(leading) = &partition.role else { return };
-        if !leading.is_shared() {
-            let known = self.damaged.1.insert(log, (why.to_string(), partition.log.end()));
+        let is_shared = match &partition.role {
+            Role::Leads(leading) => leading.is_shared(),
+            Role::Follows(_) => true,
+            Role::Idle => return,
+        };
+        if !is_shared {
+            let known = self.damaged.beyond_repair.insert(log, (why.to_string(), partition.log.end()));
             if known.is_some_and(|(known, _)| known == why) {
                 // Every read finds the same damage again.
                 return;
@@ -91,12 +100,12 @@ impl Logs {
                 partition.topic, log.partition
             ));
         }
-        if self.damaged.0.contains_key(&log) {
+        if self.damaged.heard_in.contains_key(&log) {
             return;
         }
         turn.warn(format!(
-            "{}-{} is damaged on this broker: {why}. As soon as another replica is in sync, it becomes the leader, \
-             and this broker copies its log",
+            "{}-{} is damaged on this broker: {why}. As soon as another replica is in sync, this broker copies the \
+             log from there",
             partition.topic, log.partition
         ));
         self.damaged.note(log, partition.epoch);
@@ -108,13 +117,16 @@ impl Cluster {
     /// Asks the active controller to replace this broker where its log is damaged. This is repeated with each heartbeat
     /// until it is done.
     pub(crate) fn ask_to_be_replaced(&mut self, logs: &Logs, turn: &mut Turn) {
-        let counts = |state: &&PartitionState| {
-            state.replicas.len() > 1 && (state.leader == Some(self.me) || state.elr.contains(&self.me))
+        let request = |log: &LogId| {
+            let state = self.image().partition(*log).filter(|state| state.replicas.len() > 1)?;
+            let is_offline = logs.partitions.get(log).is_some_and(|partition| partition.offline.is_some());
+
+            // The only in-sync replica may have records that the others can still copy.
+            (is_offline || state.isr != [self.me]).then_some((*log, state.leader_epoch))
         };
-        let image = self.image();
-        let needed =
-            logs.damaged.0.keys().filter_map(|log| Some((*log, image.partition(*log).filter(counts)?)));
-        let needed: Vec<_> = needed.map(|(log, state)| (log, state.leader_epoch)).take(AT_ONCE).collect();
+
+        let needed: Vec<_> =
+            logs.damaged.heard_in.keys().filter_map(request).take(self.bounds.damaged_at_once).collect();
         if !needed.is_empty() {
             self.tell_controller(turn, ToController::Damaged(self.member.run, needed));
         }
@@ -122,17 +134,66 @@ impl Cluster {
 }
 
 impl Broker {
-    /// Removes a damaged log that is no longer needed, and creates it again as the follower of a leader that has it
-    /// intact. Returns whether it did.
+    /// Handles damage that keeps a follower from catching up. If this broker is alone in the ISR and the follower is
+    /// eligible, neither would ever commit a record again.
+    pub(crate) fn follower_blocked(&mut self, turn: &mut Turn, log: LogId, follower: BrokerId) {
+        let Some(state) = self.cluster.image().partition(log) else { return };
+        let Some(partition) = self.logs.partitions.get(&log) else { return };
+        let Role::Leads(leading) = &partition.role else { return };
+
+        // A crash may have cost the follower records that only this log has, behind the damage.
+        let has_committed =
+            leading.progress().any(|(id, at)| id == follower && at.records().at() >= partition.log.high());
+        let can_lead = state.isr == [self.cluster.me] && state.elr.contains(&follower) && has_committed;
+        if !can_lead || self.cluster.image().level() < FeatureLevel::COMPARED_LOGS {
+            return;
+        }
+
+        let message =
+            format!("its damage keeps broker {follower} from catching up, which becomes the leader");
+        self.take_offline(turn, &LogFailure { log, full: false, message });
+    }
+
+    /// Corrects the leader epochs of batches that were read for a follower. No checksum covers them, and the follower
+    /// would refuse such a batch for ever.
+    pub(crate) fn correct_epochs(&mut self, turn: &mut Turn, log: LogId, batches: &mut [Batch]) {
+        let Some(partition) = self.logs.partitions.get(&log) else { return };
+        let epochs = partition.log.epochs();
+        let mut damage = None;
+
+        for batch in batches {
+            let header = *batch.header();
+            let (first, last) = (epochs.of(header.base_offset), epochs.of(header.last_offset()));
+            let Some((first, last)) = first.zip(last) else { continue };
+
+            if !(first..=last).contains(&header.leader_epoch) {
+                let (at, has) = (header.base_offset, header.leader_epoch);
+                damage = Some(format!("the batch at offset {at} has leader epoch {has} instead of {last}"));
+                batch.stamp(at, last);
+            }
+        }
+
+        if let Some(why) = damage {
+            self.logs.log_damaged(&mut self.cluster, turn, log, &why);
+        }
+    }
+
+    /// Sets an offline log aside that is no longer needed, and creates it again as a follower. Returns whether it did.
+    /// The files are kept, because they may have the only copy of records that the leader cannot read or has never had.
     pub(crate) fn may_copy_again(&mut self, turn: &mut Turn, log: LogId, state: &PartitionState) -> bool {
-        if !self.logs.damaged.may_go(log, state, self.cluster.me) {
+        let is_offline = self.logs.partitions.get(&log).is_some_and(|partition| partition.offline.is_some());
+        if !is_offline || !self.logs.damaged.may_go(log, state, self.cluster.me) {
             return false;
         }
+
         self.give_up_role(turn, log);
-        let Some(topic) = self.remove_log(turn, log, "its log here is damaged") else { return false };
+        let Some(topic) = self.close_log(turn, log, "its log here is damaged") else { return false };
+        self.logs.lane.store(turn, StoreOp::SetAside { log });
+
         let leader = state.leader.map_or(-1, |leader| leader.0);
-        turn.info(format!(
-            "{topic}-{}: the damaged log is deleted and copied again from broker {leader}, which has all records",
+        turn.warn(format!(
+            "{topic}-{}: the damaged log is copied again from broker {leader}. Its files are kept in a directory whose \
+             name ends with .aside: delete that once this broker is in sync",
             log.partition
         ));
         self.make_log(turn, log, topic);

@@ -2,9 +2,9 @@
 //! broker.
 
 use crate::broker::Broker;
-use crate::broker::cluster::Cluster;
 use crate::broker::coordinators::state_topics::StateTopic;
 use crate::broker::logs::Logs;
+use crate::broker::partitions::failing_logs::Access;
 use crate::broker::start::Phase;
 use crate::broker::turn::Turn;
 use crate::broker::waiting::DelayedRequests;
@@ -14,42 +14,6 @@ use crate::ids::{LogId, Offset};
 use crate::replica::{Partition, Role};
 use crate::storage::ops::LogFailure;
 use crate::wire::error::ErrorCode;
-
-/// The space on the volume of the logs, as last reported.
-#[derive(Debug)]
-pub(crate) struct DiskSpace {
-    pub(crate) free: u64,
-    pub(crate) total: u64,
-    was_low: bool,
-}
-
-impl DiskSpace {
-    /// Returns the space that a start has found.
-    pub(crate) fn new((free, total): (u64, u64)) -> DiskSpace {
-        DiskSpace { free, total, was_low: false }
-    }
-}
-
-impl Logs {
-    pub(crate) fn watch_space(&mut self, cluster: &Cluster, turn: &mut Turn) {
-        let low = self.disk_is_low(cluster);
-        if low && !self.space.was_low {
-            turn.warn(format!(
-                "the disk is nearly full: {} bytes are free, {} are kept in reserve (quipu.disk.reserve.bytes). \
-                 Produce requests are refused until there is space; clients can still read and delete",
-                self.space.free, cluster.config.disk_reserve_bytes
-            ));
-        } else if self.space.was_low && !low {
-            turn.info(format!("there is space on the disk again: {} bytes are free", self.space.free));
-        }
-        self.space.was_low = low;
-    }
-
-    /// Returns whether less space is free than the reserve.
-    pub(crate) fn disk_is_low(&self, cluster: &Cluster) -> bool {
-        self.space.free < cluster.config.disk_reserve_bytes
-    }
-}
 
 impl DelayedRequests {
     /// Refuses the requests that waited for records that were not stored.
@@ -63,6 +27,7 @@ impl DelayedRequests {
 impl Broker {
     /// Truncates a log to its durable end after an append found the disk full, and refuses the requests that waited.
     pub(crate) fn undo_failed_appends(&mut self, turn: &mut Turn, failure: &LogFailure) {
+        self.logs.access_failed(&self.cluster, turn, failure.log, Access::Write, &failure.message);
         if failure.log == LogId::METADATA && !self.cluster.is_alone() {
             // Others may have fetched the records that are truncated now, so this broker must not lead in this epoch
             // any more.

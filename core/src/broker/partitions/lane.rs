@@ -59,6 +59,10 @@ pub(crate) enum Waiting {
     Directory,
     /// The compaction that has written the segment.
     Replaced,
+    /// The compaction whose new segments the checkpoint stores.
+    CompactionSaved,
+    /// A follower that has copied this log anew, and may then join the ISR.
+    CopyFinished(LogId),
 }
 
 impl Lane {

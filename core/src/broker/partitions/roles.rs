@@ -112,6 +112,8 @@ impl Broker {
         if self.may_copy_again(turn, log, state) {
             return;
         }
+        self.logs.note_for_elections(&mut self.cluster, turn, log, state);
+
         let Some(partition) = self.logs.partitions.get_mut(&log) else { return };
         if partition.epoch >= state.leader_epoch {
             if let Role::Leads(leading) = &mut partition.role {
@@ -132,8 +134,14 @@ impl Broker {
         self.give_up_role(turn, log);
         match state.leader {
             None => {}
-            Some(leader) if leader == self.cluster.me => self.lead_partition(turn, log, state),
-            Some(leader) => self.follow_partition(log, leader, state.leader_epoch),
+            Some(leader) if leader == self.cluster.me => {
+                self.logs.prepare_to_lead(turn, log);
+                self.lead_partition(turn, log, state);
+            }
+            Some(leader) => {
+                self.logs.prepare_to_follow(&self.cluster, turn, log, state);
+                self.follow_partition(log, leader, state.leader_epoch);
+            }
         }
     }
 
@@ -148,6 +156,7 @@ impl Broker {
             return;
         }
         self.shares.log_changed(log);
+        self.logs.failing.leadership_ended(log);
         let shard_of = StateTopic::named(&partition.topic);
         let (waiting, parked) = who_waits(partition, (turn.now.mono, &mut self.logs.gaps));
         for part in waiting {
@@ -175,15 +184,16 @@ impl Broker {
         if newest > state.leader_epoch || newest == state.leader_epoch && state.replicas.len() > 1 {
             let why = format!(
                 "its log has records of leader epoch {newest}, but the partition is only in epoch {}: a disk has \
-                 lost metadata, or the log is damaged. The log was not truncated. Stop this broker and empty its \
-                 data directory: it then copies all data from the others",
+                 lost metadata, or the log is damaged. The log was not truncated. It is set aside and copied again as \
+                 soon as another replica leads",
                 state.leader_epoch
             );
             self.partition_lost(turn, log, why, Note::Warn);
-            self.logs.damaged.note_doubtful(log);
+            self.logs.damaged.note(log, state.leader_epoch);
             return self.cluster.member.beat_at(turn.now.mono);
         }
         partition.role = Role::Leads(Leading::new(turn.now.mono, &given, &partition.log));
+        self.logs.truncations.leads(log, partition.log.end());
         let is_shard = StateTopic::named(&partition.topic).is_some();
         self.logs.touched.insert(log);
         self.logs.news.push(log);
@@ -202,8 +212,18 @@ impl Broker {
     }
 
     /// Removes a partition and its files, and refuses the requests that wait for it with the reason `why`.
-    pub(crate) fn remove_log(&mut self, turn: &mut Turn, log: LogId, why: &str) -> Option<String> {
+    pub(crate) fn remove_log(&mut self, turn: &mut Turn, log: LogId, why: &str) {
+        if self.close_log(turn, log, why).is_some() {
+            self.logs.lane.store(turn, StoreOp::Remove { log });
+        }
+    }
+
+    /// Does the same, but leaves the files to the caller. Returns the partition's topic.
+    pub(super) fn close_log(&mut self, turn: &mut Turn, log: LogId, why: &str) -> Option<String> {
         self.logs.damaged.forget(log);
+        self.logs.reports.forget(log);
+        self.logs.truncations.forget(log);
+        self.logs.failing.leadership_ended(log);
         self.logs.compactions.forget(log);
         self.shares.log_changed(log);
         let mut partition = self.logs.partitions.remove(&log)?;
@@ -216,7 +236,6 @@ impl Broker {
         self.logs.tasks.checkpoints.forget(log);
         // The partition may come back to this broker before the disk has done what is on its way.
         self.logs.lane.forget(log);
-        self.logs.lane.store(turn, crate::storage::ops::StoreOp::Remove { log });
         for part in waiting {
             self.waiting.part_failed(&mut self.logs, turn, part, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, why);
         }

@@ -41,6 +41,10 @@ impl Logs {
     /// copy, a standalone broker elects itself in the same epochs again, so only what the start has found counts.
     fn has_metadata(&self, cluster: &Cluster, (end, epoch): (Offset, LeaderEpoch)) -> bool {
         let log = &self.partitions[&LogId::METADATA].log;
+        // A directory without its metadata may even be that of another cluster.
+        if self.reports.has_lost_metadata() {
+            return false;
+        }
         if cluster.is_alone() && end > cluster.metadata_found {
             return false;
         }

@@ -14,7 +14,7 @@ use crate::record::Batch;
 use crate::replica::Role;
 use crate::replica::divergence::Tip;
 use crate::replica::follower::FollowerStep;
-use crate::replica::messages::{News, PartitionAnswer, ReplicaAnswer};
+use crate::replica::messages::{News, PartitionAnswer, Position, ReplicaAnswer, ReplicaRefusal};
 use crate::storage::ops::StoreOp;
 
 impl Logs {
@@ -51,6 +51,7 @@ impl Logs {
             partition.topic, log.partition
         ));
         let cuts = partition.log.cuts();
+        self.compactions.forget(log);
         self.lane.append(turn, StoreOp::Restart { log, at, epoch: None }, at, cuts);
     }
 
@@ -74,7 +75,7 @@ impl Logs {
         }
     }
 
-    fn take_batches(&mut self, cluster: &Cluster, turn: &mut Turn, log: LogId, batches: &[Batch]) {
+    pub(super) fn take_batches(&mut self, cluster: &Cluster, turn: &mut Turn, log: LogId, batches: &[Batch]) {
         for batch in batches {
             if let Err(why) = self.append_as_is(cluster, turn, log, batch) {
                 return turn.warn(format!("ignored records from the leader of {log:?}: {why}"));
@@ -103,9 +104,17 @@ impl Broker {
             if throttled && let News::Records { records, .. } = &news {
                 self.replication.throttle.took(now, log, records.batches.iter().map(Batch::size).sum());
             }
+            let high = match &news {
+                News::Records { high, .. } if epoch == following.epoch() => Some(*high),
+                _ => None,
+            };
+
             let answer = PartitionAnswer { epoch, news: news.map(|carried| carried.batches) };
             for step in following.answered(answer, &partition.log) {
                 self.follow_step(turn, log, step);
+            }
+            if let Some(high) = high {
+                self.logs.copy_fetched(&self.cluster, turn, log, high);
             }
         }
     }
@@ -115,7 +124,8 @@ impl Broker {
             FollowerStep::Take(batches) => self.logs.take_batches(&self.cluster, turn, log, &batches),
             FollowerStep::Cut(to) => self.logs.cut_follower(turn, log, to),
             FollowerStep::Restart(at) => {
-                self.logs.restart_follower(turn, log, at, "its leader has deleted the older records")
+                self.logs.restart_follower(turn, log, at, "its leader has deleted the older records");
+                self.logs.begin_as_compacted(&self.cluster, turn, log);
             }
             FollowerStep::Commit(high) => {
                 if let Some(partition) = self.logs.partitions.get_mut(&log) {
@@ -132,6 +142,7 @@ impl Broker {
             FollowerStep::Lost { anew, .. } if self.logs.is_lost_by_election(&self.cluster, log) => {
                 let why = "its leader was elected without all committed records (unclean leader election)";
                 self.logs.restart_follower(turn, log, anew, why);
+                self.logs.begin_as_compacted(&self.cluster, turn, log);
             }
             FollowerStep::Lost { to, high, .. } => {
                 let why = format!(
@@ -140,6 +151,7 @@ impl Broker {
                 );
                 self.partition_lost(turn, log, why, Note::LeaderLacksCommitted);
             }
+            FollowerStep::Wait(ReplicaRefusal::Offline) => self.read_old_records(turn, log),
             // The leader answers again once that changes.
             FollowerStep::Wait(_) => {}
         }
@@ -180,6 +192,10 @@ impl Broker {
                     {
                         None
                     }
+                    // A crash would remove the copy, so the leader must not count on any of it.
+                    Role::Follows(following) if partition.copy.is_some() => {
+                        Some(Position { flushed: Offset(0), ..following.ask(&partition.log) })
+                    }
                     Role::Follows(following) => Some(following.ask(&partition.log)),
                     Role::Leads(_) | Role::Idle => None,
                 }
@@ -189,7 +205,7 @@ impl Broker {
                 fetch
             });
             let flushed = asking.tell(|log| {
-                let partition = partitions.get_mut(&log)?;
+                let partition = partitions.get_mut(&log).filter(|partition| partition.copy.is_none())?;
                 match &mut partition.role {
                     Role::Follows(following) => following.flushed(&partition.log),
                     Role::Leads(_) | Role::Idle => None,

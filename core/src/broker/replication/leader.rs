@@ -24,6 +24,7 @@ use crate::replica::messages::{
     ReplicaRefusal,
 };
 use crate::replica::{Partition, Role};
+use crate::storage::error::ReadError;
 use crate::time::Instant;
 
 /// The most partitions in one answer whose records are read from disk. Each is held in memory until the answer is sent.
@@ -115,6 +116,9 @@ impl Broker {
             retry: self.cluster.config.cluster.fetch_patience,
             alive: &self.cluster.alive,
         };
+        // Followers are not to blame for the time that this broker waits for its own disk, or receives nothing.
+        let own_delay = self.disk_delay(turn.now.mono) + self.cluster.controller_silence(turn.now.mono);
+        let shrink_terms = LeaderTerms { lag_max: lag_max + own_delay, ..terms };
         self.replication.unwatch(log);
         let Some(partition) = self.logs.partitions.get_mut(&log) else { return };
         let Role::Leads(leading) = &mut partition.role else { return };
@@ -126,7 +130,7 @@ impl Broker {
         let proposal = if leading.is_shared() {
             leading
                 .resend(now, &terms)
-                .or_else(|| leading.shrink(now, &partition.log, &terms))
+                .or_else(|| leading.shrink(now, &partition.log, &shrink_terms))
                 .or_else(|| leading.expand(now, &partition.log, &terms))
         } else {
             None
@@ -199,8 +203,12 @@ impl Broker {
         &mut self,
         turn: &mut Turn,
         (id, log): (u64, LogId),
-        result: Result<Vec<Batch>, String>,
+        result: Result<Vec<Batch>, ReadError>,
     ) {
+        let is_damaged = matches!(result, Err(ReadError::Damaged(_)));
+        let refused = self.replication.reader(id).filter(|_| result.is_err());
+        let mut result = result.map_err(|error| error.to_string());
+
         let now = turn.now.mono;
         let gone = result.as_ref().map_or(0, |batches| batches.iter().map(Batch::size).sum());
         if let Some(reserved) = self.replication.reserved(id, log) {
@@ -212,10 +220,19 @@ impl Broker {
                 turn.warn(format!("{topic}-{} cannot be read for a follower: {why}", log.partition));
             }
         }
+        let epoch = self.logs.partitions.get(&log).map(|partition| partition.epoch);
+        if let Ok(batches) = &mut result
+            && self.replication.is_reading_in(id, log, epoch)
+        {
+            self.correct_epochs(turn, log, batches);
+        }
+
         let whole = self.replication.read(id, |answer| {
             let slot = answer.partitions.iter_mut().find(|(of, _)| *of == log);
             let Some((_, slot)) = slot else { return };
             match (result, &mut slot.news) {
+                // In a later epoch, compaction may have removed tombstones that this follower needs.
+                (Ok(_), news) if epoch != Some(slot.epoch) => *news = News::Refused(ReplicaRefusal::Fenced),
                 (Ok(batches), News::Records { records, .. }) => records.batches = batches,
                 (Ok(_), _) => {}
                 (Err(_), news) => *news = News::Refused(ReplicaRefusal::Offline),
@@ -223,6 +240,12 @@ impl Broker {
         });
         if let Some(Reading { to, answer, .. }) = whole {
             self.cluster.tell(turn, to, PeerMessage::ReplicaAnswer(answer));
+        }
+        if let Some(follower) = refused {
+            self.replication.serving.withheld(follower, log);
+            if is_damaged {
+                self.follower_blocked(turn, log, follower);
+            }
         }
     }
 }

@@ -3,5 +3,6 @@
 pub(super) mod follower;
 pub(super) mod isr_log;
 pub(super) mod leader;
+mod old_records;
 pub(super) mod state;
 pub(super) mod throttle;

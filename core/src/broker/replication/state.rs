@@ -5,7 +5,7 @@ use std::ops::Bound;
 
 use crate::broker::replication::throttle::Throttle;
 use crate::config::ClusterConfig;
-use crate::ids::{BrokerId, LogId};
+use crate::ids::{BrokerId, LeaderEpoch, LogId};
 use crate::peer::message::Carried;
 use crate::replica::fetch_requests::{Asking, FetchLimits};
 use crate::replica::fetch_responses::Serving;
@@ -141,6 +141,18 @@ impl Replication {
     /// Takes the number of bytes that are reserved from the quota for a partition that is being read.
     pub(crate) fn reserved(&mut self, id: u64, log: LogId) -> Option<usize> {
         self.readings.get_mut(&id)?.reserved.remove(&log)
+    }
+
+    /// Returns the follower that an answer is being read for.
+    pub(crate) fn reader(&self, id: u64) -> Option<BrokerId> {
+        self.readings.get(&id).map(|reading| reading.to)
+    }
+
+    /// Returns whether the records of a partition in an answer were asked for in this leader epoch.
+    pub(crate) fn is_reading_in(&self, id: u64, log: LogId, epoch: Option<LeaderEpoch>) -> bool {
+        let mut slots = self.readings.get(&id).into_iter().flat_map(|reading| &reading.answer.partitions);
+
+        slots.any(|(of, slot)| *of == log && Some(slot.epoch) == epoch)
     }
 
     /// Changes an answer whose records are being read. Returns it once nothing is outstanding.

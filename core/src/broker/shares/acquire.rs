@@ -47,7 +47,10 @@ impl Broker {
             }
         }
         // One read at a time keeps up with a member, however many partitions it has.
-        on_disk.into_iter().for_each(|range| self.shares.read(turn, group.clone(), range, &rules));
+        if let Some(range) = on_disk {
+            let range = LogRange { max_bytes: self.cluster.bounds.share_read_bytes, ..range };
+            self.shares.read(turn, group.clone(), range, &rules);
+        }
         if wants.has_some || is_urgent {
             self.shares.stop_fetching(&self.cluster, turn, number);
         }

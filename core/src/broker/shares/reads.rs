@@ -15,8 +15,6 @@ use crate::storage::ops::{Found, Lookup};
 use crate::storage::reader::Chunks;
 use crate::time::Timestamp;
 
-/// The size of a read.
-const READ_BYTES: usize = 512 << 10;
 /// The most reads that are under way, and the most that are kept.
 const MOST_READS: usize = 32;
 
@@ -31,7 +29,7 @@ impl Shares {
         let piece =
             Piece { from: range.from.0, batches: Vec::new(), aborted: rules.reads_committed.then(Vec::new) };
         self.reads.insert(load, ((range.log, group), piece));
-        turn.out.push(Effect::Read { load, range: LogRange { max_bytes: READ_BYTES, ..range } });
+        turn.out.push(Effect::Read { load, range });
     }
 }
 
@@ -59,7 +57,8 @@ impl Broker {
         match error {
             Some(ReadError::Damaged(why)) => self.logs.log_damaged(&mut self.cluster, turn, key.0, &why),
             Some(error @ ReadError::Io(_)) => {
-                turn.warn(format!("{:?} cannot be read for a share group: {error}", key.0))
+                turn.warn(format!("{:?} cannot be read for a share group: {error}", key.0));
+                self.logs.read_failed(&self.cluster, turn, key.0, &error.to_string());
             }
             Some(ReadError::Gone(_)) | None => {}
         }

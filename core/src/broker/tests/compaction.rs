@@ -29,6 +29,13 @@ fn done(to: Offset) -> Input {
     Input::Cleaned { result: Ok(Progress::Done(Summary { to, ..Summary::default() })) }
 }
 
+/// Returns a compacted segment that replaces the first one.
+fn first_segment() -> CleanedSegment {
+    let (first_timestamp, max_timestamp) = (Timestamp(1), Timestamp(1));
+    let span = SegmentSpan { base: Offset(0), bytes: 10, first_timestamp, max_timestamp };
+    CleanedSegment { span, birth: 1, replaces: vec![(Offset(0), 2)], end: Offset(1), has_aborted: false }
+}
+
 #[test]
 fn dirtiest_log_is_compacted_first_and_then_the_next() {
     let mut rig = Rig::new(BACKOFF);
@@ -65,10 +72,7 @@ fn new_segment_is_in_its_place_before_the_next_step() {
     let log = begun(&mut rig).expect("it is dirty").log;
     rig.step(Input::Cleaned { result: Ok(Progress::More { bytes: 100 }) });
     assert!(matches!(rig.cleans.pop(), Some(CleanerOrder::Continue)));
-    let (first_timestamp, max_timestamp) = (Timestamp(1), Timestamp(1));
-    let span = SegmentSpan { base: Offset(0), bytes: 10, first_timestamp, max_timestamp };
-    let segment =
-        CleanedSegment { span, birth: 1, replaces: vec![(Offset(0), 2)], end: Offset(1), has_aborted: false };
+    let segment = first_segment();
     rig.prompt = false;
     rig.step(Input::Cleaned { result: Ok(Progress::Cleaned { bytes: 100, segment: segment.clone() }) });
     assert!(rig.cleans.is_empty(), "the disk is busy");
@@ -79,8 +83,28 @@ fn new_segment_is_in_its_place_before_the_next_step() {
     let stored =
         Stored { done, failed: Vec::new(), kept: true, more: false, replaced, free_bytes, total_bytes };
     rig.step(Input::Stored { lane: LaneId(0), result: Ok(stored) });
-    assert!(matches!(rig.cleans.pop(), Some(CleanerOrder::Continue)));
     assert_eq!(rig.broker.logs.partitions[&log].log.segments().bytes(), before - before / 5 + 10);
+
+    assert!(rig.cleans.is_empty(), "the old segment still takes its space");
+    assert!(matches!(rig.queued.last(), Some((_, StoreOp::Checkpoint { .. }))));
+    rig.complete(&[]);
+    assert!(matches!(rig.cleans.pop(), Some(CleanerOrder::Continue)));
+}
+
+#[test]
+fn compaction_begins_again_after_a_segment_was_discarded() {
+    let mut rig = Rig::new(BACKOFF);
+    rig.create("a", 1, COMPACT);
+    fill(&mut rig, "a", 5);
+    rig.pass_ms(1000);
+    assert!(begun(&mut rig).is_some());
+
+    // The disk of the rig replaces nothing, as if retention had removed one of the old segments.
+    rig.step(Input::Cleaned { result: Ok(Progress::Cleaned { bytes: 100, segment: first_segment() }) });
+    assert!(rig.cleans.is_empty(), "later tombstones would count as applied");
+
+    rig.pass_ms(1);
+    assert_eq!(begun(&mut rig).map(|order| order.from), Some(Offset(0)));
 }
 
 #[test]

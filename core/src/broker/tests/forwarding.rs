@@ -71,3 +71,16 @@ fn forwarded_request_is_valid_for_one_epoch_and_run() {
     trio.run(1_000);
     assert!(!has_topic(&trio, other), "that run is over");
 }
+
+#[test]
+fn request_is_answered_if_its_broker_becomes_the_controller() {
+    for place in 0..2 {
+        let mut trio = Trio::new();
+        let (leader, asked) = (trio.leader(), trio.others()[place]);
+        trio.crash(leader);
+        trio.unheard = Some((asked, asked));
+        let to = trio.rigs[asked].send(CreateTopicsRequest::default());
+        trio.run(10_000);
+        trio.rigs[asked].answer(to);
+    }
+}

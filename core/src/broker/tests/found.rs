@@ -40,6 +40,7 @@ pub(super) fn recovered(log: LogId, batches: &[Batch]) -> RecoveredLog {
         snapshot: None,
         compacted_to: Offset(0),
         damage: None,
+        truncated: None,
         known_at: None,
     }
 }

@@ -20,7 +20,7 @@ use crate::wire::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchRequest
 use crate::wire::{ErrorCode, Response};
 
 /// A broker with one shard of groups, and a topic to commit offsets in.
-fn rig() -> (Rig, LogId) {
+pub(super) fn rig() -> (Rig, LogId) {
     let mut rig = Rig::new(&[]);
     rig.create("__consumer_offsets", 1, &[]);
     rig.create("t", 1, &[]);
@@ -29,7 +29,7 @@ fn rig() -> (Rig, LogId) {
 }
 
 /// The offset commit of a consumer that is not a member of a group.
-fn commit(offset: i64) -> OffsetCommitRequest {
+pub(super) fn commit(offset: i64) -> OffsetCommitRequest {
     let partition = OffsetCommitRequestPartition { committed_offset: offset, ..Default::default() };
     let topics = vec![OffsetCommitRequestTopic {
         name: "t".into(),
@@ -39,13 +39,13 @@ fn commit(offset: i64) -> OffsetCommitRequest {
     OffsetCommitRequest { group_id: "g".into(), topics, ..Default::default() }
 }
 
-fn committed(response: Response) -> ErrorCode {
+pub(super) fn committed(response: Response) -> ErrorCode {
     let Response::OffsetCommit(r) = response else { panic!("not an answer to OffsetCommit") };
     r.topics[0].partitions[0].error_code
 }
 
 /// Returns the error code of the group, and its committed offset in the topic.
-fn offset(rig: &mut Rig) -> (ErrorCode, Option<i64>) {
+pub(super) fn offset(rig: &mut Rig) -> (ErrorCode, Option<i64>) {
     let group = OffsetFetchRequestGroup { group_id: "g".into(), topics: None, ..Default::default() };
     let Response::OffsetFetch(r) = rig.ask(OffsetFetchRequest { groups: vec![group], ..Default::default() })
     else {

@@ -12,6 +12,7 @@ mod delivery;
 mod describe_quorum;
 mod dialects;
 mod disk_reads;
+mod disk_trouble;
 mod elsewhere;
 mod epochs;
 mod failures;
@@ -161,6 +162,8 @@ impl Rig {
             run: 0,
             clean: true,
             lost_tail: false,
+            crash: None,
+            damaged_journal: None,
             logs,
             election,
             marks: BTreeMap::new(),
@@ -262,7 +265,7 @@ impl Rig {
                 StoreOp::Trim { log, start } => drop(self.trimmed.insert(log, start)),
                 StoreOp::Checkpoint { .. } => self.starts = self.trimmed.clone(),
                 StoreOp::Snapshot { at, epoch, bytes, .. } => self.snapshot = Some((at, epoch, bytes)),
-                StoreOp::Remove { log } => drop(self.disk.remove(&log)),
+                StoreOp::Remove { log } | StoreOp::SetAside { log } => drop(self.disk.remove(&log)),
                 StoreOp::Election { state } => self.election = Some(state),
                 _ => {}
             }

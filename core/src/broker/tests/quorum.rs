@@ -2,6 +2,7 @@
 
 use super::replicas::coordinator;
 use super::trio::Trio;
+use crate::broker::door::Note;
 use crate::ids::{BrokerId, LeaderEpoch, LogId};
 use crate::record::Batch;
 use crate::wire::Response;
@@ -88,7 +89,7 @@ fn metadata_on_a_leaders_full_disk_is_committed_everywhere_or_nowhere() {
 }
 
 #[test]
-fn node_with_a_wrong_leader_epoch_in_its_metadata_stays_out() {
+fn node_with_a_wrong_leader_epoch_copies_the_metadata_again() {
     let mut trio = Trio::new();
     trio.decide(10);
     trio.run(3_000);
@@ -99,16 +100,18 @@ fn node_with_a_wrong_leader_epoch_in_its_metadata_stays_out() {
     batch.stamp(batch.header().base_offset, LeaderEpoch(1 << 25));
     trio.restart(damaged);
     trio.run(8_000);
-    assert!(
-        trio.rigs[damaged].broker.status().dead.is_some_and(|why| why.contains("leader epoch is 33554432"))
-    );
+    let is_reported =
+        |note: &Note| matches!(note, Note::Warn(why) if why.contains("leader epoch is 33554432"));
+    assert!(trio.rigs[damaged].notes.iter().any(is_reported));
+
     let bytes = |log: Vec<Batch>| log.iter().map(Batch::to_bytes).collect::<Vec<_>>();
     let intact = (0..3).find(|at| *at != damaged && *at != 0).unwrap_or(0);
     assert!(bytes(log(&trio, intact)).starts_with(&bytes(before)), "nothing of theirs is cut");
-    trio.crash(damaged);
+    assert_eq!(bytes(log(&trio, damaged)), bytes(log(&trio, intact)));
+
     trio.decide(20);
     trio.run(3_000);
-    assert_eq!(trio.known()[trio.leader()], 20, "the others go on");
+    assert_eq!(trio.known(), [20, 20, 20]);
 }
 
 #[test]

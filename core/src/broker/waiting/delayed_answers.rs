@@ -104,6 +104,11 @@ impl Answers {
         if at > now { None } else { self.take(id) }
     }
 
+    /// Returns the requests whose answers wait.
+    pub(crate) fn callers(&self) -> impl Iterator<Item = Caller> {
+        self.pending.values().map(|pending| pending.to)
+    }
+
     /// Returns the next deadline.
     pub(crate) fn next_deadline(&self) -> Option<Instant> {
         self.deadlines.first().map(|(at, _)| *at)

@@ -29,8 +29,6 @@ const TRUSTED_MS: i64 = 10_000;
 /// How long a broker that is no longer active is still listed, in milliseconds. Kafka's clients see a dead broker for
 /// as long: a whole session (`broker.session.timeout.ms`).
 const LISTED_MS: i64 = 9_000;
-/// The most requests that wait. Others are answered at once.
-const WAITING: usize = 1_000;
 
 /// The brokers in doubt, and the requests that wait.
 #[derive(Debug, Default)]
@@ -70,14 +68,16 @@ impl DelayedMetadata {
 }
 
 impl DelayedRequests {
-    /// Delays a request for leaders or coordinators while a leader is in doubt. Otherwise returns the request.
-    pub(crate) fn delay_metadata(&mut self, turn: &Turn, held: HeldRequest) -> Option<HeldRequest> {
-        let asks = matches!(&held.request, Request::Api(Api::Metadata(_) | Api::FindCoordinator(_)));
-        if !asks || self.metadata.waiting.len() >= WAITING || !self.names_lost_leader(turn) {
-            return Some(held);
-        }
+    /// Returns whether a request asks for leaders while one of them may be gone, and can wait for its successor.
+    pub(crate) fn should_delay(&self, turn: &Turn, request: &Request, most_waiting: usize) -> bool {
+        let asks = matches!(request, Request::Api(Api::Metadata(_) | Api::FindCoordinator(_)));
+
+        asks && self.metadata.waiting.len() < most_waiting && self.names_lost_leader(turn)
+    }
+
+    /// Keeps such a request until no broker is in doubt, or for a short time at most.
+    pub(crate) fn delay_metadata(&mut self, turn: &Turn, held: HeldRequest) {
         self.metadata.waiting.push_back((turn.now.mono.after_ms(DOUBT_MS), held));
-        None
     }
 
     fn names_lost_leader(&self, turn: &Turn) -> bool {

@@ -130,3 +130,14 @@ fn running_broker_with_only_copy_is_not_unregistered() {
     let told = unregister(&stage.view(), BrokerId(2)).expect_err("nobody else is left");
     assert_eq!(told.0, ErrorCode::INVALID_REQUEST);
 }
+
+#[test]
+fn stopped_broker_with_only_copy_is_not_unregistered() {
+    let mut stage = Stage::new(&[1, 2]);
+    stage.topic("alone", &[&[2]], &[]);
+    stage.fence(2);
+
+    let (code, why) = unregister(&stage.view(), BrokerId(2)).expect_err("it alone has a topic");
+    assert_eq!(code, ErrorCode::INVALID_REQUEST);
+    assert!(why.contains("alone-0") && why.contains("elect --unclean"), "{why}");
+}

@@ -30,6 +30,7 @@ fn after(state: &PartitionState, target: Target, rules: &Rules) -> PartitionStat
         min_isr: MinIsr::new(rules.min_isr),
         election: rules.election,
         lost: rules.lost,
+        compares_logs: false,
     };
     let mut next = state.clone();
     if let Some(change) = change(state, target, &terms) {
@@ -169,8 +170,13 @@ fn removed_replica_raises_leader_epoch() {
 #[test]
 fn unchanged_state_gives_no_change() {
     let awake = |_: BrokerId| true;
-    let terms =
-        ChangeTerms { acceptable: &awake, min_isr: MinIsr::new(1), election: Election::Online, lost: None };
+    let terms = ChangeTerms {
+        acceptable: &awake,
+        compares_logs: false,
+        min_isr: MinIsr::new(1),
+        election: Election::Online,
+        lost: None,
+    };
     let same = state(&[1, 2]);
     assert_eq!(change(&same, Target::of(&same), &terms), None);
 }

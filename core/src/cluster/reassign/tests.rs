@@ -1,7 +1,9 @@
 //! Reassignments: their start, completion and cancellation.
 
 use super::*;
+use crate::cluster::elections::elect;
 use crate::cluster::partition::PartitionState;
+use crate::cluster::partition_change::Election;
 use crate::cluster::tests::{Stage, code, ids, parts};
 
 fn wanted(replicas: Option<&[i32]>) -> Reassignment {
@@ -115,4 +117,21 @@ fn invalid_reassignments_are_refused() {
     }
     assert_eq!(refused(wanted(Some(&[1, 2, 3])), false), ErrorCode::INVALID_REPLICATION_FACTOR);
     assert_eq!(refused(wanted(Some(&[1, 3])), false), ErrorCode::NONE);
+}
+
+#[test]
+fn unclean_election_of_the_only_new_replica_completes_a_reassignment() {
+    let mut stage = Stage::new(&[1, 2]);
+    stage.topic("t", &[&[2]], &[]);
+    stage.fence(2);
+    let asked = Reassignment { topic: "t".into(), partition: 0, replicas: Some(vec![1]) };
+    stage.fold(reassign(&stage.view(), &asked, true, &[]).unwrap());
+
+    stage.fold([elect(&stage.view(), "t", 0, Election::Unclean).unwrap()]);
+
+    let state = stage.state("t", 0);
+    assert_eq!(
+        (state.leader, &state.replicas, state.is_reassigning()),
+        (Some(BrokerId(1)), &ids(&[1]), false)
+    );
 }

@@ -80,7 +80,26 @@ impl Group {
             self.note(turn.now, format!("member {old} came back as {id}"));
         }
         self.delay_first_target(turn);
+        self.drop_tasks_of_process(turn, id, profile.process_id());
         self.store(turn, Record::Profile(id.into(), Some(profile)));
+    }
+
+    /// Takes from a member that joins in another process the tasks that a thread of that process holds in either role.
+    /// They need no revocation: a member that joins runs no task.
+    fn drop_tasks_of_process(&mut self, turn: &mut Turn<'_>, id: &str, process: &str) {
+        let Some(member) = self.consumer.members.get(id) else { return };
+        if self.consumer.protocol() != Protocol::Streams {
+            return;
+        }
+
+        let mut holding = member.holding.clone();
+        let may_stay = |task: &Partition| !self.consumer.other_thread_holds(id, process, *task);
+        holding.assigned.retain(may_stay);
+        holding.revoking.retain(may_stay);
+
+        if holding != member.holding {
+            self.store(turn, Record::Holding(id.into(), Some(holding)));
+        }
     }
 
     /// Lets the first member of a streams group wait for others, since tasks with state are costly to move.
@@ -186,14 +205,21 @@ impl ConsumerGroup {
             Kind::Consumer => has_no_owner,
             Kind::Share => true,
             Kind::Streams(_) => {
-                // The threads of a process have one directory for the state of a task.
-                let (roles, own) = (both(partition), self.members[id].profile.process_id());
-                let mut beside =
-                    self.members.iter().filter(|(other, m)| m.profile.process_id() == own && *other != id);
-                (has_no_owner || partition == roles[1])
-                    && !beside.any(|(_, m)| roles.iter().any(|task| m.holding.has(task)))
+                let [_, standby] = both(partition);
+                let process = self.members[id].profile.process_id();
+                (has_no_owner || partition == standby) && !self.other_thread_holds(id, process, partition)
             }
         }
+    }
+
+    /// Returns whether a member of `process` other than `id` holds a task in either role. The threads of a process have
+    /// one directory for the state of a task.
+    fn other_thread_holds(&self, id: &str, process: &str, task: Partition) -> bool {
+        let roles = both(task);
+        self.members
+            .iter()
+            .filter(|(other, member)| member.profile.process_id() == process && *other != id)
+            .any(|(_, member)| roles.iter().any(|task| member.holding.has(task)))
     }
 
     /// Checks that the group has committed offsets: a share group has none.

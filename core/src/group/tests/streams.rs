@@ -1,11 +1,14 @@
 //! Topologies of streams groups, and groups that change their kind.
 
+use std::sync::Arc;
+
 use super::World;
 use super::consumers::full;
+use crate::group::GroupConfig;
 use crate::wire::messages::delete_groups::DeleteGroupsRequest;
 use crate::wire::messages::share_group_heartbeat::ShareGroupHeartbeatRequest;
 use crate::wire::messages::streams_group_heartbeat::{
-    CopartitionGroup, StreamsGroupHeartbeatRequest as Beat, Subtopology, TopicInfo, Topology,
+    CopartitionGroup, StreamsGroupHeartbeatRequest as Beat, Subtopology, TaskIds, TopicInfo, Topology,
 };
 use crate::wire::{ErrorCode, Request, Response};
 
@@ -98,6 +101,67 @@ fn topology_and_protocol_change_only_while_the_group_is_empty() {
         (w.consume(full("c", 0, &Default::default())).error_code, w.fetched("g")),
         (ErrorCode::NONE, 7)
     );
+}
+
+/// Joins with a topology of two tasks with state. Returns the numbers of the member's active and standby tasks.
+fn join_thread(w: &mut World, member: &str, instance: &str, process: &str) -> [usize; 2] {
+    let subtopology = Subtopology {
+        subtopology_id: "0".into(),
+        source_topics: vec!["u".into()],
+        state_changelog_topics: vec![TopicInfo { name: "store".into(), ..Default::default() }],
+        ..Default::default()
+    };
+    let number = w.ask(Beat {
+        member_id: member.into(),
+        instance_id: Some(instance.into()),
+        process_id: Some(process.into()),
+        topology: Some(Topology { epoch: 0, subtopologies: vec![subtopology] }),
+        ..join(|_| {})
+    });
+
+    let Response::StreamsGroupHeartbeat(answer) = w.answer(number).clone() else { panic!("a heartbeat") };
+    assert_eq!(answer.error_code, ErrorCode::NONE);
+    let count = |tasks: Vec<TaskIds>| tasks.iter().map(|ids| ids.partitions.len()).sum();
+    [answer.active_tasks, answer.standby_tasks].map(|tasks| tasks.map_or(0, count))
+}
+
+/// Returns a group whose members `a` in process `p` and `b` in process `q` each have the standby of the other's task.
+fn two_processes() -> World {
+    let configs = [("streams.num.standby.replicas", "1"), ("streams.initial.rebalance.delay.ms", "0")];
+    let configs = configs.map(|(name, value)| (name.to_string(), value.to_string()));
+    let mut config = GroupConfig::default();
+    config.consumer.overrides = Arc::new([("g".to_string(), configs.into())].into());
+    let mut w = World::new(config);
+    w.topics.0.insert("store".into(), 2);
+
+    // A join reports no tasks, so joining again releases those that move.
+    for _ in 0..2 {
+        join_thread(&mut w, "a", "first", "p");
+        join_thread(&mut w, "b", "second", "q");
+    }
+    assert_eq!(join_thread(&mut w, "a", "first", "p"), [1, 1]);
+    assert_eq!(join_thread(&mut w, "b", "second", "q"), [1, 1]);
+    w
+}
+
+#[test]
+fn static_member_keeps_its_tasks_unless_its_new_process_has_them() {
+    for (process, tasks) in [("p", [1, 1]), ("new", [1, 1]), ("q", [0, 0])] {
+        let mut w = two_processes();
+        told(&mut w, Beat { instance_id: Some("first".into()), ..beat(-2) });
+
+        assert_eq!(join_thread(&mut w, "c", "first", process), tasks, "in process {process}");
+    }
+}
+
+#[test]
+fn member_that_joins_again_in_another_process_waits_for_its_threads() {
+    let mut w = two_processes();
+    assert_eq!(join_thread(&mut w, "a", "first", "q"), [0, 0]);
+
+    // The only process needs no standby, so `b` releases the task of `a`.
+    assert_eq!(join_thread(&mut w, "b", "second", "q"), [1, 0]);
+    assert_eq!(join_thread(&mut w, "a", "first", "q"), [1, 0]);
 }
 
 #[test]

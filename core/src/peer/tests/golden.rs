@@ -1,6 +1,11 @@
 //! The bytes of every kind of message, pinned: a change here needs a new protocol version (see [`crate::peer`]).
 
 use super::{every_kind, joined};
+use crate::cluster::compaction_watermarks::CompactedLog;
+use crate::cluster::log_comparison::{Condition, LogReport};
+use crate::ids::{LeaderEpoch, LogId, Offset, TopicId};
+use crate::peer::message::{HandOver, PeerMessage, ToController};
+use crate::replica::messages::Incarnation;
 
 const BYTES: [(&str, &str); 12] = [
     ("vote", "000000200000001c0000ac020a000001060707070707070707070707070707070708d00f"),
@@ -31,4 +36,49 @@ fn every_kind_of_message_has_the_bytes_of_version_1() {
         .collect();
     let pinned: Vec<(&str, String)> = BYTES.iter().map(|(name, hex)| (*name, hex.replace(' ', ""))).collect();
     assert_eq!(now, pinned);
+}
+
+#[test]
+fn log_reports_have_the_bytes_of_version_4() {
+    let report = LogReport {
+        log: LogId { topic: TopicId([7; 16]), partition: 1 },
+        leader_epoch: LeaderEpoch(3),
+        start: Offset(4),
+        high: Offset(5),
+        end: Offset(6),
+        epochs: vec![(LeaderEpoch(2), Offset(4))],
+        condition: Condition::Truncated,
+        checkpoint: Some((LeaderEpoch(1), Offset(9))),
+    };
+    let message = PeerMessage::ToController(ToController::Logs(Incarnation(8), vec![report]));
+
+    let bytes: String = joined(&message).iter().map(|byte| format!("{byte:02x}")).collect();
+    assert_eq!(bytes, "00000025000000210001090801070707070707070707070707070707070206080a0c01040802010212");
+    assert_eq!(message.protocol(), 4);
+}
+
+#[test]
+fn hand_overs_have_the_bytes_of_version_5() {
+    let hex = |request| -> String {
+        let message = PeerMessage::ToController(ToController::HandOver(Incarnation(5), request));
+        joined(&message).iter().map(|byte| format!("{byte:02x}")).collect()
+    };
+    let log = LogId { topic: TopicId([7; 16]), partition: 1 };
+
+    assert_eq!(hex(HandOver::DiskFull), "000000090000000500010a0500");
+    assert_eq!(
+        hex(HandOver::Failing(vec![log])),
+        "0000001b0000001700010a0501010707070707070707070707070707070702"
+    );
+}
+
+#[test]
+fn compaction_reports_have_the_bytes_of_version_6() {
+    let log = LogId { topic: TopicId([7; 16]), partition: 1 };
+    let report = CompactedLog { log, epoch: LeaderEpoch(2), below: Offset(3) };
+    let message = PeerMessage::ToController(ToController::Compacted(Incarnation(5), vec![report]));
+
+    let bytes: String = joined(&message).iter().map(|byte| format!("{byte:02x}")).collect();
+    assert_eq!(bytes, "0000001c0000001800010b050107070707070707070707070707070707020406");
+    assert_eq!(message.protocol(), 6);
 }

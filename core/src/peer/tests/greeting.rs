@@ -45,7 +45,7 @@ fn broker_of_same_or_no_cluster_is_accepted() {
 #[test]
 fn refusals_name_cause_and_setting() {
     let good = me(1, Some("A")).hello(BrokerId(2));
-    refused(&Hello { protocol: 4, ..good.clone() }, &["version 4", "upgrade"]);
+    refused(&Hello { protocol: 99, ..good.clone() }, &["version 99", "upgrade"]);
     refused(&Hello { protocol: 0, ..good.clone() }, &["version 0"]);
     refused(
         &Hello { cluster: Some("B".into()), ..good.clone() },

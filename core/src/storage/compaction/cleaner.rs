@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::key_offsets::KeyOffsets;
 use super::progress::{CleanerError, CleanerOrder, Compaction, Progress, Summary};
 use super::retention::{Aborted, Retention};
+use super::room::Room;
 use super::segment_source::{Position, Source};
 use super::segment_writer::SegmentWriter;
 use crate::disk::Disk;
@@ -159,7 +160,8 @@ impl<D: Disk> Job<D> {
         let key = SegmentKey { birth: *next, ..first.view.key };
         *next += 2;
         let (dir, interval) = (Arc::clone(&first.view.dir), first.view.interval);
-        let writer = SegmentWriter::new(shelf.disk.clone(), dir, key, interval);
+        let room = Room::measure(&shelf.disk, self.order.reserve_bytes)?;
+        let writer = SegmentWriter::new(shelf.disk.clone(), dir, key, interval, room);
         let (at, aborted) = (first.begin(), aborted_in(shelf, first)?);
         let Phase::Segments { open, .. } = &mut self.phase else {
             unreachable!("the caller is in this phase")
@@ -174,6 +176,8 @@ impl<D: Disk> Job<D> {
             unreachable!("called in this phase only")
         };
         let group = open.as_mut().expect("called with an open group only");
+        group.writer.yield_to_producers()?;
+
         let source = &group.group[group.source];
         let before = group.at.byte;
         for batch in source.read(shelf, &mut group.at, self.order.step_bytes)? {

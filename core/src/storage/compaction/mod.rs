@@ -11,5 +11,6 @@ pub mod progress;
 pub(crate) mod recover;
 mod replace;
 mod retention;
+mod room;
 mod segment_source;
 mod segment_writer;

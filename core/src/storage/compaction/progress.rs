@@ -22,12 +22,16 @@ pub struct Compaction {
     /// `delete.retention.ms`: how long tombstones and markers stay after the first compaction that finds nothing else
     /// left of their key or transaction.
     pub delete_retention_ms: i64,
+    /// The compaction watermark: tombstones and markers from this offset on stay, however old they are.
+    pub removable_below: Offset,
     /// `segment.bytes`: small segments are merged up to this size.
     pub segment_bytes: u64,
     /// `log.cleaner.dedupe.buffer.size`: the memory for keys.
     pub keys_bytes: usize,
     /// `log.cleaner.io.buffer.size`: how much one step reads.
     pub step_bytes: usize,
+    /// `quipu.disk.reserve.bytes`: the free space below which producers are refused.
+    pub reserve_bytes: u64,
 }
 
 /// An order to the cleaner. Each one is answered before the next.
@@ -47,7 +51,8 @@ pub enum Progress {
         /// The bytes that the step has read and written.
         bytes: usize,
     },
-    /// A new segment is complete and durable. It must be put in its place before the next step.
+    /// A new segment is complete and durable. It must be put in its place before the next step. If it is
+    /// discarded, the compaction must be given up.
     Cleaned {
         /// The bytes that the step has read and written.
         bytes: usize,
@@ -79,6 +84,8 @@ pub enum CleanerError {
     /// A segment cannot be read, or there is no room for the new one. The message names the file. The log is as it was,
     /// and another attempt may succeed.
     Failed(String),
+    /// A segment is damaged or missing. The message names the file. The log is as it was.
+    Damaged(String),
     /// The disk has failed in a write or a sync. The log directory must not be used any more.
     Dead(String),
 }

@@ -3,6 +3,9 @@
 //! A record goes if its key has a newer record, if it has no key, or if its transaction was aborted. A tombstone also
 //! goes some time after it was the only record of its key, and a marker some time after the last record of its
 //! transaction has gone: consumers that have read the older records need that time to see them deleted (KIP-534).
+//!
+//! Replicas need them, too, so both go only below the compaction watermark. The batches of a committed transaction lose
+//! their transactional flag: once every replica has compacted them, no copy of them depends on the marker.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,6 +25,7 @@ pub(super) struct Retention {
     to: Offset,
     now: Timestamp,
     horizon: Timestamp,
+    removable_below: Offset,
     /// The first offsets of the batches that the producers of the log are known by.
     remembered: BTreeSet<Offset>,
     /// The producers that have records since their last marker.
@@ -39,7 +43,7 @@ pub(super) struct Aborted(BTreeMap<ProducerId, Vec<(Offset, Offset)>>);
 pub(super) enum Rest {
     /// All of it.
     Whole,
-    /// The batch with fewer records, or with a delete horizon.
+    /// The batch with fewer records, with a delete horizon, or without its transactional flag.
     Part(Batch),
     /// Its header, without a record: it holds the last sequence numbers of its producer.
     Header,
@@ -73,6 +77,7 @@ impl Retention {
             to,
             now: order.now,
             horizon: Timestamp(order.now.0.saturating_add(order.delete_retention_ms)),
+            removable_below: order.removable_below,
             remembered: remembered(&order.producers),
             with_records: BTreeSet::new(),
             keyless: 0,
@@ -88,12 +93,23 @@ impl Retention {
         if header.count == 0 {
             return Ok(self.without_records(header));
         }
-        if header.is_transactional() {
+        if header.has_producer() {
             self.with_records.insert(header.producer_id);
         }
         if aborted.has(header) {
             return Ok(self.without_records(header));
         }
+
+        Ok(match self.filter(batch)? {
+            Rest::Whole if header.is_transactional() => Rest::Part(batch.committed()),
+            Rest::Part(part) if header.is_transactional() => Rest::Part(part.committed()),
+            rest => rest,
+        })
+    }
+
+    /// Returns what stays of a batch whose records are committed.
+    fn filter(&mut self, batch: &Batch) -> Result<Rest, RecordError> {
+        let header = batch.header();
         let unpacked = Unpacked::open(batch)?;
         let (mut stays, mut has_tombstone) = (Vec::new(), false);
         unpacked.each(|record| {
@@ -120,7 +136,7 @@ impl Retention {
             return false;
         };
         let is_newest = self.keys.newest(key).is_none_or(|newest| newest <= offset);
-        is_newest && !(record.is_tombstone && self.is_past_horizon(header))
+        is_newest && !(record.is_tombstone && self.is_removable(header, offset))
     }
 
     fn marker(&mut self, batch: &Batch) -> Result<Rest, RecordError> {
@@ -132,7 +148,7 @@ impl Retention {
         if ends_records || self.remembered.contains(&header.base_offset) {
             return Ok(Rest::Whole);
         }
-        if header.count == 0 || self.is_past_horizon(header) {
+        if header.count == 0 || self.is_removable(header, header.base_offset) {
             return Ok(Rest::Nothing);
         }
         if header.delete_horizon().is_some() {
@@ -153,8 +169,9 @@ impl Retention {
         if self.remembered.contains(&header.base_offset) { Rest::Header } else { Rest::Nothing }
     }
 
-    fn is_past_horizon(&self, header: &BatchHeader) -> bool {
-        header.delete_horizon().is_some_and(|horizon| horizon <= self.now)
+    /// Returns whether neither consumers nor replicas need the tombstone or marker at this offset any more.
+    fn is_removable(&self, header: &BatchHeader, offset: Offset) -> bool {
+        offset < self.removable_below && header.delete_horizon().is_some_and(|horizon| horizon <= self.now)
     }
 }
 
@@ -184,9 +201,11 @@ mod tests {
             producers,
             now: Timestamp(now),
             delete_retention_ms: 50,
+            removable_below: Offset(50),
             segment_bytes: 0,
             keys_bytes: 0,
             step_bytes: 0,
+            reserve_bytes: 0,
         };
         Retention::new(&order, known, Offset(100))
     }
@@ -238,6 +257,19 @@ mod tests {
     }
 
     #[test]
+    fn tombstone_and_marker_stay_until_every_replica_has_compacted_them() {
+        let after = |now, batch: &Batch| {
+            rules(now, &[], ProducerTable::default()).apply(batch, &Aborted::default()).expect("readable")
+        };
+        for (at, rest) in [(49, Rest::Nothing), (50, Rest::Whole)] {
+            for first in [batch(BatchBuilder::new(), at, &[(Some("a"), None)]), marker(at, Outcome::Abort)] {
+                let Rest::Part(marked) = after(1000, &first) else { panic!("it gets a horizon") };
+                assert_eq!(after(9000, &marked), rest, "at offset {at}");
+            }
+        }
+    }
+
+    #[test]
     fn tombstone_gets_no_horizon_before_its_key_is_read() {
         let late = batch(BatchBuilder::new(), 100, &[(Some("a"), None)]);
         let mut rules = rules(0, &[], ProducerTable::default());
@@ -251,7 +283,11 @@ mod tests {
         let end = marker(1, Outcome::Commit);
         let none = Aborted::default();
         let mut before = rules(1000, &[], ProducerTable::default());
-        assert_eq!(before.apply(&data, &none), Ok(Rest::Whole));
+        let Ok(Rest::Part(committed)) = before.apply(&data, &none) else { panic!("it loses its flag") };
+        assert!(!committed.header().is_transactional() && committed.check_crc().is_ok());
+        assert_eq!((committed.header().producer_id, committed.body()), (ID, data.body()));
+        assert_eq!(before.apply(&end, &none), Ok(Rest::Whole));
+        assert_eq!(before.apply(&committed, &none), Ok(Rest::Whole));
         assert_eq!(before.apply(&end, &none), Ok(Rest::Whole));
         let Ok(Rest::Part(marked)) = before.apply(&end, &none) else { panic!("nothing is left to end") };
         assert!(Marker::read(&marked).is_some_and(|marker| marker.outcome == Outcome::Commit));

@@ -46,6 +46,11 @@ impl Source {
         at: &mut Position,
         bytes: usize,
     ) -> Result<Vec<Batch>, CleanerError> {
+        // A file of the same name may belong to another log by now.
+        if !self.exists(shelf) {
+            return Err(CleanerError::Changed);
+        }
+
         let file = shelf.file(&self.view).map_err(|e| match e.kind {
             DiskErrorKind::NotFound => self.gone(shelf, e.to_string()),
             _ => CleanerError::Failed(e.to_string()),
@@ -68,8 +73,12 @@ impl Source {
 
     /// Returns the error for a segment that is not as it was. If the lane has changed it, that is no damage.
     fn gone<D: Disk>(&self, shelf: &Shelf<D>, why: String) -> CleanerError {
+        if self.exists(shelf) { CleanerError::Damaged(why) } else { CleanerError::Changed }
+    }
+
+    /// Returns whether the log still has the segment as it was.
+    fn exists<D: Disk>(&self, shelf: &Shelf<D>) -> bool {
         let key = &self.view.key;
-        let same = shelf.log(key.log).is_some_and(|state| read(&state).has(key.base, key.birth));
-        if same { CleanerError::Failed(why) } else { CleanerError::Changed }
+        shelf.log(key.log).is_some_and(|state| read(&state).has(key.base, key.birth))
     }
 }

@@ -10,6 +10,7 @@ use bytes::Bytes;
 
 use super::progress::CleanerError;
 use super::retention::Rest;
+use super::room::Room;
 use crate::disk::{Disk, DiskError, DiskErrorKind};
 use crate::ids::{LeaderEpoch, Offset};
 use crate::record::Batch;
@@ -29,6 +30,7 @@ pub(super) struct SegmentWriter<D: Disk> {
     dir: Arc<str>,
     key: SegmentKey,
     interval: u32,
+    room: Room,
     file: Option<D::File>,
     /// What is not written yet, and where it belongs.
     pending: Vec<u8>,
@@ -49,7 +51,13 @@ pub(super) struct Written {
 }
 
 impl<D: Disk> SegmentWriter<D> {
-    pub(super) fn new(disk: D, dir: Arc<str>, key: SegmentKey, interval: u32) -> SegmentWriter<D> {
+    pub(super) fn new(
+        disk: D,
+        dir: Arc<str>,
+        key: SegmentKey,
+        interval: u32,
+        room: Room,
+    ) -> SegmentWriter<D> {
         let span = SegmentSpan {
             base: key.base,
             bytes: 0,
@@ -61,6 +69,7 @@ impl<D: Disk> SegmentWriter<D> {
             dir,
             key,
             interval,
+            room,
             file: None,
             pending: Vec::new(),
             written: 0,
@@ -117,8 +126,18 @@ impl<D: Disk> SegmentWriter<D> {
         if self.pending.len() >= CHUNK { self.flush() } else { Ok(()) }
     }
 
+    /// Returns an error if producers have come to need the space that the file has taken.
+    pub(super) fn yield_to_producers(&self) -> Result<(), CleanerError> {
+        if self.file.is_none() {
+            return Ok(());
+        }
+        self.room.check(&self.disk, &self.path(), 0)
+    }
+
     fn flush(&mut self) -> Result<(), CleanerError> {
         let path = self.path();
+        self.room.check(&self.disk, &path, self.pending.len() as u64)?;
+
         let file = match &self.file {
             Some(file) => file.clone(),
             None => self.file.insert(self.disk.create(&path).map_err(|e| failed(&e))?).clone(),

@@ -90,7 +90,7 @@ fn without_leader(
         0.. => None,
         _ if isr.is_empty() => Some(format!(
             "no leader. Start its brokers {all}: one that has all records leads it. If those are lost for good, \
-             `kafka-leader-election --election-type unclean` lets another lead without them"
+             `quipu cluster elect --unclean` or `kafka-leader-election --election-type unclean` lets another lead without them"
         )),
         _ => Some(format!(
             "no leader. Start its brokers {isr}: the first that is back leads it; replicas: {all}"

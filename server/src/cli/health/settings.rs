@@ -1,5 +1,5 @@
 //! Finds the problems that brokers report about themselves: different lists of voters, voters without a vote, wrong
-//! clocks, full disks and damaged logs.
+//! clocks, full, stalled and failing disks, and damaged logs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,6 +15,9 @@ pub(super) fn of_settings(view: &ClusterView) -> Vec<Finding> {
     let mut findings = of_voter_lists(view);
     findings.extend(view.settings.iter().filter_map(|(id, settings)| of_clock(*id, settings)));
     findings.extend(view.settings.iter().filter_map(|(id, settings)| of_disk(*id, settings)));
+    findings.extend(view.settings.iter().filter_map(|(id, settings)| of_stall(*id, settings)));
+    findings.extend(view.settings.iter().filter_map(|(id, settings)| of_failures(*id, settings)));
+    findings.extend(view.settings.iter().flat_map(|(id, settings)| of_losses(*id, settings)));
     findings
 }
 
@@ -81,6 +84,42 @@ fn of_disk(id: i32, settings: &Settings) -> Option<Finding> {
     Some(bad("disk_full", vec![id], text))
 }
 
+/// Returns a finding if the disk of a broker hangs.
+fn of_stall(id: i32, settings: &Settings) -> Option<Finding> {
+    let text = format!(
+        "the disk of broker {id} is stalled: it needs longer than quipu.disk.timeout.ms, and the broker acknowledges \
+         nothing meanwhile. Brokers whose disks work take over where they have replicas. Check the volume"
+    );
+    settings.is_stalled.then(|| bad("disk_stalled", vec![id], text))
+}
+
+/// Returns a finding if a broker keeps failing to read or write logs.
+fn of_failures(id: i32, settings: &Settings) -> Option<Finding> {
+    if settings.failing.is_empty() {
+        return None;
+    }
+
+    let partitions: Vec<(String, i32)> = settings.failing.iter().cloned().collect();
+    let text = format!(
+        "broker {id} keeps failing to read or write {}. Its log names the error. Check its disk, its free space and \
+         its limit on open files",
+        named(&partitions)
+    );
+    Some(Finding { partitions, ..bad("log_failing", vec![id], text) })
+}
+
+/// Returns a finding for each log that a broker has truncated at its start, if no other replica had the records.
+fn of_losses(id: i32, settings: &Settings) -> impl Iterator<Item = Finding> {
+    settings.losses.iter().map(move |loss| {
+        let text = format!(
+            "broker {id} may have lost acknowledged records, and no other replica had them. {loss}. Check its disk, and \
+             produce the records again. To clear this, move that file out of the data directory and restart the broker"
+        );
+
+        bad("records_lost", vec![id], text)
+    })
+}
+
 /// Finds logs with unreadable records, by broker.
 pub(super) fn of_damage(view: &ClusterView, metadata: &MetadataResponse) -> Vec<Finding> {
     let replicas: BTreeMap<(&str, i32), usize> =
@@ -90,7 +129,8 @@ pub(super) fn of_damage(view: &ClusterView, metadata: &MetadataResponse) -> Vec<
         let is_shared = |of: &&(String, i32)| replicas.get(&(of.0.as_str(), of.1)).is_some_and(|n| *n > 1);
         let (shared, alone): (Vec<_>, Vec<_>) = settings.damaged.iter().partition(is_shared);
         let mended = "Another replica leads them as soon as one is in sync, and the damaged log is replaced by a \
-                      copy automatically: start the missing brokers";
+                      copy automatically. If this lasts, start the brokers that are missing, or see the logs of \
+                      the replicas for the file and the position";
         let lost = "There is no other replica. The broker's log names the file and the position. All other records \
                     are served. The damaged ones can only be restored from a backup of the data directory; \
                     otherwise retention deletes them";
@@ -153,6 +193,14 @@ mod tests {
     fn disk_below_its_reserve_is_a_problem() {
         let with = |free| Settings { disk: Some((free, 5 << 20)), ..settings(&[1, 2, 3], 0) };
         assert_eq!(found([with(5 << 20), with(6 << 20), with((5 << 20) - 1)]), [("disk_full", vec![3])]);
+    }
+
+    #[test]
+    fn stalled_disk_and_failing_logs_are_problems() {
+        let stalled = Settings { is_stalled: true, ..settings(&[1, 2, 3], 0) };
+        let failing = Settings { failing: [("t".into(), 0)].into(), ..settings(&[1, 2, 3], 0) };
+        let found = found([settings(&[1, 2, 3], 0), stalled, failing]);
+        assert_eq!(found, [("disk_stalled", vec![2]), ("log_failing", vec![3])]);
     }
 
     #[test]

@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 
 use crate::cli::cluster_view::{ASKED_AT_ONCE, PATIENCE, ask};
 use crate::cli::remote::{Cluster, Failed, told};
-use crate::cli::table::{list, table};
+use crate::cli::table::{list, named, table};
 
 /// A partition: the name of its topic, and its number.
 pub(super) type Partition = (String, i32);
@@ -28,6 +28,8 @@ pub(super) struct Ongoing {
     pub(super) removing: Vec<i32>,
     /// The bytes that the new replicas have, and the bytes that they need. `None` if a broker does not report them.
     pub(super) copied: Option<(i64, i64)>,
+    /// True if the partition has no leader, so that the new replicas have nothing to copy from.
+    pub(super) lacks_source: bool,
 }
 
 /// Returns all reassignments in progress.
@@ -44,7 +46,7 @@ pub(super) async fn under_way(cluster: &Cluster) -> Result<BTreeMap<Partition, O
                 replicas: p.replicas,
                 adding: p.adding_replicas,
                 removing: p.removing_replicas,
-                copied: None,
+                ..Ongoing::default()
             };
             found.insert((topic.name.clone(), p.partition_index), ongoing);
         }
@@ -73,6 +75,7 @@ pub(super) async fn measure(
         let copied: i64 = state.adding.iter().map(|id| size(id).unwrap_or(0)).sum();
         let whole = leaders.get(of).and_then(size).map(|one| one * state.adding.len() as i64);
         state.copied = whole.map(|whole| (copied.min(whole), whole));
+        state.lacks_source = !leaders.contains_key(of);
     }
 }
 
@@ -129,10 +132,26 @@ fn question(partitions: &BTreeSet<Partition>) -> DescribeLogDirsRequest {
 
 /// Describes how much of all reassignments is copied.
 pub(super) fn summary(ongoing: &BTreeMap<Partition, Ongoing>) -> String {
+    let partitions = if ongoing.len() == 1 { "partition" } else { "partitions" };
+    let mut summary = format!("{} {partitions} under way", ongoing.len());
+
+    // Partitions of unknown size may have anything left to copy.
     let known = ongoing.values().filter_map(|state| state.copied);
     let (copied, whole) = known.fold((0, 0), |(a, b), (copied, whole)| (a + copied, b + whole));
-    let partitions = if ongoing.len() == 1 { "partition" } else { "partitions" };
-    format!("{} {partitions} under way, {} copied", ongoing.len(), share(Some((copied, whole))))
+    if copied < whole || ongoing.values().all(|state| state.copied.is_some()) {
+        summary += &format!(", {} copied", share(Some((copied, whole))));
+    }
+
+    let stuck: Vec<Partition> =
+        ongoing.iter().filter(|(_, state)| state.lacks_source).map(|(of, _)| of.clone()).collect();
+    if !stuck.is_empty() {
+        summary += &format!(
+            "; no source to copy from for {}: start a broker that has the records, or give them up with `quipu cluster \
+             elect --unclean`",
+            named(&stuck)
+        );
+    }
+    summary
 }
 
 /// Formats a share, such as `37 % of 12 MiB`.
@@ -158,7 +177,11 @@ pub(super) fn text(ongoing: &BTreeMap<Partition, Ongoing>) -> String {
     let row = |((topic, partition), state): (&Partition, &Ongoing)| {
         let stays: Vec<i32> =
             state.replicas.iter().copied().filter(|id| !state.removing.contains(id)).collect();
-        let share = if state.adding.is_empty() { "-".into() } else { share(state.copied) };
+        let share = match state {
+            Ongoing { adding, .. } if adding.is_empty() => "-".into(),
+            Ongoing { lacks_source: true, .. } => "no source".into(),
+            Ongoing { copied, .. } => share(*copied),
+        };
         vec![
             topic.clone(),
             partition.to_string(),
@@ -176,7 +199,8 @@ pub(super) fn text(ongoing: &BTreeMap<Partition, Ongoing>) -> String {
 pub(super) fn json(ongoing: &BTreeMap<Partition, Ongoing>) -> Value {
     let one = |((topic, partition), state): (&Partition, &Ongoing)| {
         json!({"topic": topic, "partition": partition, "replicas": state.replicas, "adding": state.adding,
-            "removing": state.removing, "bytes_copied": state.copied.map(|c| c.0), "bytes": state.copied.map(|c| c.1)})
+            "removing": state.removing, "bytes_copied": state.copied.map(|c| c.0), "bytes": state.copied.map(|c| c.1),
+            "has_source": !state.lacks_source})
     };
     Value::from(ongoing.iter().map(one).collect::<Vec<_>>())
 }
@@ -194,5 +218,6 @@ mod tests {
         assert_eq!(summary(&both), "2 partitions under way, 25 % of 4 MiB copied");
         let unknown = BTreeMap::from([(of(0), state(None))]);
         assert!(text(&unknown).ends_with("unknown\n"), "{}", text(&unknown));
+        assert_eq!(summary(&unknown), "1 partition under way");
     }
 }

@@ -1,0 +1,206 @@
+//! The active controller's comparisons of logs: it collects the reports about partitions without a leader, and elects
+//! the replica that [`Comparison`] chooses.
+
+use std::collections::BTreeMap;
+
+use crate::broker::cluster::Cluster;
+use crate::broker::logs::Logs;
+use crate::broker::turn::Turn;
+use crate::cluster::elections::{Choice, elect_chosen};
+use crate::cluster::facts::Fact;
+use crate::cluster::log_comparison::{Comparison, Condition, LogReport, MetadataPosition, Verdict};
+use crate::ids::{BrokerId, LeaderEpoch, LogId};
+use crate::replica::messages::Incarnation;
+use crate::time::Instant;
+
+/// The most partitions that one line of the log names.
+const NAMED_AT_ONCE: usize = 5;
+
+/// The reports about partitions without a leader. Brokers repeat them with each heartbeat, so a new controller starts
+/// without any.
+#[derive(Debug, Default)]
+pub(crate) struct LogComparisons(BTreeMap<LogId, Collected>);
+
+/// The reports about one partition.
+#[derive(Debug)]
+struct Collected {
+    /// The leader epoch without a leader that they belong to.
+    leader_epoch: LeaderEpoch,
+    /// Each replica's report, and the run that has sent it.
+    reports: BTreeMap<BrokerId, (Incarnation, LogReport)>,
+    /// Since when the election has been waiting for absent replicas.
+    waits_since: Option<Instant>,
+    /// True once the log has said why the partition stays without a leader.
+    is_explained: bool,
+}
+
+/// What a new report leads to.
+enum Outcome {
+    Elect(BrokerId),
+    /// The partition stays without a leader until these brokers return. The operator has not been told yet.
+    Explain(Vec<BrokerId>),
+    Wait,
+}
+
+impl LogComparisons {
+    fn add(&mut self, from: BrokerId, run: Incarnation, report: LogReport) {
+        let leader_epoch = report.leader_epoch;
+        let empty =
+            || Collected { leader_epoch, reports: BTreeMap::new(), waits_since: None, is_explained: false };
+
+        let collected = self.0.entry(report.log).or_insert_with(empty);
+        if collected.leader_epoch != leader_epoch {
+            *collected = empty();
+        }
+        collected.reports.insert(from, (run, report));
+    }
+}
+
+impl Cluster {
+    /// Handles a broker's reports about its logs, and elects leaders where enough replicas have reported.
+    pub(crate) fn compare_logs(
+        &mut self,
+        logs: &mut Logs,
+        turn: &mut Turn,
+        from: BrokerId,
+        run: Incarnation,
+        reports: Vec<LogReport>,
+    ) {
+        let mut facts = Vec::new();
+        let mut blocked: BTreeMap<Vec<BrokerId>, Vec<String>> = BTreeMap::new();
+
+        for log in self.collect_reports(from, run, reports) {
+            match self.judge_logs(turn.now.mono, log) {
+                Outcome::Elect(leader) => {
+                    self.warn_of_shorter_logs(turn, log, leader);
+                    facts.extend(elect_chosen(&self.view(), log, leader, Choice::Compared));
+                }
+                Outcome::Explain(absent) => blocked.entry(absent).or_default().push(self.partition_name(log)),
+                Outcome::Wait => {}
+            }
+        }
+
+        for (absent, partitions) in blocked {
+            turn.warn(why_leaderless(&partitions, &absent));
+        }
+        if !facts.is_empty() {
+            self.decide(logs, turn, facts);
+        }
+    }
+
+    /// Returns the facts of an unclean election of the replica with the most records, if replicas have reported.
+    pub(crate) fn elect_with_least_loss(&self, log: LogId) -> Option<Vec<Fact>> {
+        let leader = self.comparison(log)?.least_loss()?;
+
+        Some(elect_chosen(&self.view(), log, leader, Choice::Forced))
+    }
+
+    /// Stores the reports that are up to date, and returns their partitions, each once.
+    fn collect_reports(&mut self, from: BrokerId, run: Incarnation, reports: Vec<LogReport>) -> Vec<LogId> {
+        let image = self.controller.draft();
+        let is_registered = image.brokers().get(&from).is_some_and(|known| known.incarnation == run.0);
+        let Some(active) = self.active.as_mut().filter(|_| is_registered) else { return Vec::new() };
+
+        let is_leaderless = |log: LogId, epoch: LeaderEpoch| {
+            image.partition(log).is_some_and(|state| state.leader.is_none() && state.leader_epoch == epoch)
+        };
+        active.comparisons.0.retain(|log, collected| is_leaderless(*log, collected.leader_epoch));
+
+        let current = reports.into_iter().filter(|report| is_leaderless(report.log, report.leader_epoch));
+        let current: BTreeMap<LogId, LogReport> = current.map(|report| (report.log, report)).collect();
+        let reported = current.keys().copied().collect();
+        current.into_values().for_each(|report| active.comparisons.add(from, run, report));
+
+        reported
+    }
+
+    /// Returns the reports about a partition without a leader, from the runs that may lead now.
+    fn comparison(&self, log: LogId) -> Option<Comparison<'_>> {
+        let image = self.controller.draft();
+        let collected = self.active.as_ref()?.comparisons.0.get(&log)?;
+        let state = image.partition(log).filter(|state| state.leader_epoch == collected.leader_epoch)?;
+
+        let may_lead = |broker: &BrokerId, run: &Incarnation| {
+            image.brokers().get(broker).is_some_and(|known| known.is_active() && known.incarnation == run.0)
+        };
+        let reports = collected.reports.iter().filter(|(broker, (run, _))| may_lead(broker, run));
+        let reports = reports.map(|(broker, (_, report))| (*broker, report)).collect();
+
+        Some(Comparison { state, reports, unclean_epoch: image.unclean_election(log) })
+    }
+
+    /// Decides whether a partition gets a leader now. Absent replicas get at least one session to return. After
+    /// that, only a doubtful log still waits for them.
+    fn judge_logs(&mut self, now: Instant, log: LogId) -> Outcome {
+        let may_have = |broker, checkpoint| self.may_have_records_since(broker, checkpoint);
+        let verdict = self.comparison(log).map_or(Verdict::Nobody, |logs| logs.verdict(may_have));
+
+        let (best, absent, is_enough) = match verdict {
+            Verdict::Elect(leader) => return Outcome::Elect(leader),
+            Verdict::Nobody => return Outcome::Wait,
+            Verdict::Likely(best, absent) => (best, absent, true),
+            Verdict::Doubtful(best, absent) => (best, absent, self.view().allows_unclean(log.topic)),
+        };
+
+        let wait_ms = self.config.cluster.session_ms.max(self.config.cluster.replica_crash_wait_ms);
+        let collected = self.active.as_mut().and_then(|active| active.comparisons.0.get_mut(&log));
+        let Some(collected) = collected else { return Outcome::Wait };
+
+        if now < collected.waits_since.get_or_insert(now).after_ms(wait_ms) {
+            Outcome::Wait
+        } else if is_enough {
+            Outcome::Elect(best)
+        } else if std::mem::replace(&mut collected.is_explained, true) {
+            Outcome::Wait
+        } else {
+            Outcome::Explain(absent)
+        }
+    }
+
+    /// Returns whether a registered broker may have been in sync after a place in the metadata log.
+    fn may_have_records_since(&self, broker: BrokerId, checkpoint: Option<MetadataPosition>) -> bool {
+        let Some(registration) = self.controller.draft().brokers().get(&broker) else { return false };
+        let away_since = self.controller.away_since(broker).filter(|_| !registration.is_active());
+
+        away_since.zip(checkpoint).is_none_or(|(away_since, checkpoint)| away_since > checkpoint)
+    }
+
+    /// Logs the replicas that have truncated records which the new leader has.
+    fn warn_of_shorter_logs(&self, turn: &mut Turn, log: LogId, leader: BrokerId) {
+        let Some(Comparison { reports, .. }) = self.comparison(log) else { return };
+        let Some(end) = reports.get(&leader).map(|report| report.end) else { return };
+
+        for (broker, report) in reports {
+            if report.condition == Condition::Truncated && report.end < end {
+                turn.warn(format!(
+                    "{}: the log of broker {broker} was truncated to offset {} after a crash. Broker {leader} has the \
+                     records up to offset {end}: it becomes the leader, and broker {broker} copies them",
+                    self.partition_name(log),
+                    report.end
+                ));
+            }
+        }
+    }
+
+    fn partition_name(&self, log: LogId) -> String {
+        let topic = self.controller.draft().topic_by_id(log.topic);
+
+        format!("{}-{}", topic.map_or("", |topic| &topic.name), log.partition)
+    }
+}
+
+/// Explains why partitions stay without a leader, and what to do.
+fn why_leaderless(partitions: &[String], absent: &[BrokerId]) -> String {
+    let mut names = partitions[..partitions.len().min(NAMED_AT_ONCE)].join(", ");
+    if partitions.len() > NAMED_AT_ONCE {
+        names.push_str(&format!(" and {} more", partitions.len() - NAMED_AT_ONCE));
+    }
+
+    let absent: Vec<String> = absent.iter().map(|broker| format!("broker {broker}")).collect();
+    format!(
+        "no leader is elected for {names}: the replicas that are back have crashed, and may have lost acknowledged \
+         records that are still on {}. Start the missing brokers. If they are gone for good, `quipu cluster \
+         elect --unclean` elects the replica with the most records",
+        absent.join(" or ")
+    )
+}

@@ -1,0 +1,76 @@
+//! A quorum that cannot elect a leader although its voters run, because too many of them have lost their votes.
+//!
+//! A vote belongs to a data directory. A voter on an empty directory, or on an older copy of its own, gets its vote back
+//! only from a leader. Backups that were taken one broker after the other are such copies: each knows later runs of the
+//! brokers before it. No broker can tell that from voters whose newer directories still exist, so an operator decides.
+
+use crate::broker::cluster::Cluster;
+use crate::broker::logs::Logs;
+use crate::broker::turn::Turn;
+use crate::cluster::registration::DirectoryId;
+use crate::ids::{BrokerId, LogId, Offset};
+
+/// How long the votes must be missing before it is reported, in milliseconds. A broker that was away may know outdated
+/// voters until it has found the leader.
+const PATIENCE_MS: i64 = 2_000;
+
+impl Cluster {
+    /// Logs the way out if too few voters have their votes to elect a leader.
+    pub(crate) fn check_votes(&mut self, logs: &Logs, turn: &mut Turn) {
+        let Some((lost, kept)) = self.voters_without_majority() else {
+            self.lost_votes.since = None;
+            self.lost_votes.report = None;
+            return;
+        };
+
+        let since = *self.lost_votes.since.get_or_insert(turn.now.mono);
+        if turn.now.mono < since.after_ms(PATIENCE_MS) {
+            return;
+        }
+
+        let report = self.way_out(&lost, &kept, logs.partitions[&LogId::METADATA].log.end());
+        if self.lost_votes.report.as_ref() != Some(&report) {
+            turn.warn(report.clone());
+            self.lost_votes.report = Some(report);
+            self.lost_votes.was_reported = true;
+        }
+    }
+
+    /// Returns the voters that have lost their votes and the others, if the others are no majority and none leads.
+    fn voters_without_majority(&self) -> Option<(Vec<BrokerId>, Vec<BrokerId>)> {
+        let voters = self.quorum.as_ref().filter(|quorum| !quorum.has_leader())?.voters();
+        let has_lost_vote =
+            |id: &BrokerId| voters.directory(*id).is_some_and(|votes| self.runs_elsewhere(*id, votes));
+
+        let (lost, kept): (Vec<_>, Vec<_>) = voters.nodes().partition(has_lost_vote);
+        (!lost.is_empty() && !voters.are_majority(kept.len())).then_some((lost, kept))
+    }
+
+    /// Returns true if a broker is known to run on another directory than this one, or on an older copy of it.
+    fn runs_elsewhere(&self, broker: BrokerId, directory: DirectoryId) -> bool {
+        if broker == self.me {
+            return self.identity.directory_id != directory;
+        }
+        self.is_older_copy(broker)
+            || self.greeted_directory(broker).is_some_and(|greeted| greeted != directory)
+    }
+
+    fn way_out(&self, lost: &[BrokerId], kept: &[BrokerId], metadata_end: Offset) -> String {
+        let lost: Vec<String> = lost.iter().map(ToString::to_string).collect();
+        let newest = match kept {
+            [only] => format!("broker {only}"),
+            _ => format!(
+                "the broker with the longest metadata log (that of broker {} ends at offset {metadata_end})",
+                self.me
+            ),
+        };
+
+        format!(
+            "the metadata quorum cannot elect a leader: these voters run on empty data directories or on older \
+             copies, which have no vote: {}. Start those brokers on their newest directories. If these are lost, as after \
+             restoring backups: stop all brokers, start {newest} once with --recover-quorum, run `quipu cluster elect \
+             --unclean --all`, and start the others (\"Backups\" in docs/operating.md)",
+            lost.join(", ")
+        )
+    }
+}

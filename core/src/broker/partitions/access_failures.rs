@@ -1,0 +1,53 @@
+//! Noting the failed reads and writes of logs, and reporting those that last.
+
+use std::time::Duration;
+
+use crate::broker::cluster::Cluster;
+use crate::broker::logs::Logs;
+use crate::broker::partitions::failing_logs::{Access, FORGOTTEN_MS, Failure};
+use crate::broker::turn::Turn;
+use crate::ids::LogId;
+
+impl Logs {
+    /// Notes a failed operation on a log. Returns for how long such operations have failed.
+    pub(crate) fn access_failed(
+        &mut self,
+        cluster: &Cluster,
+        turn: &mut Turn,
+        log: LogId,
+        access: Access,
+        why: &str,
+    ) -> Duration {
+        let Some(partition) = self.partitions.get(&log) else { return Duration::ZERO };
+        let now = turn.now.mono;
+        self.failing.forget_at.get_or_insert(now.after_ms(FORGOTTEN_MS));
+
+        let fresh = Failure { first: now, last: now, lasts: false };
+        let failure = self.failing.failures.entry((log, access)).or_insert(fresh);
+        failure.last = now;
+
+        let failing_for = now.since(failure.first);
+        if !failure.lasts && failing_for >= cluster.config.disk_timeout {
+            failure.lasts = true;
+            turn.warn(format!(
+                "{}-{} could not be {} for {} ms: {why}. Check the disk, its free space and the limit on open files",
+                partition.topic,
+                log.partition,
+                if access == Access::Write { "written" } else { "read" },
+                failing_for.as_millis()
+            ));
+        }
+        failing_for
+    }
+
+    /// Notes that the disk has returned an error for a read of a log.
+    pub(crate) fn read_failed(&mut self, cluster: &Cluster, turn: &mut Turn, log: LogId, why: &str) {
+        self.access_failed(cluster, turn, log, Access::Read, why);
+    }
+
+    /// Returns the partitions whose logs keep failing on this broker, as `topic-partition`.
+    pub(crate) fn failing_partitions(&self) -> Vec<String> {
+        let name = |log: LogId| Some(format!("{}-{}", self.partitions.get(&log)?.topic, log.partition));
+        self.failing.lasting().into_iter().filter_map(name).collect()
+    }
+}

@@ -1,0 +1,48 @@
+//! How long the disk has taken for its operations, and whether it counts as stalled.
+
+use std::time::Duration;
+
+use crate::broker::door::Effect;
+use crate::ids::Mark;
+use crate::time::Instant;
+
+/// How slow the disk is, or has recently been.
+#[derive(Debug, Default)]
+pub(crate) struct DiskStall {
+    /// The last operation that was sent to the lane.
+    pub(super) sent: Mark,
+    /// Since when the lane has had operations and completed none.
+    pub(super) writing_since: Option<Instant>,
+    /// Set while the disk is stalled: when the operation began that it did not complete in time.
+    pub(super) since: Option<Instant>,
+    /// The checkpoint that tests a stalled disk, and when it was sent.
+    pub(super) test: Option<(Mark, Instant)>,
+    /// The duration of the slowest recent operation.
+    pub(super) slowest: Duration,
+    /// Until when that operation counts as recent.
+    pub(super) slowest_until: Instant,
+}
+
+impl DiskStall {
+    /// Starts to time the writes among the effects of a step.
+    pub(crate) fn time_writes(&mut self, now: Instant, effects: &[Effect]) {
+        let last = effects.iter().rev().find_map(|effect| match effect {
+            Effect::Store { mark, .. } => Some(*mark),
+            _ => None,
+        });
+        if let Some(mark) = last {
+            self.sent = mark;
+            self.writing_since.get_or_insert(now);
+        }
+    }
+
+    /// Returns whether the disk is stalled.
+    pub(crate) fn is_stalled(&self) -> bool {
+        self.since.is_some()
+    }
+
+    /// Returns the duration of the slowest recent operation.
+    pub(super) fn slowest(&self, now: Instant) -> Duration {
+        if now <= self.slowest_until { self.slowest } else { Duration::ZERO }
+    }
+}

@@ -1,0 +1,158 @@
+//! Reports of the records that recovery has truncated: a line in the log, and a finding of the health check unless
+//! another replica had them.
+
+use std::collections::BTreeMap;
+
+use crate::broker::turn::Turn;
+use crate::cluster::image::MetadataImage;
+use crate::cluster::topic_names::CLUSTER_METADATA;
+use crate::ids::{LogId, Offset};
+use crate::storage::ops::{RecoveredLog, TailKind, TruncatedTail};
+
+/// The most losses that the health check names.
+const SHOWN: usize = 20;
+
+/// What follows the description of a loss in the log.
+const REMEDY: &str = "Records that another replica has are copied from there. Check the disk of this broker";
+
+/// The truncations that this run has found and that no other replica has made up for.
+#[derive(Debug)]
+pub(crate) struct Truncations {
+    /// The truncated logs that have not taken a role yet.
+    open: BTreeMap<LogId, Loss>,
+    /// The descriptions of the losses in logs that have led afterwards.
+    lost: BTreeMap<LogId, String>,
+    /// The file that keeps a damaged append journal.
+    journal: Option<String>,
+    /// The bytes that were truncated at the end of the metadata log.
+    metadata: Option<TruncatedTail>,
+}
+
+/// Records that a log may have lost.
+#[derive(Debug)]
+struct Loss {
+    /// The offset at which the log has ended since.
+    from: Offset,
+    description: String,
+}
+
+impl Truncations {
+    pub(crate) fn new(damaged_journal: Option<String>) -> Truncations {
+        Truncations { open: BTreeMap::new(), lost: BTreeMap::new(), journal: damaged_journal, metadata: None }
+    }
+
+    /// Logs what recovery has truncated from a log, or what the log lacks below its stored high watermark. Returns
+    /// whether there is any such sign of a loss.
+    pub(crate) fn found(&mut self, turn: &mut Turn, topic: &str, log: &RecoveredLog, high: Offset) -> bool {
+        let name = format!("{topic}-{}", log.log.partition);
+        let lacks_committed = high > log.end && log.damage.is_none();
+
+        let description = match &log.truncated {
+            Some(tail) if tail.kind != TailKind::Torn || lacks_committed => {
+                format!("{name} is damaged at offset {}: {}", tail.from, truncated(tail))
+            }
+            Some(tail) => {
+                turn.info(format!("{name} ends with an unfinished write: {}", truncated(tail)));
+                return true;
+            }
+            None if lacks_committed => format!(
+                "{name} ends at offset {}, but its records up to offset {} were committed: the disk has lost them",
+                log.end,
+                high.0 - 1
+            ),
+            None => return false,
+        };
+
+        turn.warn(format!("{description}. {REMEDY}"));
+        self.open.insert(log.log, Loss { from: log.end, description });
+
+        true
+    }
+
+    /// Logs that a partition has no files although its stored high watermark shows records. Returns whether that is so.
+    pub(crate) fn missing(&mut self, turn: &mut Turn, topic: &str, log: LogId, high: Offset) -> bool {
+        if high <= Offset(0) {
+            return false;
+        }
+
+        let description = format!(
+            "{topic}-{} has no files, but its records up to offset {} were committed",
+            log.partition,
+            high.0 - 1
+        );
+        turn.warn(format!("{description}. {REMEDY}"));
+        self.open.insert(log, Loss { from: Offset(0), description });
+
+        true
+    }
+
+    /// Logs what recovery has found in the append journal and at the end of the metadata log.
+    pub(crate) fn found_at_start(&mut self, turn: &mut Turn, metadata: &RecoveredLog, is_alone: bool) {
+        if let Some(journal) = self.damaged_journal() {
+            turn.warn(format!("{journal}. {REMEDY}"));
+        }
+
+        self.metadata.clone_from(&metadata.truncated);
+        self.found(turn, CLUSTER_METADATA, metadata, Offset(0));
+
+        if is_alone {
+            self.leads(LogId::METADATA, metadata.end);
+        } else if let Some(TruncatedTail { kind: TailKind::Damaged, file, .. }) = &self.metadata {
+            turn.warn(format!(
+                "this broker may have lost committed metadata, so it votes for no controller before it has heard from \
+                 all other voters. If one of them is gone for good, remove {} and start this broker again",
+                file.as_deref().unwrap_or("some files from its disk")
+            ));
+        }
+    }
+
+    /// Returns the bytes that were truncated at the end of the metadata log.
+    pub(crate) fn of_metadata(&self) -> Option<&TruncatedTail> {
+        self.metadata.as_ref()
+    }
+
+    fn damaged_journal(&self) -> Option<String> {
+        let file = self.journal.as_ref()?;
+
+        Some(format!(
+            "the append journal is damaged, so any partition on this broker may lack its newest records: the journal is \
+             kept in {file}"
+        ))
+    }
+
+    /// Notes that this broker leads a log that ends at this offset. If the log has not grown since its truncation, no
+    /// other replica had the records.
+    pub(crate) fn leads(&mut self, log: LogId, end: Offset) {
+        if let Some(loss) = self.open.remove(&log).filter(|loss| loss.from == end) {
+            self.lost.insert(log, loss.description);
+        }
+    }
+
+    /// Forgets a removed log.
+    pub(crate) fn forget(&mut self, log: LogId) {
+        self.open.remove(&log);
+        self.lost.remove(&log);
+    }
+
+    /// Returns the descriptions of the losses that no other replica has made up for. `logs` are those of this broker.
+    pub(crate) fn losses(&self, image: &MetadataImage, mut logs: impl Iterator<Item = LogId>) -> Vec<String> {
+        let is_only_copy = |log: LogId| image.partition(log).is_some_and(|state| state.replicas.len() == 1);
+        let journal = self.damaged_journal().filter(|_| logs.any(is_only_copy));
+
+        journal.into_iter().chain(self.lost.values().cloned()).take(SHOWN).collect()
+    }
+}
+
+/// Describes which offsets were truncated, and where their bytes are.
+fn truncated(tail: &TruncatedTail) -> String {
+    let offsets = match tail.to.0 - tail.from.0 {
+        ..=0 => format!("everything from offset {} on was", tail.from),
+        1 => format!("offset {} was", tail.from),
+        _ => format!("offsets {} to {} were", tail.from, tail.to.0 - 1),
+    };
+
+    match &tail.file {
+        Some(file) => format!("{offsets} truncated, and the bytes are kept in {file}"),
+        None => format!("{offsets} truncated, and the disk had no room to keep the bytes"),
+    }
+}

@@ -1,0 +1,151 @@
+//! Cordoned brokers: they keep the replicas that they have, and get no new ones (KIP-1066).
+
+use std::collections::BTreeMap;
+
+use crate::cluster::api_error::ApiError;
+use crate::cluster::facts::{ConfigOwner, Fact};
+use crate::cluster::image::{Configs, MetadataImage};
+use crate::cluster::registration::Registration;
+use crate::config::cordon::{CORDONED_LOG_DIRS, cordons};
+use crate::ids::BrokerId;
+use crate::wire::error::ErrorCode;
+
+/// The name under which the metadata keeps, among a broker's dynamic configs, that its static configs cordon it. Only
+/// that broker sets it, and clients do not see it.
+pub(crate) const STATIC_CORDON: &str = "quipu.cordoned.at.start";
+
+impl MetadataImage {
+    /// Returns true if a broker gets no new replicas. Its dynamic config takes precedence over its static one.
+    pub fn is_cordoned(&self, broker: BrokerId) -> bool {
+        let dynamic = self.config_of(broker, CORDONED_LOG_DIRS);
+        dynamic.map_or_else(|| self.has_static_cordon(broker), cordons)
+    }
+
+    /// Returns true if a broker was last started with a cordon.
+    pub(crate) fn has_static_cordon(&self, broker: BrokerId) -> bool {
+        self.config_of(broker, STATIC_CORDON).is_some()
+    }
+
+    /// Returns the fact that records a broker's static cordon, or `None` if it is recorded already.
+    pub(crate) fn record_static_cordon(&self, broker: BrokerId, is_cordoned: bool) -> Option<Fact> {
+        (self.has_static_cordon(broker) != is_cordoned).then(|| Fact::ConfigSet {
+            of: ConfigOwner::Broker(broker),
+            name: STATIC_CORDON.into(),
+            value: is_cordoned.then(|| "true".into()),
+        })
+    }
+
+    /// Returns the configs that clients have set for a broker or for all brokers.
+    pub(crate) fn dynamic_configs(&self, of: ConfigOwner) -> Configs {
+        let mut configs = self.broker_configs(of).cloned().unwrap_or_default();
+        configs.remove(STATIC_CORDON);
+        configs
+    }
+
+    /// Returns the registered brokers that are not cordoned.
+    pub(super) fn uncordoned_brokers(&self) -> BTreeMap<BrokerId, Registration> {
+        let open = self.brokers.iter().filter(|(id, _)| !self.is_cordoned(**id));
+        open.map(|(id, registration)| (*id, registration.clone())).collect()
+    }
+
+    /// Checks the brokers that a client has chosen for new replicas.
+    pub(super) fn check_not_cordoned(&self, brokers: &[BrokerId]) -> Result<(), ApiError> {
+        let Some(broker) = brokers.iter().find(|id| self.is_cordoned(**id)) else { return Ok(()) };
+        let why = format!(
+            "The manual partition assignment includes broker {broker}, whose log directory is cordoned; choose another \
+             broker, or remove its {CORDONED_LOG_DIRS}."
+        );
+        Err((ErrorCode::INVALID_REPLICA_ASSIGNMENT, why))
+    }
+
+    fn config_of(&self, broker: BrokerId, name: &str) -> Option<&str> {
+        self.broker_configs(ConfigOwner::Broker(broker))?.get(name).map(String::as_str)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::reassign::{Reassignment, reassign};
+    use crate::cluster::tests::{Stage, code};
+    use crate::cluster::topics::{NewTopic, create, grow};
+    use crate::ids::TopicId;
+
+    const CORDONED: BrokerId = BrokerId(3);
+
+    fn set_cordon(value: Option<&str>) -> Fact {
+        let (of, name) = (ConfigOwner::Broker(CORDONED), CORDONED_LOG_DIRS.into());
+        Fact::ConfigSet { of, name, value: value.map(str::to_string) }
+    }
+
+    /// Three brokers, and a topic with a replica on the third one, which is cordoned since.
+    fn stage() -> Stage {
+        let mut stage = Stage::new(&[1, 2, 3]);
+        stage.topic("old", &[&[3, 1], &[1, 2]], &[]);
+        stage.fold([set_cordon(Some("*"))]);
+        stage
+    }
+
+    fn created(stage: &Stage, replication_factor: i16, assigned: &[i32]) -> Result<Fact, ApiError> {
+        let (partitions, assignments) = match assigned {
+            [] => (12, Vec::new()),
+            some => (-1, vec![(0, some.to_vec())]),
+        };
+        let configs = Configs::new();
+        let topic = NewTopic { name: "new".into(), partitions, replication_factor, assignments, configs };
+        create(&stage.image, topic, TopicId([9; 16]))
+    }
+
+    #[test]
+    fn new_partitions_avoid_a_cordoned_broker() {
+        let stage = stage();
+        let grown = grow(&stage.image, stage.image.topic("old").unwrap(), 12, None);
+
+        for decided in [created(&stage, 2, &[]), grown] {
+            let (Ok(Fact::TopicCreated { replicas, .. }) | Ok(Fact::PartitionsAdded { replicas, .. })) =
+                decided
+            else {
+                panic!("{decided:?}")
+            };
+            assert!(!replicas.concat().contains(&CORDONED), "{replicas:?}");
+        }
+
+        let (code, why) = created(&stage, 3, &[]).unwrap_err();
+        assert!(code == ErrorCode::INVALID_REPLICATION_FACTOR && why.contains("cordoned"), "{why}");
+    }
+
+    #[test]
+    fn assignment_to_a_cordoned_broker_is_refused() {
+        let stage = stage();
+        let grown = grow(&stage.image, stage.image.topic("old").unwrap(), 3, Some(&[vec![1, 3]]));
+
+        assert_eq!(code(grown), ErrorCode::INVALID_REPLICA_ASSIGNMENT);
+        assert_eq!(code(created(&stage, -1, &[1, 3])), ErrorCode::INVALID_REPLICA_ASSIGNMENT);
+        assert_eq!(code(created(&stage, -1, &[1, 2])), ErrorCode::NONE);
+    }
+
+    #[test]
+    fn reassignment_may_keep_a_cordoned_replica_but_not_add_one() {
+        let stage = stage();
+        let moved = |partition| {
+            let asked = Reassignment { topic: "old".into(), partition, replicas: Some(vec![3, 2]) };
+            code(reassign(&stage.view(), &asked, true, &[]))
+        };
+
+        assert_eq!(moved(0), ErrorCode::NONE);
+        assert_eq!(moved(1), ErrorCode::INVALID_REPLICA_ASSIGNMENT);
+    }
+
+    #[test]
+    fn dynamic_config_takes_precedence_over_the_static_one() {
+        let mut stage = Stage::new(&[1, 2, 3]);
+        stage.fold(stage.image.record_static_cordon(CORDONED, true));
+        assert!(stage.image.is_cordoned(CORDONED));
+
+        stage.fold([set_cordon(Some(""))]);
+        assert!(!stage.image.is_cordoned(CORDONED));
+
+        stage.fold([set_cordon(None)]);
+        assert!(stage.image.is_cordoned(CORDONED));
+    }
+}

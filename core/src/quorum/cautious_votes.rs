@@ -1,0 +1,48 @@
+//! The votes of a node that has crashed, or whose metadata log was truncated by recovery. It may have lost records that
+//! were committed with its help, even without a trace, so its own log end does not show which candidates have them.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use crate::ids::{BrokerId, LeaderEpoch, Offset};
+use crate::quorum::Quorum;
+use crate::quorum::distrusted_log::DistrustedLog;
+use crate::quorum::messages::Fetch;
+use crate::replica::divergence::Tip;
+use crate::time::Instant;
+
+impl Quorum {
+    /// Lets this node vote only after it has seen the log ends of all other voters that are not `gone`, or has heard
+    /// from some of them for as long as `patience`. A majority of the others elects a leader without it.
+    pub fn distrust_log(&mut self, patience: Option<Duration>, gone: BTreeSet<BrokerId>) {
+        self.distrusted = Some(DistrustedLog::new(patience, gone));
+    }
+
+    /// Notes that this node has caught up with a leader.
+    pub fn trust_log(&mut self) {
+        self.distrusted = None;
+    }
+
+    /// Notes the log end in a fetch. A voter that has lost its directory has nothing that was committed with its vote.
+    pub(super) fn saw_fetch(&mut self, now: Instant, fetch: &Fetch) {
+        let nothing = Tip { epoch: LeaderEpoch(-1), end: Offset(0) };
+
+        self.saw_log(now, fetch.by.id, if self.voters.holds(fetch.by) { fetch.tip } else { nothing });
+    }
+
+    /// Notes the log end of another voter.
+    pub(super) fn saw_log(&mut self, now: Instant, voter: BrokerId, tip: Tip) {
+        if let Some(distrusted) = &mut self.distrusted
+            && self.voters.nodes().any(|known| known == voter)
+        {
+            distrusted.saw(now, voter, tip, self.config.times.election * 2);
+        }
+    }
+
+    /// Returns whether a candidate with this log end has all records that this node may have lost.
+    pub(super) fn covers_lost_records(&self, candidate: Tip) -> bool {
+        let Some(distrusted) = &self.distrusted else { return true };
+
+        distrusted.is_covered(&self.voters.others(self.config.me.id), candidate)
+    }
+}

@@ -1,0 +1,48 @@
+//! What a node knows of the other voters while it cannot trust its own metadata log.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use crate::ids::BrokerId;
+use crate::replica::divergence::Tip;
+use crate::time::Instant;
+
+/// What a node that has crashed, or has truncated its log, has learned of the other voters' logs.
+#[derive(Debug)]
+pub(super) struct DistrustedLog {
+    /// The log ends of the voters that have asked for a vote or for records.
+    tips: BTreeMap<BrokerId, Tip>,
+    /// The voters that were gone before the crash. They are not awaited.
+    gone: BTreeSet<BrokerId>,
+    /// How much longer the node waits for the other voters. `None` means for ever.
+    patience: Option<Duration>,
+    /// When another voter was last heard.
+    heard: Option<Instant>,
+}
+
+impl DistrustedLog {
+    pub(super) fn new(patience: Option<Duration>, gone: BTreeSet<BrokerId>) -> DistrustedLog {
+        DistrustedLog { tips: BTreeMap::new(), gone, patience, heard: None }
+    }
+
+    /// Notes the log end of another voter. A voter without a leader is heard at least once per `interval`.
+    pub(super) fn saw(&mut self, now: Instant, voter: BrokerId, tip: Tip, interval: Duration) {
+        self.tips.insert(voter, tip);
+
+        // The time in which this node is cut off from all voters says nothing about the absent ones.
+        let waited = self.heard.replace(now).map_or(Duration::ZERO, |before| now.since(before).min(interval));
+        self.patience = self.patience.map(|patience| patience.saturating_sub(waited));
+    }
+
+    /// Returns whether no log of these voters is longer than the candidate's, or they had enough time to show one.
+    pub(super) fn is_covered(&self, voters: &[BrokerId], candidate: Tip) -> bool {
+        if self.patience == Some(Duration::ZERO) {
+            return true;
+        }
+
+        voters.iter().all(|voter| match self.tips.get(voter) {
+            Some(tip) => *tip <= candidate,
+            None => self.gone.contains(voter),
+        })
+    }
+}
