@@ -123,6 +123,7 @@ impl BrokerCoverage {
             Input::Cleaned { result: Err(_) } => sometimes("compaction: given up"),
             Input::Damaged { .. } => sometimes("damage: met by a fetch"),
             Input::Cleaned { .. }
+            | Input::Unreadable { .. }
             | Input::Wake
             | Input::Stop
             | Input::Greeted { .. }
@@ -242,6 +243,7 @@ impl UnderWay {
             }
             StoreOp::Restart { .. } => noted("log: begun anew", "restart"),
             StoreOp::Directory { .. } => noted("directory: an older copy gets another id", "directory id"),
+            StoreOp::ForgetCrash => "crash file",
             StoreOp::Trim { log, start } => {
                 trimmed(scene, *log, *start);
                 "trim"
@@ -252,8 +254,14 @@ impl UnderWay {
             }
             StoreOp::Replace { .. } => noted("compaction: segments replaced", "replacement"),
             StoreOp::Compacted { .. } => noted("compaction: a log compacted", "end of a compaction"),
+            StoreOp::BeginCopy { .. } => noted("log: outdated, and copied anew", "begin of a copy"),
+            StoreOp::FinishCopy { .. } => noted("log: replaced by its copy", "end of a copy"),
+            StoreOp::AbandonCopy { .. } => "end of a copy",
             StoreOp::Snapshot { .. } => noted("snapshot: of the metadata", "snapshot"),
-            StoreOp::SetAside { .. } => noted("log: set aside, newer than the metadata", "set aside"),
+            StoreOp::SetAside { log } => {
+                removed(scene, model, *log);
+                noted("log: set aside", "set aside")
+            }
             StoreOp::Checkpoint { .. } => "checkpoint",
             StoreOp::Tidy { logs } => tidied(logs),
             StoreOp::Election { .. } => "election state",

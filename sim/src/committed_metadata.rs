@@ -92,8 +92,12 @@ impl CommittedMetadata {
     /// that yet.
     pub fn allege(&mut self, log: &LogModel, high: i64, epoch: i32) {
         if self.parts_ways(log, high).is_none() {
+            // After a restart, the log lacks the batches that are in its snapshot.
+            let trimmed = self.end()..log.batches.first().map_or(0, |first| first.base);
+            let earlier = self.alleged.iter().copied().filter(|(batch, _)| trimmed.contains(&batch.base));
+
             let there = self.beyond(log, high).take_while(|batch| self.was_on_majority(batch, log));
-            self.alleged = there.map(|batch| (*batch, epoch)).collect();
+            self.alleged = earlier.chain(there.map(|batch| (*batch, epoch))).collect();
         }
     }
 

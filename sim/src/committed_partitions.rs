@@ -8,6 +8,7 @@ use quipu_core::ids::{BrokerId, LogId, Offset};
 use quipu_core::storage::ops::StoreOp;
 
 use crate::batch::Written;
+use crate::intact_replicas::IntactReplicas;
 use crate::log_model::BrokerModel;
 use crate::trace::Trace;
 use crate::watch::Scene;
@@ -52,6 +53,8 @@ impl CommittedPartition {
 /// The committed records of all partitions, and the losses of data on brokers' disks.
 pub struct CommittedPartitions {
     by_log: BTreeMap<LogId, CommittedPartition>,
+    /// The partitions that were lost with disks. Every step reads them, and a run may have thousands of others.
+    lost_with_disks: BTreeSet<LogId>,
     looked: Vec<Offset>,
     /// The newest committed metadata position that any broker has reached.
     newest: Offset,
@@ -61,8 +64,10 @@ pub struct CommittedPartitions {
     /// The incarnations of each broker in the metadata of any broker. They are collected, since the broker looked at
     /// last may lag behind.
     runs: Vec<BTreeSet<u64>>,
-    /// True once a disk has lost data that it had acknowledged, without its broker knowing.
+    /// True once committed metadata was lost. Nothing is claimed about any partition then.
     pub forgot: bool,
+    /// The intact replicas of each partition.
+    pub replicas: IntactReplicas,
 }
 
 impl CommittedPartitions {
@@ -70,17 +75,31 @@ impl CommittedPartitions {
     pub fn new(servers: usize) -> CommittedPartitions {
         CommittedPartitions {
             by_log: BTreeMap::new(),
+            lost_with_disks: BTreeSet::new(),
             looked: vec![Offset(-1); servers],
             newest: Offset(0),
             emptied: vec![BTreeSet::new(); servers],
             runs: vec![BTreeSet::new(); servers],
             forgot: false,
+            replicas: IntactReplicas::default(),
         }
     }
 
     /// Returns a partition, or `None` if nothing is claimed about it any more.
     pub fn get(&self, log: LogId) -> Option<&CommittedPartition> {
-        self.by_log.get(&log).filter(|partition| !partition.lost && !partition.deleted && !self.forgot)
+        let is_claimed = !self.forgot && self.replicas.exposed_from(log).is_none();
+
+        self.by_log.get(&log).filter(|partition| is_claimed && !partition.lost && !partition.deleted)
+    }
+
+    /// Returns whether committed records of any partition may be lost.
+    pub fn has_losses(&self) -> bool {
+        self.forgot || self.impaired().next().is_some()
+    }
+
+    /// Returns the partitions that have had a committed record without an intact replica, or only emptied disks in sync.
+    pub fn impaired(&self) -> impl Iterator<Item = LogId> + '_ {
+        self.lost_with_disks().chain(self.replicas.exposed())
     }
 
     /// Returns whether the metadata of the broker in `scene` still refers to the disk that `server` had before it was
@@ -93,14 +112,16 @@ impl CommittedPartitions {
     /// Records that a disk was emptied. Records that only this broker had to keep may be lost.
     pub fn emptied(&mut self, server: usize) {
         self.emptied[server].clone_from(&self.runs[server]);
+        self.replicas.emptied(server);
         let keeps = |state: &PartitionState, other: bool| {
             state.isr.iter().chain(&state.elr).any(|b| (*b == id(server)) != other)
         };
-        for partition in self.by_log.values_mut() {
+        for (log, partition) in &mut self.by_log {
             let alone =
                 partition.state.as_ref().is_none_or(|state| keeps(state, false) && !keeps(state, true));
             partition.lost_with_disks |= alone;
             partition.lost |= alone;
+            self.lost_with_disks.extend(alone.then_some(*log));
         }
     }
 
@@ -116,18 +137,36 @@ impl CommittedPartitions {
 
     /// Returns the partitions that were lost with disks.
     pub fn lost_with_disks(&self) -> impl Iterator<Item = LogId> + '_ {
-        self.by_log.iter().filter(|(_, partition)| partition.lost_with_disks).map(|(log, _)| *log)
+        self.lost_with_disks.iter().copied()
     }
 
     /// Records the batches that a broker reports as committed in a partition that it leads.
     pub fn told(&mut self, scene: &Scene<'_>, model: &BrokerModel, effect: &Effect) {
-        if let Effect::Store { op: StoreOp::Replace { log, with }, .. } = effect {
-            self.compacted(*log, with.end.0);
+        if let Effect::Store { op, .. } = effect {
+            match op {
+                StoreOp::Replace { log, with } => self.compacted(*log, with.end.0),
+                StoreOp::Remove { log } | StoreOp::SetAside { log } => {
+                    self.replicas.removed(*log, scene.server)
+                }
+                StoreOp::BeginCopy { log } => self.replicas.set_copying(*log, scene.server, true),
+                StoreOp::AbandonCopy { log } => self.replicas.set_copying(*log, scene.server, false),
+                _ => {}
+            }
         }
+
         let Effect::Note(Note::Committed { log: of, high }) = effect else { return };
-        if *of == LogId::METADATA || scene.damaged || !scene.broker.leads(*of) {
+        if *of == LogId::METADATA || !scene.broker.leads(*of) {
             return;
         }
+
+        let isr = scene.broker.image().partition(*of).into_iter().flat_map(|state| &state.isr);
+        let holders: Vec<usize> =
+            isr.map(|b| place(*b)).filter(|at| !self.means_emptied(scene, *at)).collect();
+        self.replicas.committed(*of, high.0, holders.into_iter());
+        if self.replicas.is_damaged(*of, scene.server) {
+            return;
+        }
+
         let (Some(log), Some(epoch)) = (model.logs.get(of), epoch_of(scene, *of)) else { return };
         let partition = self.by_log.entry(*of).or_default();
         let from = log.batches.partition_point(|b| b.base < partition.end());
@@ -149,8 +188,8 @@ impl CommittedPartitions {
         self.looked[scene.server] != scene.broker.metadata_position()
     }
 
-    /// Records the metadata that a broker has reached.
-    pub fn stepped(&mut self, scene: &Scene<'_>, trace: &Trace) {
+    /// Records the metadata that a broker has reached. `damaged` says of each broker whether its disk has lost data.
+    pub fn stepped(&mut self, scene: &Scene<'_>, damaged: &[bool], trace: &Trace) {
         self.looked[scene.server] = scene.broker.metadata_position();
         for (server, runs) in self.runs.iter_mut().enumerate() {
             runs.extend(scene.broker.image().brokers().get(&id(server)).map(|r| r.incarnation));
@@ -160,13 +199,23 @@ impl CommittedPartitions {
             brokers.get(b).is_some_and(|registered| self.emptied[place(*b)].contains(&registered.incarnation))
         };
         for (topic, index, state) in scene.broker.image().partitions() {
-            let partition = self.by_log.entry(LogId { topic: topic.id, partition: index }).or_default();
+            let log = LogId { topic: topic.id, partition: index };
+            let partition = self.by_log.entry(log).or_default();
             if partition.state.as_ref().is_none_or(|known| known.partition_epoch < state.partition_epoch) {
+                // An election shows nothing about a log. A leader adds only replicas that have caught up.
+                let before = partition.state.as_ref().filter(|before| before.leader.is_some());
+                let has_joined = |b: &&BrokerId| before.is_some_and(|before| !before.isr.contains(b));
+                for joined in state.isr.iter().filter(has_joined).filter(|b| !means_emptied(b)) {
+                    self.replicas.joined(log, place(*joined));
+                }
+
                 let was_emptied = |b: &BrokerId| !self.emptied[place(*b)].is_empty();
                 let moved = moves(partition.state.as_ref(), state, means_emptied)
                     || partition.state.as_ref().is_some_and(|from| was_left_alone(from, state, was_emptied));
+                let moved = moved || is_disowned(partition.state.as_ref(), state, |b| damaged[place(*b)]);
                 partition.lost_with_disks |= moved;
                 partition.lost |= moved;
+                self.lost_with_disks.extend(moved.then_some(log));
                 partition.state = Some(state.clone());
                 trace.add(|| format!("committed: {}-{index}: {}", topic.name, partition_state(state)));
             }
@@ -185,6 +234,7 @@ impl CommittedPartitions {
     /// Records that a process has ended. The metadata of the next process is checked from the start.
     pub fn ended(&mut self, server: usize) {
         self.looked[server] = Offset(-1);
+        self.replicas.ended(server);
     }
 }
 
@@ -212,6 +262,24 @@ fn was_left_alone(
     let [last] = &to.last_known_elr[..] else { return false };
     let skips = to.partition_epoch > from.partition_epoch + 1;
     skips && to.isr.is_empty() && to.elr.is_empty() && from.isr.contains(last) && was_emptied(last)
+}
+
+/// Returns whether no replica may lead any more, after only damaged disks could: their brokers have found out that they
+/// run on older copies.
+fn is_disowned(
+    from: Option<&PartitionState>,
+    to: &PartitionState,
+    is_damaged: impl Fn(&BrokerId) -> bool,
+) -> bool {
+    let has_nobody = to.isr.is_empty() && to.elr.is_empty() && to.last_known_elr.is_empty();
+
+    match from {
+        Some(from) => {
+            let mut keepers = from.isr.iter().chain(&from.elr).peekable();
+            has_nobody && keepers.peek().is_some() && keepers.all(is_damaged)
+        }
+        None => has_nobody && to.replicas.iter().all(is_damaged),
+    }
 }
 
 /// Describes the state of a partition.
@@ -317,7 +385,7 @@ mod tests {
     }
 
     #[test]
-    fn past_epochs_are_checked_until_a_disk_forgets() {
+    fn past_epochs_are_checked_until_metadata_is_lost() {
         let mut partitions = partitions(&[1], &[]);
         assert!(
             partitions.get(LOG).is_some_and(|partition| partition.is_past(3)

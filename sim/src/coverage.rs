@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 /// The names of the rare situations. If no run ever reaches one, the plans have a gap.
-pub const NAMES: [&str; 86] = [
+pub const NAMES: [&str; 89] = [
     "answer: a duplicate",
     "answer: a duplicate of an earlier life",
     "answer: a fenced producer epoch",
@@ -30,6 +30,7 @@ pub const NAMES: [&str; 86] = [
     "compaction: begun",
     "compaction: given up",
     "compaction: segments replaced",
+    "compaction: the newest values checked",
     "crash: before it was ready",
     "crash: between append and sync",
     "crash: during a checkpoint",
@@ -57,8 +58,10 @@ pub const NAMES: [&str; 86] = [
     "log: cut back",
     "log: cut back to the beginning of a segment with records in it",
     "log: cut back with waiters",
+    "log: outdated, and copied anew",
     "log: removed with records in it",
-    "log: set aside, newer than the metadata",
+    "log: replaced by its copy",
+    "log: set aside",
     "log: the group's cut back",
     "log: the metadata's cut back",
     "log: trimmed to its end",

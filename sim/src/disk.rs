@@ -161,7 +161,7 @@ impl SimDisk {
     pub fn calm(&self) {
         let mut world = self.lock();
         (world.crash_at, world.syncs_left, world.fail_at, world.fail_sync) = (None, None, None, false);
-        (world.betray_at, world.fail_reads) = (None, 0);
+        (world.betray_at, world.fail_reads, world.refuses_opens) = (None, 0, false);
     }
 
     /// Returns whether hardly any room is left.
@@ -173,6 +173,11 @@ impl SimDisk {
     /// Sets whether opening a file fails, as it does when a process has reached its limit of open files.
     pub fn refuse_opens(&self, refuse: bool) {
         self.lock().refuses_opens = refuse;
+    }
+
+    /// Returns whether opening a file fails.
+    pub fn refuses_opens(&self) -> bool {
+        self.lock().refuses_opens
     }
 
     /// Returns the total size of all files in bytes.

@@ -1,5 +1,6 @@
 //! The history of a run: what clients did and saw, as they recorded it. The history claims have no other evidence.
 
+mod losses;
 mod values;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -66,7 +67,13 @@ pub struct History {
     /// Whether there are several brokers. If so, acks=1 guarantees nothing when a leader is lost.
     pub several: bool,
     /// Whether any disk was damaged.
+    #[deprecated(note = "damage excuses no run: use `is_impaired` or `has_losses`")]
     pub damaged: bool,
+    /// The partitions in which a committed record was left without an intact replica, internal ones included. They may
+    /// be unreadable. Their records may be lost only as far as `excused` says.
+    pub impaired: BTreeSet<TopicPartition>,
+    /// Whether committed metadata was lost, or the only broker may have lost some.
+    pub lost_metadata: bool,
     /// Whether the clock of a minority of the brokers was wrong by days for a while.
     pub has_wrong_clock: bool,
     /// The broker that was removed permanently.
@@ -79,8 +86,11 @@ pub struct History {
     pub deposed_told: Vec<Moment>,
     /// The times at which deposed leaders, not yet aware of it, returned offsets.
     pub deposed_listed: Vec<Moment>,
-    /// How long partitions of the compacted topic keep deletions, in microseconds of true time. Others promise nothing.
+    /// How long partitions of the compacted topic keep deletions, in microseconds of true time; 0 if no clock can tell.
+    /// Partitions that may have lost records are left out.
     pub deletions_kept_us: BTreeMap<TopicPartition, Moment>,
+    /// Whether a cleaner completed a segment while the final reader was reading.
+    pub compacted_while_read: bool,
     /// Whether a disk misdirects writes.
     pub misdirects: bool,
     /// The contents of each partition as the final reader found them, from the first record on.

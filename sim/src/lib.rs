@@ -11,6 +11,7 @@ pub mod committed_partitions;
 pub mod coverage;
 pub mod disk;
 pub mod history;
+pub mod intact_replicas;
 pub mod leader_epochs;
 pub mod log_model;
 pub mod mutants;

@@ -22,6 +22,10 @@ pub struct BrokerModel {
     pub logs: BTreeMap<LogId, LogModel>,
     /// The checkpoints in progress, each with the offsets that it guarantees once it is done.
     checkpoints: VecDeque<(Mark, BTreeMap<LogId, i64>)>,
+    /// The outdated logs, while `logs` has their copies. A crash brings them back.
+    outdated: BTreeMap<LogId, LogModel>,
+    /// The copies that are being finished.
+    finishing: VecDeque<(Mark, LogId)>,
 }
 
 /// The model of one log.
@@ -140,6 +144,11 @@ fn is_journaled(batch: &Written, disk: &SimDisk, loss: Loss) -> bool {
 }
 
 impl BrokerModel {
+    /// Returns whether a log is a copy that is not finished. A start removes it.
+    pub fn is_copy(&self, log: LogId) -> bool {
+        self.outdated.contains_key(&log)
+    }
+
     /// Records an effect of the broker. `written` holds the batches that it appends. `flushed` returns the flushed
     /// offset of a log if there are several brokers: a broker may know that later records are committed, but does not
     /// have to keep them.
@@ -148,6 +157,9 @@ impl BrokerModel {
             Effect::Store { op: StoreOp::Checkpoint { .. }, mark, .. } => {
                 let ends = self.logs.iter().map(|(id, log)| (*id, log.end())).collect();
                 self.checkpoints.push_back((*mark, ends));
+            }
+            Effect::Store { op: StoreOp::FinishCopy { log }, mark, .. } => {
+                self.finishing.push_back((*mark, *log))
             }
             Effect::Store { op, .. } => self.ordered(op, written),
             Effect::Note(Note::Committed { log: id, high }) => {
@@ -161,6 +173,9 @@ impl BrokerModel {
     /// Records that the disk has completed all operations up to `done`. `kept` tells whether it had room for the
     /// recovery points.
     pub fn stored(&mut self, done: Mark, kept: bool) {
+        while let Some((_, log)) = self.finishing.pop_front_if(|(mark, _)| *mark <= done) {
+            self.outdated.retain(|of, _| *of != log || !kept);
+        }
         while let Some((_, ends)) = self.checkpoints.pop_front_if(|(mark, _)| *mark <= done) {
             for (id, end) in ends.into_iter().filter(|_| kept) {
                 if let Some(log) = self.logs.get_mut(&id) {
@@ -194,12 +209,23 @@ impl BrokerModel {
                 let log = self.logs.entry(*log).or_default();
                 log.start = log.start.max(start.0);
             }
-            StoreOp::Remove { log } | StoreOp::SetAside { log } => drop(self.logs.remove(log)),
+            StoreOp::Remove { log } | StoreOp::SetAside { log } => {
+                self.logs.remove(log);
+                self.outdated.remove(log);
+            }
+            StoreOp::BeginCopy { log } => {
+                self.outdated.insert(*log, self.logs.remove(log).unwrap_or_default());
+            }
+            StoreOp::AbandonCopy { log } => {
+                self.logs.insert(*log, self.outdated.remove(log).unwrap_or_default());
+            }
             StoreOp::Create { .. }
+            | StoreOp::FinishCopy { .. }
             | StoreOp::Producers { .. }
             | StoreOp::Snapshot { .. }
             | StoreOp::Election { .. }
             | StoreOp::Directory { .. }
+            | StoreOp::ForgetCrash
             | StoreOp::Compacted { .. }
             | StoreOp::HighWatermarks { .. }
             | StoreOp::Tidy { .. }
@@ -213,6 +239,11 @@ impl BrokerModel {
         // Without room, the recovery point of the last life still applies.
         let (files, full) = (disk.paths(), disk.is_full());
         self.checkpoints.clear();
+        self.finishing.clear();
+        for (id, outdated) in std::mem::take(&mut self.outdated) {
+            // The start has found either of the two logs.
+            self.logs.insert(id, LogModel { compacted: outdated.compacted, ..LogModel::default() });
+        }
         let mut logs = BTreeMap::new();
         for log in &found.logs {
             // A damaged disk may hold less than before.
@@ -244,7 +275,7 @@ pub fn on_disk(disk: &SimDisk, files: &BTreeMap<String, u64>, log: LogId) -> Vec
 }
 
 /// Returns the contents of a log's segments, in order.
-fn segments(disk: &SimDisk, files: &BTreeMap<String, u64>, log: LogId) -> Vec<Arc<Vec<u8>>> {
+pub fn segments(disk: &SimDisk, files: &BTreeMap<String, u64>, log: LogId) -> Vec<Arc<Vec<u8>>> {
     let suffix = format!("-{}-{}", log.partition, log.topic);
     let mut segments: Vec<(i64, &String)> = files
         .keys()

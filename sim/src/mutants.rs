@@ -1,13 +1,10 @@
-//! Seeded bugs: each patch in `sim/mutants` plants a historical bug in a copy of the sources, which a claim or a
-//! transcript must detect.
+//! Seeded bugs: each patch in `sim/mutants` plants a historical bug in a copy of the sources, which a claim must detect.
 //!
-//! A claim named in the patch detects the bug if it breaks in a seed in which nothing breaks without the bug. A
-//! transcript named in the patch detects it if its output differs with the bug, and does not differ without it.
+//! A claim named in the patch detects the bug if it breaks in a seed in which nothing breaks without the bug.
 
 mod check;
 mod patch;
 mod pipe;
-mod play;
 mod search;
 mod table;
 mod verdict;
@@ -17,7 +14,6 @@ use std::path::Path;
 
 pub use check::check_types;
 pub use patch::Mutant;
-pub use play::perform;
 pub use search::serve;
 pub use table::Table;
 pub use verdict::{Kill, Row};
@@ -26,7 +22,6 @@ pub use workshop::Workshop;
 use crate::batch;
 use crate::rng::Rng;
 use crate::run;
-use crate::scenarios::{Difference, Scenario};
 
 /// The effort to spend on detecting a bug.
 #[derive(Clone, Debug)]
@@ -37,8 +32,6 @@ pub struct Options {
     pub limit: u64,
     /// The number of seeds that run at once.
     pub jobs: usize,
-    /// Whether to sweep seeds also for bugs whose patch says that this is in vain.
-    pub sweep: bool,
 }
 
 /// Returns the seeded bugs with these ids, or all if `ids` is empty. `root` is the root of the sources.
@@ -51,11 +44,10 @@ pub fn named(root: &Path, ids: &[String]) -> Result<Vec<Mutant>, String> {
     Ok(all.into_iter().filter(|m| ids.is_empty() || ids.contains(&m.id)).collect())
 }
 
-/// Draws `count` of the bugs that have been detected before. The text `by`, such as the name of a commit, determines
-/// the draw, so everyone gets the same.
+/// Draws `count` of the bugs. The text `by`, such as the name of a commit, determines the draw, so everyone gets the
+/// same.
 pub fn drawn(root: &Path, count: usize, by: &str) -> Result<Vec<Mutant>, String> {
     let mut all = patch::all(root)?;
-    all.retain(|m| !m.unseen);
     let mut rng = Rng::new(batch::hash(by.as_bytes()));
     let count = count.min(all.len());
     Ok((0..count).map(|_| all.remove(rng.below(all.len() as u64) as usize)).collect())
@@ -68,51 +60,18 @@ pub fn check_apply(root: &Path) -> Result<(), String> {
     if wrong.is_empty() { Ok(()) } else { Err(wrong.join("\n")) }
 }
 
-/// Plants a bug, plays the transcripts that should detect it, and searches for a seed in which a claim that should
-/// detect it breaks.
+/// Plants a bug, and searches for a seed in which a claim that should detect it breaks.
 pub fn judge(mutant: Mutant, workshop: &Workshop, options: &Options) -> Row {
-    let program = workshop.build(&mutant, options.jobs);
-    let mut row = Row { mutant, kills: Vec::new(), missed: Vec::new() };
-    let program = match program {
-        Ok(program) => program,
-        Err(why) => {
-            row.missed.push(why);
-            return row;
-        }
-    };
-    if !row.mutant.scenarios.is_empty() {
-        watch(&mut row, &program, workshop.root());
-    }
-    if row.mutant.is_swept() || options.sweep {
-        sweep(&mut row, (&program, workshop), options);
-    }
-    row
+    let outcome = detect(&mutant, workshop, options);
+    Row { mutant, outcome }
 }
 
-fn watch(row: &mut Row, program: &Path, root: &Path) {
-    let (played, ended) = play::play(program, &row.mutant, root);
-    for one in played {
-        let outcome = verdict::of_transcript(&row.mutant, one, |name| without(root, name));
-        row.note(outcome);
-    }
-    row.missed.extend(ended.err());
-}
+fn detect(mutant: &Mutant, workshop: &Workshop, options: &Options) -> Result<Kill, String> {
+    let program = workshop.build(mutant, options.jobs)?;
+    let seeds = options.from..options.from.saturating_add(options.limit);
+    let found = search::search(&program, mutant, &seeds, options.jobs)?;
 
-/// Returns how a transcript differs with the unchanged sources, from which the runner was built.
-fn without(root: &Path, name: &str) -> Option<Difference> {
-    match Scenario::named(root, name) {
-        Ok(scenario) => scenario.departure(|_| {}),
-        Err(why) => Some(Difference::Stuck { why }),
-    }
-}
-
-fn sweep(row: &mut Row, (program, workshop): (&Path, &Workshop), options: &Options) {
-    let (from, limit) = (options.from, options.limit);
-    let seeds = from..from.saturating_add(limit);
-    let outcome = search::search(program, &row.mutant, &seeds, options.jobs).and_then(|found| {
-        verdict::of_seeds(&row.mutant, (from, limit), found, |seed| clean(&row.mutant, workshop, seed))
-    });
-    row.note(outcome);
+    verdict::of_seeds(mutant, &seeds, found, |seed| clean(mutant, workshop, seed))
 }
 
 /// Returns the claim that breaks in a seed without the bug, if any. The runner was built from the unchanged sources,

@@ -1,4 +1,4 @@
-//! Fills a fetch response with records from disk, and reports damaged logs to the broker, as the network shell does.
+//! Fills a fetch response with records from disk, and reports failed reads to the broker, as the network shell does.
 
 use quipu_core::broker::door::Input;
 use quipu_core::exchange::records;
@@ -8,14 +8,15 @@ use quipu_core::wire::Response;
 
 use crate::disk::SimDisk;
 
-/// Fills a response with the records that it refers to on disk. Returns the reports of damage for the broker.
+/// Fills a response with the records that it refers to on disk. Returns the reports of failed reads for the broker.
 pub(crate) fn fill(answer: &mut Response, reader: &Reader<SimDisk>) -> Vec<Input> {
     let mut met = Vec::new();
     records::fill(answer, |range| {
-        reader.read(range).inspect_err(|error| {
-            if let ReadError::Damaged(why) = error {
-                met.push(Input::Damaged { log: range.log, why: why.clone() });
-            }
+        let log = range.log;
+        reader.read(range).inspect_err(|error| match error {
+            ReadError::Damaged(why) => met.push(Input::Damaged { log, why: why.clone() }),
+            ReadError::Io(error) => met.push(Input::Unreadable { log, why: error.to_string() }),
+            ReadError::Gone(_) => {}
         })
     });
     met

@@ -1,9 +1,9 @@
 //! Runs a plan and judges the result.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use crate::claims::history;
+use crate::claims::{history, shares};
 use crate::coverage::{self, Counts};
 use crate::history::{Fate, History};
 use crate::panics;
@@ -45,6 +45,8 @@ pub struct Outcome {
     pub crossings: Counts<(&'static str, &'static str)>,
     /// The reason why the run proves nothing, if too little happened in it.
     pub discarded: Option<&'static str>,
+    /// The claims that have applied to the run.
+    pub applied: BTreeSet<&'static str>,
 }
 
 /// The minimum number of acknowledged records for a run to prove anything.
@@ -84,6 +86,7 @@ pub fn run(plan: Plan, aloud: bool) -> Outcome {
         operations: world.history.operations() as u64,
         struck: world.struck.clone(),
         discarded: guard(&world),
+        applied: shares::applied(&world),
     }
 }
 
@@ -95,11 +98,11 @@ fn guard(world: &World) -> Option<&'static str> {
     let History { sends, logs, .. } = &world.history;
     let told = sends.iter().filter(|s| s.fate != Fate::Open).count();
     let failed = sends.iter().filter(|s| matches!(s.fate, Fate::Failed | Fate::Unknown)).count();
-    let read = logs.len() == world.plan().partitions().len() && logs.values().all(|l| l.unreadable.is_none());
+    let read = logs.values().any(|log| log.unreadable.is_none());
     match () {
         () if world.history.acknowledged() < LEAST_ACKNOWLEDGED => Some("hardly anything was acknowledged"),
         () if failed * 2 > told => Some("most records failed"),
-        () if !read => Some("not everything could be read in the end"),
+        () if !read => Some("nothing could be read in the end"),
         () => None,
     }
 }

@@ -50,18 +50,6 @@ pub struct Scenario {
 }
 
 impl Scenario {
-    /// Reads the transcript with this name. `root` is the root of the sources. The error says where the file should
-    /// be.
-    pub fn named(root: &Path, name: &str) -> Result<Scenario, String> {
-        let mut places = PLACES.iter().map(|(dir, cast)| (root.join(dir).join(format!("{name}.txt")), *cast));
-        let there = places.find(|(path, _)| path.is_file());
-        let Some((path, cast)) = there else {
-            let dirs = PLACES.map(|(dir, _)| dir).join(" or ");
-            return Err(format!("there is no transcript {name}.txt in {dirs}"));
-        };
-        Scenario::read(path, cast)
-    }
-
     /// Reads all transcripts of one kind, in order of name.
     pub fn all(root: &Path, cast: Cast) -> Result<Vec<Scenario>, String> {
         let mut all = Vec::new();

@@ -1,8 +1,11 @@
 //! Checks the state claims after every step of every broker, and keeps the models that they compare brokers with.
 
+use std::collections::BTreeMap;
+
 use quipu_client::TopicPartition;
 use quipu_core::broker::Broker;
 use quipu_core::broker::door::{Effect, Input, Note};
+use quipu_core::cluster::topic_names::CLUSTER_METADATA;
 use quipu_core::ids::LogId;
 use quipu_core::log::Log;
 use quipu_core::storage::ops::{Recovered, StoreOp};
@@ -76,6 +79,8 @@ pub struct Watch {
     /// The metadata that several brokers have committed.
     pub metadata: CommittedMetadata,
     partitions: CommittedPartitions,
+    /// The impaired partitions that the claims know of, each with its topic.
+    impaired: BTreeMap<LogId, String>,
     disks: Vec<SimDisk>,
     quorum_coverage: QuorumCoverage,
     claims: Vec<Box<dyn Claim>>,
@@ -105,6 +110,7 @@ impl Watch {
         Watch {
             metadata: CommittedMetadata::new(servers),
             partitions: CommittedPartitions::new(servers),
+            impaired: BTreeMap::new(),
             quorum_coverage: QuorumCoverage::new(servers),
             disks,
             trace,
@@ -140,10 +146,22 @@ impl Watch {
     pub fn damage(&mut self, server: usize) {
         self.damaged[server] = true;
         self.metadata.damaged(server, false);
-        self.partitions.forgot = true;
         for claim in &mut self.claims {
             claim.damaged(server);
             claim.forgets(server);
+        }
+    }
+
+    /// Records that the damage has struck a broker's log of this partition.
+    pub fn damage_log(&mut self, server: usize, log: LogId) {
+        self.partitions.replicas.damaged(log, server);
+    }
+
+    /// Tells the claims that a partition, or the metadata, was left without an intact replica.
+    pub fn impair(&mut self, topic: &str, log: LogId) {
+        for claim in &mut self.claims {
+            claim.lost(log);
+            claim.impaired(topic);
         }
     }
 
@@ -162,8 +180,34 @@ impl Watch {
     }
 
     /// Returns the partitions that were lost with disks.
+    #[deprecated(note = "use `impaired`, which also has the partitions without an intact replica")]
     pub fn lost_with_disks(&self) -> Vec<LogId> {
         self.partitions.lost_with_disks().collect()
+    }
+
+    /// Returns the impaired partitions of a cluster. Each has its topic, and the first offset that may be lost, if any may.
+    pub fn impaired(&self) -> impl Iterator<Item = (TopicPartition, Option<i64>)> + '_ {
+        self.impaired.iter().map(|(log, topic)| {
+            (TopicPartition::new(topic.as_str(), log.partition), self.partitions.replicas.exposed_from(*log))
+        })
+    }
+
+    /// Tells the claims of the partitions that have become impaired, as soon as a broker knows their topics.
+    fn note_losses(&mut self, scene: &Scene<'_>) {
+        if self.metadata.torn && !std::mem::replace(&mut self.partitions.forgot, true) {
+            self.impair(CLUSTER_METADATA, LogId::METADATA);
+        }
+
+        let new: Vec<LogId> =
+            self.partitions.impaired().filter(|log| !self.impaired.contains_key(log)).collect();
+        for log in new {
+            self.claims.iter_mut().for_each(|claim| claim.lost(log));
+
+            if let Some(topic) = scene.broker.image().topic_by_id(log.topic) {
+                self.impaired.insert(log, topic.name.clone());
+                self.impair(&topic.name, log);
+            }
+        }
     }
 
     /// Records that a broker's disk was emptied. In a cluster, the broker comes back as a new one.
@@ -184,7 +228,7 @@ impl Watch {
         for claim in &mut self.claims {
             claim.damaged(server);
             claim.is_older(server);
-            self.partitions.lost_with_disks().for_each(|log| claim.lost(log));
+            self.partitions.impaired().for_each(|log| claim.lost(log));
         }
     }
 
@@ -240,7 +284,19 @@ impl Watch {
         self.broker_coverage.stepped(scene, &self.models[scene.server], effects);
         let several = self.models.len() > 1;
         let mut verdicts = Vec::new();
-        effects.iter().for_each(|effect| self.told(scene, effect, &mut verdicts));
+        let may_lose = several && self.damaged.contains(&true);
+
+        for effect in effects {
+            self.told(scene, effect, &mut verdicts);
+            // The commit that shows a loss of metadata is followed by its consequences in the same step.
+            if may_lose && self.metadata.torn {
+                self.note_losses(scene);
+            }
+        }
+        if may_lose {
+            self.note_losses(scene);
+        }
+
         let cluster = Cluster {
             models: &self.models,
             metadata: &self.metadata,
@@ -257,10 +313,8 @@ impl Watch {
         if several {
             self.quorum_coverage.stepped(scene, &cluster);
             if self.partitions.has_news(scene) {
-                self.partitions.stepped(scene, &self.trace);
-                for log in self.partitions.lost_with_disks() {
-                    self.claims.iter_mut().for_each(|claim| claim.lost(log));
-                }
+                self.partitions.stepped(scene, &self.damaged, &self.trace);
+                self.note_losses(scene);
             }
             self.leader_epochs.stepped(scene.server, scene.broker);
         }

@@ -39,9 +39,8 @@ fn commit_draws_the_same_bugs_every_time() {
     assert_eq!(draw("0123abc"), draw("0123abc"));
     assert_eq!(ids(draw("0123abc")).len(), 3);
     let over_time: BTreeSet<String> = (0..300).flat_map(|n| ids(draw(&format!("commit {n}")))).collect();
-    let mut seen = mutants::named(root(), &[]).expect("all");
-    seen.retain(|mutant| !mutant.unseen);
-    assert_eq!(over_time, ids(seen), "each that somebody has seen before has its turn");
+    let all = mutants::named(root(), &[]).expect("all");
+    assert_eq!(over_time, ids(all), "each bug has its turn");
     assert_eq!(mutants::drawn(root(), 1_000, "x").expect("all").len(), over_time.len());
 }
 
@@ -85,21 +84,6 @@ impl Bench {
         std::fs::write(&path, format!("{head}diff --git a/src/a.rs b/src/a.rs\n{change}")).expect("a patch");
         Mutant::read(&path).expect("a seeded bug")
     }
-}
-
-#[test]
-fn patch_with_a_missing_transcript_is_refused() {
-    let bench = Bench::new("mutants-transcripts");
-    let head = "# source: x\n# cause: x\n# symptom: x\n# checkers: S1\n# scenario: figure-9\n";
-    let change = "diff --git a/src/a.rs b/src/a.rs\n--- a/src/a.rs\n+++ b/src/a.rs\n";
-    for dir in ["sim/mutants", "tests/scenarios"] {
-        std::fs::create_dir_all(bench.sources.join(dir)).expect("a directory");
-    }
-    bench.write("sim/mutants/X01-a-bug.patch", &format!("{head}{change}"));
-    let named = || mutants::named(&bench.sources, &[]);
-    assert!(named().is_err_and(|why| why.contains("X01-a-bug.patch: there is no transcript figure-9.txt")));
-    bench.write("tests/scenarios/figure-9.txt", "start\n");
-    assert_eq!(named().expect("it is there now").len(), 1);
 }
 
 #[test]

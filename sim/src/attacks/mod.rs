@@ -49,7 +49,8 @@ pub struct Form {
 }
 
 impl Form {
-    fn of(key: ApiKey, version: i16) -> Form {
+    /// Returns the format of one API in one version.
+    pub fn of(key: ApiKey, version: i16) -> Form {
         Form { key, version, fields: fields(&format!("{key}Request"), version) }
     }
 
@@ -59,6 +60,11 @@ impl Form {
             .iter()
             .flat_map(|key| key.accepted().map(move |version| Form::of(*key, version)))
             .collect()
+    }
+
+    /// Returns the API.
+    pub fn key(&self) -> ApiKey {
+        self.key
     }
 
     /// Returns whether this is a request of the API with Kafka's name `api`.

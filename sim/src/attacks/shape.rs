@@ -1,6 +1,11 @@
 //! The fields of messages according to the schema. Messages are built from them without the codec under test.
 
+use std::sync::LazyLock;
+
 use quipu_core::wire::schema_lines;
+
+/// The schema of all messages. Printing it takes longer than starting dozens of brokers.
+static SCHEMA: LazyLock<Vec<String>> = LazyLock::new(schema_lines);
 
 /// A field of a message in one version.
 #[derive(Clone, Debug)]
@@ -25,10 +30,9 @@ pub struct Node {
 /// Panics if there is no such message.
 pub fn fields(message: &str, version: i16) -> Vec<Node> {
     let prefix = format!("{message} {version} ");
-    let lines = schema_lines();
     let mut root: Vec<Node> = Vec::new();
     let mut count = 0;
-    for row in lines.iter().filter_map(|line| line.strip_prefix(&prefix)) {
+    for row in SCHEMA.iter().filter_map(|line| line.strip_prefix(&prefix)) {
         let columns: Vec<&str> = row.split(' ').collect();
         count += 1;
         let [path, kind, null, tag] = columns[..] else { continue };

@@ -171,11 +171,13 @@ impl<'a> Writer<'a> {
 
     fn number(&mut self, node: &Node, bytes: usize) {
         let (least, most) = (i64::MIN >> (64 - 8 * bytes), i64::MAX >> (64 - 8 * bytes));
-        let wire = |value: i64| value.to_be_bytes()[8 - bytes..].to_vec();
-        let ways = [0, -1, -2, 1, least, most].map(|value| (value.to_string(), wire(value)));
-        let ways: Vec<(&str, Vec<u8>)> =
-            ways.iter().map(|(what, wire)| (what.as_str(), wire.clone())).collect();
-        self.raw(&ways, &wire(values::number(&node.name, self.joins)));
+        let changed = self.turn().and_then(|way| [0, -1, -2, 1, least, most].get(way).copied());
+        if let Some(value) = changed {
+            self.tell(&value.to_string());
+        }
+
+        let value = changed.unwrap_or_else(|| values::number(&node.name, self.joins));
+        self.out.extend(&value.to_be_bytes()[8 - bytes..]);
     }
 
     fn text(&mut self, node: &Node) {

@@ -2,6 +2,7 @@
 //! with the id that a failure prints: `S4`, `H12`.
 
 pub mod history;
+pub mod shares;
 pub mod state;
 
 use std::collections::BTreeSet;
@@ -56,6 +57,8 @@ pub trait Claim {
     fn let_go(&mut self, _log: LogId) {}
     /// Called when all in-sync replicas of a partition have lost some of its records.
     fn lost(&mut self, _log: LogId) {}
+    /// Called when a committed record of a topic, or of the metadata, is left without an intact replica.
+    fn impaired(&mut self, _topic: &str) {}
     /// Called when a process has opened its log directory. `before` is the model as it was until then. `damaged` is
     /// true if the plan has damaged this disk: the broker may then refuse data that was on it.
     fn started(
@@ -97,8 +100,9 @@ pub trait Claim {
 /// Claims that are checked elsewhere. H12 is H1 after a power loss. Once all faults are healed, everything completes
 /// (L), all replicas are in sync and stay so (L3), no broker keeps a log that it is no replica of (L4), and the
 /// metadata quorum elects one leader that stays (L5). Nothing panics (P1), the same seed gives the same run (P10), and
-/// no broker runs apart from its cluster (P12).
-const ELSEWHERE: [&str; 8] = ["H12", "L", "L3", "L4", "L5", "P1", "P10", "P12"];
+/// no broker runs apart from its cluster (P12). Partitions work while a minority is faulty (L6) and after the healing
+/// (L7), or health reports a problem (L8).
+const ELSEWHERE: [&str; 11] = ["H12", "L", "L3", "L4", "L5", "L6", "L7", "L8", "P1", "P10", "P12"];
 
 /// Returns the ids of all claims.
 pub fn names() -> BTreeSet<&'static str> {
@@ -121,6 +125,8 @@ pub fn state_claims(servers: usize, silent_ms: i64) -> Vec<Box<dyn Claim>> {
         Box::new(state::one_group_member_per_partition::OneGroupMemberPerPartition::new(servers)),
         Box::new(state::offset_commit_needs_generation::OffsetCommitNeedsGeneration::new(servers)),
         Box::new(state::retention_and_delete_records::RetentionAndDeleteRecords::new(servers)),
+        Box::new(state::keys_have_newest_values::KeysHaveNewestValues::new(servers)),
+        Box::new(state::compaction_needs_two_segments::CompactionNeedsTwoSegments::new(servers)),
         Box::new(state::recovery_is_idempotent::RecoveryIsIdempotent::default()),
         Box::new(state::failed_disk_acknowledges_nothing::FailedDiskAcknowledgesNothing::new(servers)),
         Box::new(state::fetch_max_wait::FetchMaxWait::new(servers)),

@@ -26,6 +26,11 @@ impl Coverage {
         add(&mut self.crossings, run.crossings);
     }
 
+    /// Returns the probes that no run has hit.
+    pub(super) fn unhit_probes(&self) -> Vec<&'static str> {
+        missing(coverage::NAMES, &self.probes)
+    }
+
     /// Returns all of it in words.
     pub(super) fn told(&self) -> String {
         let mut told = String::new();
@@ -34,7 +39,7 @@ impl Coverage {
     }
 
     fn tell_probes(&self, out: &mut String) -> std::fmt::Result {
-        let never = missing(coverage::NAMES, &self.probes);
+        let never = self.unhit_probes();
         writeln!(
             out,
             "{} of {} probes came up:",

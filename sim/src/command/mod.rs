@@ -7,6 +7,7 @@ mod failure;
 mod mutants;
 mod regressions;
 mod run;
+mod shares;
 #[cfg(madsim)]
 mod shell;
 mod shrink;
@@ -57,6 +58,9 @@ pub enum Command {
         /// Continue after a claim broke.
         #[arg(long)]
         keep_going: bool,
+        /// Fail if a claim applies in too few seeds, too many seeds prove nothing, or a probe is never hit.
+        #[arg(long)]
+        floors: bool,
     },
     /// Make the plan of a failing seed as small as possible while the same claim still breaks.
     Shrink {
@@ -135,10 +139,10 @@ pub enum Command {
         #[arg(long)]
         jobs: Option<usize>,
     },
-    /// Plant historical bugs in a copy of the sources, then play transcripts and run seeds until each bug is detected.
+    /// Plant historical bugs in a copy of the sources, then run seeds until each bug is detected.
     ///
-    /// Each patch in sim/mutants plants one bug, and names the claims and transcripts that should detect it. The result
-    /// is a table. A bug that none of them detects is a failure.
+    /// Each patch in sim/mutants plants one bug, and names the claims that should detect it. The result is a table. A bug
+    /// that none of them detects is a failure.
     Mutants(mutants::Mutants),
 }
 
@@ -166,9 +170,13 @@ impl Command {
             Command::Run { seed, brokers, plan, trace, show_plan } => {
                 run::run(run::plan_of(seed.map(|seed| (seed, brokers)), plan.as_deref())?, trace, show_plan)
             }
-            Command::Sweep { seeds, brokers, jobs, twice_every, keep_going } => {
+            Command::Sweep { seeds, brokers, jobs, twice_every, keep_going, floors } => {
                 let options = sweep::Options { brokers, jobs, twice_every, keep_going };
-                Ok(sweep::sweep(&seeds.0, &options).is_good())
+                let swept = sweep::sweep(&seeds.0, &options);
+
+                let missed = if floors { swept.below_floors() } else { Vec::new() };
+                missed.iter().for_each(|line| println!("BELOW THE FLOOR: {line}"));
+                Ok(swept.is_good() && missed.is_empty())
             }
             Command::Shrink { seed, brokers, plan, out } => shrink::command(
                 run::plan_of(seed.map(|seed| (seed, brokers)), plan.as_deref())?,

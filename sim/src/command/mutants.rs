@@ -1,11 +1,11 @@
-//! `quipu-sim mutants`: plants historical bugs, and requires that a claim or a transcript detects each.
+//! `quipu-sim mutants`: plants historical bugs, and requires that a claim detects each.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
 
-use crate::mutants::{self, Kill, Mutant, Row, Table, Workshop};
+use crate::mutants::{self, Mutant, Row, Table, Workshop};
 
 /// Which bugs to plant, and how long to look for them.
 #[derive(Debug, Args)]
@@ -28,8 +28,8 @@ pub struct Mutants {
     /// The text that decides which bugs are drawn, such as the name of a commit: the same text draws the same bugs.
     #[arg(long, value_name = "TEXT", requires = "drawn")]
     by: Option<String>,
-    /// Also sweep seeds for bugs whose heads say that only transcripts detect them.
-    #[arg(long)]
+    /// Accepted for older scripts: seeds are swept for every bug.
+    #[arg(long, hide = true)]
     sweep: bool,
     /// Only check whether the sources compile with each bug.
     #[arg(long, conflicts_with_all = ["limit", "from", "sweep"])]
@@ -49,7 +49,7 @@ impl Mutants {
         };
         let jobs = self.jobs.or_else(|| std::thread::available_parallelism().ok().map(usize::from));
         let jobs = jobs.unwrap_or(1).max(1);
-        let options = mutants::Options { from: self.from, limit: self.limit, jobs, sweep: self.sweep };
+        let options = mutants::Options { from: self.from, limit: self.limit, jobs };
         let target = std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into());
         let workshop = Workshop::open(&root, &root.join(target))?;
         if self.check {
@@ -69,7 +69,7 @@ fn judge_all(chosen: Vec<Mutant>, workshop: &Workshop, options: &mutants::Option
         // Each bug takes a minute, so a pipe should get the row at once. If the pipe is closed, the last line says so.
         let _ = std::io::stdout().flush();
         good &= row.is_seen();
-        for remark in remarks_on(&row) {
+        if let Some(remark) = remark_on(&row) {
             // Remarks are also printed at once, for people who wait for the rest.
             eprintln!("{remark}");
             remarks.push(remark);
@@ -80,15 +80,13 @@ fn judge_all(chosen: Vec<Mutant>, workshop: &Workshop, options: &mutants::Option
     good
 }
 
-fn remarks_on(row: &Row) -> Vec<String> {
+fn remark_on(row: &Row) -> Option<String> {
     let id = &row.mutant.id;
-    let of_kill = |kill: &Kill| match kill {
-        Kill::Seed { others, .. } if others.is_empty() => None,
-        Kill::Seed { others, .. } => Some(format!("{id}: before, {} broke", others.join(" "))),
-        Kill::Transcript { name, how } => Some(format!("{id}: in {name}, {how}")),
-    };
-    let missed = row.missed.iter().map(|why| format!("{id}: {why}"));
-    row.kills.iter().filter_map(of_kill).chain(missed).collect()
+    match &row.outcome {
+        Ok(kill) if kill.others.is_empty() => None,
+        Ok(kill) => Some(format!("{id}: before, {} broke", kill.others.join(" "))),
+        Err(why) => Some(format!("{id}: {why}")),
+    }
 }
 
 fn check_all(chosen: &[Mutant], workshop: &Workshop, jobs: usize) -> bool {

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use super::coverage::Coverage;
 use super::failure;
+use super::shares::{RARE_PROBES, Shares};
 use crate::coverage::Counts;
 use crate::plan::brokers::Brokers;
 use crate::run::{self, Outcome};
@@ -44,6 +45,7 @@ pub(super) struct Swept {
     read: u64,
     operations: u64,
     coverage: Coverage,
+    shares: Shares,
     /// A hash of the hashes of all runs, which does not depend on their order.
     hash: u64,
     broken: BTreeMap<u64, Broken>,
@@ -122,11 +124,15 @@ fn tell(seeds: &Range<u64>, options: &Options, swept: &Mutex<Swept>, stop: &Atom
 }
 
 impl Swept {
-    fn add(&mut self, seed: u64, outcome: Outcome, twice: bool) {
+    fn add(&mut self, seed: u64, mut outcome: Outcome, twice: bool) {
         self.seeds += 1;
         self.running.remove(&seed);
         self.twice += u64::from(twice);
         outcome.discarded.into_iter().for_each(|why| *self.discarded.entry(why).or_insert(0) += 1);
+        if twice {
+            outcome.applied.insert("P10");
+        }
+        self.shares.add(seed, &outcome.applied, outcome.discarded.is_some());
         self.seconds += outcome.seconds;
         self.events += outcome.events;
         self.steps += outcome.steps;
@@ -182,6 +188,7 @@ impl Swept {
             self.coverage.crossings.values().sum::<u64>()
         );
         println!("prove nothing and do not count: {}", listed(&self.discarded));
+        print!("{}", self.shares.table());
         let mut claims: BTreeMap<&str, Vec<u64>> = BTreeMap::new();
         self.broken.iter().for_each(|(seed, broken)| claims.entry(broken.claim).or_default().push(*seed));
         claims
@@ -190,6 +197,14 @@ impl Swept {
         let failed = self.broken.len() as u64;
         let proved = self.seeds - self.discarded.values().sum::<u64>();
         println!("checks: {} passed, {failed} failed, 0 skipped", proved.saturating_sub(failed));
+    }
+
+    /// Returns a line for each floor that the sweep has missed, and for each probe that it has not hit.
+    pub(super) fn below_floors(&self) -> Vec<String> {
+        let unhit = self.coverage.unhit_probes().into_iter().filter(|probe| !RARE_PROBES.contains(probe));
+        let unhit = unhit.map(|probe| format!("no seed has hit \"{probe}\""));
+
+        self.shares.below_floors().into_iter().chain(unhit).collect()
     }
 
     /// Returns in words what happened, and what never did.

@@ -7,6 +7,7 @@ use quipu_core::record::RecordHeader;
 use super::{COMPACTED, Sent};
 use crate::batch;
 use crate::rng::Rng;
+use crate::workload::transactional_processor::COMPACTED_LEDGER;
 
 /// Returns the key that a record of the compacted topic changes, and whether the record deletes it.
 pub fn change(number: u64) -> (u64, bool) {
@@ -35,6 +36,8 @@ pub(super) fn record(number: u64, sent: &Sent) -> NewRecord {
     if &*sent.partition.topic == COMPACTED {
         let (changed, is_deletion) = change(number);
         (key, deletes) = (Some(changed), is_deletion);
+    } else if &*sent.partition.topic == COMPACTED_LEDGER {
+        key = Some(number);
     }
     let header =
         |i| RecordHeader { key: format!("h{i}").into(), value: Some(Bytes::from(format!("{number}"))) };

@@ -5,13 +5,9 @@ use std::path::{Path, PathBuf};
 
 use crate::claims;
 use crate::plan::brokers::Brokers;
-use crate::scenarios::Scenario;
 
 /// The keys that a head may have. Those before `here` are required.
-const KEYS: [&str; 11] = [
-    "source", "cause", "symptom", "checkers", "here", "panic", "unseen", "brokers", "scenario", "sweep",
-    "shell",
-];
+const KEYS: [&str; 8] = ["source", "cause", "symptom", "checkers", "here", "panic", "brokers", "shell"];
 /// How many of these keys are required.
 const NEEDED: usize = 4;
 
@@ -27,13 +23,6 @@ pub struct Mutant {
     /// The words that a panic may have to count as detection by P1. If there are none, any panic counts, provided that
     /// P1 is named at all.
     pub panics: Vec<String>,
-    /// The transcripts that come out differently with it.
-    pub scenarios: Vec<String>,
-    /// True if nothing is known to detect it yet: a gap that is to be closed. Runs that draw bugs at random leave it
-    /// out, because they would fail.
-    pub unseen: bool,
-    /// True if only its transcripts detect it: no seed that was swept did.
-    pub in_vain: bool,
     /// How many brokers the plans have that should show it.
     pub brokers: Brokers,
     /// True if it is in the shell: its seeds run whole nodes on madsim.
@@ -72,23 +61,12 @@ impl Mutant {
         if checkers.is_empty() || files.is_empty() {
             return Err(wrong("it names no claim, or changes nothing".into()));
         }
-        let scenarios = words(&said, "scenario");
-        let (unseen, in_vain) = (said.contains_key("unseen"), said.contains_key("sweep"));
-        if in_vain && (unseen || scenarios.is_empty()) {
-            return Err(wrong("`sweep` is for what a transcript sees: name it as `scenario`".into()));
-        }
         let in_shell = said.contains_key("shell");
         let panics = said.remove("panic").unwrap_or_default();
         let (id, name, path) = (id.to_string(), name.to_string(), PathBuf::new());
         let brokers = said.get("brokers").and_then(|all| all.first()).map(|word| word.parse().map_err(wrong));
         let brokers = brokers.transpose()?.unwrap_or_default();
-        Ok(Mutant { id, name, checkers, panics, scenarios, unseen, in_vain, brokers, in_shell, files, path })
-    }
-
-    /// Returns true if seeds are swept for it by default. They are not if it has transcripts and no seed is known to
-    /// show it.
-    pub(super) fn is_swept(&self) -> bool {
-        self.scenarios.is_empty() || !(self.unseen || self.in_vain)
+        Ok(Mutant { id, name, checkers, panics, brokers, in_shell, files, path })
     }
 
     /// Returns true if a claim that broke is one that should detect this bug.
@@ -135,11 +113,7 @@ pub(super) fn all(root: &Path) -> Result<Vec<Mutant>, String> {
     for entry in std::fs::read_dir(&dir).map_err(unreadable)? {
         let path = entry.map_err(unreadable)?.path();
         if path.extension().is_some_and(|ends| ends == "patch") {
-            let mutant = Mutant::read(&path)?;
-            for name in &mutant.scenarios {
-                Scenario::named(root, name).map_err(|why| format!("{}: {why}", path.display()))?;
-            }
-            all.push(mutant);
+            all.push(Mutant::read(&path)?);
         }
     }
     all.sort_by(|a, b| a.id.cmp(&b.id));
@@ -180,27 +154,11 @@ mod tests {
         assert_eq!((m.id.as_str(), m.name.as_str(), m.files.len()), ("C01", "a-name", 1));
         assert!(m.intends("S1", "") && m.intends("P1", "it ended at the end"));
         assert!(!m.intends("S2", "") && !m.intends("P1", "index out of bounds"));
-        let any =
-            parse(&format!("{HEAD}# checkers: P1\n# unseen: in 9 seeds\n"), CHANGE).expect("a seeded bug");
-        assert!(any.unseen && !m.unseen && m.brokers == Brokers::One);
+        let any = parse(&format!("{HEAD}# checkers: P1\n"), CHANGE).expect("a seeded bug");
+        assert_eq!(m.brokers, Brokers::One);
         let three = parse(&format!("{HEAD}# checkers: P1\n# brokers: 3\n"), CHANGE).expect("a seeded bug");
         assert_eq!(three.brokers, Brokers::Three);
         assert!(any.intends("P1", "whatever it says"));
-    }
-
-    #[test]
-    fn patch_head_names_transcripts() {
-        let told =
-            |more: &str| parse(&format!("{HEAD}# checkers: S1\n{more}"), CHANGE).expect("a seeded bug");
-        let both = told("# scenario: figure-8 vote\n# scenario: commit\n");
-        assert_eq!(both.scenarios, ["figure-8", "vote", "commit"]);
-        assert!(both.is_swept() && !both.in_vain && !both.unseen);
-        let alone = told("# scenario: figure-8\n# sweep: not in 1,000 seeds, it takes five\n");
-        assert!(alone.in_vain && !alone.is_swept() && !alone.unseen);
-        // Whoever names a bug that nothing has detected yet wants to know. If it has transcripts, playing them gives
-        // the answer.
-        assert!(told("# unseen: not in 9 seeds\n").is_swept());
-        assert!(!told("# unseen: not in 9 seeds\n# scenario: vote\n").is_swept());
     }
 
     #[test]
@@ -215,13 +173,6 @@ mod tests {
         refused(&format!("{HEAD}# checkers: S1\n"), "", "changes nothing");
         refused(&format!("{HEAD}# chekers: S1\n"), CHANGE, "begins with none of");
         refused(&format!("{HEAD}# checkers: S1\n# brokers: 4\n"), CHANGE, "4 brokers");
-        let vain = "# sweep: not in 9 seeds\n";
-        refused(&format!("{HEAD}# checkers: S1\n{vain}"), CHANGE, "name it as `scenario`");
-        refused(
-            &format!("{HEAD}# checkers: S1\n# scenario: x\n# unseen: y\n{vain}"),
-            CHANGE,
-            "`sweep` is for",
-        );
         refused("source: a list\n", CHANGE, "does not begin with `# `");
         assert!(Mutant::parse("nameless", CHANGE).is_err_and(|why| why.contains("ID-NAME.patch")));
     }

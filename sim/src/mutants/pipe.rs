@@ -1,5 +1,4 @@
-//! The pipe between the runner and the program that it has built. Each line reports a seed or a transcript that has
-//! ended.
+//! The pipe between the runner and the program that it has built. Each line reports a seed that has ended.
 
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, Command, Stdio};

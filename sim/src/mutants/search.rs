@@ -86,7 +86,7 @@ pub(super) fn search(
     jobs: usize,
 ) -> Result<Found, String> {
     let mut command = Command::new(program);
-    command.arg(&mutant.path).arg("seeds");
+    command.arg(&mutant.path);
     command.args([seeds.start, seeds.end, jobs as u64].map(|n| n.to_string()));
     hear(command, mutant, PATIENCE)
 }

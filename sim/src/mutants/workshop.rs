@@ -8,7 +8,7 @@ use std::process::Command;
 use super::check::Together;
 use super::patch::Mutant;
 
-/// The program that is built. It plays transcripts, and runs seeds until a claim breaks that should detect the bug.
+/// The program that is built. It runs seeds until a claim breaks that should detect the bug.
 const PROGRAM: &str = "until_broken";
 
 /// The arguments with which cargo builds the shell on madsim, as `cargo simtest` does.
@@ -45,11 +45,6 @@ impl Workshop {
         workshop.clear(&workshop.tree, &names)?;
         names.iter().try_for_each(|name| workshop.restore(name))?;
         Ok(workshop)
-    }
-
-    /// Returns the root of the sources that were copied.
-    pub(super) fn root(&self) -> &Path {
-        &self.root
     }
 
     fn sources(&self) -> Result<BTreeSet<PathBuf>, String> {

@@ -3,15 +3,19 @@
 mod administrators;
 mod cluster;
 mod compaction;
+mod damage;
 mod faults;
 mod guests;
 mod heartbeat_members;
+mod lasting_faults;
 mod operators;
 mod racks;
 mod roles;
 mod share_workers;
+mod strict_limits;
 mod throttles;
 mod transactions;
+mod tuning;
 
 use super::fault::{Fault, FaultPlan};
 use super::tide::{Course, between};
@@ -34,14 +38,15 @@ impl Plan {
         let course = Course::draw(&mut rng);
         let topics = draw_topics(&mut rng, &course);
         let mut users = draw_users(&mut rng, &topics, &course);
-        let faults = faults::draw(&mut rng, &course, users.len());
+        let mut faults = faults::draw(&mut rng, &course, users.len());
         users.extend(draw_hostile(seed, &users));
         let forgets = forgets(&mut rng, &course, &users, &faults);
         let mut servers = vec![draw_server(&mut rng, &course, forgets)];
         administrators::draw_administrator(seed, &mut users, &mut servers);
         transactions::draw_transactions(seed, &mut users, &mut servers);
-        compaction::draw_compaction(seed, &mut users, &mut servers);
+        compaction::draw_compaction(seed, course.load_ms, &mut users, &mut servers, &mut faults);
         share_workers::draw_share_workers(seed, course.load_ms, &mut servers, &mut users);
+        lasting_faults::draw_lasting_faults(seed, course.load_ms, &mut servers, &mut faults);
         Plan {
             seed,
             load_ms: course.load_ms,
@@ -58,6 +63,8 @@ impl Plan {
             power_loss_at_end: rng.percent(50),
             echoes_per_mille: 0,
         }
+        .tuned()
+        .with_strict_limits()
     }
 }
 
@@ -112,8 +119,9 @@ fn draw_server(rng: &mut Rng, course: &Course, (minutes, silent_ms): (u64, u64))
         pair("offsets.topic.segment.bytes", 2_000 + rng.below(30_000)),
         pair("group.initial.rebalance.delay.ms", rng.below(1_000)),
         pair("group.min.session.timeout.ms", 500),
+        // The clocks of a client and a broker may be two hours apart, and may then jump.
+        pair("log.message.timestamp.after.max.ms", 4 * 3_600_000),
         pair("quipu.hot.tail.bytes", [0, 4_000, 100_000, 64 << 20][rng.below(4) as usize]),
-        pair("quipu.disk.reserve.bytes", 0),
         pair("offsets.retention.minutes", minutes),
         pair("producer.id.expiration.ms", silent_ms),
         pair("producer.id.expiration.check.interval.ms", checkpoints.max(1_000)),

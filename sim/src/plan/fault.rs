@@ -48,14 +48,27 @@ pub enum Fault {
     Full { server: usize, room: u64, ms: u64 },
     /// A disk takes `times` times as long.
     SlowDisk { server: usize, times: u64, ms: u64 },
+    /// Each step of a broker's log cleaner takes `step_ms` longer, so that logs change while they are compacted.
+    SlowCleaner { server: usize, step_ms: u64, ms: u64 },
     /// A disk does nothing for a while, and then everything. Nothing may be lost or answered twice; only time is
     /// lost.
     Stall { server: usize, ms: u64 },
     /// One in so many reads fails. The stored data is intact, so everything can be read in the end. Until then a
-    /// broker may return errors, take a log offline or refuse to start. It is started again once reads succeed.
+    /// broker may return errors or refuse to start. One that keeps running must recover by itself.
     FailReads { server: usize, one_in: u64, ms: u64 },
+    /// No file can be opened, as when a process has reached its limit of open files.
+    FailOpens { server: usize, ms: u64 },
     /// A stored bit flips.
     Flip { server: usize, draw: u64 },
+    /// A bit flips in a committed record of a partition that the broker leads, while another replica is in sync.
+    FlipRecord {
+        server: usize,
+        draw: u64,
+        /// With this, the fault waits for a record above the recovery point, where recovery takes damage for an unfinished
+        /// write. All brokers then lose power, for about this long.
+        #[serde(default)]
+        all_down_ms: Option<u64>,
+    },
     /// A write, after `operations` more operations, reports success but is lost, or is written over something else.
     /// One disk cannot survive that. Records at and beyond it may be lost where the recovery point does not guarantee
     /// them, and everything else may be refused. But nothing wrong is ever served, and what is refused is refused for
@@ -141,9 +154,11 @@ impl Fault {
             Fault::FailWrite { .. } => "failed write",
             Fault::Full { .. } => "full disk",
             Fault::SlowDisk { .. } => "slow disk",
+            Fault::SlowCleaner { .. } => "slow cleaner",
             Fault::Stall { .. } => "stalled disk",
             Fault::FailReads { .. } => "failing reads",
-            Fault::Flip { .. } => "bit flip",
+            Fault::FailOpens { .. } => "failing opens",
+            Fault::Flip { .. } | Fault::FlipRecord { .. } => "bit flip",
             Fault::BetrayWrite { elsewhere: false, .. } => "lost write",
             Fault::BetrayWrite { elsewhere: true, .. } => "misdirected write",
             Fault::RollBack { .. } => "older disk",
@@ -181,9 +196,12 @@ impl Fault {
             | Fault::FailWrite { server, .. }
             | Fault::Full { server, .. }
             | Fault::SlowDisk { server, .. }
+            | Fault::SlowCleaner { server, .. }
             | Fault::Stall { server, .. }
             | Fault::FailReads { server, .. }
+            | Fault::FailOpens { server, .. }
             | Fault::Flip { server, .. }
+            | Fault::FlipRecord { server, .. }
             | Fault::BetrayWrite { server, .. }
             | Fault::RollBack { server, .. }
             | Fault::Wipe { server, .. }
@@ -205,12 +223,16 @@ impl Fault {
     pub fn damages(&self) -> bool {
         matches!(
             self,
-            Fault::Flip { .. } | Fault::BetrayWrite { .. } | Fault::RollBack { .. } | Fault::Wipe { .. }
+            Fault::Flip { .. }
+                | Fault::FlipRecord { .. }
+                | Fault::BetrayWrite { .. }
+                | Fault::RollBack { .. }
+                | Fault::Wipe { .. }
         )
     }
 
     /// The names of all faults, in order.
-    pub const NAMES: [&'static str; 38] = [
+    pub const NAMES: [&'static str; 40] = [
         "kill",
         "power loss",
         "crash while writing",
@@ -222,8 +244,10 @@ impl Fault {
         "failed write",
         "full disk",
         "slow disk",
+        "slow cleaner",
         "stalled disk",
         "failing reads",
+        "failing opens",
         "bit flip",
         "lost write",
         "misdirected write",

@@ -4,6 +4,7 @@
 pub mod brokers;
 pub mod draw;
 pub mod fault;
+pub mod limits;
 pub mod mistake;
 pub mod tide;
 
@@ -29,6 +30,7 @@ use crate::workload::transactional_processor::{TransactionalProcessor, Transacti
 use crate::workload::wraparound_producer::{WraparoundProducer, WraparoundProducerPlan};
 use crate::world::network::Weather;
 use fault::FaultPlan;
+use limits::Limits;
 use tide::Tide;
 
 /// Everything that a run will do.
@@ -87,12 +89,27 @@ pub struct ServerPlan {
     /// the writes to a log.
     #[serde(default = "as_many_as_ever")]
     pub batches_at_once: usize,
+    /// Its other internal limits.
+    #[serde(default, skip_serializing_if = "Limits::are_usual")]
+    pub limits: Limits,
     /// The time of its first start, in milliseconds of true time.
     #[serde(default, skip_serializing_if = "is_none")]
     pub starts_at_ms: u64,
     /// The time of its upgrade, in milliseconds of true time. Until then it is started with the previous release.
     #[serde(default, skip_serializing_if = "is_none")]
     pub upgraded_at_ms: u64,
+    /// The limits that it has at first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub strict_limits: Option<StrictLimits>,
+}
+
+/// Configs that refuse well-behaved clients.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct StrictLimits {
+    /// The configs.
+    pub configs: Vec<(String, String)>,
+    /// The time from which the broker is started without them, in milliseconds of true time.
+    pub until_ms: u64,
 }
 
 impl ServerPlan {
@@ -103,7 +120,16 @@ impl ServerPlan {
         few: Option<usize>,
     ) -> ServerPlan {
         let batches_at_once = few.unwrap_or_else(as_many_as_ever);
-        ServerPlan { drift_ppm, off_ms, configs, batches_at_once, starts_at_ms: 0, upgraded_at_ms: 0 }
+        ServerPlan {
+            drift_ppm,
+            off_ms,
+            configs,
+            batches_at_once,
+            limits: Limits::default(),
+            starts_at_ms: 0,
+            upgraded_at_ms: 0,
+            strict_limits: None,
+        }
     }
 }
 

@@ -3,15 +3,13 @@
 use std::any::Any;
 use std::fmt;
 
-use serde::{Deserialize, Serialize};
-
 use crate::panics;
 
 /// A part of every panic message that comes from the broker's own code: the messages name source files.
 const MACHINE: &str = " at core/";
 
 /// The first difference between a replay and its transcript.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Difference {
     /// A claim is broken.
     Broke {

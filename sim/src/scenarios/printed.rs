@@ -49,6 +49,9 @@ pub(super) fn ordered(broker: &Broker, op: &StoreOp) -> String {
             format!("disk: replace {} from {} to {}", name(broker, *log), with.span.base, with.end)
         }
         StoreOp::Compacted { log, to } => format!("disk: {} is compacted to {to}", name(broker, *log)),
+        StoreOp::BeginCopy { log } => format!("disk: keep {} while it is copied anew", name(broker, *log)),
+        StoreOp::FinishCopy { log } => format!("disk: replace {} by its copy", name(broker, *log)),
+        StoreOp::AbandonCopy { log } => format!("disk: remove the copy of {}", name(broker, *log)),
         StoreOp::Remove { log } => format!("disk: remove {}", name(broker, *log)),
         StoreOp::Producers { log, at, table } => {
             format!("disk: store the {} producers of {} at {at}", table.len(), name(broker, *log))
@@ -58,6 +61,7 @@ pub(super) fn ordered(broker: &Broker, op: &StoreOp) -> String {
         StoreOp::SetAside { log } => format!("disk: set {} aside", name(broker, *log)),
         StoreOp::HighWatermarks { .. } => "disk: store the high watermarks".to_string(),
         StoreOp::Directory { .. } => "disk: store a new directory id".to_string(),
+        StoreOp::ForgetCrash => "disk: forget the last crash".to_string(),
         StoreOp::Tidy { logs } => {
             let logs: Vec<String> = logs.iter().map(|log| name(broker, *log)).collect();
             format!("disk: sync the indexes of {}", logs.join(", "))
@@ -209,7 +213,7 @@ fn fetched(part: &PartitionData) -> String {
             continue;
         }
         for record in BatchRecords::read_all(&batch, usize::MAX).expect("a batch that was served") {
-            let value = record.value.unwrap_or_default();
+            let value = record.value.unwrap_or_else(|| "tombstone".into());
             values.push(format!("{}={}", record.offset, String::from_utf8_lossy(&value)));
         }
     }

@@ -63,7 +63,9 @@ pub(super) fn produce(arguments: &Arguments<'_>, ms: i64) -> Request {
     }
     let at = Timestamp(arguments.number("time", 1_800_000_000_000 + ms));
     let key = arguments.named.get("key").map(|key| key.as_bytes());
-    arguments.words[2..].iter().for_each(|value| batch.push(at, key, Some(value.as_bytes())));
+    for value in &arguments.words[2..] {
+        batch.push(at, key, Some(value.as_bytes()).filter(|_| *value != "tombstone"));
+    }
     let partitions = vec![(arguments.number("partition", 0), Ok(batch.build()))];
     Request::Produce(Produce {
         transactional_id,

@@ -85,8 +85,10 @@ fn fit(FaultPlan { at_ms, what }: FaultPlan, count: usize) -> Option<FaultPlan> 
             ms,
         },
         Fault::SlowDisk { .. }
+        | Fault::SlowCleaner { .. }
         | Fault::Stall { .. }
         | Fault::FailReads { .. }
+        | Fault::FailOpens { .. }
         | Fault::Jump { .. }
         | Fault::Reset { .. }
         | Fault::ResetPeers { .. }

@@ -9,20 +9,46 @@ use super::config_operator::{described, description};
 use super::{Env, Workload};
 use crate::history::{FinalLog, History, Shown};
 
+/// How long the reader tries to read impaired partitions, in microseconds.
+const TRIES_IMPAIRED_FOR: u64 = 20_000_000;
+/// The interval at which it tries unreadable partitions again, in microseconds.
+const RETRIES_EVERY: u64 = 2_000_000;
+
 /// The final reader of a run.
 pub struct FinalReader {
     partitions: Vec<TopicPartition>,
     /// When it began.
     began_at: u64,
+    /// When it next tries the partitions that could not be read.
+    retries_at: u64,
     logs: BTreeMap<TopicPartition, (FinalLog, Option<i64>, Option<i64>)>,
     /// The requests for topic configs in progress: the topic, and the time of the request.
     asked: BTreeMap<u64, (String, u64)>,
+    /// The impaired partitions, once it no longer waits for them.
+    given_up: BTreeSet<TopicPartition>,
 }
 
 impl FinalReader {
     /// Creates a reader of these partitions.
     pub fn new(partitions: Vec<TopicPartition>) -> FinalReader {
-        FinalReader { partitions, began_at: 0, logs: BTreeMap::new(), asked: BTreeMap::new() }
+        FinalReader {
+            partitions,
+            began_at: 0,
+            retries_at: 0,
+            logs: BTreeMap::new(),
+            asked: BTreeMap::new(),
+            given_up: BTreeSet::new(),
+        }
+    }
+
+    /// Reads unreadable partitions again from their start: an intact replica may lead by now.
+    fn retry_unreadable(&mut self, env: &mut Env<'_>) {
+        for (of, (log, at, _)) in &mut self.logs {
+            if !self.given_up.contains(of) && log.unreadable.take().is_some() {
+                *at = None;
+                env.commands.push(Command::Seek(of.clone(), Start::Beginning));
+            }
+        }
     }
 
     fn ask_for_config(&mut self, env: &mut Env<'_>, tag: u64, topic: String) {
@@ -49,6 +75,15 @@ impl Workload for FinalReader {
     }
 
     fn tick(&mut self, env: &mut Env<'_>) {
+        if env.now > self.began_at + TRIES_IMPAIRED_FOR {
+            self.given_up =
+                self.partitions.iter().filter(|of| env.history.is_impaired(of)).cloned().collect();
+        }
+        if env.now >= self.retries_at {
+            self.retries_at = env.now + RETRIES_EVERY;
+            self.retry_unreadable(env);
+        }
+
         env.commands.push(Command::Poll);
         env.tick_about_ms(50);
     }
@@ -70,15 +105,17 @@ impl Workload for FinalReader {
                 let Some((log, at, upto)) = self.logs.get_mut(&partition) else { return };
                 log.records.extend(known);
                 log.took_us = env.now - self.began_at;
-                (*at, *upto) = (Some(next.0), end.map(|end| end.0));
+                *at = Some(next.0);
+                // A new leader may not know the end yet, and a fetch session does not repeat an end that it has told.
+                *upto = end.map(|end| end.0).or(*upto);
                 env.trace.mark(&[env.now, next.0 as u64]);
                 env.commands.push(Command::Poll);
             }
             Event::Unreadable { partition, failure } => {
                 env.say(|| format!("{partition} cannot be read: {failure}"));
-                let (log, at, upto) = self.logs.entry(partition).or_default();
+                let (log, _, upto) = self.logs.entry(partition).or_default();
                 log.unreadable = Some(failure.to_string());
-                (*at, *upto) = (Some(0), Some(0));
+                *upto = None;
             }
             Event::Answered { tag, result } => {
                 let Some((topic, asked_at)) = self.asked.remove(&tag) else { return };
@@ -108,9 +145,9 @@ impl Workload for FinalReader {
     }
 
     fn is_at_rest(&self) -> bool {
-        self.asked.is_empty()
-            && self.logs.len() == self.partitions.len()
-            && self.logs.values().all(|(_, at, end)| has_all(*at, *end))
+        let is_read = |of: &TopicPartition| self.logs.get(of).is_some_and(|(_, at, end)| has_all(*at, *end));
+
+        self.asked.is_empty() && self.partitions.iter().all(|of| is_read(of) || self.given_up.contains(of))
     }
 
     fn waits_for(&self) -> String {

@@ -16,6 +16,7 @@ pub mod offset_auditor;
 mod pending_requests;
 pub mod produce_by_hand;
 pub mod producer;
+pub mod progress_probe;
 pub mod reassignments;
 pub mod share_worker;
 pub(crate) mod streams_requests;

@@ -58,6 +58,8 @@ pub struct TopicOperator {
     plan: TopicOperatorPlan,
     made: Vec<bool>,
     asked: BTreeMap<u64, Deed>,
+    /// The topics to request again at the next tick.
+    refused: Vec<usize>,
     tags: u64,
     /// The number of actions so far on topics that come and go, from which their names are made.
     others: u64,
@@ -67,7 +69,7 @@ impl TopicOperator {
     /// Creates an operator that follows the plan.
     pub fn new(plan: TopicOperatorPlan) -> TopicOperator {
         let made = vec![false; plan.topics.len()];
-        TopicOperator { plan, made, asked: BTreeMap::new(), tags: 0, others: 0 }
+        TopicOperator { plan, made, asked: BTreeMap::new(), refused: Vec::new(), tags: 0, others: 0 }
     }
 
     fn ask(&mut self, env: &mut Env<'_>, deed: Deed, target: Target, request: Request) {
@@ -145,7 +147,12 @@ impl TopicOperator {
                 let why = result.as_ref().err();
                 format!("{} is not made yet: {code:?} {why:?}", self.plan.topics[which].name)
             });
-            self.make(env, which);
+            // Without enough brokers it is refused at once, for as long as one of them is away.
+            if env.loading || code != Some(ErrorCode::INVALID_REPLICATION_FACTOR) {
+                self.make(env, which);
+            } else {
+                self.refused.push(which);
+            }
         }
     }
 }
@@ -196,6 +203,7 @@ impl Workload for TopicOperator {
     }
 
     fn tick(&mut self, env: &mut Env<'_>) {
+        std::mem::take(&mut self.refused).into_iter().for_each(|which| self.make(env, which));
         if env.loading && self.plan.every_ms > 0 && self.asked.len() < 10 {
             self.do_something(env);
         }
@@ -218,6 +226,7 @@ impl Workload for TopicOperator {
 
     fn ended(&mut self) {
         self.asked.clear();
+        self.refused.clear();
     }
 
     fn is_at_rest(&self) -> bool {

@@ -17,6 +17,10 @@ use serde::{Deserialize, Serialize};
 use super::{Env, Workload, produce_by_hand, transaction_requests as requests};
 use crate::history::{Fate, Transaction};
 
+/// The name of the processors' topic if it is compacted. Each record has a key of its own, so compaction removes only
+/// aborted records, and their markers.
+pub const COMPACTED_LEDGER: &str = "compacted-ledger";
+
 /// The plan of such a processor.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct TransactionalProcessorPlan {

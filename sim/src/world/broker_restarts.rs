@@ -21,7 +21,8 @@ impl World {
             let down_ms = self.crashes[id].take().map_or(100, |(_, down_ms)| down_ms);
             self.end_server(id, false, down_ms);
         } else if server.broker().is_some_and(Broker::is_dead) {
-            if self.crashes[id].is_none() {
+            // Nobody empties a disk because it is full.
+            if self.crashes[id].is_none() && !server.disk.is_full() {
                 self.deaths[id] += 1;
             }
             if self.watch.damaged[id] && self.deaths[id] > MOST_DEATHS {
@@ -66,13 +67,18 @@ impl World {
 
     pub(super) fn start_server(&mut self, id: usize) {
         self.last_start = self.queue.now();
+        self.starts += 1;
         self.look_for_betrayal(id);
         let mut around =
             Around { queue: &mut self.queue, network: &mut self.network, watch: &mut self.watch };
         let started = self.servers[id].start(&mut around);
         let now = self.queue.now();
         match started {
-            Started::Up => self.watch.trace.say(now, || format!("broker {} is up", id + 1)),
+            Started::Up => {
+                self.watch.trace.say(now, || format!("broker {} is up", id + 1));
+                // A broker that finds its metadata damaged ends at once.
+                self.after(id);
+            }
             Started::Crashed => {
                 self.watch.trace.say(now, || format!("broker {} crashed in its recovery", id + 1));
                 self.after(id);
@@ -90,7 +96,7 @@ impl World {
         self.look_for_betrayal(id);
         let failing = self.crashes[id].take().is_some();
         let disk = &self.servers[id].disk;
-        if failing || disk.is_full() || disk.has_failed_reads() {
+        if failing || disk.is_full() || disk.has_failed_reads() || disk.refuses_opens() {
             self.servers[id].disk.restart();
             let after = self.servers[id].life;
             self.queue.plan_in(500_000, Event::ServerStarts { server: id, after });
@@ -105,6 +111,7 @@ impl World {
     /// disk and joins as a new one.
     fn give_up(&mut self, id: usize) {
         if self.servers.len() == 1 {
+            self.history.lost_metadata = true;
             self.phase = Phase::Over;
             return;
         }
@@ -125,6 +132,5 @@ impl World {
         self.servers[id].disk.wipe();
         self.servers[id].wipes += u8::from(self.servers.len() > 1);
         self.watch.wiped(id);
-        self.history.damaged = true;
     }
 }

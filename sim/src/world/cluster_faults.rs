@@ -75,7 +75,7 @@ impl World {
         self.end_fault_in(index, ms);
     }
 
-    fn part(&mut self, index: usize) {
+    pub(super) fn part(&mut self, index: usize) {
         let Fault::Part { ways, .. } = &self.plan.faults[index].what else { return };
         let wall = ways.iter().map(|(from, to)| (Place::Server(*from), Place::Server(*to))).collect();
         self.network.wall_off(index, wall);

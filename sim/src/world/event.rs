@@ -56,8 +56,10 @@ pub enum Event {
     },
     /// A message between brokers arrives a second time, long after the first.
     Echo {
-        /// The broker that receives it, in whatever life it is by then.
+        /// The broker that receives it.
         server: usize,
+        /// The life in which it can arrive, unless it can in any.
+        only_in: Option<u64>,
         /// The broker that sent it.
         from: usize,
         /// The frame.

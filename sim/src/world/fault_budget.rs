@@ -1,7 +1,11 @@
-//! The fault budget: which records may be lost after a fault that no single broker survives, such as an emptied disk.
+//! The fault budget: which logs a fault has damaged, and which records may therefore be lost. In a cluster, damage
+//! excuses a replica. Its partition is excused only if no intact replica is left ([`crate::intact_replicas`]).
+
+use std::ops::Range;
 
 use quipu_client::TopicPartition;
 use quipu_core::cluster::topic_names::CLUSTER_METADATA;
+use quipu_core::ids::LogId;
 
 use super::World;
 use super::log_directory::log_of;
@@ -14,17 +18,72 @@ use crate::rng::Rng;
 /// it.
 const KNOWN_BY_BYTES: u64 = 21;
 
+/// The endings of the files that a broker rebuilds, or can do without. Damage to them excuses nothing.
+const REBUILT: [&str; 9] = [
+    ".index",
+    ".timeindex",
+    ".txnindex",
+    ".torn",
+    ".holed",
+    ".damaged",
+    "leader-epoch-checkpoint",
+    "offset-checkpoint",
+    "last-crash",
+];
+
 impl World {
     /// Flips a bit on a broker's disk.
     pub(super) fn flip(&mut self, server: usize, draw: u64) {
         let mut rng = Rng::new(draw);
         let Some((path, from, to)) = self.place_to_flip(server, &mut rng) else { return };
-        let (at, bit) = (from + rng.below(to - from), rng.below(8) as u8);
+        self.flip_within(server, &path, from..to, &mut rng);
+    }
+
+    /// Flips a bit in a committed batch of a partition that a broker leads, if another replica is in sync.
+    pub(super) fn flip_record(&mut self, server: usize, draw: u64, is_recent: bool) {
+        let mut rng = Rng::new(draw);
+        let mut batches = self.batches_to_read(server, is_recent);
+
+        if !batches.is_empty() {
+            let (path, bytes) = batches.swap_remove(rng.below(batches.len() as u64) as usize);
+            self.flip_within(server, &path, bytes, &mut rng);
+        }
+    }
+
+    /// Returns the files and positions of the batches that consumers can read from a broker, and from another one.
+    pub(super) fn batches_to_read(&self, server: usize, are_recent: bool) -> Vec<(String, Range<u64>)> {
+        let Some(broker) = self.servers[server].broker() else { return Vec::new() };
+        let disk = &self.servers[server].disk;
+        let mut batches = Vec::new();
+
+        for path in disk.paths().keys().filter(|path| path.ends_with(".log") && !path.starts_with("__")) {
+            let id = path.split_once('/').and_then(|(dir, _)| log_of(dir)).filter(|id| broker.leads(*id));
+            let is_shared =
+                |id: &LogId| broker.image().partition(*id).is_some_and(|state| state.isr.len() > 1);
+            let Some(log) = id.filter(is_shared).and_then(|id| broker.log(id)) else { continue };
+
+            let model = self.watch.models[server].logs.get(&log.id()).filter(|_| are_recent);
+            let from = log.start().0.max(model.map_or(0, |model| model.vouched));
+
+            let mut position = 0;
+            for batch in batch::read_all(&disk.contents(path).unwrap_or_default()) {
+                if batch.base >= from && batch.next <= log.high().0 {
+                    batches.push((path.clone(), position..position + batch.size));
+                }
+                position += batch.size;
+            }
+        }
+        batches
+    }
+
+    fn flip_within(&mut self, server: usize, path: &str, bytes: Range<u64>, rng: &mut Rng) {
+        let at = bytes.start + rng.below(bytes.end - bytes.start);
+        let bit = rng.below(8) as u8;
+
         let now = self.queue.now();
         self.watch.trace.say(now, || format!("bit {bit} of byte {at} of {path} is another one"));
-        self.damage(server);
-        self.excuse(server, &path, at);
-        self.servers[server].disk.flip(&path, at, bit);
+        self.damage_file(server, path, at);
+        self.servers[server].disk.flip(path, at, bit);
     }
 
     /// Draws a file and a range in it. If the broker is down, this is mostly data that its start checks: in the last
@@ -71,8 +130,7 @@ impl World {
         for (path, at) in self.servers[server].disk.betrayed() {
             let now = self.queue.now();
             self.watch.trace.say(now, || format!("byte {at} on of {path} is not what it should be"));
-            self.damage(server);
-            self.excuse(server, &path, at);
+            self.damage_file(server, &path, at);
         }
     }
 
@@ -86,17 +144,22 @@ impl World {
 
     /// Restores the saved image of a broker's disk, or empties the disk.
     pub(super) fn roll_back(&mut self, server: usize, wiped: bool, down_ms: u64) {
-        if !wiped {
-            self.damage(server);
-        }
         let kept = if wiped { Vec::new() } else { std::mem::take(&mut self.images[server]) };
-        for (topic, partition) in self.plan.partitions() {
-            let of = TopicPartition::new(topic, partition);
-            let from = kept.iter().find(|(kept, _)| *kept == of).map_or(0, |(_, committed)| *committed);
-            let excused = self.history.excused.entry(of).or_insert(from);
-            *excused = from.min(*excused);
+        if !wiped {
+            self.watch.damage(server);
+            self.damage_all_logs(server);
+            self.damage_metadata();
         }
-        self.history.reissued_at.get_or_insert(self.queue.now());
+
+        if self.servers.len() == 1 {
+            for (topic, partition) in self.plan.partitions() {
+                let of = TopicPartition::new(topic, partition);
+                let from = kept.iter().find(|(kept, _)| *kept == of).map_or(0, |(_, committed)| *committed);
+                self.history.excuse_from(of, from);
+            }
+            self.damage_metadata();
+        }
+
         if self.servers[server].is_up() {
             self.end_server(server, true, down_ms);
         }
@@ -115,19 +178,81 @@ impl World {
         all.collect()
     }
 
-    fn damage(&mut self, server: usize) {
+    /// Records that a byte of a file is wrong, or will be after a power loss.
+    fn damage_file(&mut self, server: usize, path: &str, at: u64) {
         self.watch.damage(server);
-        self.history.damaged = true;
+        if REBUILT.iter().any(|ending| path.ends_with(ending)) {
+            return;
+        }
+
+        match path.split_once('/') {
+            Some((dir, _)) if dir.starts_with(CLUSTER_METADATA) => self.damage_metadata(),
+            Some((dir, _)) => self.damage_log(server, dir),
+            // The journal, the recovery point and the identity of the directory concern all of its logs.
+            None => self.damage_all_logs(server),
+        }
+        if self.servers.len() == 1 {
+            self.excuse(server, path, at);
+        }
     }
 
-    /// Excuses the loss of records at and beyond a damaged byte of a log, if it is above the recovery point. Damage
-    /// cannot be distinguished from a torn tail there. Below the recovery point no record may be lost, though records
-    /// may become unreadable.
-    fn excuse(&mut self, server: usize, path: &str, at: u64) {
-        if path.contains(CLUSTER_METADATA) {
-            // Metadata may be forgotten, so producer ids may be handed out a second time.
-            self.history.reissued_at.get_or_insert(self.queue.now());
+    fn damage_log(&mut self, server: usize, dir: &str) {
+        let Some((log, partition)) = log_of(dir).zip(partition_of(dir)) else { return };
+
+        if self.servers.len() == 1 {
+            self.watch.impair(&partition.topic, log);
+            self.history.impaired.insert(partition);
+        } else if log != LogId::METADATA {
+            self.watch.damage_log(server, log);
         }
+    }
+
+    fn damage_all_logs(&mut self, server: usize) {
+        for path in self.servers[server].disk.paths().keys() {
+            if let Some((dir, _)) = path.split_once('/') {
+                self.damage_log(server, dir);
+            }
+        }
+    }
+
+    /// Records that a broker may have forgotten metadata. Whether a cluster has is seen when it commits again.
+    fn damage_metadata(&mut self) {
+        self.metadata_damaged_at.get_or_insert(self.queue.now());
+
+        if self.servers.len() == 1 {
+            self.watch.impair(CLUSTER_METADATA, LogId::METADATA);
+            self.lose_metadata();
+        }
+    }
+
+    fn lose_metadata(&mut self) {
+        self.history.lost_metadata = true;
+        // Producer ids may be handed out a second time.
+        self.history.reissued_at = self.metadata_damaged_at;
+    }
+
+    /// Excuses the partitions of a cluster that have lost their last intact replica.
+    pub(super) fn excuse_what_is_lost(&mut self) {
+        #[expect(deprecated, reason = "programs outside the workspace may still read it")]
+        {
+            self.history.damaged = self.watch.damaged.contains(&true);
+        }
+
+        if self.watch.metadata.torn {
+            self.lose_metadata();
+        }
+
+        for (partition, lost_from) in self.watch.impaired() {
+            match lost_from {
+                Some(from) => self.history.excuse_from(partition, from),
+                None => drop(self.history.impaired.insert(partition)),
+            }
+        }
+    }
+
+    /// Excuses the loss of a single broker's records at and beyond a damaged byte of a log, if it is above the recovery
+    /// point. Below the recovery point no record may be lost, though records may become unreadable.
+    fn excuse(&mut self, server: usize, path: &str, at: u64) {
         if path.starts_with("append-journal") {
             return self.excuse_journal(server);
         }
@@ -145,7 +270,7 @@ impl World {
         });
         let vouched = self.vouched(server, dir);
         if hit.is_none_or(|hit| hit.next > vouched) {
-            self.excuse_from(partition, from);
+            self.history.excuse_from(partition, from);
         }
     }
 
@@ -154,14 +279,9 @@ impl World {
         for path in self.servers[server].disk.paths().keys() {
             let Some((dir, _)) = path.split_once('/') else { continue };
             if let Some(partition) = partition_of(dir) {
-                self.excuse_from(partition, self.vouched(server, dir));
+                self.history.excuse_from(partition, self.vouched(server, dir));
             }
         }
-    }
-
-    fn excuse_from(&mut self, partition: TopicPartition, from: i64) {
-        let excused = self.history.excused.entry(partition).or_insert(from);
-        *excused = from.min(*excused);
     }
 
     /// Returns the offset up to which the recovery point guarantees the log in a directory. A disk that loses writes

@@ -8,10 +8,19 @@ use crate::disk::SilentFault;
 use crate::plan::fault::Fault;
 use crate::plan::mistake::Mistake;
 
+/// How often in a load a fault that waits for a record looks for one.
+const ATTEMPTS: u64 = 100;
+
 impl World {
     /// Starts a fault of the plan.
     pub(super) fn strike(&mut self, index: usize) {
         let fault = self.plan.faults[index].what.clone();
+        if let Fault::FlipRecord { server, all_down_ms: Some(_), .. } = fault
+            && self.batches_to_read(server, true).is_empty()
+        {
+            return self.queue.plan_in((self.plan.load_ms * 1000 / ATTEMPTS).max(1), Event::Fault(index));
+        }
+
         let now = self.queue.now();
         self.watch.trace.say(now, || format!("fault: {fault:?}"));
         *self.struck.entry(fault.name()).or_insert(0) += 1;
@@ -65,6 +74,12 @@ impl World {
                 self.servers[server].crash_in_checkpoint = Some((operations, syncs));
             }
             Fault::Flip { server, draw } => self.flip(server, draw),
+            Fault::FlipRecord { server, draw, all_down_ms } => {
+                self.flip_record(server, draw, all_down_ms.is_some());
+                if let Some(down_ms) = all_down_ms {
+                    self.strike_peers(index, &Fault::AllDown { power: true, down_ms });
+                }
+            }
             Fault::BetrayWrite { server, operations, elsewhere } => {
                 let how = if elsewhere { SilentFault::Misdirected } else { SilentFault::Lost };
                 self.history.misdirects |= elsewhere;
@@ -110,6 +125,14 @@ impl World {
                 self.servers[server].disk.fail_reads(one_in);
                 self.end_fault_in(index, ms);
             }
+            Fault::FailOpens { server, ms } => {
+                self.servers[server].disk.refuse_opens(true);
+                self.end_fault_in(index, ms);
+            }
+            Fault::SlowCleaner { server, step_ms, ms } => {
+                self.servers[server].cleaner_delay_us = step_ms * 1000;
+                self.end_fault_in(index, ms);
+            }
             Fault::SlowDisk { server, times, ms } => {
                 let DiskSpeed { round_us, read_us } = DiskSpeed::FAIR;
                 self.servers[server].disk_speed =
@@ -136,6 +159,7 @@ impl World {
         match self.plan.faults[index].what.clone() {
             Fault::Full { server, .. } => self.servers[server].disk.set_room(None),
             Fault::FailReads { server, .. } => self.servers[server].disk.fail_reads(0),
+            Fault::FailOpens { server, .. } => self.servers[server].disk.refuse_opens(false),
             Fault::RollBack { server, down_ms, .. } if self.phase == Phase::Load => {
                 self.roll_back(server, false, down_ms);
             }
@@ -143,6 +167,7 @@ impl World {
                 self.start_on_copy(server, down_ms);
             }
             Fault::SlowDisk { server, .. } => self.servers[server].disk_speed = DiskSpeed::FAIR,
+            Fault::SlowCleaner { server, .. } => self.servers[server].cleaner_delay_us = 0,
             Fault::Cut { user, server, .. } => {
                 let (user, server) = (Place::User(user), Place::Server(server));
                 self.network.set_cut(&mut self.queue, user, server, false);

@@ -6,7 +6,7 @@ use quipu_core::ids::{LogId, TopicId};
 const ID_CHARS: usize = 22;
 
 /// Returns the log in a directory with the name `<topic>-<partition>-<topic id>`.
-pub(super) fn log_of(dir: &str) -> Option<LogId> {
+pub(crate) fn log_of(dir: &str) -> Option<LogId> {
     let (name, id) = dir.split_at_checked(dir.len().checked_sub(ID_CHARS)?)?;
     let (_, partition) = name.strip_suffix('-')?.rsplit_once('-')?;
     Some(LogId { topic: TopicId::parse(id)?, partition: partition.parse().ok()? })

@@ -9,14 +9,18 @@ pub mod event;
 pub mod event_queue;
 mod fault_budget;
 mod faults;
-mod log_directory;
+mod health;
+mod lasting_faults;
+pub(crate) mod log_directory;
 pub mod network;
 mod operator_mistakes;
 mod peer_streams;
 mod process;
+pub mod progress;
 mod quorum_convergence;
 mod replica_convergence;
 pub mod server;
+mod settling;
 pub mod user;
 
 use std::collections::BTreeMap;
@@ -28,7 +32,6 @@ use crate::plan::{Deeds, Plan};
 use crate::rng::Rng;
 use crate::trace::Trace;
 use crate::watch::{Broken, Watch};
-use crate::workload::final_reader::FinalReader;
 use crate::workload::topic_operator::TopicPlan;
 use clock::Clock;
 use event::{Event, ServerEvent};
@@ -37,11 +40,7 @@ use network::{Arrival, LinkId, Network, Place, Way};
 use server::{Around, Server};
 use user::{Outside, User};
 
-/// How many microseconds the cluster may take to settle after the healing: many times the longest timeout.
-const PATIENCE: Moment = 300_000_000;
-/// The same if a disk was damaged. Such a cluster may never settle.
-const PATIENCE_WITH_DAMAGE: Moment = 20_000_000;
-/// The interval at which that is checked.
+/// The interval at which the world checks whether the cluster has settled.
 const LOOK: Moment = 250_000;
 
 /// The number of events after which any load ends. A seed thus takes seconds, not minutes.
@@ -75,6 +74,8 @@ pub struct World {
     pub struck: BTreeMap<&'static str, u64>,
     /// Whether any machine has lost power.
     pub lost_power: bool,
+    /// The claims about progress and health.
+    pub progress: progress::Progress,
     phase: Phase,
     since: Moment,
     /// If a machine stops during an operation: whether it loses power, and how many milliseconds it is down.
@@ -93,6 +94,10 @@ pub struct World {
     synced_since: Option<Moment>,
     /// The moment at which a broker was last started.
     last_start: Moment,
+    /// How often a broker was started.
+    starts: usize,
+    /// The moment at which a copy of the metadata was first damaged.
+    metadata_damaged_at: Option<Moment>,
 }
 
 impl World {
@@ -111,7 +116,7 @@ impl World {
         let disks = servers.iter().map(|server| server.disk.clone()).collect();
         let silent_ms = plan.config("producer.id.expiration.ms", 86_400_000);
         let watch = Watch::new(Trace::new(aloud), disks, silent_ms);
-        let users = users(&plan, clocks.1, &mut rng);
+        let users = user::users(&plan, clocks.1, &mut rng);
         let mut network = Network::new(rng.bits());
         network.set_weather(plan.weather.clone());
         World {
@@ -126,6 +131,7 @@ impl World {
             history: history_of(&plan),
             struck: BTreeMap::new(),
             lost_power: false,
+            progress: progress::Progress::default(),
             phase: Phase::Load,
             since: 0,
             rng,
@@ -134,6 +140,8 @@ impl World {
             calm_since: None,
             synced_since: None,
             last_start: 0,
+            starts: 0,
+            metadata_damaged_at: None,
             plan,
         }
     }
@@ -160,6 +168,11 @@ impl World {
     /// Returns the number of events so far.
     pub fn events(&self) -> u64 {
         self.events
+    }
+
+    /// Returns how often a broker was started again.
+    pub fn restarts(&self) -> usize {
+        self.starts.saturating_sub(self.servers.len())
     }
 
     /// Returns the plan of the run.
@@ -205,8 +218,10 @@ impl World {
                 self.with_user(user, |user, outside| user.happen(outside, what));
             }
             Event::ServerStarts { .. } | Event::Server { .. } | Event::User { .. } => {}
-            Event::Echo { server, from, frame }
-                if self.phase == Phase::Load && self.servers[server].is_up() =>
+            Event::Echo { server, only_in, from, frame }
+                if self.phase == Phase::Load
+                    && self.servers[server].is_up()
+                    && only_in.is_none_or(|life| life == self.servers[server].life) =>
             {
                 self.with_server(server, |server, around| server.told_by(around, from, frame));
             }
@@ -215,6 +230,7 @@ impl World {
             Event::Retire { server } => self.retire(server),
             Event::Flap { fault, stands, until } => self.flap(fault, stands, until),
             Event::Fault(index) if self.phase == Phase::Load => self.strike(index),
+            Event::FaultEnds(index) if self.is_kept(index) => {}
             Event::FaultEnds(index) => self.relieve(index),
             Event::Tide(index) if self.phase == Phase::Load => self.flow(self.plan.tides[index].ease),
             Event::Fault(_) | Event::Tide(_) => {}
@@ -322,114 +338,9 @@ impl World {
             server.crash_in_checkpoint = None;
         }
         self.crashes.iter_mut().for_each(|c| *c = None);
-        for id in 0..self.servers.len() {
-            // The broker may have taken logs offline that it could not read. It is therefore restarted.
-            if self.servers[id].is_up() && self.servers[id].disk.has_failed_reads() {
-                self.end_server(id, false, 100);
-            }
-        }
+        self.begin_trials();
         self.queue.plan_in(LOOK, Event::Look);
     }
-
-    fn look(&mut self) {
-        self.excuse_what_is_lost();
-        let idle = self.servers.iter().all(|server| server.is_up() || server.is_retired)
-            && self.restless().next().is_none();
-        let at_rest = idle && self.quorum_rests() && self.replicas_rest();
-        let patience = self.patience();
-        let tired = self.queue.now() > self.since + patience;
-        if tired && !at_rest && self.history.damaged {
-            let (now, story) = (self.queue.now(), self.waiting().join("; "));
-            self.watch.trace.say(now, || format!("it is given no more time: {story}"));
-        }
-        match self.phase {
-            Phase::Rest if at_rest || (tired && self.history.damaged) => self.drain(),
-            Phase::Drain if at_rest || (tired && self.history.damaged) => {
-                if let Some(reader) = self.users.last_mut() {
-                    reader.workload.hand_in(&mut self.history);
-                }
-                self.judge_ends();
-                self.judge_deletions();
-                self.phase = Phase::Over;
-            }
-            Phase::Rest | Phase::Drain if tired => {
-                let up: Vec<bool> = self.servers.iter().map(Server::is_up).collect();
-                let story = format!("{:?}, brokers up: {up:?}; {}", self.phase, self.waiting().join("; "));
-                self.watch.breaks("L", "after all faults are healed, every client finishes", story);
-            }
-            _ => {}
-        }
-        self.queue.plan_in(LOOK, Event::Look);
-    }
-
-    /// Describes what the cluster still waits for.
-    fn waiting(&self) -> Vec<String> {
-        let of =
-            |u: &User| format!("user {} ({}) waits for {}", u.id, u.workload.kind(), u.workload.waits_for());
-        self.restless().map(of).chain(self.quorum_story()).collect()
-    }
-
-    /// Returns how long the cluster may take to settle, in microseconds.
-    fn patience(&self) -> Moment {
-        if self.history.damaged {
-            return PATIENCE_WITH_DAMAGE;
-        }
-        let sessions = self.plan.users.iter().filter_map(|user| match &user.does {
-            Deeds::Join(member) => Some(member.session_ms as Moment),
-            _ => None,
-        });
-        // A consumer whose position was deleted looks for another one, while its next fetch waits without that
-        // partition. Only the fetch after that shows whether the new position still exists. Retention may have moved
-        // on by then, again and again.
-        let waits = self.plan.users.iter().filter_map(|user| match &user.does {
-            Deeds::Read(reader) => Some(reader.wait_ms as Moment),
-            Deeds::Join(member) => Some(member.wait_ms as Moment),
-            _ => None,
-        });
-        let more = sessions.max().unwrap_or(0) * 10_000 + waits.max().unwrap_or(0) * 8_000;
-        PATIENCE + more + self.throttled_for()
-    }
-
-    /// Returns whether clients may still be started.
-    fn is_resting_or_loading(&self) -> bool {
-        matches!(self.phase, Phase::Load | Phase::Rest)
-    }
-
-    /// Returns the clients that wait for something, or are to be started again. In the last phase, only the final reader counts.
-    fn restless(&self) -> impl Iterator<Item = &User> {
-        let draining = self.phase == Phase::Drain;
-        self.users.iter().filter(move |u| if u.is_up() { !u.workload.is_at_rest() } else { !draining })
-    }
-
-    /// Ends all clients, and starts the final reader.
-    fn drain(&mut self) {
-        (self.calm_since, self.synced_since) = (None, None);
-        for user in 0..self.users.len() {
-            self.with_user(user, |user, outside| user.end(outside));
-        }
-        if self.plan.power_loss_at_end {
-            for server in 0..self.servers.len() {
-                self.kill(server, true, 100);
-            }
-        }
-        (self.phase, self.since) = (Phase::Drain, self.queue.now());
-        if self.plan.users.is_empty() {
-            return;
-        }
-        let partitions = self.plan.partitions().into_iter().map(|(t, p)| TopicPartition::new(t, p)).collect();
-        let clock = Clock { started_at: 0, drift_ppm: 0, off_ms: 0 };
-        let (last, age) = (self.users.len(), self.plan.metadata_max_age_ms);
-        let reader = Box::new(FinalReader::new(partitions));
-        self.users.push(User::new(last, self.rng.bits(), clock, reader, age));
-        self.with_user(last, |user, outside| user.start(outside));
-    }
-}
-
-/// Creates the clients of a plan.
-fn users(plan: &Plan, clocks: Vec<Clock>, rng: &mut Rng) -> Vec<User> {
-    let age = plan.metadata_max_age_ms;
-    let users = plan.users.iter().zip(clocks).enumerate();
-    users.map(|(id, (p, clock))| User::new(id, rng.bits(), clock, p.does.workload(), age)).collect()
 }
 
 /// Creates the history of a run, with what is known from the plan.

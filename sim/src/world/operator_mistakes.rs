@@ -3,7 +3,7 @@
 use quipu_client::TopicPartition;
 use quipu_core::broker::Broker;
 use quipu_core::cluster::features::FeatureLevel;
-use quipu_core::ids::LogId;
+use quipu_core::ids::{BrokerId, LogId};
 
 use super::event::Event;
 use super::{Phase, World};
@@ -12,6 +12,9 @@ use crate::plan::mistake::Mistake;
 
 /// The interval at which an operator checks whether the cluster is healthy, in microseconds.
 const LOOKS_EVERY: u64 = 500_000;
+
+/// How long a healed cluster may still be moving replicas away from a removed broker, in microseconds.
+const REPLACED_IN: u64 = 30_000_000;
 
 impl World {
     /// Carries out an action of an operator.
@@ -107,17 +110,31 @@ impl World {
         self.watch.aged(server);
     }
 
-    /// Excuses the records that were lost with disks. A client that waits for a partition without any replica left
-    /// waits for ever.
-    pub(super) fn excuse_what_is_lost(&mut self) {
-        let Some(broker) = self.newest() else { return };
-        let logs = self.watch.lost_with_disks().into_iter();
-        let name = |log: LogId| Some((broker.image().topic_by_id(log.topic)?.name.clone(), log.partition));
-        let lost: Vec<_> = logs.filter_map(name).collect();
-        self.history.damaged |= !lost.is_empty();
-        self.history
-            .excused
-            .extend(lost.into_iter().map(|(topic, index)| (TopicPartition::new(topic, index), 0)));
+    /// Marks the partitions that wait for a broker which was removed permanently: they have too few replicas to commit, or
+    /// their election needs it. Only an operator can end that. None of their records is excused.
+    pub(super) fn give_up_on_retired_replicas(&mut self) {
+        let Some(retired) = self.history.retired.map(BrokerId) else { return };
+        let Some(newest) = self.newest().filter(|_| self.queue.now() > self.since + REPLACED_IN) else {
+            return;
+        };
+
+        let knows_end = |log: LogId, leader: BrokerId| {
+            self.servers[place(leader)].broker().is_some_and(|broker| broker.knows_end(log))
+        };
+
+        let mut waiting = Vec::new();
+        for (topic, index, state) in newest.image().partitions() {
+            let log = LogId { topic: topic.id, partition: index };
+            // A replica stays eligible only as long as nothing can be committed without it.
+            let can_commit =
+                !state.elr.contains(&retired) && state.leader.is_some_and(|id| knows_end(log, id));
+
+            if state.replicas.contains(&retired) && !can_commit {
+                waiting.push(TopicPartition::new(topic.name.as_str(), index));
+            }
+        }
+
+        self.history.impaired.extend(waiting);
     }
 
     /// Returns whether `quipu cluster health` would find nothing: every voter's vote is for its current disk, and all
@@ -137,7 +154,7 @@ impl World {
     }
 
     /// Returns the broker with the newest metadata.
-    fn newest(&self) -> Option<&Broker> {
+    pub(super) fn newest(&self) -> Option<&Broker> {
         let brokers = self.servers.iter().filter_map(|server| server.broker());
         brokers.max_by_key(|broker| broker.metadata_position())
     }

@@ -33,7 +33,7 @@ impl World {
             return true;
         }
         let now = self.queue.now();
-        let damaged = self.history.damaged;
+        let has_restarted = |since: Moment| since < self.last_start;
         match (self.agreed_epoch(), self.calm_since) {
             // Earlier faults may still have an effect: a broker that was cut off for a while may give up its leader
             // just now.
@@ -43,7 +43,9 @@ impl World {
             // More metadata may be written, as long as the same broker leads.
             (None, Some((_, before))) if self.led_epoch() == Some(before) => {}
             // A broker that refused its damaged disk was given an empty one, and joins as a new broker.
-            (_, Some(_)) if damaged => self.calm_since = None,
+            (_, Some((since, _))) if self.watch.damaged.contains(&true) && has_restarted(since) => {
+                self.calm_since = None
+            }
             (_, Some((since, before))) if now > since => {
                 let story = format!(
                     "they agreed on a leader in epoch {before}, but do not any more: {}",

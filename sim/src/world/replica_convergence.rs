@@ -18,11 +18,7 @@ const STAYS_FOR: Moment = 5_000_000;
 impl World {
     /// Returns whether all replicas have been in sync for long enough. Checks claims L3 and L4.
     pub(super) fn replicas_rest(&mut self) -> bool {
-        if self.servers.len() < 2
-            || self.phase == Phase::Load
-            || self.history.damaged
-            || self.watch.metadata.torn
-        {
+        if self.servers.len() < 2 || self.phase == Phase::Load || self.history.lost_metadata {
             return true;
         }
         let now = self.queue.now();
@@ -81,19 +77,21 @@ impl World {
         // A client may reassign a partition to a broker that was removed permanently. Such a reassignment never ends.
         let in_vain =
             |id: &BrokerId| self.servers.get(id.0 as usize - 1).is_some_and(|server| server.is_retired);
-        let lags =
-            newest.image().partitions().filter(|(.., state)| !state.replicas.iter().any(in_vain)).find(
-                |(.., state)| {
-                    state.is_reassigning() || state.isr.len() < state.replicas.len() || state.leader.is_none()
-                },
-            );
+        let mut promised = newest.image().partitions().filter(|(topic, partition, state)| {
+            let of = TopicPartition::new(topic.name.as_str(), *partition);
+            !state.replicas.iter().any(in_vain) && !self.history.is_impaired(&of)
+        });
+
+        let lags = promised.find(|(.., state)| {
+            state.is_reassigning() || state.isr.len() < state.replicas.len() || state.leader.is_none()
+        });
         lags.map(|(topic, partition, state)| format!("{}-{partition} is {state:?}", topic.name))
     }
 
     /// Marks partitions as unreadable if their leader does not know what is committed. That happens if a damaged disk
     /// has left fewer replicas in sync than required. The final reader could not read such partitions to their end.
     pub(super) fn judge_ends(&mut self) {
-        if !self.history.damaged {
+        if !self.history.has_losses() {
             return;
         }
         for broker in self.servers.iter().filter_map(|server| server.broker()) {

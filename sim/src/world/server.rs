@@ -23,7 +23,8 @@ use super::event_queue::{EventQueue, Moment};
 use super::network::{LinkId, Network, Packet, Place};
 use super::process::Process;
 use crate::disk::SimDisk;
-use crate::plan::ServerPlan;
+use crate::plan::limits::Limits;
+use crate::plan::{ServerPlan, StrictLimits};
 use crate::rng::Rng;
 use crate::watch::{Scene, Watch};
 use crate::workload::guest::GUEST;
@@ -49,10 +50,12 @@ pub struct Server {
     /// The configs with which it is started.
     pub configs: Vec<(String, String)>,
     batches_at_once: usize,
+    limits: Limits,
     /// Whether it acknowledges records only once they are on disk.
     pub is_synced: bool,
     /// The time until which its process is of the previous release.
     upgraded_at_ms: u64,
+    strict_limits: Option<StrictLimits>,
     /// The voter that its next start leaves out of the list.
     pub leaves_out: Option<usize>,
     /// The marks that its directory had when an operator copied it.
@@ -61,10 +64,14 @@ pub struct Server {
     pub is_retired: bool,
     /// The speed of its disk.
     pub disk_speed: DiskSpeed,
+    /// The additional time that each step of its log cleaner takes, in microseconds.
+    pub cleaner_delay_us: u64,
     /// The moment until which the process is paused.
     pub paused_until: Moment,
     /// The moment until which the disk is stalled.
     pub stalled_until: Moment,
+    /// The moment at which its cleaner last completed a segment.
+    pub compacted_at: Moment,
     /// The number of operations in the next checkpoint after which the machine stops. If the flag is set, it counts
     /// syncs.
     pub crash_in_checkpoint: Option<(u64, bool)>,
@@ -113,14 +120,18 @@ impl Server {
             life: 0,
             configs: plan.configs.clone(),
             batches_at_once: plan.batches_at_once,
+            limits: plan.limits,
             is_synced: true,
             upgraded_at_ms: plan.upgraded_at_ms,
+            strict_limits: plan.strict_limits.clone(),
             leaves_out: None,
             copied_marks: Vec::new(),
             is_retired: false,
             disk_speed: DiskSpeed::FAIR,
+            cleaner_delay_us: 0,
             paused_until: 0,
             stalled_until: 0,
+            compacted_at: 0,
             crash_in_checkpoint: None,
             refused: None,
             wipes: 0,

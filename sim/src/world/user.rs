@@ -14,6 +14,7 @@ use super::event_queue::{EventQueue, Moment};
 use super::network::{LinkId, Network, Packet, Place, Way};
 use super::server::PORT;
 use crate::history::History;
+use crate::plan::Plan;
 use crate::rng::Rng;
 use crate::trace::Trace;
 use crate::workload::{Env, Workload};
@@ -290,6 +291,13 @@ impl User {
             queue.plan(at, Event::User { user: self.id, life: self.life, what: UserEvent::Wake });
         }
     }
+}
+
+/// Creates the clients of a plan.
+pub(super) fn users(plan: &Plan, clocks: Vec<Clock>, rng: &mut Rng) -> Vec<User> {
+    let age = plan.metadata_max_age_ms;
+    let users = plan.users.iter().zip(clocks).enumerate();
+    users.map(|(id, (p, clock))| User::new(id, rng.bits(), clock, p.does.workload(), age)).collect()
 }
 
 fn address(server: usize) -> Address {

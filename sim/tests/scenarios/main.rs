@@ -57,11 +57,3 @@ fn changed_transcript_is_detected() {
     let departure = of("dance\n----\n\n", Cast::Cluster).departure(|_| {});
     assert!(matches!(departure, Some(Difference::Stuck { .. })), "{departure:?}");
 }
-
-#[test]
-fn transcript_is_found_by_name() {
-    let cast = |name: &str| Scenario::named(root(), name).map(|scenario| scenario.cast);
-    assert_eq!(cast("figure-8"), Ok(Cast::Cluster));
-    assert_eq!(cast("recovery"), Ok(Cast::Alone));
-    assert!(cast("figure-9").is_err_and(|why| why.contains("no transcript figure-9.txt in tests/scenarios")));
-}

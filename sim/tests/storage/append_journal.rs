@@ -173,3 +173,22 @@ fn journal_is_used_again_after_both_files_were_full() {
     assert!(disk.bytes_after(Loss::Power, FIRST, place, size).is_none(), "only the journal has it");
     assert_eq!(ends_after_power_loss(&disk, store).1, [at + 1; 3]);
 }
+
+#[test]
+fn damage_before_a_later_frame_is_reported_and_the_journal_is_kept() {
+    let after_flip = |is_followed: bool| {
+        let disk = SimDisk::new(9);
+        let mut store = journaled(&disk);
+        if is_followed {
+            append_to_all(&mut store, 2);
+        }
+
+        disk.flip(JOURNAL[0], 200, 0);
+        let found = open(&disk).1;
+        let is_kept = found.damaged_journal.is_some_and(|file| disk.contents(&file).is_some());
+        (is_kept, found.crash.expect("it was killed").is_journal_damaged)
+    };
+
+    assert_eq!(after_flip(true), (true, true));
+    assert_eq!(after_flip(false), (false, false), "a last frame may be unfinished");
+}

@@ -111,10 +111,12 @@ impl History {
             producers: self.producers.clone(),
             now: Timestamp(self.now),
             delete_retention_ms: [0, 50, 1000][rng.below(3) as usize],
+            removable_below: Offset(i64::MAX),
             segment_bytes: [1, 2000, 1 << 20][rng.below(3) as usize],
             // Sometimes there is room for three keys only, and the log is compacted in many turns.
             keys_bytes: [100, 1 << 20, 1 << 20][rng.below(3) as usize],
             step_bytes: 1 + rng.below(3000) as usize,
+            reserve_bytes: 0,
         }
     }
 
@@ -353,6 +355,68 @@ fn newest_value_of_each_key_survives_compaction_and_power_loss() {
         (done, gone) = (done + compactions, gone + records);
     }
     assert!(done > 100 && gone > 1000, "{done} compactions, {gone} records are gone: this proves nothing");
+}
+
+/// Returns a log of segments with one large record each, and the order to merge them.
+fn large_log(disk: &SimDisk) -> (Broker, Compaction) {
+    let mut broker = Broker::new(open(disk).0);
+    assert!(broker.run(vec![create(LOG)]));
+
+    let mut history = History::default();
+    for key in 0..5_i64 {
+        let mut builder = BatchBuilder::new();
+        builder.push(Timestamp(key), Some(&key.to_be_bytes()), Some(&vec![0; 600_000]));
+        let mut batch = builder.build();
+        batch.stamp(Offset(key), LeaderEpoch(0));
+        history.rolls.push(key);
+        assert!(broker.run(vec![StoreOp::Append { log: LOG, batches: vec![batch.clone()], roll: key > 0 }]));
+        history.batches.push(batch);
+    }
+
+    let order = history.order(&mut Rng::new(1));
+    (broker, Compaction { segment_bytes: 1 << 30, keys_bytes: 1 << 20, reserve_bytes: 8 << 20, ..order })
+}
+
+/// Runs the cleaner until it has a segment or gives up. `between` is called after each step.
+fn first_segment(broker: &mut Broker, order: Compaction, between: impl Fn()) -> Result<(), CleanerError> {
+    let mut order = CleanerOrder::Begin(Box::new(order));
+    while matches!(broker.cleaner.run(order)?, Progress::More { .. }) {
+        between();
+        order = CleanerOrder::Continue;
+    }
+    Ok(())
+}
+
+#[test]
+fn cleaner_leaves_the_reserve_to_producers() {
+    // The new segment has 2.4 MB, and the reserve is 8 MiB.
+    for (free_mib, fits) in [(12, true), (10, false), (7, true), (4, false)] {
+        let disk = SimDisk::new(1);
+        let (mut broker, order) = large_log(&disk);
+        let used = disk.used();
+        disk.set_room(Some(used + (free_mib << 20)));
+
+        let result = first_segment(&mut broker, order, || {});
+        assert_eq!(result.is_ok(), fits, "{free_mib} MiB are free: {result:?}");
+        assert_eq!(disk.used() > used, fits, "a segment that does not fit takes no space");
+    }
+}
+
+#[test]
+fn cleaner_gives_its_space_back_when_producers_need_it() {
+    let disk = SimDisk::new(1);
+    let (mut broker, order) = large_log(&disk);
+    let used = disk.used();
+    disk.set_room(Some(used + (20 << 20)));
+
+    let fill_the_disk = || {
+        if disk.used() > used {
+            disk.set_room(Some(disk.used() + order.reserve_bytes));
+        }
+    };
+    let result = first_segment(&mut broker, order.clone(), fill_the_disk);
+    assert!(matches!(&result, Err(CleanerError::Failed(why)) if why.contains("no room")), "{result:?}");
+    assert_eq!(disk.used(), used);
 }
 
 #[test]

@@ -8,11 +8,13 @@ mod full;
 mod gaps;
 mod kept;
 mod lookups;
+mod outdated;
 mod power_loss;
 mod removed;
 mod restart;
 mod sealed;
 mod transactions;
+mod truncated_tails;
 mod written;
 mod written_rounds;
 

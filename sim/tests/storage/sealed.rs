@@ -54,7 +54,8 @@ fn interrupted_recovery_can_be_repeated() {
         disk.lose_power();
         let whole = disk.fork();
         let (_, first) = open(&whole);
-        dropped += u32::from(whole.paths().len() < disk.paths().len());
+        let segments = |disk: &SimDisk| disk.paths().keys().filter(|path| path.ends_with(".log")).count();
+        dropped += u32::from(segments(&whole) < segments(&disk));
         for step in 0..12 {
             let again = disk.fork();
             again.crash_after(step);

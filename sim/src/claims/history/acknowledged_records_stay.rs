@@ -6,6 +6,7 @@ use quipu_client::TopicPartition;
 
 use crate::claims::Verdict;
 use crate::history::{COMPACTED, Fate, History, Sent, change};
+use crate::workload::transactional_processor::COMPACTED_LEDGER;
 
 /// Checks the claim.
 pub fn check(history: &History) -> Verdict {
@@ -26,7 +27,8 @@ pub fn check(history: &History) -> Verdict {
             };
             let from = history.excused.get(of).copied().unwrap_or(i64::MAX);
             let shared = sent.idempotent && history.reissued_at.is_some_and(|at| sent.done_at >= at);
-            let superseded = is_superseded(history, of, number as u64, offset);
+            let superseded = is_superseded(history, of, number as u64, offset)
+                || may_be_aborted(history, of, number as u64);
             // Without an offset, the record may be anywhere, so it must only be there if nothing may be lost.
             let excused = offset.map_or(from < i64::MAX, |offset| offset >= from);
             if !deleted && !shared && !superseded && !excused {
@@ -63,6 +65,12 @@ fn is_superseded(history: &History, of: &TopicPartition, number: u64, offset: Op
         is_newer && sent.partition == *of && change(number) == (key, true)
     };
     history.logs[of].records.iter().rev().any(newer) || (0..).zip(&history.sends).any(deletes)
+}
+
+/// Returns true if compaction may have removed a record because its transaction was aborted.
+fn may_be_aborted(history: &History, of: &TopicPartition, number: u64) -> bool {
+    let mut committed = history.transactions.iter().filter(|one| matches!(one.fate, Fate::Done(_)));
+    &*of.topic == COMPACTED_LEDGER && !committed.any(|one| one.records.contains(&number))
 }
 
 fn is_there(number: u64, sent: &Sent, told: Option<i64>, found: Option<i64>) -> Verdict {

@@ -9,8 +9,7 @@ pub fn check(history: &History) -> Verdict {
     if let Some(nonsense) = history.nonsense.first() {
         return Err(nonsense.clone());
     }
-    // A damaged disk may have lost metadata.
-    if history.damaged {
+    if history.lost_metadata {
         return Ok(());
     }
     history.shown.iter().enumerate().try_for_each(|(place, shown)| {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_client::TopicPartition;
+use quipu_core::cluster::topic_names::GROUP_OFFSETS;
 
 use crate::claims::Verdict;
 use crate::history::{Commit, Fate, History, Poll, Sighting};
@@ -20,8 +21,7 @@ struct Story<'a> {
 
 /// Checks the claim.
 pub fn check(history: &History) -> Verdict {
-    // A damaged disk may have lost the end of the log that holds the group's offsets.
-    if history.damaged {
+    if history.is_topic_impaired(GROUP_OFFSETS) {
         return Ok(());
     }
     let mut stories: BTreeMap<Of<'_>, Story<'_>> = BTreeMap::new();
@@ -35,6 +35,7 @@ pub fn check(history: &History) -> Verdict {
     for sighting in &history.sightings {
         stories.entry((&sighting.group, &sighting.partition)).or_default().sightings.push(sighting);
     }
+    stories.retain(|(_, partition), _| !history.is_impaired(partition));
     for ((group, partition), mut story) in stories {
         story.sightings.sort_by_key(|s| s.at);
         story.polls.sort_by_key(|p| p.at);

@@ -11,14 +11,27 @@ use crate::history::{Fate, FinalLog, History, Poll, change};
 /// The newest offset of each key.
 type Newest = BTreeMap<u64, i64>;
 
+/// Returns whether the claim has judged at least one acknowledged deletion of a key at the end of a run.
+pub fn applies(history: &History) -> bool {
+    history.deletions_kept_us.iter().any(|(of, kept_us)| {
+        let log = history.logs.get(of).filter(|log| is_consistent(history, log, *kept_us));
+        log.is_some_and(|log| !deletions(history, of, log).is_empty())
+    })
+}
+
+/// Returns whether the final reader cannot have read a value and then missed its tombstone because it was too slow.
+fn is_consistent(history: &History, log: &FinalLog, kept_us: u64) -> bool {
+    log.unreadable.is_none() && (!history.compacted_while_read || log.took_us < kept_us)
+}
+
 /// Checks the claim.
 pub fn check(history: &History) -> Verdict {
     for (of, kept_us) in &history.deletions_kept_us {
         let Some(log) = history.logs.get(of).filter(|log| log.unreadable.is_none()) else { continue };
         let there = newest(log.records.iter().map(|(offset, number, _)| (*offset, *number)));
-        let deletions = deletions(history, of);
-        if log.took_us < *kept_us {
-            stay_deleted(log, &there, &deletions).map_err(|why| format!("{of}: {why}"))?;
+        let deletions = deletions(history, of, log);
+        if is_consistent(history, log, *kept_us) {
+            stay_deleted(&there, &deletions).map_err(|why| format!("{of}: {why}"))?;
         }
         let mut consumers: BTreeMap<usize, Vec<&Poll>> = BTreeMap::new();
         for poll in history.polls.iter().filter(|poll| poll.partition == *of) {
@@ -48,8 +61,8 @@ struct Deletion {
     is_last: bool,
 }
 
-/// Returns the newest acknowledged deletion of each key.
-fn deletions(history: &History, of: &TopicPartition) -> BTreeMap<u64, Deletion> {
+/// Returns the newest acknowledged deletion of each key, unless retention or DeleteRecords has removed it.
+fn deletions(history: &History, of: &TopicPartition, log: &FinalLog) -> BTreeMap<u64, Deletion> {
     let mut deletions: BTreeMap<u64, Deletion> = BTreeMap::new();
     let mut last: Newest = BTreeMap::new();
     for (number, sent) in (0..).zip(&history.sends).filter(|(_, sent)| sent.partition == *of) {
@@ -66,6 +79,7 @@ fn deletions(history: &History, of: &TopicPartition) -> BTreeMap<u64, Deletion> 
         }
     }
     deletions.iter_mut().for_each(|(key, deletion)| deletion.is_last = last[key] == deletion.offset);
+    deletions.retain(|_, deletion| deletion.offset >= log.start);
     deletions
 }
 
@@ -75,8 +89,8 @@ fn newest(records: impl Iterator<Item = (i64, u64)>) -> Newest {
 }
 
 /// Checks that a log has no record of a key that is older than the key's deletion, unless a newer one follows.
-fn stay_deleted(log: &FinalLog, there: &Newest, deletions: &BTreeMap<u64, Deletion>) -> Verdict {
-    for (key, deletion) in deletions.iter().filter(|(_, deletion)| deletion.offset >= log.start) {
+fn stay_deleted(there: &Newest, deletions: &BTreeMap<u64, Deletion>) -> Verdict {
+    for (key, deletion) in deletions {
         match there.get(key) {
             Some(offset) if *offset < deletion.offset => {
                 return Err(format!(
@@ -144,6 +158,9 @@ mod tests {
         assert!(check(&history(&[])).is_ok(), "the deletion was removed, too");
         let mut slow = history(&[(0, value)]);
         slow.logs.values_mut().for_each(|log| log.took_us = 100);
+        assert!(check(&slow).is_err() && applies(&slow), "nothing was compacted meanwhile");
+        slow.compacted_while_read = true;
+        assert!(!applies(&slow));
         assert!(check(&slow).is_ok(), "the deletion may have been removed while the log was read");
     }
 

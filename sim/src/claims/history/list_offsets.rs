@@ -14,12 +14,8 @@ const EARLIEST: i64 = -2;
 
 /// Checks the claim.
 pub fn check(history: &History) -> Verdict {
-    // A damaged disk may have lost records. The offsets that are stored beside the logs may be damaged as well.
-    if history.damaged {
-        return Ok(());
-    }
     let mut by_partition: BTreeMap<&TopicPartition, Vec<&OffsetLookup>> = BTreeMap::new();
-    for lookup in &history.lookups {
+    for lookup in history.lookups.iter().filter(|lookup| !history.is_impaired(&lookup.partition)) {
         by_partition.entry(&lookup.partition).or_default().push(lookup);
     }
     for (of, lookups) in by_partition {
@@ -51,7 +47,7 @@ pub fn check(history: &History) -> Verdict {
 fn starts_as_told(history: &History) -> Verdict {
     history.logs.iter().try_for_each(|(of, log)| {
         let deleted = Known::of(history, of).starts.last().map_or(0, |(_, start)| *start);
-        let whole = log.unreadable.is_some() || log.start >= deleted;
+        let whole = history.is_impaired(of) || log.unreadable.is_some() || log.start >= deleted;
         if whole {
             Ok(())
         } else {

@@ -5,6 +5,7 @@ pub mod altered_configs_stay;
 pub mod committed_offsets;
 pub mod deleted_keys_stay_deleted;
 pub mod idempotent_records_once;
+pub mod intact_partitions_are_read;
 pub mod list_offsets;
 pub mod reads_without_gaps;
 pub mod records_in_send_order;
@@ -27,12 +28,17 @@ pub struct HistoryClaim {
 }
 
 /// All claims about histories.
-pub const ALL: [HistoryClaim; 14] = [
+pub const ALL: [HistoryClaim; 15] = [
     HistoryClaim { id: "H8", says: "what is read is what was written", check: records_unchanged::check },
     HistoryClaim {
         id: "H1",
         says: "an acknowledged record is never lost",
         check: acknowledged_records_stay::check,
+    },
+    HistoryClaim {
+        id: "H18",
+        says: "a partition with an intact replica can be read to its end",
+        check: intact_partitions_are_read::check,
     },
     HistoryClaim {
         id: "H2",

@@ -3,6 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quipu_core::cluster::topic_names::{GROUP_OFFSETS, TRANSACTION_STATE};
+
 use crate::claims::Verdict;
 use crate::history::{Fate, History, Transaction};
 
@@ -37,13 +39,14 @@ pub fn only_committed_is_read(history: &History) -> Verdict {
     for transaction in &history.transactions {
         commits_at.extend(transaction.records.iter().map(|number| (*number, transaction.commits_at)));
     }
+    let is_excused = is_excused(history);
     let mut read = BTreeSet::new();
     for one in &history.committed_reads {
         let Some(commits_at) = commits_at.get(&one.number) else { continue };
         if commits_at.is_none_or(|at| at > one.at) {
             return Err(format!("record {} was read at {} µs, before its commit", one.number, one.at));
         }
-        if !read.insert((one.by, one.number)) && !is_excused(history) {
+        if !read.insert((one.by, one.number)) && !is_excused {
             return Err(format!("user {} has read record {} twice", one.by, one.number));
         }
     }
@@ -54,8 +57,7 @@ pub fn only_committed_is_read(history: &History) -> Verdict {
 /// a committed one has ended.
 pub fn inputs_are_processed_once(history: &History) -> Verdict {
     let Some(visible) = visible(history) else { return Ok(()) };
-    // Offsets of a group without members expire.
-    if history.offsets_kept_us < 86_400_000_000 {
+    if !keeps_offsets(history) {
         return Ok(());
     }
     let mut ends: BTreeMap<&str, BTreeSet<i64>> = BTreeMap::new();
@@ -83,8 +85,18 @@ fn visible(history: &History) -> Option<BTreeSet<u64>> {
     (!is_excused(history)).then(reads)
 }
 
-fn is_excused(history: &History) -> bool {
-    history.damaged || !history.excused.is_empty()
+/// Returns whether records, offsets or the state of transactions were left without an intact replica.
+pub fn is_excused(history: &History) -> bool {
+    let records = history.transactions.iter().flat_map(|transaction| &transaction.records);
+    let mut written = records.filter_map(|number| history.sends.get(*number as usize));
+
+    [TRANSACTION_STATE, GROUP_OFFSETS].iter().any(|topic| history.is_topic_impaired(topic))
+        || written.any(|sent| history.is_impaired(&sent.partition))
+}
+
+/// Returns whether the offsets of a group without members outlast the run.
+pub fn keeps_offsets(history: &History) -> bool {
+    history.offsets_kept_us >= 86_400_000_000
 }
 
 #[cfg(test)]

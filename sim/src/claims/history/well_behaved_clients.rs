@@ -1,14 +1,18 @@
 //! H15: whatever other clients send, well-behaved clients are answered in the end, and no other client can act in their
 //! name.
 
+use std::collections::BTreeSet;
+
+use quipu_core::cluster::topic_names::{GROUP_OFFSETS, TRANSACTION_STATE};
+
 use crate::claims::Verdict;
-use crate::history::{Fate, History};
+use crate::history::{Fate, History, Sent};
 
 /// Checks the claim. That the well-behaved clients lose nothing is for the other claims to check: they get the same
 /// history.
 pub fn check(history: &History) -> Verdict {
     // A damaged disk may be left with an older generation of a group, whose members are then accepted.
-    if history.damaged {
+    if history.is_topic_impaired(GROUP_OFFSETS) {
         return Ok(());
     }
     if let Some(words) = history.trespasses.first() {
@@ -16,9 +20,19 @@ pub fn check(history: &History) -> Verdict {
     }
     // The outcome of requests that were in flight when their client's process was killed stays unknown.
     let last = |by: (usize, u64)| history.lives.get(&by.0) == Some(&by.1);
-    if let Some((number, sent)) =
-        history.sends.iter().enumerate().find(|(_, s)| s.fate == Fate::Open && last(s.by))
-    {
+    // A client that also writes to an impaired partition may wait for that one.
+    let impaired = history.sends.iter().filter(|sent| history.is_impaired(&sent.partition));
+    let mut held_up: BTreeSet<usize> = impaired.map(|sent| sent.by.0).collect();
+
+    // A transactional one also depends on the log of its coordinator.
+    if history.is_topic_impaired(TRANSACTION_STATE) {
+        let records = history.transactions.iter().flat_map(|transaction| &transaction.records);
+        held_up.extend(records.map(|number| history.sends[*number as usize].by.0));
+    }
+
+    let is_unanswered =
+        |sent: &Sent| sent.fate == Fate::Open && last(sent.by) && !held_up.contains(&sent.by.0);
+    if let Some((number, sent)) = history.sends.iter().enumerate().find(|(_, sent)| is_unanswered(sent)) {
         return Err(format!("record {number} of user {:?} has no reported result", sent.by));
     }
     Ok(())

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use quipu_core::broker::door::Effect;
+use quipu_core::cluster::topic_names::CLUSTER_METADATA;
 use quipu_core::ids::LogId;
 use quipu_core::storage::ops::{Recovered, StoreOp};
 
@@ -14,8 +15,7 @@ use crate::watch::Scene;
 
 /// The claim.
 pub struct CommittedRecordsStay {
-    /// True if one of several disks has lost acknowledged data without noticing it. Followers of that broker then
-    /// truncate what it lacks. Whether metadata may be truncated is checked by M4.
+    /// True if a cluster has lost committed metadata. Partitions may then get leaders that lack records.
     is_excused: bool,
     several: bool,
     /// Logs of which all in-sync replicas have lost some records.
@@ -39,7 +39,12 @@ impl Claim for CommittedRecordsStay {
     }
 
     fn forgets(&mut self, _: usize) {
-        self.is_excused = self.several;
+        // Whether metadata may be truncated is checked by M4.
+        self.lost.extend(self.several.then_some(LogId::METADATA));
+    }
+
+    fn impaired(&mut self, topic: &str) {
+        self.is_excused |= self.several && topic == CLUSTER_METADATA;
     }
 
     fn lost(&mut self, log: LogId) {
@@ -79,7 +84,7 @@ impl Claim for CommittedRecordsStay {
         }
         let files = disk.paths();
         let is_claimed = |id: &LogId| !self.is_excused && !self.lost.contains(id);
-        for (id, model) in before.logs.iter().filter(|(id, _)| is_claimed(id)) {
+        for (id, model) in before.logs.iter().filter(|(id, _)| is_claimed(id) && !before.is_copy(**id)) {
             let Some(log) = found.logs.iter().find(|l| l.log == *id) else {
                 // The log may have been removed on order, although the process was killed before it could report that.
                 lost_whole(*id, model)?;

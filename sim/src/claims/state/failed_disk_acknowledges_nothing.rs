@@ -63,7 +63,7 @@ impl Claim for FailedDiskAcknowledgesNothing {
 
     fn told(&mut self, scene: &Scene<'_>, _: &BrokerModel, effect: &Effect) -> Verdict {
         let life = &mut self.lives[scene.server];
-        if let Effect::Store { op: StoreOp::Remove { log }, .. } = effect {
+        if let Effect::Store { op: StoreOp::Remove { log } | StoreOp::SetAside { log }, .. } = effect {
             life.left.insert(*log);
         }
         let Effect::Reply { to, response } = effect else { return Ok(()) };

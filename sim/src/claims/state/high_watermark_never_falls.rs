@@ -50,7 +50,15 @@ impl Claim for HighWatermarkNeverFalls {
                 self.seen[scene.server].remove(log);
             }
             // A partition that is moved away may come back. It then has a new log.
-            Effect::Store { op: StoreOp::Remove { log }, .. } => drop(self.seen[scene.server].remove(log)),
+            // Another log takes its place.
+            Effect::Store {
+                op:
+                    StoreOp::Remove { log }
+                    | StoreOp::SetAside { log }
+                    | StoreOp::BeginCopy { log }
+                    | StoreOp::AbandonCopy { log },
+                ..
+            } => drop(self.seen[scene.server].remove(log)),
             Effect::Store { op: StoreOp::Restart { log, at, .. }, .. } => {
                 if let Some(marks) = self.seen[scene.server].get_mut(log) {
                     *marks = begun_anew(*marks, at.0);

@@ -45,7 +45,7 @@ impl Claim for IsrHasCommitted {
         if past {
             return Ok(());
         }
-        let members = state.isr.iter().map(|b| place(*b));
+        let members = state.isr.iter().map(|b| place(*b)).filter(|m| !has_started_over(*of, *m, cluster));
         has(*of, last, members.filter(|m| !partitions.means_emptied(scene, *m)), cluster)
     }
 
@@ -66,6 +66,15 @@ impl Claim for IsrHasCommitted {
     }
 }
 
+/// Returns whether the controller has removed the replica from the ISR and the ELR, and its log is empty. Such a replica
+/// deletes a damaged log, while a leader that is cut off from the controller still lists it.
+fn has_started_over(of: LogId, member: usize, cluster: &Cluster<'_>) -> bool {
+    let newest = cluster.partitions.get(of).and_then(|partition| partition.state.as_ref());
+    let is_removed =
+        newest.is_some_and(|state| state.isr.iter().chain(&state.elr).all(|b| place(*b) != member));
+    is_removed && cluster.models[member].logs.get(&of).is_none_or(|log| log.batches.is_empty())
+}
+
 /// Returns the known state, if the given one is newer.
 fn newer<'a>(partition: &'a CommittedPartition, state: &PartitionState) -> Option<&'a PartitionState> {
     partition.state.as_ref().filter(|known| known.partition_epoch < state.partition_epoch)
@@ -73,13 +82,17 @@ fn newer<'a>(partition: &'a CommittedPartition, state: &PartitionState) -> Optio
 
 fn has(of: LogId, last: &Written, members: impl Iterator<Item = usize>, cluster: &Cluster<'_>) -> Verdict {
     let compacts = |log: &LogModel| log.compacted > last.base;
-    let is_compacted = cluster.models.iter().any(|model| model.logs.get(&of).is_some_and(compacts));
+    // The broker that has compacted may have removed its replica since.
+    let is_compacted = cluster.models.iter().any(|model| model.logs.get(&of).is_some_and(compacts))
+        || cluster.partitions.get(of).is_some_and(|partition| partition.compacted > last.base);
     let is_it =
         |here: &Written| here == last || is_compacted && (here.is_left_of(last) || last.is_left_of(here));
-    for member in members {
+    // A damaged replica stays in the ISR until the damage is found.
+    for member in members.filter(|member| !cluster.partitions.replicas.is_damaged(of, *member)) {
         let log = cluster.models[member].logs.get(&of);
-        // Compaction may have removed the batch from this replica.
-        let is_gone = |log: &LogModel| compacts(log) && log.at(last.base).is_none();
+        // Compaction may have removed the batch from this replica, or from the leader that it has copied.
+        let has_passed = |log: &LogModel| compacts(log) || is_compacted && log.end() > last.next;
+        let is_gone = |log: &LogModel| has_passed(log) && log.at(last.base).is_none();
         if log.is_some_and(|log| log.start >= last.next || is_gone(log)) {
             continue;
         }

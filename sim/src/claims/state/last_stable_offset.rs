@@ -71,6 +71,7 @@ impl Claim for LastStableOffset {
             let high = log.high().0;
             let [least, most] =
                 [0, found].map(|found| last_stable(&known.batches, high.max(found)).min(high));
+            let least = least.min(first_awaiting_marker(&known.batches, high, known.compacted));
             if !(least..=most).contains(&log.stable().0) {
                 let (at, told) = (log.id().partition, log.stable());
                 return Err(format!("{topic}-{at}: the last stable offset is {told}, and should be {least}"));
@@ -84,7 +85,8 @@ impl Claim for LastStableOffset {
 fn last_stable(log: &[Written], high: i64) -> i64 {
     let mut open: BTreeMap<i64, i64> = BTreeMap::new();
     let mut undecided = high;
-    for batch in log.iter().filter(|batch| batch.is_transactional) {
+    // What compaction has left without records begins no transaction.
+    for batch in log.iter().filter(|batch| batch.is_transactional && batch.count > 0) {
         if !batch.is_marker {
             open.entry(batch.producer).or_insert(batch.base);
         } else if let Some(first) = open.remove(&batch.producer)
@@ -94,6 +96,33 @@ fn last_stable(log: &[Written], high: i64) -> i64 {
         }
     }
     open.into_values().fold(undecided, i64::min)
+}
+
+/// Returns the least offset at which a transaction may begin whose marker is not below `high`, or else `high`. After a
+/// restart, the high watermark may lie below markers that were committed. Compaction may then have emptied or removed
+/// batches below `compacted` that the broker still remembers.
+fn first_awaiting_marker(log: &[Written], high: i64, compacted: i64) -> i64 {
+    if high < compacted {
+        return 0;
+    }
+
+    let mut open: BTreeMap<i64, i64> = BTreeMap::new();
+    let mut ended: BTreeMap<i64, i64> = BTreeMap::new();
+    let mut oldest = high;
+
+    for batch in log.iter().filter(|batch| batch.is_transactional) {
+        if !batch.is_marker {
+            open.entry(batch.producer).or_insert(batch.base);
+            continue;
+        }
+
+        let earliest = ended.insert(batch.producer, batch.next).unwrap_or(0);
+        let first = open.remove(&batch.producer);
+        if batch.base >= high {
+            oldest = oldest.min(if earliest < compacted { earliest } else { first.unwrap_or(high) });
+        }
+    }
+    oldest
 }
 
 #[cfg(test)]
@@ -110,5 +139,22 @@ mod tests {
         assert_eq!(last_stable(&log, 4), 1, "producer 2 has an open transaction");
         assert_eq!(last_stable(&log[..3], 2), 0, "the marker is not committed");
         assert_eq!(last_stable(&[log[0], log[2]], 3), 3);
+    }
+
+    #[test]
+    fn an_emptied_transaction_may_wait_only_for_a_marker_that_exists() {
+        let log = [Written { count: 0, ..batch(0, 1, false) }, batch(1, 1, true)];
+        assert_eq!(first_awaiting_marker(&log, 1, 0), 0);
+        assert_eq!(first_awaiting_marker(&log, 2, 0), 2, "the marker is committed");
+        assert_eq!(first_awaiting_marker(&log[..1], 1, 0), 1, "there is no marker");
+    }
+
+    #[test]
+    fn a_removed_transaction_begins_after_the_previous_marker() {
+        let log = [batch(1, 1, true), batch(6, 1, true)];
+
+        assert_eq!(first_awaiting_marker(&log, 5, 4), 2);
+        assert_eq!(first_awaiting_marker(&log, 5, 2), 5, "nothing after that marker was compacted");
+        assert_eq!(first_awaiting_marker(&log, 7, 4), 7, "the marker is committed");
     }
 }

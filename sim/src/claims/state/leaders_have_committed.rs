@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use quipu_core::broker::door::{Effect, Note};
 use quipu_core::ids::LogId;
 
+use crate::batch::Written;
 use crate::claims::{Claim, Cluster, Verdict};
 use crate::committed_partitions::{CommittedPartition, epoch_of};
 use crate::log_model::LogModel;
@@ -34,13 +35,15 @@ impl Claim for LeadersHaveCommitted {
 
     fn told_among(&mut self, _: &Scene<'_>, cluster: &Cluster<'_>, effect: &Effect) -> Verdict {
         match effect {
-            Effect::Note(Note::LeaderLacksCommitted(why)) if !cluster.partitions.forgot => Err(why.clone()),
+            Effect::Note(Note::LeaderLacksCommitted(why)) if !cluster.partitions.has_losses() => {
+                Err(why.clone())
+            }
             _ => Ok(()),
         }
     }
 
     fn stepped_among(&mut self, scene: &Scene<'_>, cluster: &Cluster<'_>) -> Verdict {
-        if scene.damaged || !cluster.partitions.has_news(scene) {
+        if !cluster.partitions.has_news(scene) {
             return Ok(());
         }
         for (log, ..) in scene.broker.logs() {
@@ -50,10 +53,17 @@ impl Claim for LeadersHaveCommitted {
                 Some(epoch) => self.led[scene.server].insert(id, epoch),
                 None => self.led[scene.server].remove(&id),
             };
-            let known = (cluster.partitions.get(id), cluster.models[scene.server].logs.get(&id));
+            // Damage in the middle of a log is found when it is read, and the leader is replaced then.
+            let model = cluster.models[scene.server].logs.get(&id).filter(|log| !log.has_hole);
+            let known = (cluster.partitions.get(id), model);
             if let (Some(epoch), (Some(partition), Some(log))) = (leads.filter(|e| before != Some(*e)), known)
             {
-                has_all(partition, log, epoch).map_err(|why| format!("{id:?}: {why}"))?;
+                let has = if cluster.partitions.replicas.is_damaged(id, scene.server) {
+                    has_records
+                } else {
+                    has_all
+                };
+                has(partition, log, epoch).map_err(|why| format!("{id:?}: {why}"))?;
             }
         }
         Ok(())
@@ -65,8 +75,24 @@ impl Claim for LeadersHaveCommitted {
 }
 
 fn has_all(partition: &CommittedPartition, log: &LogModel, epoch: i32) -> Verdict {
+    compare(partition, log, epoch, |_, found| *found)
+}
+
+/// Does the same for a damaged log. No checksum covers leader epochs, so a wrong one is found only when it is read.
+fn has_records(partition: &CommittedPartition, log: &LogModel, epoch: i32) -> Verdict {
+    compare(partition, log, epoch, |committed, found| Written { epoch: committed.epoch, ..*found })
+}
+
+fn compare(
+    partition: &CommittedPartition,
+    log: &LogModel,
+    epoch: i32,
+    read_as: fn(&Written, &Written) -> Written,
+) -> Verdict {
     let there = partition.committed.iter().filter(|(b, in_epoch)| *in_epoch < epoch && b.base >= log.start);
-    match there.map(|(b, _)| b).find(|b| !partition.may_be(b, log.at(b.base))) {
+    let is_there = |b: &Written| partition.may_be(b, log.at(b.base).map(|found| read_as(b, found)).as_ref());
+
+    match there.map(|(b, _)| b).find(|b| !is_there(b)) {
         Some(b) => Err(format!(
             "it leads in epoch {epoch}, but has {:?} instead of {b:?}, which is committed",
             log.at(b.base)
@@ -78,10 +104,18 @@ fn has_all(partition: &CommittedPartition, log: &LogModel, epoch: i32) -> Verdic
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::batch::Written;
 
     fn batch(base: i64, epoch: i32) -> Written {
         Written::one(base, epoch, 5)
+    }
+
+    #[test]
+    fn damaged_leader_may_have_a_wrong_epoch_but_no_fewer_records() {
+        let committed = vec![(batch(0, 1), 1), (batch(1, 1), 1)];
+        let committed = CommittedPartition { committed, ..CommittedPartition::default() };
+
+        assert!(has_records(&committed, &LogModel::of(vec![batch(0, 1), batch(1, 129)], 0), 2).is_ok());
+        assert!(has_records(&committed, &LogModel::of(vec![batch(0, 1)], 0), 2).is_err());
     }
 
     #[test]

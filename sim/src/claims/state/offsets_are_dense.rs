@@ -1,6 +1,6 @@
 //! S11: the batches of a log follow each other without gaps or overlaps, and their record counts match their offsets.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_core::broker::door::Effect;
 use quipu_core::ids::LogId;
@@ -14,8 +14,8 @@ use crate::watch::Scene;
 /// The claim.
 #[derive(Default)]
 pub struct OffsetsAreDense {
-    /// True if some disk has lost data.
-    lost: bool,
+    /// The logs that may have lost committed records. One epoch may then have two histories.
+    lost: BTreeSet<LogId>,
     /// By log: the offset below which some broker has compacted it. Followers copy the gaps.
     compacted: BTreeMap<LogId, i64>,
 }
@@ -29,17 +29,14 @@ impl Claim for OffsetsAreDense {
         "offsets have no gaps, and are assigned once"
     }
 
-    fn damaged(&mut self, _: usize) {
-        self.lost = true;
-    }
-
-    fn forgets(&mut self, _: usize) {
-        self.lost = true;
+    fn lost(&mut self, log: LogId) {
+        self.lost.insert(log);
     }
 
     fn told(&mut self, scene: &Scene<'_>, before: &BrokerModel, effect: &Effect) -> Verdict {
         if let Effect::Store { op: StoreOp::Truncate { log, to }, .. } = effect
-            && !self.lost
+            && !scene.damaged
+            && [*log, LogId::METADATA].iter().all(|log| !self.lost.contains(log))
             && before.logs.get(log).is_some_and(|known| known.parts_batch(to.0))
         {
             return Err(format!("{log:?} is truncated to {to}, inside a batch"));

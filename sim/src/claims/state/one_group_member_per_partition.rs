@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_core::broker::Broker;
 use quipu_core::broker::door::{Caller, Effect, Input, Request};
-use quipu_core::cluster::topic_names::GROUP_OFFSETS;
+use quipu_core::cluster::topic_names::{CLUSTER_METADATA, GROUP_OFFSETS};
 use quipu_core::group::GroupView;
 use quipu_core::record::Records;
 use quipu_core::storage::ops::{Recovered, StoreOp};
@@ -114,8 +114,8 @@ impl Claim for OneGroupMemberPerPartition {
         Ok(())
     }
 
-    fn damaged(&mut self, _: usize) {
-        self.excused = self.brokers.len() > 1;
+    fn impaired(&mut self, topic: &str) {
+        self.excused |= self.brokers.len() > 1 && [GROUP_OFFSETS, CLUSTER_METADATA].contains(&topic);
     }
 
     fn ended(&mut self, server: usize, _: bool) {

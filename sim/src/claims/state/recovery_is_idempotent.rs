@@ -96,6 +96,11 @@ fn same(first: &Recovered, again: &Result<Recovered, String>, damaged: bool) -> 
 }
 
 fn same_log(a: &RecoveredLog, b: &RecoveredLog, damaged: bool) -> Verdict {
+    // A start on a full disk cannot keep the bytes that it truncates, and a later one finds no trace of them.
+    let is_unkept = |log: &RecoveredLog| log.truncated.as_ref().is_some_and(|tail| tail.file.is_none());
+    let truncated = if is_unkept(a) || is_unkept(b) { &b.truncated } else { &a.truncated };
+    let a = &RecoveredLog { truncated: truncated.clone(), ..a.clone() };
+
     let but_for_words = |a: &RecoveredLog| RecoveredLog { damage: None, ..a.clone() };
     let seen_later = a.damage.is_none() || but_for_words(a) == but_for_words(b);
     if a == b || damaged && b.damage.is_some() && seen_later {
@@ -126,6 +131,7 @@ mod tests {
             snapshot: None,
             compacted_to: Offset(0),
             damage: None,
+            truncated: None,
             known_at: None,
         });
         let mut shorter = found.clone();

@@ -49,7 +49,10 @@ impl Claim for ReplicasMatch {
                 Ok(())
             }
             StoreOp::Truncate { log, to } => self.cut(server, *log, to.0),
-            StoreOp::Restart { log, .. } | StoreOp::Remove { log } => self.cut(server, *log, 0),
+            StoreOp::Restart { log, .. }
+            | StoreOp::Remove { log }
+            | StoreOp::SetAside { log }
+            | StoreOp::BeginCopy { log } => self.cut(server, *log, 0),
             _ => Ok(()),
         }
     }

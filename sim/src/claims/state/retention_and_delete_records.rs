@@ -14,6 +14,9 @@ use crate::claims::{Claim, Verdict};
 use crate::log_model::BrokerModel;
 use crate::watch::Scene;
 
+/// The most bytes that the time of a record takes.
+const LONGEST_VARINT: u64 = 10;
+
 /// The claim.
 pub struct RetentionAndDeleteRecords {
     /// By broker: the offset below which DeleteRecords requests asked to remove the records of each partition. The
@@ -105,11 +108,21 @@ impl Claim for RetentionAndDeleteRecords {
                 bytes: number("retention.bytes").and_then(|bytes| u64::try_from(bytes).ok()),
             };
             let first = known.batches.partition_point(|b| b.next <= from);
-            removed(keep, scene.now.wall.0, &known.batches[first..], start)
+            let batches: Vec<Written> =
+                known.batches[first..].iter().map(|batch| at_most(batch, known.compacted)).collect();
+            removed(keep, scene.now.wall.0, &batches, start)
                 .map_err(|why| format!("{}-{}: {why}", topic.name, log.partition))?;
         }
         Ok(())
     }
+}
+
+/// Returns a batch with the largest size that it can have now. Compaction can make it grow: it stores the times of the
+/// records relative to the delete horizon.
+fn at_most(batch: &Written, compacted: i64) -> Written {
+    let growth = if batch.next <= compacted { LONGEST_VARINT * batch.count as u64 } else { 0 };
+
+    Written { size: batch.size + growth, ..*batch }
 }
 
 /// Checks that the records below `start` may be removed: each batch is too old, or the batches after it are as much as

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_core::broker::Broker;
 use quipu_core::broker::door::{Caller, Effect, Input, Request};
+use quipu_core::cluster::topic_names::{CLUSTER_METADATA, GROUP_OFFSETS, SHARE_STATE, TRANSACTION_STATE};
 use quipu_core::ids::{ConnId, LogId};
 use quipu_core::record::control::{Marker, Outcome};
 use quipu_core::storage::ops::StoreOp;
@@ -20,6 +21,7 @@ use crate::history::COMPACTED;
 use crate::log_model::BrokerModel;
 use crate::watch::Scene;
 use crate::workload::share_worker::{DELIVERY_LIMIT, GROUP};
+use crate::workload::transactional_processor::COMPACTED_LEDGER;
 
 const RELEASE: i8 = 2;
 const RENEW: i8 = 4;
@@ -37,7 +39,9 @@ pub struct ShareDeliveries {
     queues: BTreeMap<LogId, Queue>,
     /// Whether each marker commits, by its log, offset and leader epoch.
     markers: BTreeMap<(LogId, i64, i32), bool>,
-    /// True once records or the group's state may be lost, or an operator has asked to change it.
+    /// The partitions that may have lost committed records.
+    lost: BTreeSet<LogId>,
+    /// True once the group's state may be lost, or an operator has asked to change it.
     is_excused: bool,
 }
 
@@ -149,7 +153,9 @@ impl ShareDeliveries {
         from: i64,
     ) -> impl Iterator<Item = (&'a Written, bool)> {
         let all = model.logs.get(&log).map_or(&[][..], |log| &log.batches);
-        (all.partition_point(|batch| batch.next <= from)..all.len()).map(move |at| {
+        let first = all.partition_point(|batch| batch.next <= from);
+        // Compaction may have left a batch without records, and removed its marker.
+        (first..all.len()).filter(|at| all[*at].count > 0).map(move |at| {
             let marker =
                 || all[at..].iter().find(|later| later.is_marker && later.producer == all[at].producer);
             let commits =
@@ -173,7 +179,7 @@ impl ShareDeliveries {
             .iter()
             .filter(|g| g.group_id == GROUP)
             .flat_map(|g| &g.topics)
-            .filter(|t| t.topic_name != COMPACTED)
+            .filter(|t| ![COMPACTED, COMPACTED_LEDGER].contains(&t.topic_name.as_str()))
         {
             for part in &topic.partitions {
                 let queue = self
@@ -210,16 +216,16 @@ impl Claim for ShareDeliveries {
         "a share group delivers a record to one member at a time, until it is finished and no longer"
     }
 
-    fn damaged(&mut self, _: usize) {
-        self.is_excused = true;
+    fn impaired(&mut self, topic: &str) {
+        self.is_excused |= [CLUSTER_METADATA, GROUP_OFFSETS, SHARE_STATE, TRANSACTION_STATE].contains(&topic);
     }
 
     fn let_go(&mut self, _: LogId) {
         self.is_excused = true;
     }
 
-    fn lost(&mut self, _: LogId) {
-        self.is_excused = true;
+    fn lost(&mut self, log: LogId) {
+        self.lost.insert(log);
     }
 
     fn asking(&mut self, server: usize, broker: &Broker, input: &Input) {
@@ -265,6 +271,10 @@ impl Claim for ShareDeliveries {
                         scene.broker.share_epoch(GROUP, log),
                         now + r.acquisition_lock_timeout_ms as u64 * 1_000,
                     );
+                    if self.lost.contains(&log) {
+                        continue;
+                    }
+
                     self.answer(&asked, (log, part), &Lock { by, state_epoch, input, until }, now)?;
                     self.are_committed(model, log, part)
                         .or_else(|why| if asked.reads_committed { Err(why) } else { Ok(()) })?;
@@ -278,7 +288,9 @@ impl Claim for ShareDeliveries {
 
     fn stepped(&mut self, scene: &Scene<'_>, model: &BrokerModel) -> Verdict {
         let mut due = Vec::new();
-        for (id, queue) in self.queues.iter_mut().filter(|_| !self.is_excused) {
+        for (id, queue) in
+            self.queues.iter_mut().filter(|(id, _)| !self.is_excused && !self.lost.contains(id))
+        {
             let Some(log) = scene.broker.log(*id) else { continue };
             queue.checked = queue.checked.max(log.start().0);
             due.extend(

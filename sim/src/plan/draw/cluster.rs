@@ -3,9 +3,11 @@
 
 use super::administrators::draw_administrator;
 use super::compaction::draw_compaction;
+use super::damage::{draw_damage, draw_damaged_record};
 use super::faults::{company, draw_fault, draw_times};
 use super::guests::draw_guests;
 use super::heartbeat_members::draw_heartbeat_members;
+use super::lasting_faults::draw_lasting_faults;
 use super::operators::draw_operators;
 use super::racks::draw_racks;
 use super::roles::draw_roles;
@@ -27,6 +29,9 @@ const ALONE: u64 = 23;
 /// The number of all kinds, including those between brokers.
 const ALL: u64 = ALONE + 12;
 
+/// The delivery timeout of a patient producer, in milliseconds: the default of Kafka's.
+const PATIENT_MS: i64 = 120_000;
+
 impl Plan {
     /// Draws the plan of a seed for several brokers.
     pub fn draw_cluster(seed: u64, count: usize) -> Plan {
@@ -38,6 +43,7 @@ impl Plan {
         let voters = draw_voters(seed, count);
         let mut faults = draw_faults(&mut rng, &course, (count, users.len()), &voters);
         users.extend(draw_hostile(seed, &users));
+        make_one_producer_patient(&mut users);
         draw_moves(seed, count, &mut users);
         let forgets = forgets(&mut rng, &course, &users, &faults);
         let mut servers = draw_servers(&mut rng, &course, forgets, (count, &voters));
@@ -46,12 +52,16 @@ impl Plan {
         draw_throttles(seed, &mut users, &mut servers);
         draw_administrator(seed, &mut users, &mut servers);
         draw_transactions(seed, &mut users, &mut servers);
-        draw_compaction(seed, &mut users, &mut servers);
+        draw_compaction(seed, course.load_ms, &mut users, &mut servers, &mut faults);
         draw_operators(seed, (&voters, course.load_ms), &mut servers, &mut users, &mut faults);
         draw_roles(seed, &voters, &mut servers, &mut users);
         draw_guests(seed, course.load_ms, &mut servers, &mut users);
         draw_heartbeat_members(seed, course.load_ms, &mut servers, &mut users);
         draw_share_workers(seed, course.load_ms, &mut servers, &mut users);
+        make_one_producer_patient(&mut users);
+        draw_damage(seed, &servers, &mut users, &mut faults);
+        draw_damaged_record(seed, course.load_ms, &servers, &mut faults);
+        draw_lasting_faults(seed, course.load_ms, &mut servers, &mut faults);
         Plan {
             seed,
             load_ms: course.load_ms,
@@ -64,6 +74,23 @@ impl Plan {
             power_loss_at_end: rng.percent(50),
             echoes_per_mille: if rng.percent(50) { rng.below(200) } else { 0 },
         }
+        .tuned()
+        .with_strict_limits()
+    }
+}
+
+/// Lets the busiest producer ask for acks=all, and retry for longer than outages last. Only such a producer is promised
+/// anything by a cluster, so a plan without one would prove little.
+fn make_one_producer_patient(users: &mut [UserPlan]) {
+    let producers = users.iter_mut().filter_map(|user| match &mut user.does {
+        Deeds::Produce(plan) => Some(plan),
+        _ => None,
+    });
+
+    if let Some(busiest) = producers.max_by_key(|plan| plan.burst * 1_000 / plan.every_ms) {
+        busiest.acks = -1;
+        busiest.repeats = !busiest.idempotent;
+        busiest.timeout_ms = PATIENT_MS;
     }
 }
 
@@ -229,12 +256,11 @@ fn draw_faults(
     faults
 }
 
-/// Returns the percentage of seeds that have a kind of fault. Faults after which a disk has lost acknowledged data
-/// without noticing are rare, because fewer claims apply to such runs.
+/// Returns the percentage of seeds that have a kind of fault.
 fn chance(kind: u64) -> u64 {
     match kind {
-        10 => 8,
-        19..=21 => 3,
+        10 => 12,
+        19..=21 => 4,
         22 => 12,
         ALONE.. => 45,
         _ => 25,

@@ -1,12 +1,13 @@
 //! Adds processors with transactions, and a consumer of their committed records, to some plans. They are drawn from their
 //! own random numbers, so the rest of the plan is the same with and without them.
 
+use super::compaction::compact_the_ledger;
 use super::{draw_drift, draw_off, pair};
 use crate::plan::{Deeds, ServerPlan, UserPlan};
 use crate::rng::Rng;
 use crate::workload::committed_reader::CommittedReaderPlan;
 use crate::workload::topic_operator::{TopicOperatorPlan, TopicPlan};
-use crate::workload::transactional_processor::TransactionalProcessorPlan;
+use crate::workload::transactional_processor::{COMPACTED_LEDGER, TransactionalProcessorPlan};
 
 /// The topic that only transactions write to.
 const TOPIC: &str = "ledger";
@@ -20,16 +21,19 @@ pub(super) fn draw_transactions(seed: u64, users: &mut Vec<UserPlan>, servers: &
     let partitions = 1 + rng.below(3) as i32;
     let replicas = (servers.len() > 1).then(|| 1 + rng.below(servers.len() as u64) as i16);
     let segment = pair("internal.segment.bytes", 500 + rng.below(20_000));
-    let topic = TopicPlan { name: TOPIC.into(), partitions, configs: vec![segment], replicas };
+    let compaction = compact_the_ledger(seed);
+    let name = if compaction.is_empty() { TOPIC } else { COMPACTED_LEDGER };
+    let configs = [vec![segment], compaction].concat();
+    let topic = TopicPlan { name: name.into(), partitions, configs, replicas };
     let mut deeds = vec![Deeds::Operate(TopicOperatorPlan {
         topics: vec![topic],
         every_ms: 0,
         trims_percent: 0,
         moves: None,
     })];
-    deeds.extend(draw_processors(&mut rng, partitions));
+    deeds.extend(draw_processors(&mut rng, name, partitions));
     deeds.push(Deeds::ReadCommitted(CommittedReaderPlan {
-        topic: (TOPIC.into(), partitions),
+        topic: (name.into(), partitions),
         partition_bytes: [1, 3_000, 1 << 20][rng.below(3) as usize],
         wait_ms: rng.below(1_000) as i32,
     }));
@@ -45,13 +49,13 @@ pub(super) fn draw_transactions(seed: u64, users: &mut Vec<UserPlan>, servers: &
     }
 }
 
-fn draw_processors(rng: &mut Rng, partitions: i32) -> Vec<Deeds> {
+fn draw_processors(rng: &mut Rng, topic: &str, partitions: i32) -> Vec<Deeds> {
     // Processors with the same transactional id fence each other.
     let (share, count) = (rng.percent(40), 1 + rng.below(3));
     let processor = |nth: u64| {
         Deeds::Process(TransactionalProcessorPlan {
             id: format!("processor-{}", if share { 0 } else { nth }),
-            topic: (TOPIC.into(), partitions),
+            topic: (topic.into(), partitions),
             every_ms: 20 + rng.below(300),
             timeout_ms: 1_000 + rng.below(10_000) as i32,
             aborts_percent: rng.below(40),

@@ -12,7 +12,7 @@
 //! | `wipe 1` | empties the disk of a broker that is down |
 //! | `kill-in-write 1 after=2` | lets a disk write or sync twice and write once more, and kills the broker |
 //! | `damage 1` | flips a bit in the leader epoch of the last batch of the metadata log; the broker must be down |
-//! | `damage 1 t` | flips a bit in the checksum of the last batch of partition 0 of a topic |
+//! | `damage 1 t [epoch]` | flips a bit in the checksum, or the leader epoch, of the last batch of partition 0 of a topic |
 //! | `damage-snapshot 1` | flips a bit in the newest metadata snapshot of a broker that is down, or flips it back |
 //! | `copy-disk 1` | copies what is durable on a disk |
 //! | `older-disk 1` | replaces the disk of a broker that is down by that copy |
@@ -50,6 +50,7 @@ use crate::disk::SimDisk;
 use crate::scenarios::arguments::Arguments;
 use crate::scenarios::requests;
 use crate::workload::guest::delete_acls;
+use crate::world::log_directory::log_of;
 
 /// The offset of the leader epoch within a batch. Its highest byte comes first.
 const EPOCH_AT: u64 = 12;
@@ -112,7 +113,9 @@ impl Cluster {
 
     fn of_disks(&mut self, arguments: &Arguments<'_>) -> bool {
         let mut deed: Deed<'_> = match arguments.words[0] {
-            "damage" => Box::new(|it, at| it.damage(at, arguments.words.get(2).copied())),
+            "damage" => Box::new(|it, at| {
+                it.damage(at, arguments.words.get(2).copied(), arguments.words.contains(&"epoch"))
+            }),
             "damage-snapshot" => Box::new(Self::damage_snapshot),
             "copy-disk" => Box::new(|it, at| it.nodes[at].disk.keep_image()),
             "older-disk" => Box::new(Self::older_disk),
@@ -274,11 +277,12 @@ impl Cluster {
         self.told.push(format!("{} | its disk is an older copy", at + 1));
     }
 
-    /// Flips a bit in the last batch of a log. In the metadata log, the bit is in the leader epoch, which no checksum
-    /// covers.
-    fn damage(&mut self, at: usize, topic: Option<&str>) {
+    /// Flips a bit in the last batch of a log. In the metadata log, and on request, the bit is in the leader epoch, which no
+    /// checksum covers.
+    fn damage(&mut self, at: usize, topic: Option<&str>, is_in_epoch: bool) {
         let disk = &self.nodes[at].disk;
         let (name, byte, what) = match topic {
+            Some(topic) if is_in_epoch => (format!("{topic}-0-"), EPOCH_AT, "epoch"),
             Some(topic) => (format!("{topic}-0-"), CHECKSUM_AT, "checksum"),
             None => ("__cluster_metadata".to_string(), EPOCH_AT, "epoch"),
         };
@@ -289,6 +293,10 @@ impl Cluster {
         let before: u64 = batches.iter().map(|b| b.size).sum::<u64>() - last.size;
         disk.flip(&path, before + byte, 1);
         self.watch.damage(at);
+        if let Some(log) = path.split_once('/').and_then(|(dir, _)| log_of(dir)) {
+            self.watch.damage_log(at, log);
+        }
+
         let base = last.base;
         let whose = topic.map_or("the metadata".to_string(), |topic| format!("{topic}-0"));
         self.told.push(format!("{} | a bit flips in the {what} of {whose}'s batch at {base}", at + 1));

@@ -96,6 +96,9 @@ impl ClusterEvents {
                 let told = match op {
                     StoreOp::Create { log, .. } => *log != LogId::METADATA,
                     StoreOp::Remove { .. } | StoreOp::Restart { .. } | StoreOp::Snapshot { .. } => true,
+                    StoreOp::BeginCopy { .. } | StoreOp::FinishCopy { .. } | StoreOp::AbandonCopy { .. } => {
+                        true
+                    }
                     _ => false,
                 };
                 told.then(|| printed::ordered(broker, op))

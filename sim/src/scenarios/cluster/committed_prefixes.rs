@@ -14,7 +14,7 @@ pub(super) fn agree(watch: &Watch) -> Result<(), String> {
         for (other, with) in held().skip_while(|(at, _)| *at <= one) {
             for (id, log) in model.logs.iter().filter(|(id, _)| !watch.is_let_go(**id)) {
                 if let Some(same) = with.logs.get(id)
-                    && let Some((a, b)) = differ(log, same)
+                    && let Some((a, b)) = differ(log, same, compacted(watch, *id))
                 {
                     let (one, other) = (one + 1, other + 1);
                     return Err(format!("{id:?}: broker {one} has {a:?}, broker {other} has {b:?}"));
@@ -47,8 +47,15 @@ pub(super) fn are_whole<'a>(
     Ok(())
 }
 
-fn differ<'a>(one: &'a LogModel, other: &'a LogModel) -> Option<(&'a Written, &'a Written)> {
-    let (from, below) = (one.start.max(other.start), one.committed.min(other.committed));
+/// Returns the offset below which some broker has compacted a log.
+fn compacted(watch: &Watch, id: LogId) -> i64 {
+    let logs = watch.models.iter().filter_map(|model| model.logs.get(&id));
+    logs.map(|log| log.compacted).max().unwrap_or(0)
+}
+
+/// Returns the first committed batches that differ. Below `compacted`, claim S28 compares what the logs add up to.
+fn differ<'a>(one: &'a LogModel, other: &'a LogModel, compacted: i64) -> Option<(&'a Written, &'a Written)> {
+    let (from, below) = (one.start.max(other.start).max(compacted), one.committed.min(other.committed));
     let committed = move |b: &&Written| b.base >= from && b.next <= below;
     let pairs = one.batches.iter().filter(committed).zip(other.batches.iter().filter(committed));
     pairs.into_iter().find(|(a, b)| a != b)

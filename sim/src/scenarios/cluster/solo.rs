@@ -21,6 +21,8 @@ use super::{Cluster, Heard};
 pub struct Solo {
     cluster: Cluster,
     conn: u64,
+    /// The last connection that the broker has closed.
+    closed: Option<u64>,
     replies: Replies,
     /// The responses that were sent last.
     pub(crate) sent: Vec<Response>,
@@ -51,7 +53,7 @@ impl Solo {
         cluster.heard = Some(Vec::new());
         cluster.start(0, StartOptions::default());
         cluster.settle();
-        let mut solo = Solo { cluster, conn: 1, replies: Replies::default(), sent: Vec::new() };
+        let mut solo = Solo { cluster, conn: 1, closed: None, replies: Replies::default(), sent: Vec::new() };
         solo.create_topic(name);
         solo
     }
@@ -85,6 +87,10 @@ impl Solo {
 
     /// Handles a frame, given without its length, and everything that its disk has to do for it.
     pub fn ask(&mut self, frame: &Bytes) -> Met {
+        if self.closed == Some(self.conn) {
+            self.hang_up();
+        }
+
         let now = self.cluster.nodes[0].now();
         match request_decoding::read(frame, frame.len(), &Rules::default(), now.wall) {
             Err(_) => {
@@ -173,7 +179,10 @@ impl Solo {
                 Heard::Answer(to, response) if to.conn == ConnId(self.conn) => {
                     self.replies.complete(to.seq, response);
                 }
-                Heard::Closed(conn) if conn == ConnId(self.conn) => drop(self.replies.close()),
+                Heard::Closed(conn) if conn == ConnId(self.conn) => {
+                    self.replies.close();
+                    self.closed = Some(self.conn);
+                }
                 Heard::Answer(..) | Heard::Closed(_) => {}
             }
         }

@@ -1,7 +1,7 @@
 //! The log cleaner of a broker: it works beside the rounds of writes, and its steps take as long as reads.
 
 use quipu_core::broker::door::Input;
-use quipu_core::storage::compaction::progress::CleanerOrder;
+use quipu_core::storage::compaction::progress::{CleanerOrder, Progress};
 
 use super::{Around, Server};
 use crate::world::event::{Event, ServerEvent};
@@ -12,7 +12,7 @@ impl Server {
         let Some(process) = &mut self.process else { return };
         assert!(process.cleaning.replace(order).is_none(), "the cleaner does one step at a time");
         let takes = self.disk_speed.read_us / 2 + self.rng.below(self.disk_speed.read_us);
-        self.plan(queue, takes, ServerEvent::Cleaned);
+        self.plan(queue, takes + self.cleaner_delay_us, ServerEvent::Cleaned);
     }
 
     /// Lets the cleaner do a step beside the rounds of writes.
@@ -21,6 +21,9 @@ impl Server {
         let Some(order) = process.cleaning.take() else { return };
         self.disk.set_clock(self.clock.at(around.queue.now()).wall);
         let result = process.cleaner.run(order);
+        if matches!(result, Ok(Progress::Cleaned { .. })) {
+            self.compacted_at = around.queue.now();
+        }
         if !self.disk.is_down() {
             self.step(around, [Input::Cleaned { result }]);
         }

@@ -66,15 +66,23 @@ impl Server {
             }
             Packet::Frame(frame) if process.streams.speaker(link) == Some(from) => {
                 if self.echo_rng.below(1000) < self.echoes_per_mille {
-                    let wait = self.echo_rng.below(ECHO);
-                    let echo = Event::Echo { server: self.id, from, frame: frame.clone() };
-                    around.queue.plan_in(wait, echo);
+                    self.plan_echo(around, from, frame.clone());
                 }
                 self.told_by(around, from, frame);
             }
             Packet::Frame(_) => {}
             Packet::Closed(_) => self.stream_lost(around, link),
         }
+    }
+
+    /// Lets a frame arrive a second time. A request can reach only the process that has read it before: a broker
+    /// recognises repeated requests from memory, which is enough because no connection outlives its process.
+    fn plan_echo(&mut self, around: &mut Around<'_>, from: usize, frame: Bytes) {
+        let wait = self.echo_rng.below(ECHO);
+        let is_request = matches!(frame::decode(frame.clone()), Ok(PeerMessage::Request { .. }));
+        let only_in = is_request.then_some(self.life);
+
+        around.queue.plan_in(wait, Event::Echo { server: self.id, only_in, from, frame });
     }
 
     /// Handles a message from another broker.

@@ -30,7 +30,13 @@ impl Server {
             directory_id: self.directory(),
         };
         let leaves_out = self.leaves_out.take();
-        let config = BrokerConfig::new(settings(&without(&self.configs, leaves_out)));
+        let mut configs = without(&self.configs, leaves_out);
+        if let Some(strict) = self.strict_limits.as_ref().filter(|it| around.queue.now() < it.until_ms * 1000)
+        {
+            configs.extend(strict.configs.iter().cloned());
+        }
+
+        let config = BrokerConfig::new(settings(&configs));
         let supports = match around.queue.now() < self.upgraded_at_ms * 1000 {
             true => FeatureLevel::FIRST,
             false => FeatureLevel::NEWEST,
@@ -49,7 +55,8 @@ impl Server {
         self.look_for_betrayal(around.watch);
         around.watch.started(self.id, &self.disk, &found);
         let process = Process::new(config, supports, self.rng.bits(), (store, found));
-        self.process = Some(Process { runs_apart: leaves_out.is_some(), ..process });
+        let broker = process.broker.within(self.limits.bounds);
+        self.process = Some(Process { broker, runs_apart: leaves_out.is_some(), ..process });
         self.step(around, [Input::Wake]);
         Started::Up
     }
@@ -60,13 +67,9 @@ impl Server {
         self.disk.set_synced(self.is_synced);
         StoreOptions {
             synced: self.is_synced,
-            max_open_files: 64,
             batches_at_once: self.batches_at_once,
-            ahead_bytes: 1024,
-            journal_bytes: 16 << 10,
-            early_bytes: 4 << 10,
             journal_from_segments: 1 + self.overlap_rng.below(3) as usize,
-            ..StoreOptions::default()
+            ..self.limits.store_options()
         }
     }
 

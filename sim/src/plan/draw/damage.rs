@@ -1,0 +1,91 @@
+//! Shapes the plans of clusters in which a disk loses data: most topics get enough in-sync replicas to survive it, and
+//! the damage often meets a crash of all brokers. This is drawn from its own random numbers.
+
+use super::pair;
+use crate::plan::fault::{Fault, FaultPlan};
+use crate::plan::{ServerPlan, UserPlan};
+use crate::rng::Rng;
+
+/// The percentage of such plans whose topics survive. In the others, a damaged disk may have the only copy of a record.
+const SURVIVES_PERCENT: u64 = 90;
+/// The percentage of the other plans in which a committed record is damaged.
+const DAMAGED_RECORD_PERCENT: u64 = 15;
+
+/// Adds replicas and crashes to a plan in which a disk is damaged or not synced.
+pub(super) fn draw_damage(
+    seed: u64,
+    servers: &[ServerPlan],
+    users: &mut [UserPlan],
+    faults: &mut Vec<FaultPlan>,
+) {
+    let mut rng = Rng::new(seed ^ 0x6461_6d61_6765);
+    let is_copied = |fault: &FaultPlan| fault.what.name() == "older copy";
+    let is_replaced = |fault: &FaultPlan| fault.what.name() == "disks replaced in turn";
+
+    let damages = faults.iter().any(|fault| fault.what.damages() || is_copied(fault) || is_replaced(fault));
+    let is_complete = !faults.iter().any(|fault| fault.what.name() == "broker replaced under another id");
+    if (damages || servers.iter().any(is_unsynced)) && is_complete && rng.percent(SURVIVES_PERCENT) {
+        add_replicas(&mut rng, servers, users);
+    }
+
+    let mut crashes = Vec::new();
+    for fault in
+        faults.iter().filter(|fault| matches!(fault.what, Fault::Flip { .. } | Fault::BetrayWrite { .. }))
+    {
+        if rng.percent(50) {
+            let what = Fault::AllDown { power: rng.percent(70), down_ms: 10 + rng.below(1_500) };
+            crashes.push(FaultPlan { at_ms: fault.at_ms + 1 + rng.below(300), what });
+        }
+    }
+    faults.extend(crashes);
+    faults.sort_by_key(|fault| fault.at_ms);
+}
+
+/// Damages a record that consumers will read, in some plans whose disks lose nothing else. Other flips seldom hit one.
+/// In half of them it is a recent record, and all brokers crash at once.
+pub(super) fn draw_damaged_record(
+    seed: u64,
+    load_ms: u64,
+    servers: &[ServerPlan],
+    faults: &mut Vec<FaultPlan>,
+) {
+    let mut rng = Rng::new(seed ^ 0x7265_636f_7264);
+    let loses = |fault: &FaultPlan| fault.what.damages() || matches!(fault.what, Fault::Mistake(_));
+    if !rng.percent(DAMAGED_RECORD_PERCENT) || faults.iter().any(loses) || servers.iter().any(is_unsynced) {
+        return;
+    }
+
+    // Until an upgrade is complete, logs are not compared, so damage with a crash does lose records.
+    if servers.iter().any(|server| server.upgraded_at_ms > 0) {
+        return;
+    }
+
+    let server = rng.below(servers.len() as u64) as usize;
+    let draw = rng.bits();
+    let late_ms = load_ms / 2 + rng.below(load_ms / 2);
+    let all_down_ms = rng.percent(50).then(|| 10 + rng.below(1_500));
+
+    // This one needs time to wait for a recent record.
+    let at_ms = if all_down_ms.is_some() { late_ms / 3 } else { late_ms };
+    faults.push(FaultPlan { at_ms, what: Fault::FlipRecord { server, draw, all_down_ms } });
+    faults.sort_by_key(|fault| fault.at_ms);
+}
+
+fn is_unsynced(server: &ServerPlan) -> bool {
+    server.configs.contains(&pair("quipu.durability", "none"))
+}
+
+/// Lets every record be committed on more brokers than may be damaged.
+fn add_replicas(rng: &mut Rng, servers: &[ServerPlan], users: &mut [UserPlan]) {
+    let is_broker = |server: &&ServerPlan| !server.configs.contains(&pair("process.roles", "controller"));
+    let brokers = servers.iter().filter(is_broker).count();
+    let in_sync = ((servers.len() - 1) / 2 + 1).min(brokers);
+
+    for topic in users.iter_mut().flat_map(UserPlan::topics_mut) {
+        let replicas = if rng.percent(70) { brokers } else { in_sync };
+
+        topic.replicas = Some(replicas as i16);
+        topic.configs.retain(|(name, _)| name != "min.insync.replicas");
+        topic.configs.push(pair("min.insync.replicas", in_sync));
+    }
+}

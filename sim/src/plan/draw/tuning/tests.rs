@@ -1,0 +1,157 @@
+//! Every config that takes effect is drawn in some plans, or is listed here with the reason why not.
+
+use std::collections::BTreeSet;
+
+use quipu_core::config::broker_table::BROKER_CONFIGS;
+use quipu_core::config::topic_table::TOPIC_CONFIGS;
+use quipu_core::config::{BrokerConfig, ConfigDef, ConfigEffect, validate_topic};
+
+use crate::plan::brokers::Brokers;
+use crate::plan::{Plan, ServerPlan, UserPlan, settings};
+
+/// The configs that no plan varies, by the reason.
+const NOT_DRAWN: &[(&str, &[&str])] = &[
+    (
+        "only the shell or the binary reads it",
+        &[
+            "connections.max.idle.ms",
+            "controller.listener.names",
+            "controller.quorum.bootstrap.servers",
+            "controller.quorum.voters",
+            "listeners",
+            "log.dir",
+            "log.dirs",
+            "max.connections",
+            "max.connections.per.ip",
+            "max.connections.per.ip.overrides",
+            "queued.max.request.bytes",
+            "quipu.connection.max.bytes",
+            "quipu.connection.max.requests",
+            "quipu.http.listen",
+            "quipu.metrics.max.series",
+            "quipu.peer.tls",
+            "quipu.ssl.crl.location",
+            "socket.request.max.bytes",
+        ],
+    ),
+    (
+        "another name of something that plans set",
+        &["broker.id", "quipu.cluster.id", "quipu.peer.advertised", "segment.bytes", "log.segment.bytes"],
+    ),
+    (
+        "simulated clients neither log in nor have quotas",
+        &[
+            "allow.everyone.if.no.acl.found",
+            "controller.quota.window.num",
+            "controller.quota.window.size.seconds",
+            "delegation.token.expiry.time.ms",
+            "delegation.token.max.lifetime.ms",
+            "delegation.token.secret.key",
+            "quipu.scram.initial.users",
+            "quota.window.num",
+            "quota.window.size.seconds",
+        ],
+    ),
+    (
+        "simulated clients create their topics themselves, and name their sizes",
+        &["auto.create.topics.enable", "default.replication.factor", "num.partitions"],
+    ),
+    (
+        "members are only told this interval, and simulated ones keep the pace of their plan",
+        &[
+            "group.consumer.heartbeat.interval.ms",
+            "group.share.heartbeat.interval.ms",
+            "group.streams.heartbeat.interval.ms",
+        ],
+    ),
+    (
+        "it bounds a config of groups that no simulated client sets",
+        &[
+            "group.consumer.max.heartbeat.interval.ms",
+            "group.consumer.max.session.timeout.ms",
+            "group.consumer.min.heartbeat.interval.ms",
+            "group.consumer.min.session.timeout.ms",
+            "group.share.max.delivery.count.limit",
+            "group.share.max.heartbeat.interval.ms",
+            "group.share.max.partition.max.record.locks",
+            "group.share.max.record.lock.duration.ms",
+            "group.share.max.session.timeout.ms",
+            "group.share.min.delivery.count.limit",
+            "group.share.min.heartbeat.interval.ms",
+            "group.share.min.partition.max.record.locks",
+            "group.share.min.record.lock.duration.ms",
+            "group.share.min.session.timeout.ms",
+            "group.streams.max.heartbeat.interval.ms",
+            "group.streams.max.session.timeout.ms",
+            "group.streams.max.standby.replicas",
+            "group.streams.min.heartbeat.interval.ms",
+            "group.streams.min.session.timeout.ms",
+        ],
+    ),
+    ("it gives up acknowledged records on purpose", &["unclean.leader.election.enable"]),
+    ("the claims assume its default", &["group.share.delivery.count.limit", "quipu.clock.max.offset.ms"]),
+];
+
+fn plans() -> impl Iterator<Item = Plan> {
+    (0..2_000).map(|seed| Brokers::Mixed.plan(seed))
+}
+
+fn all_configs(server: &ServerPlan) -> Vec<(String, String)> {
+    let strict = server.strict_limits.iter().flat_map(|limits| &limits.configs);
+
+    server.configs.iter().chain(strict).cloned().collect()
+}
+
+/// Returns the names of the broker and topic configs that some plan sets.
+fn drawn() -> BTreeSet<String> {
+    let mut names = BTreeSet::new();
+    for mut plan in plans() {
+        let of_brokers = plan.servers.iter().flat_map(all_configs);
+        let of_topics = plan.users.iter_mut().flat_map(UserPlan::topics_mut).flat_map(|topic| &topic.configs);
+        names.extend(of_brokers.chain(of_topics.cloned()).map(|(name, _)| name));
+    }
+    names
+}
+
+fn with_effect() -> impl Iterator<Item = &'static ConfigDef> {
+    BROKER_CONFIGS.iter().chain(TOPIC_CONFIGS).filter(|def| def.effect != ConfigEffect::Ignored)
+}
+
+#[test]
+fn every_config_is_drawn_or_listed_with_a_reason() {
+    let drawn = drawn();
+    let listed: BTreeSet<&str> = NOT_DRAWN.iter().flat_map(|(_, names)| *names).copied().collect();
+
+    // A topic config and its defaults in the broker's configs are one value for the machine.
+    let mut missing: BTreeSet<&str> = with_effect().map(|def| def.name).collect();
+    for def in with_effect() {
+        let names = || def.synonyms.iter().map(|synonym| synonym.name).chain([def.name]);
+        if names().any(|name| drawn.contains(name) || listed.contains(name)) {
+            missing.retain(|name| names().all(|covered| covered != *name));
+        }
+    }
+    assert!(missing.is_empty(), "draw these configs in tuning.rs, or list them with a reason: {missing:?}");
+
+    let is_outdated = |name: &&&str| drawn.contains(**name) || with_effect().all(|def| def.name != **name);
+    let outdated: Vec<_> = listed.iter().filter(is_outdated).collect();
+    assert!(outdated.is_empty(), "these configs are drawn, or have no effect: {outdated:?}");
+}
+
+#[test]
+fn drawn_configs_are_valid_together() {
+    for mut plan in plans().take(300) {
+        for server in &plan.servers {
+            assert_eq!(
+                BrokerConfig::new(settings(&all_configs(server))).check(),
+                [""; 0],
+                "seed {}",
+                plan.seed
+            );
+        }
+        for (name, value) in
+            plan.users.iter_mut().flat_map(UserPlan::topics_mut).flat_map(|topic| &topic.configs)
+        {
+            assert!(validate_topic(name, value).is_ok(), "{name}={value}");
+        }
+    }
+}

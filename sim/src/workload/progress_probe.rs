@@ -1,0 +1,217 @@
+//! Writes a record to each partition, reads the partition, and commits an offset of it, until all of that has
+//! succeeded. The world judges what is left at its deadline.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use quipu_client::{CallError, Event, Target, TopicPartition};
+use quipu_core::record::BatchBuilder;
+use quipu_core::wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
+use quipu_core::wire::messages::offset_commit::{
+    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
+use quipu_core::wire::{ErrorCode, Request, Response};
+
+use super::pending_requests::PendingRequests;
+use super::{Env, Workload, produce_by_hand};
+use crate::history::{Fate, Sent};
+
+/// The groups that commit. Their hashes are consecutive, so they fall into all shards of a topic with up to three.
+const GROUPS: [&str; 3] = ["probe-0", "probe-1", "probe-2"];
+/// How long a broker may wait for a write to be committed, in milliseconds. Other requests wait behind it.
+const COMMIT_WAIT_MS: i32 = 2_000;
+
+/// Something that has to succeed.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Task {
+    /// The partition.
+    pub partition: TopicPartition,
+    /// What to do with it.
+    pub step: Step,
+}
+
+/// The steps for a partition, in order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Step {
+    /// Write a record with acks=all.
+    Write,
+    /// Read the oldest record, from a leader that has committed the new one.
+    Read {
+        /// The log start offset.
+        start: i64,
+        /// The offset of the new record.
+        written: i64,
+    },
+    /// Commit an offset in this group.
+    Commit(&'static str),
+}
+
+/// The tasks that have not succeeded yet, each with its last error. The probe and the world share them.
+#[derive(Clone, Debug, Default)]
+pub struct Tasks(Arc<Mutex<BTreeMap<Task, String>>>);
+
+impl Tasks {
+    /// Returns the open tasks.
+    pub fn open(&self) -> MutexGuard<'_, BTreeMap<Task, String>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Adds a task.
+    pub fn add(&self, partition: TopicPartition, step: Step) {
+        self.open().insert(Task { partition, step }, "no answer".into());
+    }
+}
+
+/// The client that carries out the tasks.
+pub struct ProgressProbe {
+    tasks: Tasks,
+    asked: PendingRequests<Task>,
+    /// The number of the record that is being written to each partition. It is sent again until it is acknowledged.
+    records: BTreeMap<TopicPartition, u64>,
+}
+
+impl ProgressProbe {
+    /// Creates a client that works on these tasks.
+    pub fn new(tasks: Tasks) -> ProgressProbe {
+        ProgressProbe { tasks, asked: PendingRequests::new(), records: BTreeMap::new() }
+    }
+
+    fn attempt(&mut self, env: &mut Env<'_>, task: Task) {
+        let leader = Target::Leader(task.partition.clone());
+        let (target, request) = match task.step {
+            Step::Write => (leader, self.produce(env, &task.partition)),
+            Step::Read { start, .. } => (leader, fetch(&task.partition, start)),
+            Step::Commit(group) => (Target::Group(group.into()), commit(&task.partition, group)),
+        };
+        self.asked.ask(env, task, target, request);
+    }
+
+    fn produce(&mut self, env: &mut Env<'_>, partition: &TopicPartition) -> Request {
+        let number = *self.records.entry(partition.clone()).or_insert_with(|| {
+            let sent =
+                Sent { idempotent: false, repeats: true, fate: Fate::Unknown, ..env.sent(partition.clone()) };
+            env.history.send(sent).0
+        });
+
+        let mut batch = BatchBuilder::new();
+        produce_by_hand::push(&mut batch, &env.history.record(number));
+        let mut request = produce_by_hand::produce(partition, batch.build().to_bytes());
+        if let Request::Produce(produce) = &mut request {
+            produce.timeout_ms = COMMIT_WAIT_MS;
+        }
+        request
+    }
+
+    /// Returns the steps that follow from an answer, or why the task must be tried again.
+    fn follow_up(
+        &mut self,
+        env: &mut Env<'_>,
+        task: &Task,
+        result: Result<Response, CallError>,
+    ) -> Result<Vec<Step>, String> {
+        match (result.map_err(|why| why.to_string())?, task.step) {
+            (Response::Produce(response), Step::Write) => {
+                let told = &response.responses[0].partition_responses[0];
+                let read = Step::Read { start: told.log_start_offset, written: told.base_offset };
+                let (fate, next) = match told.error_code {
+                    ErrorCode::NONE => (Fate::Done(Some(told.base_offset)), vec![read]),
+                    // The leader's clock is hours behind, and it rightly refuses every record of today.
+                    ErrorCode::INVALID_TIMESTAMP => (Fate::Unknown, Vec::new()),
+                    other => return Err(other.to_string()),
+                };
+                if let Some(number) = self.records.remove(&task.partition) {
+                    env.history.sent(number, env.now, fate);
+                }
+                Ok(next)
+            }
+            (Response::Fetch(response), Step::Read { written, .. }) => {
+                let told = response.responses.first().and_then(|topic| topic.partitions.first());
+                let told = told.ok_or_else(|| response.error_code.to_string())?;
+                match told.error_code {
+                    ErrorCode::NONE if told.high_watermark > written => Ok(GROUPS.map(Step::Commit).into()),
+                    // The oldest records were deleted meanwhile.
+                    ErrorCode::OFFSET_OUT_OF_RANGE => Ok(vec![Step::Write]),
+                    other => Err(format!("{other}, with high watermark {}", told.high_watermark)),
+                }
+            }
+            (Response::OffsetCommit(response), _) => match response.topics[0].partitions[0].error_code {
+                ErrorCode::NONE => Ok(Vec::new()),
+                other => Err(other.to_string()),
+            },
+            (other, _) => panic!("a {} response to {task:?}", other.key()),
+        }
+    }
+}
+
+impl Workload for ProgressProbe {
+    fn kind(&self) -> &'static str {
+        "probe"
+    }
+
+    fn started(&mut self, env: &mut Env<'_>) {
+        self.tick(env);
+    }
+
+    fn tick(&mut self, env: &mut Env<'_>) {
+        let open: Vec<Task> = self.tasks.open().keys().cloned().collect();
+        if !open.is_empty() {
+            env.tick_about_ms(500);
+        }
+
+        for task in open {
+            if self.asked.open().all(|asked| *asked != task) {
+                self.attempt(env, task);
+            }
+        }
+    }
+
+    fn told(&mut self, env: &mut Env<'_>, event: Event) {
+        let Event::Answered { tag, result } = event else { return };
+        let Some(task) = self.asked.answered(tag) else { return };
+        let outcome = self.follow_up(env, &task, result);
+        env.say(|| format!("{} {:?}: {outcome:?}", task.partition, task.step));
+
+        match outcome {
+            Ok(next) => {
+                if self.tasks.open().remove(&task).is_some() {
+                    next.into_iter().for_each(|step| self.tasks.add(task.partition.clone(), step));
+                }
+            }
+            Err(why) => drop(self.tasks.open().entry(task).and_modify(|last| *last = why)),
+        }
+    }
+
+    fn ended(&mut self) {
+        self.asked.forget();
+        self.records.clear();
+    }
+
+    fn is_at_rest(&self) -> bool {
+        self.tasks.open().is_empty() && self.asked.is_over()
+    }
+
+    fn waits_for(&self) -> String {
+        format!("{:?}", self.tasks.open())
+    }
+}
+
+fn fetch(of: &TopicPartition, fetch_offset: i64) -> Request {
+    let partition = FetchPartition {
+        partition: of.partition,
+        fetch_offset,
+        partition_max_bytes: 1,
+        ..Default::default()
+    };
+    let topic = FetchTopic { topic: of.topic.to_string(), partitions: vec![partition], ..Default::default() };
+    FetchRequest { max_bytes: 1, topics: vec![topic], ..Default::default() }.into()
+}
+
+fn commit(of: &TopicPartition, group: &str) -> Request {
+    let partition = OffsetCommitRequestPartition { partition_index: of.partition, ..Default::default() };
+    let topic = OffsetCommitRequestTopic {
+        name: of.topic.to_string(),
+        partitions: vec![partition],
+        ..Default::default()
+    };
+    OffsetCommitRequest { group_id: group.into(), topics: vec![topic], ..Default::default() }.into()
+}

@@ -1,0 +1,334 @@
+//! L6 to L8: clients can write, read and commit within a deadline, or health says why not.
+//!
+//! After the load, a probe works on every partition: once while the lasting faults are in place (L6), and once after
+//! they are healed too (L7). It must succeed wherever enough replicas are healthy. Wherever it fails, whatever the
+//! reason, health must report a problem (L8).
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quipu_client::TopicPartition;
+use quipu_core::broker::Broker;
+use quipu_core::cluster::facts::Fact;
+use quipu_core::cluster::partition::PartitionState;
+use quipu_core::cluster::registration::DirectoryId;
+use quipu_core::cluster::topic_names::GROUP_OFFSETS;
+use quipu_core::ids::{BrokerId, LogId};
+
+use super::clock::Clock;
+use super::event_queue::Moment;
+use super::server::Server;
+use super::settling::PATIENCE;
+use super::user::User;
+use super::{Phase, World};
+use crate::committed_partitions::place;
+use crate::plan::fault::Fault;
+use crate::workload::progress_probe::{ProgressProbe, Step, Task, Tasks};
+
+/// The deadline. It allows for a stalled controller, an election and a lagging follower in turn, each with the longest
+/// timeout that is drawn, and for a client's call that times out after each.
+const WORKS_IN: Moment = 45_000_000;
+/// How long health may find nothing while a task fails: the probe's last call may have begun before the recovery.
+const RETRIES_IN: Moment = 12_000_000;
+/// How often the probe starts afresh while a link is cut. The broker that it asks for metadata may have none that is
+/// current, and cannot know it.
+const RESTARTS_EVERY: Moment = 6_000_000;
+
+/// The state of the claims.
+#[derive(Debug, Default)]
+pub struct Progress {
+    /// The claims that have demanded something in this run.
+    pub applied: BTreeSet<&'static str>,
+    /// The indexes of the faults that outlast the load, while they are in place.
+    lasting: Vec<usize>,
+    tasks: Tasks,
+    /// The index of the probe among the users, once it exists.
+    probe: Option<usize>,
+    trial: Option<Trial>,
+}
+
+/// One round of the probe over all partitions.
+#[derive(Clone, Copy, Debug)]
+enum Trial {
+    /// It waits until the healthy brokers run.
+    Waiting,
+    Running {
+        since: Moment,
+        probe_started: Moment,
+        problem_seen: Moment,
+    },
+}
+
+impl World {
+    /// Puts the lasting faults in place again after the healing, and begins the first trial.
+    pub(super) fn begin_trials(&mut self) {
+        if self.plan.partitions().is_empty() {
+            return;
+        }
+
+        self.progress.lasting = self.choose_lasting_faults();
+        self.progress.lasting.clone().into_iter().for_each(|index| self.keep_fault(index));
+        self.progress.trial = Some(Trial::Waiting);
+    }
+
+    /// Returns whether faults have outlasted the load and are still in place.
+    pub(super) fn faults_last(&self) -> bool {
+        !self.progress.lasting.is_empty()
+    }
+
+    /// Returns whether a fault has outlasted the load and is still in place.
+    pub(super) fn is_kept(&self, index: usize) -> bool {
+        self.progress.lasting.contains(&index)
+    }
+
+    /// Advances the trial under way, and checks the claims at its deadline.
+    pub(super) fn look_at_progress(&mut self) {
+        let Some(trial) = self.progress.trial else { return };
+        let now = self.queue.now();
+        let is_over = match trial {
+            _ if self.phase != Phase::Rest || self.history.lost_metadata => true,
+            Trial::Waiting if self.healthy_brokers_run() => return self.start_trial(),
+            // Claim L reports a broker that never runs.
+            Trial::Waiting => now > self.since + PATIENCE,
+            Trial::Running { .. } if self.progress.tasks.open().is_empty() => true,
+            Trial::Running { since, mut probe_started, mut problem_seen } => {
+                if self.has_lasting_link() && now >= probe_started + RESTARTS_EVERY {
+                    self.restart_probe();
+                    probe_started = now;
+                }
+                if now >= since + WORKS_IN / 2 && self.drop_tasks_in_the_way() {
+                    self.restart_probe();
+                    probe_started = now;
+                }
+                if now + RETRIES_IN >= since + WORKS_IN && self.reported_problem().is_some() {
+                    problem_seen = now;
+                }
+
+                self.progress.trial = Some(Trial::Running { since, probe_started, problem_seen });
+                now >= since + WORKS_IN && self.judge_trial(now - since, now - problem_seen)
+            }
+        };
+
+        if is_over {
+            self.end_trial(trial);
+        }
+    }
+
+    /// Drops the tasks that need not succeed while one that must is still open, and returns whether there were any. A
+    /// broker answers in order, so a request that waits in vain holds up all later ones on its connection.
+    fn drop_tasks_in_the_way(&mut self) -> bool {
+        let open: Vec<Task> = self.progress.tasks.open().keys().cloned().collect();
+        let (demanded, others): (Vec<Task>, Vec<Task>) =
+            open.into_iter().partition(|task| self.must_succeed(task));
+        if demanded.is_empty() || others.is_empty() {
+            return false;
+        }
+
+        self.progress.tasks.open().retain(|task, _| demanded.contains(task));
+        true
+    }
+
+    fn healthy_brokers_run(&self) -> bool {
+        let victims: Vec<usize> =
+            self.progress.lasting.iter().flat_map(|index| self.victims(*index)).collect();
+        let is_excused = |server: &Server| {
+            self.watch.damaged[server.id] || victims.contains(&server.id) && !self.has_lasting_link()
+        };
+        self.staying().all(|server| is_excused(server) || server.is_up() && !server.is_stopping())
+    }
+
+    fn has_lasting_link(&self) -> bool {
+        self.progress.lasting.iter().any(|index| matches!(self.plan.faults[*index].what, Fault::Part { .. }))
+    }
+
+    fn start_trial(&mut self) {
+        for (topic, index) in self.plan.partitions() {
+            self.progress.tasks.add(TopicPartition::new(topic, index), Step::Write);
+        }
+        self.restart_probe();
+
+        let now = self.queue.now();
+        self.progress.trial = Some(Trial::Running { since: now, probe_started: now, problem_seen: now });
+    }
+
+    fn restart_probe(&mut self) {
+        let probe = *self.progress.probe.get_or_insert(self.users.len());
+        if probe == self.users.len() {
+            let clock = Clock { started_at: 0, drift_ppm: 0, off_ms: 0 };
+            let workload = Box::new(ProgressProbe::new(self.progress.tasks.clone()));
+            let seed = self.rng.bits();
+            self.users.push(User::new(probe, seed, clock, workload, self.plan.metadata_max_age_ms));
+        } else {
+            self.with_user(probe, |user, outside| user.end(outside));
+        }
+        self.with_user(probe, |user, outside| user.start(outside));
+    }
+
+    /// Judges the open tasks once the deadline has passed. Returns whether the trial is over.
+    fn judge_trial(&mut self, age: Moment, healthy_for: Moment) -> bool {
+        let open = self.progress.tasks.open().clone();
+        let describe = |(task, why): (&Task, &String)| {
+            let state = self.partition_state(&task.partition);
+            format!("after {} s, {} {:?} fails: {why}; {state:?}", age / 1_000_000, task.partition, task.step)
+        };
+        let demanded = open.iter().find(|(task, _)| self.must_succeed(task)).map(describe);
+        let failing =
+            open.iter().find(|(task, _)| self.partition_state(&task.partition).is_some()).map(describe);
+        let Some(failing) = failing else { return true };
+
+        self.progress.applied.insert("L8");
+        if let Some(story) = &demanded
+            && age >= WORKS_IN + self.throttled_for()
+        {
+            let story = format!("{story}; health reports {:?}", self.reported_problem());
+            let (claim, says) = self.progress_claim();
+            self.watch.breaks(claim, says, story);
+        } else if healthy_for >= RETRIES_IN {
+            self.watch.breaks("L8", "health reports a problem while clients cannot work", failing);
+        }
+        demanded.is_none() && healthy_for == 0
+    }
+
+    fn progress_claim(&self) -> (&'static str, &'static str) {
+        match self.faults_last() {
+            true => ("L6", "while a minority is faulty, partitions with enough healthy replicas work"),
+            false => ("L7", "after all faults are healed, partitions work without a restart"),
+        }
+    }
+
+    /// Ends a trial. After the first one, the lasting faults are healed and the second one begins.
+    fn end_trial(&mut self, trial: Trial) {
+        let write = |(topic, index)| Task { partition: TopicPartition::new(topic, index), step: Step::Write };
+        let demands = self.plan.partitions().into_iter().any(|of| self.must_succeed(&write(of)));
+        if demands && matches!(trial, Trial::Running { .. }) && self.phase == Phase::Rest {
+            self.progress.applied.insert(self.progress_claim().0);
+        }
+
+        self.progress.tasks.open().clear();
+        self.progress.trial = self.faults_last().then_some(Trial::Waiting);
+        if self.faults_last() {
+            let now = self.queue.now();
+            self.watch.trace.say(now, || "the remaining faults are healed".to_string());
+            self.since = now;
+            std::mem::take(&mut self.progress.lasting)
+                .into_iter()
+                .for_each(|index| self.end_kept_fault(index));
+            self.look_at_progress();
+        }
+    }
+
+    fn partition_state(&self, of: &TopicPartition) -> Option<&PartitionState> {
+        self.newest()?.image().topic(&of.topic)?.partitions.get(of.partition as usize)
+    }
+
+    /// Returns whether a task needs nothing that the lasting faults take away.
+    fn must_succeed(&self, task: &Task) -> bool {
+        let victims: Vec<usize> =
+            self.progress.lasting.iter().flat_map(|index| self.victims(*index)).collect();
+        match self.has_lasting_link() {
+            true => victims.iter().all(|end| self.can_do_without(task, &[*end])),
+            false => self.can_do_without(task, &victims),
+        }
+    }
+
+    fn can_do_without(&self, task: &Task, victims: &[usize]) -> bool {
+        let Some(image) = self.newest().map(Broker::image) else { return false };
+        let is_healthy = |id: &BrokerId| {
+            let server = self.servers.get(place(*id));
+            server.is_some_and(|it| !it.is_retired && !self.watch.damaged[it.id] && !victims.contains(&it.id))
+        };
+
+        // A voter with another disk has no vote until a majority gives it back.
+        let has_majority = |voters: &BTreeMap<BrokerId, DirectoryId>| {
+            let votes = voters.iter().filter(|(id, directory)| {
+                is_healthy(id)
+                    && self.servers[place(**id)].broker().is_some_and(|it| it.me().directory == **directory)
+            });
+            votes.count() * 2 > voters.len()
+        };
+        let has_quorum = has_majority(image.voters()) && self.newer_voters().iter().all(has_majority);
+        if self.servers.len() > 1 && !has_quorum {
+            return false;
+        }
+
+        // A commit begins only after the write and the read, which may take all the time if they are not promised.
+        if !self.has_enough_replicas(&task.partition, is_healthy) {
+            return false;
+        }
+
+        let Step::Commit(group) = task.step else { return true };
+        match image.topic(GROUP_OFFSETS) {
+            Some(offsets) => {
+                let shard = TopicPartition::new(GROUP_OFFSETS, shard_of(group, offsets.partitions.len()));
+                self.has_enough_replicas(&shard, is_healthy)
+            }
+            // Creating it may need all brokers.
+            None => image.brokers().keys().all(is_healthy),
+        }
+    }
+
+    /// Returns the voters in records that no broker has applied yet. They count already. Without an active controller,
+    /// any log may have them, even committed ones that its broker has not applied since its start.
+    fn newer_voters(&self) -> Vec<BTreeMap<BrokerId, DirectoryId>> {
+        let leads = |server: &Server| server.broker().and_then(Broker::quorum).is_some_and(|it| it.leads);
+        let has_leader = self.servers.iter().any(leads);
+        let counts = |server: &&Server| self.servers.len() > 1 && (leads(server) || !has_leader);
+        let logs = self
+            .servers
+            .iter()
+            .filter(counts)
+            .filter_map(|it| self.watch.models[it.id].logs.get(&LogId::METADATA));
+
+        let applied = self.newest().map_or(0, |broker| broker.metadata_position().0);
+        let batches = logs.flat_map(|log| log.batches.iter().filter(|batch| batch.next > applied));
+        let facts = batches.flat_map(|batch| self.watch.metadata.facts(batch));
+
+        facts
+            .filter_map(|(_, fact)| match fact {
+                Fact::QuorumFormed { voters, .. } => Some(voters.clone()),
+                _ => None,
+            })
+            .collect()
+    }
+
+    /// Returns whether a start has truncated a broker's log of a partition.
+    fn has_truncated(&self, broker: BrokerId, of: &TopicPartition) -> bool {
+        let dir = format!("{of}-");
+        let is_tail = |path: &String| {
+            path.starts_with(&dir) && [".torn", ".holed", ".damaged"].iter().any(|end| path.ends_with(end))
+        };
+
+        self.servers[place(broker)].disk.paths().keys().any(is_tail)
+    }
+
+    /// Returns whether the healthy replicas of a partition can commit, and one of them may lead.
+    fn has_enough_replicas(&self, of: &TopicPartition, is_healthy: impl Fn(&BrokerId) -> bool) -> bool {
+        let Some(state) = self.partition_state(of) else { return false };
+        if self.history.is_impaired(of) {
+            return false;
+        }
+
+        // Each broker may have another default, and any of them may lead.
+        let brokers = self.servers.iter().filter_map(Server::broker);
+        let known = brokers.flat_map(|broker| broker.partition_metrics(None, usize::MAX));
+        let required = known.filter(|it| *it.topic.name == *of.topic).map(|it| it.topic.min_in_sync).max();
+        let required = required.unwrap_or(1).min(state.replicas.len());
+
+        // After a crash, a replica is not promised to lead before its log was compared with another eligible one.
+        let eligible = || state.elr.iter().filter(|id| is_healthy(id));
+        let is_compared = eligible().count() > 1 && eligible().any(|id| !self.has_truncated(*id, of));
+        let has_crashed = eligible().all(|id| self.servers[place(*id)].disk.contents("last-crash").is_some());
+        if state.isr.is_empty() && has_crashed && !is_compared && !state.replicas.iter().all(&is_healthy) {
+            return false;
+        }
+
+        let may_lead = if state.isr.is_empty() { &state.elr } else { &state.isr };
+        may_lead.iter().any(&is_healthy)
+            && state.replicas.iter().filter(|id| is_healthy(id)).count() >= required
+    }
+}
+
+/// Returns the shard of a group, by Java's hash of its id.
+fn shard_of(group: &str, shards: usize) -> i32 {
+    let hash = group.bytes().fold(0i32, |hash, byte| hash.wrapping_mul(31).wrapping_add(i32::from(byte)));
+    hash.abs() % shards as i32
+}

@@ -1,0 +1,121 @@
+//! The end of a run: once the faults are healed, the clients finish (claim L), and the final reader reads everything.
+
+use quipu_client::TopicPartition;
+
+use super::clock::Clock;
+use super::event::Event;
+use super::event_queue::Moment;
+use super::server::Server;
+use super::user::User;
+use super::{LOOK, Phase, World};
+use crate::plan::Deeds;
+use crate::workload::final_reader::FinalReader;
+
+/// How many microseconds the cluster may take to settle after the healing: many times the longest timeout.
+pub(super) const PATIENCE: Moment = 300_000_000;
+/// How long clients may take if a partition has lost its last intact replica. They may wait for it for ever.
+const PATIENCE_WITH_LOSSES: Moment = 20_000_000;
+
+impl World {
+    /// Checks whether the cluster and its clients have settled, and begins the next phase if so.
+    pub(super) fn look(&mut self) {
+        self.excuse_what_is_lost();
+        self.give_up_on_retired_replicas();
+        self.look_at_progress();
+        if self.faults_last() {
+            return self.queue.plan_in(LOOK, Event::Look);
+        }
+
+        let are_up = self.servers.iter().all(|server| server.is_up() || server.is_retired);
+        let are_done = self.restless().next().is_none();
+        let at_rest =
+            are_up && (are_done || self.gives_up_clients()) && self.quorum_rests() && self.replicas_rest();
+        let is_hopeless = self.history.lost_metadata && self.queue.now() > self.since + PATIENCE_WITH_LOSSES;
+
+        match self.phase {
+            Phase::Rest if at_rest || is_hopeless => self.drain(),
+            Phase::Drain if at_rest || is_hopeless => {
+                if let Some(reader) = self.users.last_mut() {
+                    reader.workload.hand_in(&mut self.history);
+                }
+                self.judge_ends();
+                self.judge_deletions();
+                self.phase = Phase::Over;
+            }
+            Phase::Rest | Phase::Drain if self.queue.now() > self.since + self.patience() => {
+                let up: Vec<bool> = self.servers.iter().map(Server::is_up).collect();
+                let story = format!("{:?}, brokers up: {up:?}; {}", self.phase, self.waiting().join("; "));
+                self.watch.breaks("L", "after all faults are healed, every client finishes", story);
+            }
+            _ => {}
+        }
+        self.queue.plan_in(LOOK, Event::Look);
+    }
+
+    /// Returns whether the clients of the load have had their time, and may be waiting for an impaired partition. The
+    /// final reader must still read all other partitions.
+    fn gives_up_clients(&self) -> bool {
+        let is_late = self.queue.now() > self.since + PATIENCE_WITH_LOSSES;
+
+        self.phase == Phase::Rest && is_late && self.history.has_losses()
+    }
+
+    /// Describes what the cluster still waits for.
+    fn waiting(&self) -> Vec<String> {
+        let of =
+            |u: &User| format!("user {} ({}) waits for {}", u.id, u.workload.kind(), u.workload.waits_for());
+        self.restless().map(of).chain(self.quorum_story()).collect()
+    }
+
+    /// Returns how long the cluster may take to settle, in microseconds.
+    fn patience(&self) -> Moment {
+        let sessions = self.plan.users.iter().filter_map(|user| match &user.does {
+            Deeds::Join(member) => Some(member.session_ms as Moment),
+            _ => None,
+        });
+        // A consumer whose position was deleted looks for another one, while its next fetch waits without that
+        // partition. Only the fetch after that shows whether the new position still exists. Retention may have moved
+        // on by then, again and again.
+        let waits = self.plan.users.iter().filter_map(|user| match &user.does {
+            Deeds::Read(reader) => Some(reader.wait_ms as Moment),
+            Deeds::Join(member) => Some(member.wait_ms as Moment),
+            _ => None,
+        });
+        let more = sessions.max().unwrap_or(0) * 10_000 + waits.max().unwrap_or(0) * 8_000;
+        PATIENCE + more + self.throttled_for()
+    }
+
+    /// Returns whether clients may still be started.
+    pub(super) fn is_resting_or_loading(&self) -> bool {
+        matches!(self.phase, Phase::Load | Phase::Rest)
+    }
+
+    /// Returns the clients that wait for something, or are to be started again. In the last phase, only the final reader counts.
+    fn restless(&self) -> impl Iterator<Item = &User> {
+        let draining = self.phase == Phase::Drain;
+        self.users.iter().filter(move |u| if u.is_up() { !u.workload.is_at_rest() } else { !draining })
+    }
+
+    /// Ends all clients, and starts the final reader.
+    fn drain(&mut self) {
+        (self.calm_since, self.synced_since) = (None, None);
+        for user in 0..self.users.len() {
+            self.with_user(user, |user, outside| user.end(outside));
+        }
+        if self.plan.power_loss_at_end {
+            for server in 0..self.servers.len() {
+                self.kill(server, true, 100);
+            }
+        }
+        (self.phase, self.since) = (Phase::Drain, self.queue.now());
+        if self.plan.users.is_empty() {
+            return;
+        }
+        let partitions = self.plan.partitions().into_iter().map(|(t, p)| TopicPartition::new(t, p)).collect();
+        let clock = Clock { started_at: 0, drift_ppm: 0, off_ms: 0 };
+        let (last, age) = (self.users.len(), self.plan.metadata_max_age_ms);
+        let reader = Box::new(FinalReader::new(partitions));
+        self.users.push(User::new(last, self.rng.bits(), clock, reader, age));
+        self.with_user(last, |user, outside| user.start(outside));
+    }
+}
