@@ -16,35 +16,65 @@ use quipu_core::record::{BatchBuilder, Codec};
 use quipu_core::replica::divergence::Tip;
 use quipu_core::replica::messages::Incarnation;
 use quipu_core::time::Timestamp;
-use quipu_core::wire::{ApiKey, decode_request, decode_response};
+use quipu_core::wire::{ApiKey, decode_response};
+use quipu_fuzz::actions::{HANG_UP, LOSE_POWER, WAIT, encode_request};
+use quipu_sim::attacks::{Form, Rights};
 
 fn main() {
-    for (key, key_index) in ApiKey::ALL.iter().zip(0..) {
-        let versions = key.accepted();
-        for version in [*versions.start(), *versions.end()] {
-            let name = format!("{}-{version}", key.name());
-            if let Some(frame) = (0..3).filter_map(|fill| request(*key, version, fill)).max_by_key(Vec::len) {
-                write("frame", &name, &frame);
-            }
-            if let Some(frame) = (0..3).filter_map(|fill| response(*key, version, fill)).max_by_key(Vec::len)
-            {
-                let choice = [key_index, (version - versions.start()) as u8];
-                write("response", &name, &[&choice[..], &frame].concat());
-            }
-        }
-    }
+    fs::remove_dir_all(seeds()).expect("the old seeds are removed");
+
+    ApiKey::ALL.iter().copied().for_each(api);
+    interruptions();
+    rights();
     batches();
     peers();
-    deeds();
+    disks_and_configs();
 }
 
-/// Writes seeds with actions of a client, changes of a disk, and configs. There are a few of each, which together
-/// reach everything once.
-fn deeds() {
+/// Writes the seeds of one API, in its oldest and its newest version.
+fn api(key: ApiKey) {
+    let oldest = *key.accepted().start();
+    let newest = *key.accepted().end();
+
+    for version in [oldest, newest] {
+        let name = format!("{key}-{version}");
+        write("frame", &name, &Form::of(key, version).request([7; 16], &[]));
+
+        let frame = (0..3).filter_map(|fill| response(key, version, fill)).max_by_key(Vec::len);
+        let choice = [key.number() as u8, (version - oldest) as u8];
+        write("response", &name, &[&choice[..], &frame.expect("a response that can be decoded")].concat());
+    }
+
+    // FindCoordinator creates the topic of the groups, without which their requests are refused at once.
+    let find_coordinator = encode_request(ApiKey::FindCoordinator, 0);
+    let actions = [find_coordinator, encode_request(key, oldest), encode_request(key, newest)];
+    write("machine", key.name(), actions.as_flattened());
+}
+
+/// Writes seeds in which something happens between a write and a read.
+fn interruptions() {
+    for (name, kind) in [("hang-up", HANG_UP), ("wait", WAIT), ("power-loss", LOSE_POWER)] {
+        let interruption = [kind, 50, 0, 0, 0, 0];
+        let actions = [encode_request(ApiKey::Produce, 3), interruption, encode_request(ApiKey::Fetch, 4)];
+        write("machine", name, actions.as_flattened());
+    }
+}
+
+/// Writes seeds with several APIs each, because their brokers take long to start.
+fn rights() {
+    for (nth, keys) in ApiKey::ALL.chunks(6).enumerate() {
+        let mut input: Vec<u8> =
+            keys.iter().flat_map(|key| encode_request(*key, *key.accepted().end())).collect();
+
+        // The length selects the user.
+        input.extend(vec![0; nth % Rights::ALL.len()]);
+        write("rights", &format!("requests-{nth}"), &input);
+    }
+}
+
+/// Writes seeds with changes of a disk, and with configs.
+fn disks_and_configs() {
     for nth in 0..16_u8 {
-        let requests: Vec<u8> = (0..12_u8).flat_map(|i| [3 + nth * 15 + i, i * 5, 200, nth, i]).collect();
-        let ends: Vec<u8> = [[0; 5], [1, 60, 200, 0, 0], [2, 0, 0, 0, 0]].concat();
-        write("machine", &format!("requests-{nth}"), &[requests, ends].concat());
         let changes =
             [[nth, nth, 0, nth * 9, 3, 1, 2, 3], [nth / 2, nth + 1, 0, 61, 3, 0, 0xff, 0x7f]].concat();
         write("disk", &format!("changes-{nth}"), &changes);
@@ -54,14 +84,8 @@ fn deeds() {
     }
 }
 
-/// Returns the shortest request of this version whose body repeats a single byte. Zeros give empty arrays in the
+/// Returns the shortest response of this version whose body repeats a single byte. Zeros give empty arrays in the
 /// older versions, ones in the newer versions. Twos give arrays and strings of one element.
-fn request(key: ApiKey, version: i16, fill: u8) -> Option<Vec<u8>> {
-    let head = [&(key as i16).to_be_bytes()[..], &version.to_be_bytes(), &[0, 0, 0, 7, 0, 1, b'c']].concat();
-    let whole = |body: usize| [&head[..], &vec![fill; body]].concat();
-    (0..200).map(whole).find(|frame| decode_request(&Bytes::copy_from_slice(frame)).is_ok())
-}
-
 fn response(key: ApiKey, version: i16, fill: u8) -> Option<Vec<u8>> {
     let whole = |body: usize| [&[0, 0, 0, 7][..], &vec![fill; body]].concat();
     let reads = |frame: &Vec<u8>| decode_response(key, version, &Bytes::copy_from_slice(frame)).is_ok();
@@ -143,8 +167,12 @@ fn controllers() {
     }
 }
 
+fn seeds() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("seeds")
+}
+
 fn write(target: &str, name: &str, bytes: &[u8]) {
-    let folder: PathBuf = Path::new(env!("CARGO_MANIFEST_DIR")).join("seeds").join(target);
+    let folder = seeds().join(target);
     fs::create_dir_all(&folder).expect("a folder for seeds");
     fs::write(folder.join(name), bytes).expect("a seed");
 }

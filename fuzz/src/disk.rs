@@ -6,7 +6,8 @@ use quipu_core::disk::Disk;
 use quipu_sim::disk::SimDisk;
 use quipu_sim::scenarios::Solo;
 
-use crate::machine::{FORMS, TOPIC};
+use crate::actions::{FORMS, TOPIC};
+use crate::broken_claims;
 
 /// The number of records that are written before the changes.
 const RECORDS: usize = 12;
@@ -16,6 +17,10 @@ const CHANGES: usize = 8;
 /// Runs one input, which consists of changes of five bytes or more: the file, the kind of change, the position (two
 /// bytes), the number of bytes that follow, and these bytes.
 pub fn run(data: &[u8]) {
+    broken_claims::reporting(|| play(data));
+}
+
+fn play(data: &[u8]) {
     let mut solo = Solo::with_topic(TOPIC);
     let topic = solo.topic_id(TOPIC);
     let newest = |name: &str| FORMS.iter().rfind(|form| form.is_of(name)).expect("an API");

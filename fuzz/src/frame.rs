@@ -1,10 +1,13 @@
 //! Fuzzes request frames: a frame is refused, or its request is unchanged after it was encoded and decoded again.
 //!
 //! Some old versions are decoded into the form of newer ones and cannot be encoded from it. Such requests are encoded
-//! in the newest version instead, and must be unchanged there.
+//! in the newest version that can carry them instead, and must be unchanged there.
 
 use bytes::Bytes;
+use quipu_core::wire::by_id::newest_version;
 use quipu_core::wire::{ApiKey, Out, RequestHeader, decode_request, encode_request};
+
+use crate::round_trip::assert_same;
 
 /// The size of the length prefix of a frame in bytes.
 const LENGTH_BYTES: usize = 4;
@@ -21,13 +24,13 @@ pub fn run(data: &[u8]) {
         }
     };
     if is_raised(&header) {
-        header.version = *header.api_key.accepted().end();
+        header.version = newest_version(&request);
     }
     let mut out = Out::new();
     encode_request(&mut out, &header, &request).expect("what was read can be written");
     let written = out.take_joined().slice(LENGTH_BYTES..);
     let again = decode_request(&written).expect("what was written can be read");
-    assert_eq!(again, (header, request), "a request says the same after it has been written and read again");
+    assert_same(&again, &(header, request));
     encode_request(&mut out, &again.0, &again.1).expect("what was read can be written again");
     assert_eq!(out.take_joined().slice(LENGTH_BYTES..), written, "the written form is settled");
 }

@@ -2,15 +2,19 @@
 //! complete broker. If a target does not return, it has found a bug.
 //!
 //! `cargo test -p quipu-fuzz` replays the committed inputs on stable Rust. `cargo xtask fuzz TARGET` searches for new
-//! ones.
+//! ones, and `cargo xtask prove` does that with every target.
 
+pub mod actions;
 pub mod batch;
+mod broken_claims;
 pub mod config;
 pub mod disk;
 pub mod frame;
 pub mod machine;
 pub mod peer;
 pub mod response;
+pub mod rights;
+mod round_trip;
 
 /// A fuzz target. It accepts any bytes, and panics if a property does not hold.
 pub type Target = fn(&[u8]);
@@ -24,4 +28,5 @@ pub const TARGETS: &[(&str, Target)] = &[
     ("config", config::run),
     ("disk", disk::run),
     ("machine", machine::run),
+    ("rights", rights::run),
 ];

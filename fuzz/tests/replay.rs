@@ -3,7 +3,10 @@
 use std::fs;
 use std::path::Path;
 
-use quipu_fuzz::TARGETS;
+use bytes::Bytes;
+use quipu_core::wire::{ApiKey, decode_request, decode_response};
+use quipu_fuzz::actions::{self, Action};
+use quipu_fuzz::{TARGETS, response};
 
 /// Runs the inputs of one folder, and returns their number. A missing folder has none.
 fn replay(folder: &str, name: &str, target: quipu_fuzz::Target) -> usize {
@@ -28,6 +31,46 @@ fn every_target_runs_its_seeds() {
     }
 }
 
+/// Checks that the seeds of a target reach every API in its newest version. `reached` returns the APIs and versions of
+/// the messages in a seed that can be decoded.
+fn check_every_api(target: &str, reached: impl Fn(Bytes) -> Vec<(ApiKey, i16)>) {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("seeds").join(target);
+    let paths = fs::read_dir(folder).expect("seeds").map(|entry| entry.expect("a seed").path());
+    let seeded: Vec<_> = paths.flat_map(|path| reached(fs::read(path).expect("a seed").into())).collect();
+
+    let newest = ApiKey::ALL.iter().map(|key| (*key, *key.accepted().end()));
+    let missing: Vec<_> = newest.filter(|api| !seeded.contains(api)).collect();
+    assert!(
+        missing.is_empty(),
+        "{target} has no seed for {missing:?}: run `cargo run -p quipu-fuzz --example seeds`"
+    );
+}
+
+fn api_of_request(frame: &Bytes) -> Option<(ApiKey, i16)> {
+    let (header, _) = decode_request(frame).ok()?;
+    Some((header.api_key, header.version))
+}
+
+fn api_of_response(seed: &Bytes) -> Option<(ApiKey, i16)> {
+    let (key, version, frame) = response::split(seed)?;
+    decode_response(key, version, &seed.slice_ref(frame)).ok()?;
+    Some((key, version))
+}
+
+fn api_of_action(action: Action) -> Option<(ApiKey, i16)> {
+    let Action::Request { form, twists } = action else { return None };
+    api_of_request(&form.request([7; 16], &twists))
+}
+
+#[test]
+fn every_api_has_seeds() {
+    check_every_api("frame", |seed| Vec::from_iter(api_of_request(&seed)));
+    check_every_api("response", |seed| Vec::from_iter(api_of_response(&seed)));
+    for target in ["machine", "rights"] {
+        check_every_api(target, |seed| actions::decode(&seed).filter_map(api_of_action).collect());
+    }
+}
+
 #[test]
 fn fixed_findings_stay_fixed() {
     for (name, target) in TARGETS {
@@ -37,7 +80,7 @@ fn fixed_findings_stay_fixed() {
 
 /// The targets that start a complete broker for each input. Only some bytes of their seeds are changed here, the rest
 /// by the fuzzer.
-const BROKERS: [&str; 2] = ["disk", "machine"];
+const BROKERS: [&str; 3] = ["disk", "machine", "rights"];
 
 #[test]
 fn truncated_and_changed_seeds_do_not_panic() {
