@@ -1,21 +1,32 @@
 //! Rolling upgrade test: replaces the brokers of a cluster under load by another build, one after the other.
 
+use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
+use quipu_core::cluster::features::FeatureLevel;
 use rdkafka::Offset;
 
 use crate::cluster::BROKERS;
-use crate::kafka::{Admin, Record, read, send_all, unique};
+use crate::kafka::{Admin, Record, read, send_all, unique, until};
+use crate::process::quipu;
 use crate::trial::Trial;
+use crate::view::View;
 
 /// The number of records in each topic that is created while versions are mixed.
 const RECORDS: usize = 100;
 
-/// Starts a cluster of the `old` binary and replaces it by the binary under test. With `None`, both are the binary
-/// under test. Panics if a record is lost, duplicated or reordered, or if the group does not resume where it committed.
-pub fn run(old: Option<&Path>, seed: u64) {
-    let mut trial = Trial::start_from(old, "upgrade", seed);
+/// How long the cluster may take to raise its feature level after the last broker is replaced.
+const RAISING: Duration = Duration::from_secs(60);
+
+/// Starts a cluster of the `old` binary and replaces it by the binary under test. Panics if a record is lost, duplicated
+/// or reordered, if the group does not resume where it committed, or if the feature level does not become the newest.
+pub fn run(old: &Path, seed: u64) {
+    let new = Path::new(quipu().get_program()).to_path_buf();
+    let is_same = fs::read(old).expect("the old server") == fs::read(new).expect("the server under test");
+    assert!(!is_same, "{} is the server under test: start from a build of another commit", old.display());
+
+    let mut trial = Trial::start_from(Some(old), "upgrade", seed);
     let mut longest = Duration::ZERO;
     let mut created = Vec::new();
     let mut left = BROKERS.to_vec();
@@ -35,9 +46,37 @@ pub fn run(old: Option<&Path>, seed: u64) {
         longest = longest.max(silent);
         created.push(create(&trial.scene.bootstrap));
     }
+
+    await_newest_level(&mut trial);
+    crash_each_broker(&mut trial);
+
     created.iter().for_each(|topic| check(&trial.scene.bootstrap, topic));
     trial.finish("upgrade");
     println!("upgrade: the longest silence was {:.2} s", longest.as_secs_f64());
+}
+
+/// Waits until every broker reports the newest feature level.
+fn await_newest_level(trial: &mut Trial) {
+    for id in BROKERS {
+        let address = trial.cluster.broker(id).address();
+        until("the newest feature level", RAISING, || {
+            View::feature_level(address) == Some(FeatureLevel::NEWEST)
+        });
+    }
+    println!("upgrade: the feature level is {}", FeatureLevel::NEWEST);
+}
+
+/// Kills and starts one broker after the other, so that each recovers from files that both versions have written.
+fn crash_each_broker(trial: &mut Trial) {
+    for id in BROKERS {
+        trial.calm();
+        trial.load.pulse.mark();
+
+        let broker = trial.cluster.broker(id);
+        broker.kill();
+        broker.spawn();
+        trial.over("after a crash at the new feature level");
+    }
 }
 
 /// Chooses the broker to replace next. The active controller is the second one, so that each version leads the other once.

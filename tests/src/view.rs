@@ -5,6 +5,8 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use quipu_core::cluster::features::FeatureLevel;
+use quipu_core::wire::messages::api_versions::ApiVersionsRequest;
 use quipu_core::wire::messages::describe_quorum::{
     DescribeQuorumRequest, DescribeQuorumRequestPartition, DescribeQuorumRequestTopic,
 };
@@ -19,6 +21,7 @@ const PATIENCE: Duration = Duration::from_secs(1);
 /// The versions of the requests.
 const METADATA: i16 = 9;
 const DESCRIBE_QUORUM: i16 = 2;
+const API_VERSIONS: i16 = 3;
 
 /// The cluster as one broker knows it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -75,6 +78,18 @@ impl View {
         let mut voters: Vec<(i32, i64)> = voters.collect();
         voters.sort_unstable();
         Some(voters)
+    }
+
+    /// Returns the feature level of the cluster as the broker at this address knows it.
+    pub fn feature_level(address: SocketAddr) -> Option<FeatureLevel> {
+        let request =
+            ApiVersionsRequest { client_software_name: "tests".into(), client_software_version: "1".into() };
+        let Ok(Response::ApiVersions(told)) = call(address, request.into(), API_VERSIONS) else {
+            return None;
+        };
+
+        let feature = told.finalized_features.iter().find(|feature| feature.name == "quipu.feature.level")?;
+        u16::try_from(feature.max_version_level).ok().map(FeatureLevel)
     }
 
     fn of(told: MetadataResponse) -> View {

@@ -9,5 +9,7 @@ use quipu_tests::kafka::now_ms;
 #[test]
 fn rolling_upgrade_loses_no_acknowledged_records() {
     let old = std::env::var_os("UPGRADE_FROM").map(PathBuf::from);
-    quipu_tests::upgrade::run(old.as_deref(), number("UPGRADE_SEED").unwrap_or(now_ms() as u64));
+    let old = old.expect("UPGRADE_FROM names no server to start from: run `cargo xtask upgrade`");
+
+    quipu_tests::upgrade::run(&old, number("UPGRADE_SEED").unwrap_or(now_ms() as u64));
 }

@@ -1,5 +1,7 @@
 //! Operator mistakes, repeated with real processes. None of them may lose an acknowledged record.
 
+mod backups;
+mod damaged_tail;
 mod dead_voter;
 mod empty_controller;
 mod first_start;

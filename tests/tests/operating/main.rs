@@ -2,6 +2,7 @@
 
 mod health;
 mod moving;
+mod retiring;
 mod transactions;
 
 use quipu_tests::fleet::{Fleet, Told};
