@@ -1,4 +1,4 @@
-//! A search of `cargo xtask prove`: plants historical bugs, each of which a claim or a transcript must detect.
+//! A search of `cargo xtask prove`: plants historical bugs, each of which a claim must detect.
 
 use std::time::Duration;
 
@@ -52,9 +52,8 @@ fn judged(row: &str) -> Option<(&str, bool)> {
 
 #[test]
 fn bug_table_rows_are_parsed() {
-    let seen = "| A05 | stale-diverging-answer | M4              | M4      | 28           | 29     | stale |";
-    let unseen =
-        "| C17 | a-name                 | S1 H1           | NOBODY  |              |        |       |";
+    let seen = "| A05 | stale-diverging-answer | M4              | M4      | 28           | 29     |";
+    let unseen = "| C17 | a-name                 | S1 H1           | NOBODY  |              |        |";
     assert_eq!([judged(seen), judged(unseen)], [Some(("A05", true)), Some(("C17", false))]);
     for other in ["| id  | bug  | meant to see it |", "| --- | ---- |", "A05: before, P1 broke", ""] {
         assert_eq!(judged(other), None, "{other}");

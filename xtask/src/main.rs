@@ -5,6 +5,8 @@ mod builds;
 mod changes;
 mod dependencies;
 mod documents;
+mod floors;
+mod fuzz;
 mod instructions;
 mod licences;
 mod lines;
@@ -30,18 +32,18 @@ cargo xtask COMMAND
   test                          builds and tests the product; ends with a table and `N passed, N failed`
   test quick                    only what the changed files affect: since the last commit, or since main if all is committed
   test STEP..                   only the named steps (`cargo xtask steps` lists them)
-  prove --minutes N             long searches share N minutes: chaos, planted bugs, drawn seeds of both simulators
+  prove --minutes N             long searches share N minutes: chaos, fuzzing, planted bugs, drawn seeds of both simulators
   steps                         the steps of `test`, in order, and those that run only when named
   dependencies                  licences, sources and banned crates alone
   wire-schema                   the wire tables, field by field: MESSAGE VERSION PATH TYPE NULL TAG
   madsim [--seed N|--seeds A..B] the shell in the deterministic simulator, one run a seed
   lines [SEEDS]                 which lines of core the simulators reach (needs `rustup component add llvm-tools`)
-  fuzz TARGET [--seconds N]     one fuzz target (needs `cargo install cargo-fuzz`)
+  fuzz TARGET [--seconds N]     one target of fuzz/fuzz_targets (60 s)
   clients [ARGS]                real clients against a release build (tests/clients/run --help)
   kill9 [ROUNDS]                kill -9 under load against a release build
   chaos [MINUTES]               a cluster of three under librdkafka, Java and franz-go, with faults (10); 0: one of each kind
   failover [ROUNDS]             how long partitions are without a leader, each way 50 times
-  upgrade COMMIT                a running cluster of that version, or of --binary PATH, becomes one of today's
+  upgrade [COMMIT]              a running cluster of the last release, of COMMIT or of --binary PATH becomes one of today's
   crowd [CONNECTIONS]           memory and throughput with thousands of connections, and after an overload (10000)
   instructions                  instructions for a request, compared with the recorded ones
   package [KIND..]              a static tarball, a .deb and the container image, in target/packages
@@ -60,7 +62,7 @@ fn main() -> ExitCode {
         ["wire-schema"] => tools::wire_schema(),
         ["madsim", rest @ ..] => tools::madsim(rest),
         ["lines", rest @ ..] => lines::reached(rest),
-        ["fuzz", target, rest @ ..] => tools::fuzz(target, rest),
+        ["fuzz", target, rest @ ..] => fuzz::fuzz(target, rest),
         ["clients", rest @ ..] => tools::script("tests/clients/run", "--server", rest),
         ["kill9", rest @ ..] => tools::KILL9.run(rest),
         ["chaos", rest @ ..] => tools::CHAOS.run(rest),

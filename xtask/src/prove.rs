@@ -4,6 +4,8 @@ use std::time::{Duration, Instant};
 
 use crate::bugs;
 use crate::builds;
+use crate::floors;
+use crate::fuzz;
 use crate::process::{Tally, run};
 use crate::progress::{Progress, words};
 use crate::report::{self, Line, Outcome};
@@ -23,10 +25,12 @@ struct Search {
 
 /// The searches, in the order in which they run. Time that a search does not use goes to those after it. The sweeps are
 /// last, because they can use any amount of time.
-const SEARCHES: [Search; 6] = [
+const SEARCHES: [Search; 8] = [
+    search("floors", "how often claims apply, on a fixed range of seeds", 20, |_| floors::check()),
     search("chaos", "three brokers with real clients, one fault of each kind per round", 10, |time| {
         seeds::search(Taker::Chaos, time)
     }),
+    search("fuzz", "every fuzz target, for equal times", 15, fuzz::search),
     search("mutants", "known bugs that the simulator must detect", 25, bugs::plant),
     search("madsim", "seeds of whole nodes on madsim", 10, |time| seeds::search(Taker::Madsim, time)),
     search("sim5", "seeds of five brokers", 15, |time| seeds::search(Taker::Sweep("5"), time)),
@@ -49,7 +53,9 @@ const BUILD_LIMIT: Duration = Duration::from_secs(3600);
 /// Runs `cargo xtask prove --minutes N`. The builds come first and do not count.
 pub(crate) fn prove(args: &[&str]) -> Result<(), String> {
     let minutes = minutes(args)?;
-    for build in [builds::server(), builds::simulator(), CHAOS.build(), simulators::madsim_build()] {
+    for build in
+        [builds::server(), builds::simulator(), CHAOS.build(), simulators::madsim_build(), fuzz::build()]
+    {
         run(build, BUILD_LIMIT).1?;
     }
     let progress = Progress::of(SEARCHES.len());

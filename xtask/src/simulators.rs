@@ -38,7 +38,7 @@ fn written(seeds: &Range<u64>) -> String {
 }
 
 /// Plants up to `count` historical bugs that this commit selects, one after the other, in a copy of the sources. A
-/// claim of the simulator or a transcript must detect each.
+/// claim of the simulator must detect each.
 pub(crate) fn mutants(count: usize) -> Command {
     let by = commit().unwrap_or_else(|| "no commit".into());
     simulator(&["mutants", "--drawn", &count.to_string(), "--by", &by])

@@ -11,6 +11,7 @@ use crate::programs;
 use crate::scripts;
 use crate::simulators::{self, drawn};
 use crate::tools;
+use crate::upgrade;
 
 /// One step.
 pub(crate) struct Step {
@@ -43,7 +44,7 @@ pub(crate) enum Turn {
     Test,
     /// At the same time as the steps of `Test`, at the lowest priority: these steps need only processors.
     Beside,
-    /// Never: the step runs only when it is named. Other steps or `cargo xtask prove` cover it.
+    /// Never: the step runs only when it is named. It is too slow for every run, or other steps cover it.
     Named,
 }
 
@@ -102,7 +103,7 @@ pub(crate) const STEPS: &[Step] = &[
         .counts(40),
     step(Turn::Beside, "lints", "no warning in what only madsim builds", Work::Command(lints)),
     step(Turn::Beside, "planted", "the sources compile with each known bug", Work::Command(planted))
-        .counts(60),
+        .counts(90),
     step(
         Turn::Beside,
         "instructions",
@@ -125,6 +126,7 @@ pub(crate) const STEPS: &[Step] = &[
         Work::Command(chaos),
     )
     .counts(1),
+    step(Turn::Named, "upgrade", "a rolling upgrade from the last release", Work::Check(upgrade::step)),
 ];
 
 const fn step(turn: Turn, name: &'static str, says: &'static str, work: Work) -> Step {

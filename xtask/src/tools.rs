@@ -1,12 +1,11 @@
-//! The single tools: wire schema, simulator, fuzzing, and the scripts that need a release build.
+//! The single tools: wire schema, simulator, and the scripts that need a release build.
 
-use std::fs;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
 use crate::builds::{self, released_server, target};
-use crate::process::{cargo, command, exists, root, run};
+use crate::process::{cargo, command, root, run};
 use crate::simulators;
 
 /// The time limit of each tool: a working day.
@@ -45,30 +44,6 @@ fn seeds(range: &str) -> Result<(u64, u64), String> {
         Some((first, end)) if first < end => Ok((first, end)),
         _ => Err(format!("`{range}` is no range of seeds; write A..B, with A below B")),
     }
-}
-
-/// Runs `cargo xtask fuzz TARGET [--seconds N]` on stable Rust. A sanitizer would need nightly, and no fuzzed code is `unsafe`.
-pub(crate) fn fuzz(target: &str, args: &[&str]) -> Result<(), String> {
-    let seconds: u32 = match args {
-        [] => 60,
-        ["--seconds", number] => number.parse().map_err(|_| format!("`{number}` is no number of seconds"))?,
-        other => return Err(format!("fuzz takes `--seconds N`, not `{}`", other.join(" "))),
-    };
-    if !exists("cargo", &["fuzz", "--version"]) {
-        return Err("cargo-fuzz is missing: cargo install cargo-fuzz --locked".into());
-    }
-    let corpus = format!("fuzz/corpus/{target}");
-    let given = format!("fuzz/seeds/{target}");
-    for directory in [&corpus, &given] {
-        fs::create_dir_all(root().join(directory)).map_err(|error| format!("{directory}: {error}"))?;
-    }
-    let time = format!("-max_total_time={seconds}");
-    let how = ["--sanitizer", "none", "--features", "libfuzzer"];
-    let mut command = cargo(&["fuzz", "run", target]);
-    command.args(how).args([&corpus, &given, "--", &time]);
-    // Link-time optimization of instrumented code takes longer than the fuzzing.
-    command.env("CARGO_PROFILE_RELEASE_LTO", "off").env("CARGO_PROFILE_RELEASE_CODEGEN_UNITS", "16");
-    run(command, LIMIT).1
 }
 
 /// Builds the server for release, then runs a script of the repository with the path of the server as the value of `flag`.
