@@ -156,10 +156,8 @@ impl<D: Disk> Store<D> {
     /// Writes a recovery point with the current state of every log. Returns false if the disk is full.
     pub(crate) fn save_point(&mut self, clean: bool) -> Result<bool, Trouble> {
         let logs = self.logs.iter().filter_map(|(log, lane)| self.point_of(*log, lane)).collect();
-        // The entry of an offline log is copied from the last recovery point. Its files may contain more, which an
-        // orderly shutdown must not vouch for.
         let ending = match clean {
-            true if self.logs.values().any(is_from_before) => Ending::Killed,
+            true if self.logs.values().any(may_have_more) => Ending::Killed,
             true => Ending::InOrder,
             false => self.ending(),
         };
@@ -325,6 +323,14 @@ impl<D: Disk> Store<D> {
 /// previous entry for the log, if any.
 fn is_from_before(lane: &Lane) -> bool {
     lane.damaged.is_some() || lane.missing
+}
+
+/// Returns true if the files of a log may contain more than its entry in the recovery point, which an orderly shutdown
+/// must not vouch for. A log that was never written has neither files nor an entry.
+fn may_have_more(lane: &Lane) -> bool {
+    let is_unwritten = lane.missing && lane.rebirth.is_none() && read(&lane.state).offline.is_none();
+
+    is_from_before(lane) && !is_unwritten
 }
 
 /// Returns the recovery point's entry for a log.

@@ -102,3 +102,13 @@ fn crash_is_remembered_until_it_is_forgotten() {
     assert!(restart_after(Vec::new()).is_some());
     assert!(restart_after(vec![StoreOp::ForgetCrash]).is_none());
 }
+
+#[test]
+fn orderly_stop_with_an_unwritten_log_is_no_crash() {
+    let disk = SimDisk::new(1);
+    let (mut store, _) = open(&disk);
+    run(&mut store, vec![create(LOG), StoreOp::Checkpoint { clean: true }]);
+
+    let (_, found) = open(&disk);
+    assert!(found.clean && found.crash.is_none());
+}
