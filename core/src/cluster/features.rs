@@ -1,10 +1,10 @@
 //! The feature level of the metadata (Kafka: `metadata.version`, KIP-584). It determines which records the metadata
 //! log may contain.
 //!
-//! A cluster starts at the first level. The active controller raises the level once every registered broker supports
-//! a later one, and never lowers it. Records and snapshot formats of a later level are written only after the level
-//! was raised. So brokers of two releases can share a cluster while it is upgraded one broker at a time. After that,
-//! the handshake refuses the older release.
+//! A new cluster starts at the newest level if all its voters run this release, and otherwise at the first. The active
+//! controller raises the level once every registered broker supports a later one, and never lowers it. Records and
+//! snapshot formats of a later level are written only after the level was raised. So brokers of two releases can share
+//! a cluster while it is upgraded one broker at a time. After that, the handshake refuses the older release.
 //!
 //! | level | peer protocol | what it adds |
 //! |---|---|---|

@@ -35,6 +35,11 @@ impl Greetings {
     pub(crate) fn reads(&self, broker: BrokerId, protocol: u16) -> bool {
         self.newest.get(&broker).is_some_and(|speaker| speaker.protocol >= protocol)
     }
+
+    /// Returns whether all brokers that have greeted support this version of the protocol.
+    pub(crate) fn all_read(&self, protocol: u16) -> bool {
+        self.newest.values().all(|speaker| speaker.protocol >= protocol)
+    }
 }
 
 impl Cluster {

@@ -102,6 +102,8 @@ impl Cluster {
         from: BrokerId,
         request: &membership::RegistrationRequest,
     ) {
+        self.set_first_feature_level(logs, turn);
+
         let now = turn.now.mono;
         match self.deciding(logs, now, |view, liveness, (now, at)| {
             membership::register(view, liveness, request, now, at)

@@ -114,6 +114,21 @@ impl Cluster {
         }
     }
 
+    /// Raises the feature level of a new cluster before its first broker registers, if all voters run this release.
+    /// Otherwise a broker that dies between its registration and its first report would hold the level back, and with
+    /// it the comparison of logs after a crash.
+    pub(crate) fn set_first_feature_level(&mut self, logs: &mut Logs, turn: &mut Turn) {
+        if self.is_alone() || !self.controller.draft().brokers().is_empty() {
+            return;
+        }
+
+        let protocol = self.supports.oldest_protocol();
+        let is_current = |voter: &BrokerId| *voter == self.me || self.greetings.reads(*voter, protocol);
+        if self.config.voters.keys().all(is_current) && self.greetings.all_read(protocol) {
+            self.raise_feature_level(logs, turn);
+        }
+    }
+
     /// Applies a committed feature level: brokers of older releases are refused from now on.
     pub(crate) fn feature_level_changed(&mut self, turn: &mut Turn) {
         self.rules_stale = true;
