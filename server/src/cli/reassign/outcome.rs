@@ -1,6 +1,6 @@
 //! The result of a reassignment that is no longer in progress. Another user may have cancelled or replaced it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use quipu_client::{Address, metadata_of};
@@ -17,6 +17,9 @@ use crate::cli::table::list;
 /// The time between two looks at brokers whose metadata lags.
 const PAUSE: Duration = Duration::from_millis(50);
 
+/// The replicas of each partition, as one broker knows them.
+type View = BTreeMap<(String, i32), BTreeSet<i32>>;
+
 /// Checks that the partitions have the requested replicas.
 pub(super) async fn check(cluster: &Cluster, moves: &[Move]) -> Result<(), Failed> {
     let limit = cluster.timeout.min(PATIENCE);
@@ -29,24 +32,24 @@ pub(super) async fn check(cluster: &Cluster, moves: &[Move]) -> Result<(), Faile
 async fn wait_for_brokers(
     moves: &[Move],
     limit: Duration,
-    mut look: impl AsyncFnMut() -> Result<Vec<MetadataResponse>, Failed>,
+    mut look: impl AsyncFnMut() -> Result<Vec<View>, Failed>,
 ) -> Result<(), Failed> {
     let deadline = Instant::now() + limit;
     let mut views = look().await?;
 
-    while Instant::now() < deadline && !moves.iter().all(|m| views.iter().all(|view| shows(view, m))) {
+    while Instant::now() < deadline && !moves.iter().all(|m| shown(&views, m).all(|is_shown| is_shown)) {
         sleep(PAUSE).await;
         views = look().await?;
     }
 
-    let failed = moves.iter().filter(|m| !views.iter().any(|view| shows(view, m)));
+    let failed = moves.iter().filter(|m| !shown(&views, m).any(|is_shown| is_shown));
     let reasons: Vec<String> = failed.map(reason).collect();
 
     if reasons.is_empty() { Ok(()) } else { Err(Failed(reasons)) }
 }
 
 /// Returns the metadata of each broker that answers within `limit`.
-async fn metadata_of_all(cluster: &Cluster, limit: Duration) -> Result<Vec<MetadataResponse>, Failed> {
+async fn metadata_of_all(cluster: &Cluster, limit: Duration) -> Result<Vec<View>, Failed> {
     let first = cluster.metadata(None).await?;
     let mut views = Vec::new();
 
@@ -58,23 +61,37 @@ async fn metadata_of_all(cluster: &Cluster, limit: Duration) -> Result<Vec<Metad
         }
 
         while let Some(Ok(answer)) = answers.join_next().await {
-            if let Ok(Response::Metadata(view)) = answer {
-                views.push(view);
+            if let Ok(Response::Metadata(metadata)) = answer {
+                views.push(view_of(&metadata));
             }
         }
     }
 
-    views.push(first);
+    views.push(view_of(&first));
     Ok(views)
 }
 
-/// Returns whether the partition has its new replicas, or was deleted.
-fn shows(view: &MetadataResponse, m: &Move) -> bool {
-    let topic = view.topics.iter().find(|topic| topic.name.as_ref() == Some(&m.topic));
-    let partition =
-        topic.and_then(|topic| topic.partitions.iter().find(|p| p.partition_index == m.partition));
+fn view_of(metadata: &MetadataResponse) -> View {
+    let mut view = View::new();
 
-    partition.is_none_or(|p| BTreeSet::from_iter(&p.replica_nodes) == BTreeSet::from_iter(&m.to))
+    for topic in &metadata.topics {
+        let Some(name) = &topic.name else { continue };
+        for partition in &topic.partitions {
+            let replicas = partition.replica_nodes.iter().copied().collect();
+            view.insert((name.clone(), partition.partition_index), replicas);
+        }
+    }
+    view
+}
+
+/// Returns for each broker whether it shows the new replicas. A partition that no broker knows was deleted, and counts
+/// as moved.
+fn shown<'a>(views: &'a [View], m: &Move) -> impl Iterator<Item = bool> + use<'a> {
+    let partition = (m.topic.clone(), m.partition);
+    let replicas: BTreeSet<i32> = m.to.iter().copied().collect();
+    let is_deleted = !views.iter().any(|view| view.contains_key(&partition));
+
+    views.iter().map(move |view| is_deleted || view.get(&partition) == Some(&replicas))
 }
 
 fn reason(m: &Move) -> String {
@@ -92,12 +109,19 @@ mod tests {
 
     use super::*;
 
-    fn view(replica: i32) -> MetadataResponse {
+    /// Stands for a broker that does not know the topic.
+    const UNKNOWN: i32 = -1;
+
+    fn view(replica: i32) -> View {
+        if replica == UNKNOWN {
+            return View::new();
+        }
+
         let partition = MetadataResponsePartition { replica_nodes: vec![replica], ..Default::default() };
         let name = Some("orders".to_string());
         let topic = MetadataResponseTopic { name, partitions: vec![partition], ..Default::default() };
 
-        MetadataResponse { topics: vec![topic], ..Default::default() }
+        view_of(&MetadataResponse { topics: vec![topic], ..Default::default() })
     }
 
     /// Waits for a move from broker 2 to broker 1. Each look shows the replica as two brokers know it, and the last one
@@ -119,6 +143,12 @@ mod tests {
 
         assert!(result.is_ok());
         assert_eq!(looks, 3);
+    }
+
+    #[tokio::test]
+    async fn topic_is_deleted_only_if_no_broker_knows_it() {
+        assert!(wait(&[[UNKNOWN, UNKNOWN]], PAUSE).await.0.is_ok());
+        assert!(wait(&[[UNKNOWN, 2]], PAUSE).await.0.is_err());
     }
 
     #[tokio::test]
