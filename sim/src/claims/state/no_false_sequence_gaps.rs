@@ -179,9 +179,11 @@ impl Lanes {
             {
                 // If something is missing before the first refused batch, the broker has not refused it.
                 refused.remove(&first);
+
+                // The gap begins at the first refused batch. If that was not sent again, the producer has given it up.
                 let blamed = |refusal: &Refusal| now - refusal.told < UNDER_WAY && refusal.since < arrived;
-                let Some((earlier, refusal)) = refused.range(..first).find(|(_, refusal)| blamed(refusal))
-                else {
+                let first_refused = refused.range(..first).next();
+                let Some((earlier, refusal)) = first_refused.filter(|(_, refusal)| blamed(refusal)) else {
                     continue;
                 };
                 let (topic, partition, producer, _) = &lane;
@@ -232,6 +234,13 @@ mod tests {
         assert!(told(&[(4, few), (3, ErrorCode::MESSAGE_TOO_LARGE), (5, gap)]).is_ok(), "long ago");
         assert!(told(&[(4, few), (4, gap)]).is_ok(), "what comes before it is missing: a disk has lost it");
         assert!(told(&[(4, few), (4, gap), (5, gap)]).is_ok(), "and so it is for what was sent behind it");
+    }
+
+    #[test]
+    fn batch_that_the_producer_has_given_up_is_its_own_gap() {
+        let (gap, full) = (ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER, ErrorCode::KAFKA_STORAGE_ERROR);
+        assert!(told(&[(0, full), (2, full), (2, full), (5, gap)]).is_ok());
+        assert!(told(&[(0, full), (2, full), (0, full), (5, gap)]).is_err());
     }
 
     #[test]
