@@ -3,6 +3,7 @@
 mod administrators;
 mod cluster;
 mod compaction;
+mod compaction_races;
 mod damage;
 mod faults;
 mod guests;
@@ -214,6 +215,7 @@ fn draw_operator(rng: &mut Rng, topics: &[TopicPlan]) -> TopicOperatorPlan {
         topics: topics.to_vec(),
         every_ms: if rng.percent(50) { 300 + rng.below(3_000) } else { 0 },
         trims_percent: if rng.percent(40) { rng.below(60) } else { 0 },
+        trimmed_topic: None,
         moves: None,
     }
 }

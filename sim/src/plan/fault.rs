@@ -49,7 +49,14 @@ pub enum Fault {
     /// A disk takes `times` times as long.
     SlowDisk { server: usize, times: u64, ms: u64 },
     /// Each step of a broker's log cleaner takes `step_ms` longer, so that logs change while they are compacted.
-    SlowCleaner { server: usize, step_ms: u64, ms: u64 },
+    SlowCleaner {
+        server: usize,
+        step_ms: u64,
+        /// How long a finished segment that merges several waits until the broker takes it over.
+        #[serde(default)]
+        merge_ms: u64,
+        ms: u64,
+    },
     /// A disk does nothing for a while, and then everything. Nothing may be lost or answered twice; only time is
     /// lost.
     Stall { server: usize, ms: u64 },

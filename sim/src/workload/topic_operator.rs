@@ -41,6 +41,9 @@ pub struct TopicOperatorPlan {
     pub every_ms: u64,
     /// The percentage of actions that delete records from the topics of the load.
     pub trims_percent: u64,
+    /// With this, records are deleted only from this topic, and each time beyond the earlier deletions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trimmed_topic: Option<String>,
     /// The plan for moving leaders and replicas, if there are several brokers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub moves: Option<ReassignmentsPlan>,
@@ -118,11 +121,23 @@ impl TopicOperator {
     }
 
     fn trim(&mut self, env: &mut Env<'_>) {
-        let topic = &self.plan.topics[env.rng.below(self.plan.topics.len() as u64) as usize];
+        let drawn = &self.plan.topics[env.rng.below(self.plan.topics.len() as u64) as usize];
+        let named =
+            self.plan.topics.iter().find(|topic| Some(&topic.name) == self.plan.trimmed_topic.as_ref());
+        let topic = named.unwrap_or(drawn);
         let (name, index) = (topic.name.clone(), env.rng.below(topic.partitions as u64) as i32);
         let partition = TopicPartition::new(name.as_str(), index);
+
         let seen = env.history.polls.iter().rev().find(|p| p.partition == partition).map_or(0, |p| p.next);
-        let offset = env.rng.below(seen.max(0) as u64 + 1) as i64;
+        let offset = if named.is_some() {
+            // Half of what was read stays, so that the cleaner has segments to merge.
+            let earlier = env.history.trims.iter().filter(|trim| trim.partition == partition);
+            let start = earlier.map(|trim| trim.offset).max().unwrap_or(0);
+            start + env.rng.below((seen - start).max(0) as u64 / 2 + 1) as i64
+        } else {
+            env.rng.below(seen.max(0) as u64 + 1) as i64
+        };
+
         let place = env.history.trims.len();
         env.history.trims.push(Trim {
             partition: partition.clone(),

@@ -1,23 +1,24 @@
 //! Injects the faults of a plan into a world, and ends them.
 
+use quipu_core::cluster::features::FeatureLevel;
+
 use super::disk_speed::DiskSpeed;
 use super::event::Event;
 use super::network::Place;
+use super::server::cleaner::CleanerDelays;
 use super::{Phase, World};
 use crate::disk::SilentFault;
 use crate::plan::fault::Fault;
 use crate::plan::mistake::Mistake;
 
-/// How often in a load a fault that waits for a record looks for one.
+/// How often in a load a fault that has to wait is tried.
 const ATTEMPTS: u64 = 100;
 
 impl World {
     /// Starts a fault of the plan.
     pub(super) fn strike(&mut self, index: usize) {
         let fault = self.plan.faults[index].what.clone();
-        if let Fault::FlipRecord { server, all_down_ms: Some(_), .. } = fault
-            && self.batches_to_read(server, true).is_empty()
-        {
+        if self.must_wait(&fault) {
             return self.queue.plan_in((self.plan.load_ms * 1000 / ATTEMPTS).max(1), Event::Fault(index));
         }
 
@@ -54,6 +55,18 @@ impl World {
             Fault::Mistake(mistake) => self.err(index, &mistake),
             _ => {}
         }
+    }
+
+    /// Returns whether a flip has to wait for a recent record, or for the end of an upgrade. Before that, logs are not
+    /// compared, and damage with a crash does lose records.
+    fn must_wait(&self, fault: &Fault) -> bool {
+        let Fault::FlipRecord { server, all_down_ms, .. } = *fault else { return false };
+
+        let is_upgraded = self.plan.servers.iter().any(|server| server.upgraded_at_ms > 0);
+        let level = self.servers[server].broker().map(|broker| broker.image().level());
+        let is_upgrading = is_upgraded && level.is_none_or(|level| level < FeatureLevel::COMPARED_LOGS);
+
+        is_upgrading || (all_down_ms.is_some() && self.batches_to_read(server, true).is_empty())
     }
 
     fn strike_server(&mut self, index: usize, fault: &Fault) {
@@ -129,8 +142,8 @@ impl World {
                 self.servers[server].disk.refuse_opens(true);
                 self.end_fault_in(index, ms);
             }
-            Fault::SlowCleaner { server, step_ms, ms } => {
-                self.servers[server].cleaner_delay_us = step_ms * 1000;
+            Fault::SlowCleaner { server, step_ms, merge_ms, ms } => {
+                self.servers[server].cleaner_delays = CleanerDelays { step_ms, merge_ms };
                 self.end_fault_in(index, ms);
             }
             Fault::SlowDisk { server, times, ms } => {
@@ -167,7 +180,9 @@ impl World {
                 self.start_on_copy(server, down_ms);
             }
             Fault::SlowDisk { server, .. } => self.servers[server].disk_speed = DiskSpeed::FAIR,
-            Fault::SlowCleaner { server, .. } => self.servers[server].cleaner_delay_us = 0,
+            Fault::SlowCleaner { server, .. } => {
+                self.servers[server].cleaner_delays = CleanerDelays::default()
+            }
             Fault::Cut { user, server, .. } => {
                 let (user, server) = (Place::User(user), Place::Server(server));
                 self.network.set_cut(&mut self.queue, user, server, false);

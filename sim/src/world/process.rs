@@ -14,7 +14,7 @@ use quipu_core::peer::handshake::{Me, Speaker};
 use quipu_core::record::check::Rules;
 use quipu_core::storage::Store;
 use quipu_core::storage::compaction::cleaner::Cleaner;
-use quipu_core::storage::compaction::progress::CleanerOrder;
+use quipu_core::storage::compaction::progress::{CleanerOrder, Progress};
 use quipu_core::storage::early_sync::EarlySync;
 use quipu_core::storage::ops::{Recovered, StoreOp};
 use quipu_core::storage::reader::Reader;
@@ -37,6 +37,8 @@ pub(super) struct Process {
     pub(super) cleaner: Cleaner<SimDisk>,
     /// The order that the cleaner is carrying out.
     pub(super) cleaning: Option<CleanerOrder>,
+    /// The merged segment that a slow cleaner has not handed over yet.
+    pub(super) merged: Option<Progress>,
     pub(super) rules: Arc<Rules>,
     pub(super) sessions: BTreeMap<ConnId, Session>,
     /// Its streams to other brokers, and theirs to it.
@@ -90,6 +92,7 @@ impl Process {
             reader: store.reader(),
             cleaner: store.cleaner(),
             cleaning: None,
+            merged: None,
             store,
             rules: Arc::default(),
             sessions: BTreeMap::new(),

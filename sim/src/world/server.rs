@@ -1,7 +1,7 @@
 //! A broker's process on its machine: the broker's state machine, its storage and its connections, driven by events.
 
 mod answers;
-mod cleaner;
+pub(super) mod cleaner;
 mod disk_rounds;
 mod peers;
 mod start;
@@ -16,6 +16,7 @@ use quipu_core::exchange::request_decoding::{self, Entry};
 use quipu_core::ids::ConnId;
 use quipu_core::peer::handshake::Speaker;
 
+use self::cleaner::CleanerDelays;
 use super::clock::Clock;
 use super::disk_speed::DiskSpeed;
 use super::event::{Event, Read, ServerEvent};
@@ -64,8 +65,8 @@ pub struct Server {
     pub is_retired: bool,
     /// The speed of its disk.
     pub disk_speed: DiskSpeed,
-    /// The additional time that each step of its log cleaner takes, in microseconds.
-    pub cleaner_delay_us: u64,
+    /// The additional time that its log cleaner takes.
+    pub(super) cleaner_delays: CleanerDelays,
     /// The moment until which the process is paused.
     pub paused_until: Moment,
     /// The moment until which the disk is stalled.
@@ -128,7 +129,7 @@ impl Server {
             copied_marks: Vec::new(),
             is_retired: false,
             disk_speed: DiskSpeed::FAIR,
-            cleaner_delay_us: 0,
+            cleaner_delays: CleanerDelays::default(),
             paused_until: 0,
             stalled_until: 0,
             compacted_at: 0,

@@ -2,6 +2,7 @@
 //! retention, DeleteRecords, transactions, replicas that stay away, slow cleaners, tiny buffers and small disks. All of it
 //! is drawn from its own random numbers, so the rest of the plan is the same with and without it.
 
+use super::compaction_races::Race;
 use super::{draw_producer, pair};
 use crate::history::COMPACTED;
 use crate::plan::fault::{Fault, FaultPlan};
@@ -31,7 +32,10 @@ pub(super) fn draw_compaction(
 ) {
     let Some(mut rng) = rng_if_compacted(seed) else { return };
 
-    let topic = draw_topic(&mut rng, servers.len());
+    let race = Race::draw(seed, servers.len());
+    let mut topic = draw_topic(&mut rng, servers.len());
+    race.iter().for_each(|race| race.shape_topic(&mut topic));
+
     let partitions: Vec<(String, i32)> =
         (0..topic.partitions).map(|index| (COMPACTED.into(), index)).collect();
     let operator = users.iter_mut().find_map(|user| match &mut user.does {
@@ -44,13 +48,18 @@ pub(super) fn draw_compaction(
         operator.every_ms = 500;
         operator.trims_percent = 30 + rng.below(60);
     }
+    race.iter().for_each(|race| race.shape_operator(operator));
 
     users.extend(draw_clients(&mut rng, partitions).map(|does| UserPlan { drift_ppm: 0, off_ms: 0, does }));
 
-    let configs = draw_cleaner(&mut rng);
+    let mut configs = draw_cleaner(&mut rng);
+    race.iter().for_each(|race| race.shape_cleaner(&mut configs));
     servers.iter_mut().for_each(|server| server.configs.extend(configs.clone()));
 
-    faults.extend(draw_faults(&mut rng, load_ms, servers.len()));
+    faults.extend(match race {
+        Some(race) => race.faults(load_ms, servers.len()),
+        None => draw_faults(&mut rng, load_ms, servers.len()),
+    });
     faults.sort_by_key(|fault| fault.at_ms);
 }
 
@@ -154,7 +163,8 @@ fn draw_faults(rng: &mut Rng, load_ms: u64, brokers: usize) -> Vec<FaultPlan> {
 
     if rng.percent(40) {
         let server = rng.below(brokers as u64) as usize;
-        let what = Fault::SlowCleaner { server, step_ms: between(rng, 5, 200), ms: load_ms * 3 / 4 };
+        let step_ms = between(rng, 5, 200);
+        let what = Fault::SlowCleaner { server, step_ms, merge_ms: 0, ms: load_ms * 3 / 4 };
         faults.push(FaultPlan { at_ms: load_ms / 8, what });
     }
     faults

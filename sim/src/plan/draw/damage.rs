@@ -55,11 +55,6 @@ pub(super) fn draw_damaged_record(
         return;
     }
 
-    // Until an upgrade is complete, logs are not compared, so damage with a crash does lose records.
-    if servers.iter().any(|server| server.upgraded_at_ms > 0) {
-        return;
-    }
-
     let server = rng.below(servers.len() as u64) as usize;
     let draw = rng.bits();
     let late_ms = load_ms / 2 + rng.below(load_ms / 2);

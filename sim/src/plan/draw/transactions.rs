@@ -29,6 +29,7 @@ pub(super) fn draw_transactions(seed: u64, users: &mut Vec<UserPlan>, servers: &
         topics: vec![topic],
         every_ms: 0,
         trims_percent: 0,
+        trimmed_topic: None,
         moves: None,
     })];
     deeds.extend(draw_processors(&mut rng, name, partitions));
