@@ -247,6 +247,11 @@ fn producer(slot: &Slot, number: usize, route: &Route) -> KafkaResult<Option<Sen
     }
     let mut config = config(&route.scene.bootstrap, &[("transactional.id", &slot.id), ("debug", "eos")]);
     config.set("transaction.timeout.ms", "20000").set_log_level(RDKafkaLogLevel::Debug);
+
+    // If the group's coordinator was missing from the metadata, librdkafka waits in `send_offsets_to_transaction` until
+    // any connection opens or closes, and ignores the timeout. Closing idle connections ends that wait.
+    config.set("connections.max.idle.ms", "5000");
+
     let producer: Sender = config.create_with_context(Watch::new(route))?;
     persist(|| producer.init_transactions(CALL))?;
     slot.ready.store(number, Ordering::SeqCst);
