@@ -233,6 +233,7 @@ fn weight(op: &StoreOp) -> usize {
         StoreOp::Snapshot { bytes, .. } => bytes.len(),
         StoreOp::Create { .. }
         | StoreOp::Truncate { .. }
+        | StoreOp::KeepTail { .. }
         | StoreOp::Restart { .. }
         | StoreOp::Trim { .. }
         | StoreOp::Replace { .. }

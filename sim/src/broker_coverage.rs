@@ -243,6 +243,7 @@ impl UnderWay {
             }
             StoreOp::Restart { .. } => noted("log: begun anew", "restart"),
             StoreOp::Directory { .. } => noted("directory: an older copy gets another id", "directory id"),
+            StoreOp::KeepTail { .. } => noted("log: a diverged tail is kept", "diverged tail"),
             StoreOp::ForgetCrash => "crash file",
             StoreOp::Trim { log, start } => {
                 trimmed(scene, *log, *start);

@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 /// The names of the rare situations. If no run ever reaches one, the plans have a gap.
-pub const NAMES: [&str; 89] = [
+pub const NAMES: [&str; 90] = [
     "answer: a duplicate",
     "answer: a duplicate of an earlier life",
     "answer: a fenced producer epoch",
@@ -52,6 +52,7 @@ pub const NAMES: [&str; 89] = [
     "disk: a round failed",
     "gone: a connection with requests open",
     "groups: a deposed coordinator answers",
+    "log: a diverged tail is kept",
     "log: a segment begun",
     "log: a segment begun during a lookup",
     "log: begun anew",

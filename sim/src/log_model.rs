@@ -225,6 +225,7 @@ impl BrokerModel {
             | StoreOp::Snapshot { .. }
             | StoreOp::Election { .. }
             | StoreOp::Directory { .. }
+            | StoreOp::KeepTail { .. }
             | StoreOp::ForgetCrash
             | StoreOp::Compacted { .. }
             | StoreOp::HighWatermarks { .. }

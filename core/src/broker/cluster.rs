@@ -48,7 +48,7 @@ pub(crate) struct Cluster {
     pub(crate) election_kept: Result<Option<bytes::Bytes>, String>,
     /// The operator's options for this start.
     pub(crate) options: StartOptions,
-    /// The log end offset of the metadata log when this run began.
+    /// The log end offset of the metadata log when this run began, or the offset to which it was truncated since.
     pub(crate) metadata_found: Offset,
     /// True once this start has made the broker the only voter (`--recover-quorum`).
     pub(crate) has_recovered_quorum: bool,

@@ -36,7 +36,8 @@ pub(crate) struct Logs {
     pub(crate) gaps: Gaps,
     pub(crate) tails: TailSpace,
     pub(crate) lane: Lane,
-    /// The high watermarks that an earlier run stored, of logs that are not open yet.
+    /// The high watermarks that an earlier run stored: of logs that are not open yet, and of those that have lost records
+    /// below them and may still be elected.
     pub(crate) marks: BTreeMap<LogId, Offset>,
     pub(crate) tasks: PeriodicTasks,
     pub(crate) damaged: DamagedLogs,

@@ -132,9 +132,14 @@ impl Logs {
         // A start would find the outdated log of a copy that is incomplete.
         let logs =
             self.partitions.values().map(|p| p.copy.as_ref().and_then(LogCopy::outdated).unwrap_or(&p.log));
-        let marks = logs.filter(|log| log.id() != LogId::METADATA).map(|log| (log.id(), log.high()));
-        let marks = marks.chain(self.marks.iter().map(|(log, mark)| (*log, *mark))).collect();
-        self.lane.store(turn, StoreOp::HighWatermarks { marks });
+
+        let mut marks = self.marks.clone();
+        for log in logs.filter(|log| log.id() != LogId::METADATA) {
+            let mark = marks.entry(log.id()).or_default();
+            *mark = log.high().max(*mark);
+        }
+
+        self.lane.store(turn, StoreOp::HighWatermarks { marks: marks.into_iter().collect() });
     }
 
     fn expire_producers(&mut self, cluster: &Cluster, now: Timestamp, log: LogId) {

@@ -344,8 +344,10 @@ impl Broker {
             if log.raise_high(mark.min(log.end())) {
                 self.logs.moved.insert(id);
             }
+            self.logs.marks.extend((mark > log.end()).then_some((id, mark)));
         }
-        self.open(turn, Replica::new(log, name, NO_ROLE, damage));
+        let appended_at = self.cluster.metadata_found;
+        self.open(turn, Replica { appended_at, ..Replica::new(log, name, NO_ROLE, damage) });
         // The partition is not offline if it can be copied from another replica.
         if let Some((damage, name)) =
             self.logs.partitions.get(&id).and_then(|p| Some((p.offline.as_ref()?, &p.topic)))

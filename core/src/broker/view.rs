@@ -67,7 +67,7 @@ impl Broker {
 
     /// Returns whether this broker reports damaged logs.
     pub fn has_damaged_logs(&self) -> bool {
-        self.logs.damaged_partitions().next().is_some()
+        self.logs.damaged_partitions().next().is_some() || !self.logs.truncations.logs_ahead().is_empty()
     }
 
     /// Returns every group that this broker coordinates.

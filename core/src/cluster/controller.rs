@@ -131,6 +131,11 @@ impl Controller {
             .for_each(|fact| self.speculative.apply(fact));
     }
 
+    /// Returns the facts that a truncation to this offset would drop.
+    pub fn facts_beyond(&self, to: Offset) -> impl Iterator<Item = &Fact> {
+        self.under_way.iter().filter(move |decided| decided.end > to).flat_map(|decided| &decided.facts)
+    }
+
     /// Returns whether a decision in flight removes a voter from the quorum, as far as is known here.
     pub fn is_losing_vote(&self, voter: BrokerId, directory: DirectoryId) -> bool {
         let votes = |voters: &BTreeMap<BrokerId, DirectoryId>| voters.get(&voter) == Some(&directory);

@@ -27,7 +27,7 @@ pub struct LogReport {
     pub leader_epoch: LeaderEpoch,
     /// The log start offset.
     pub start: Offset,
-    /// The high watermark, as far as the replica knows it.
+    /// The high watermark, as far as the replica knows it. It is beyond `end` if the disk has lost committed records.
     pub high: Offset,
     /// The log end offset.
     pub end: Offset,
@@ -58,8 +58,8 @@ pub enum Condition {
 pub enum Verdict {
     /// This replica has every committed record that any replica can have.
     Elect(BrokerId),
-    /// This replica is the best of those that have reported, and the absent ones are unlikely to have more: two logs
-    /// were compared, and one shows no sign of a loss.
+    /// This replica is the best of those that have reported, and the absent ones are unlikely to have more: two eligible
+    /// logs were compared, one shows no sign of a loss, and no high watermark is beyond it.
     Likely(BrokerId, Vec<BrokerId>),
     /// This replica is the best of those that have reported, but the absent ones may have records that it has lost.
     Doubtful(BrokerId, Vec<BrokerId>),
@@ -124,7 +124,7 @@ impl<'a> Comparison<'a> {
 
         if absent.is_empty() {
             Verdict::Elect(best)
-        } else if self.is_confirmed() {
+        } else if self.is_confirmed(best) {
             Verdict::Likely(best, absent)
         } else {
             Verdict::Doubtful(best, absent)
@@ -173,23 +173,16 @@ impl<'a> Comparison<'a> {
         first_of_greatest(heirs, |report| (report.end, report.last_epoch())).map(|(broker, _)| broker)
     }
 
-    /// Returns whether an eligible replica without a sign of a loss was compared with a second disk.
-    fn is_confirmed(&self) -> bool {
-        let is_eligible = |broker: &BrokerId| self.state.elr.contains(broker);
-        let confirms = |(broker, report): Reported<'_>| {
-            // An out-of-sync replica that has more is itself a sign of a loss. An empty one confirms nothing: it also
-            // equals a log whose files have vanished.
-            let is_same = |theirs: &LogReport| {
-                theirs.end > Offset(0) && theirs.end == report.end && theirs.contains(report)
-            };
-            let mut others = self.usable().filter(|(other, _)| *other != broker);
+    /// Returns whether the best log lacks no committed record, unless two disks have lost it. An out-of-sync replica
+    /// confirms nothing: a disk that forgets everything since that replica has left makes their logs equal.
+    fn is_confirmed(&self, best: BrokerId) -> bool {
+        let eligible = || self.usable().filter(|(broker, _)| self.state.elr.contains(broker));
+        let has_whole_log = eligible().any(|(_, report)| report.condition == Condition::Crashed);
 
-            others.any(|(other, theirs)| is_eligible(&other) || is_same(theirs))
-        };
+        let end = self.reports[&best].end;
+        let lacks_committed = self.usable().any(|(_, report)| report.high > end);
 
-        self.candidates()
-            .filter(|(broker, report)| is_eligible(broker) && report.condition == Condition::Crashed)
-            .any(confirms)
+        eligible().count() > 1 && has_whole_log && !lacks_committed
     }
 
     /// Returns the reports of the eligible leader replicas or, if the partition has none, of its last leader.

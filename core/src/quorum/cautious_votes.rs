@@ -23,6 +23,18 @@ impl Quorum {
         self.distrusted = None;
     }
 
+    /// Returns the absent voters whose logs this node must see before it votes for one that is present.
+    pub fn awaited_voters(&self) -> Vec<BrokerId> {
+        let others = self.voters.others(self.config.me.id);
+
+        self.distrusted.as_ref().map(|distrusted| distrusted.awaited(others)).unwrap_or_default()
+    }
+
+    /// Returns whether the wait for them ends by itself.
+    pub fn has_wait_limit(&self) -> bool {
+        self.distrusted.as_ref().is_none_or(DistrustedLog::has_limit)
+    }
+
     /// Notes the log end in a fetch. A voter that has lost its directory has nothing that was committed with its vote.
     pub(super) fn saw_fetch(&mut self, now: Instant, fetch: &Fetch) {
         let nothing = Tip { epoch: LeaderEpoch(-1), end: Offset(0) };

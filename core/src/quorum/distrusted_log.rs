@@ -34,6 +34,19 @@ impl DistrustedLog {
         self.patience = self.patience.map(|patience| patience.saturating_sub(waited));
     }
 
+    /// Returns those of these voters that are still awaited, once another one has been heard.
+    pub(super) fn awaited(&self, mut voters: Vec<BrokerId>) -> Vec<BrokerId> {
+        let waits = self.heard.is_some() && self.patience != Some(Duration::ZERO);
+
+        voters.retain(|voter| waits && !self.tips.contains_key(voter) && !self.gone.contains(voter));
+        voters
+    }
+
+    /// Returns whether the wait ends by itself.
+    pub(super) fn has_limit(&self) -> bool {
+        self.patience.is_some()
+    }
+
     /// Returns whether no log of these voters is longer than the candidate's, or they had enough time to show one.
     pub(super) fn is_covered(&self, voters: &[BrokerId], candidate: Tip) -> bool {
         if self.patience == Some(Duration::ZERO) {

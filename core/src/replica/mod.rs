@@ -84,6 +84,9 @@ pub struct Partition<W, F> {
     pub offline: Option<String>,
     /// Set while the log is copied anew, because it was outdated.
     pub copy: Option<LogCopy>,
+    /// The end of the committed metadata when the last record was appended. A broker that has registered since has
+    /// restarted, and its disk may have lost that record.
+    pub appended_at: Offset,
 }
 
 impl<W, F: Ord> Partition<W, F> {
@@ -101,6 +104,7 @@ impl<W, F: Ord> Partition<W, F> {
             parked: BTreeSet::new(),
             offline,
             copy: None,
+            appended_at: Offset(0),
         }
     }
 

@@ -28,7 +28,7 @@ mod index;
 mod index_files;
 mod journal_frames;
 mod log_restart;
-mod names;
+pub(crate) mod names;
 pub mod ops;
 mod outdated_logs;
 mod preallocation;

@@ -22,8 +22,12 @@ pub(crate) const COMPACTED: &str = "compacted";
 /// The suffix of a segment that compaction writes, until it is in its place.
 const CLEANED: &str = ".cleaned";
 /// The suffixes of the files that keep truncated bytes.
-const TAILS: [(TailKind, &str); 3] =
-    [(TailKind::Torn, ".torn"), (TailKind::Holed, ".holed"), (TailKind::Damaged, ".damaged")];
+const TAILS: [(TailKind, &str); 4] = [
+    (TailKind::Torn, ".torn"),
+    (TailKind::Holed, ".holed"),
+    (TailKind::Damaged, ".damaged"),
+    (TailKind::Diverged, ".diverged"),
+];
 /// The suffix of a file or directory that is being removed.
 pub(crate) const DELETED: &str = ".deleted";
 /// The suffix of the directory of a log that is set aside.
@@ -162,7 +166,7 @@ pub(crate) enum Named {
     Snapshot(Offset, LeaderEpoch),
     /// The end of the metadata log when this log was created here.
     Known(Offset, LeaderEpoch),
-    /// Bytes that recovery has truncated: their first offset, their end offset, and what they look like.
+    /// Bytes that were truncated: their first offset, their end offset, and what they look like.
     Tail(Offset, Offset, TailKind),
     /// The leader epochs.
     Epochs,

@@ -46,6 +46,16 @@ pub enum StoreOp {
         /// The new log end offset.
         to: Offset,
     },
+    /// Copies the records that a `Truncate` is about to remove into a `.diverged` file beside the segments, durably. On
+    /// a full disk they are not kept.
+    KeepTail {
+        /// The log.
+        log: LogId,
+        /// The first offset to keep.
+        from: Offset,
+        /// The log end offset.
+        to: Offset,
+    },
     /// Removes everything in a log and restarts it, empty, at any offset (Kafka: `truncateFullyAndStartAt`).
     ///
     /// Segments, indexes, producers and leader epochs are removed; snapshots are kept. After a crash either the old or
@@ -275,6 +285,8 @@ pub enum TailKind {
     Holed,
     /// A batch that is wrong although none of its sectors is missing. No crash leaves that.
     Damaged,
+    /// Valid batches that a leader did not have, see [`StoreOp::KeepTail`]. Recovery never reports these.
+    Diverged,
 }
 
 /// One log, as recovered.

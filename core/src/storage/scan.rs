@@ -156,7 +156,8 @@ impl Scanned {
         files: &Files,
         later: Offset,
     ) -> DiskResult<Option<TruncatedTail>> {
-        let stretch = |base: Offset, from: u64| Stretch { path: names::file(dir, base, FileKind::Log), from };
+        let stretch =
+            |base: Offset, from: u64| Stretch { path: names::file(dir, base, FileKind::Log), from, to: None };
         let active = self.segments.last().map(|segment| stretch(segment.span.base, segment.span.bytes));
         let whole = files.segments.range(later..).map(|(base, _)| stretch(*base, 0));
 

@@ -324,6 +324,7 @@ impl<D: Disk> Store<D> {
             }
             StoreOp::Append { log, batches, roll } => self.append(log, batches, roll),
             StoreOp::Truncate { log, to } => self.truncate(log, to),
+            StoreOp::KeepTail { log, from, to } => self.keep_tail(log, from, to),
             StoreOp::Restart { log, at, epoch } => self.restart(log, Beginning { at, epoch }),
             StoreOp::Trim { log, start } => self.trim(log, start),
             StoreOp::Replace { log, with } => self.replace(log, with),

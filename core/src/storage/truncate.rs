@@ -6,10 +6,11 @@ use std::sync::Arc;
 use super::error::ReadError;
 use super::index_files::remove_indexes;
 use super::names::{self, FileKind};
-use super::ops::LogFailure;
+use super::ops::{LogFailure, TailKind};
 use super::recovery_point::Witness;
 use super::shared_state::{LogState, Shelf, View, read, stumbled, write};
 use super::store::{Lane, Store, Trouble};
+use super::truncated_tails::{self, Stretch};
 use super::{checksummed_file, index::Indexes};
 use crate::disk::Disk;
 use crate::ids::{LeaderEpoch, LogId, Offset};
@@ -67,6 +68,36 @@ impl<D: Disk> Store<D> {
         let gap = cut.gap;
         self.lower(log, cut.end, cut, before)?;
         gap.map_or(Ok(()), |epoch| self.fill_gap(log, to, epoch))
+    }
+
+    /// Keeps the batches from an offset on in a file. Those that are not written yet were never reported as stored.
+    pub(crate) fn keep_tail(&mut self, log: LogId, from: Offset, to: Offset) -> Result<(), Trouble> {
+        let lane = self.lane(log);
+        let state = read(&lane.state).clone();
+        if state.offline.is_some() || lane.rebirth.is_some() || !(state.start..state.end).contains(&from) {
+            return Ok(());
+        }
+
+        let cut = match find(&self.shelf, log, &state, from) {
+            Ok(cut) => cut,
+            Err(ReadError::Io(error)) => return Err(error.into()),
+            // The truncation meets the same damage, and takes the log offline instead.
+            Err(_) => return Ok(()),
+        };
+
+        let stretch = |segment: usize| {
+            let view = state.view(log, segment);
+            let from = if segment == cut.segment { cut.position } else { 0 };
+
+            Stretch { path: view.path(FileKind::Log), from, to: Some(view.span.bytes) }
+        };
+        let stretches = (cut.segment..state.segments.len()).map(stretch);
+        let stretches: Vec<Stretch> = stretches.filter(|stretch| stretch.to > Some(stretch.from)).collect();
+
+        let path = names::tail(&state.dir, from, to, TailKind::Diverged);
+        truncated_tails::save(&self.shelf.disk, &state.dir, &path, &stretches)?;
+
+        Ok(())
     }
 
     /// Ends a log at `to` with an empty batch, after a truncation inside a gap: a log without a batch that ends there

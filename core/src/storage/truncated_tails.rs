@@ -1,5 +1,5 @@
-//! The bytes that recovery truncates from a log. They may have been acknowledged records, so they are kept in a file
-//! beside the segments: `<first offset>-<end offset>.torn`, `.holed` or `.damaged`.
+//! Truncated bytes that may have been acknowledged records. They are kept in a file beside the segments:
+//! `<first offset>-<end offset>.torn`, `.holed` or `.damaged` if recovery truncates them, `.diverged` if a follower does.
 
 use bytes::Bytes;
 
@@ -24,6 +24,8 @@ const NEARBY_OFFSETS: i64 = 1 << 20;
 pub(crate) struct Stretch {
     pub(crate) path: String,
     pub(crate) from: u64,
+    /// The position at which it ends, or `None` for the end of the file.
+    pub(crate) to: Option<u64>,
 }
 
 /// What the truncated bytes contain.
@@ -57,22 +59,27 @@ pub(crate) fn keep<D: Disk>(
 
     let kind = survey.kind(disk, stretches)?;
     let path = names::tail(dir, survey.from, survey.to, kind);
+    let file = save(disk, dir, &path, stretches)?.then_some(path);
+
+    Ok(Some(TruncatedTail { from: survey.from, to: survey.to, kind, file }))
+}
+
+/// Writes the stretches to a new file in `dir`, durably. Returns false if the disk has no room for it.
+pub(crate) fn save<D: Disk>(disk: &D, dir: &str, path: &str, stretches: &[Stretch]) -> DiskResult<bool> {
     let tmp = format!("{path}{}", names::TMP);
 
-    let file = match copy(disk, stretches, &tmp) {
+    match copy(disk, stretches, &tmp) {
         Ok(()) => {
-            disk.rename(&tmp, &path)?;
+            disk.rename(&tmp, path)?;
             disk.sync(&[], &[dir])?;
-            Some(path)
+            Ok(true)
         }
         Err(error) if error.is_shortage() => {
             checksummed_file::remove_if_there(disk, &tmp)?;
-            None
+            Ok(false)
         }
-        Err(error) => return Err(error),
-    };
-
-    Ok(Some(TruncatedTail { from: survey.from, to: survey.to, kind, file }))
+        Err(error) => Err(error),
+    }
 }
 
 /// Returns the tail at which a log still ends: this start or an earlier one has truncated it, and nothing was appended
@@ -84,7 +91,8 @@ pub(crate) fn at_end(
 ) -> Option<TruncatedTail> {
     tails.sort_by_key(|tail| (tail.from, tail.kind, tail.to, tail.file.is_some()));
     tails.dedup();
-    let (current, earlier): (Vec<_>, Vec<_>) = tails.into_iter().partition(|tail| tail.from == end);
+    let (current, earlier): (Vec<_>, Vec<_>) =
+        tails.into_iter().partition(|tail| tail.from == end && tail.kind != TailKind::Diverged);
 
     let (damaged, torn): (Vec<_>, Vec<_>) = earlier.into_iter().partition(|tail| tail.kind != TailKind::Torn);
     let too_old = damaged.into_iter().rev().skip(MOST_DAMAGED);
@@ -189,9 +197,10 @@ fn copy<D: Disk>(disk: &D, stretches: &[Stretch], path: &str) -> DiskResult<()> 
 
     for stretch in stretches {
         let file = disk.open(&stretch.path)?;
+        let end = stretch.to.map_or_else(|| disk.len(&file), Ok)?;
 
-        for at in (stretch.from..disk.len(&file)?).step_by(CHUNK) {
-            let bytes = disk.read_at(&file, at, CHUNK)?;
+        for at in (stretch.from..end).step_by(CHUNK) {
+            let bytes = disk.read_at(&file, at, (end - at).min(CHUNK as u64) as usize)?;
             let read = bytes.len() as u64;
 
             disk.write_at(&copy, length, &[bytes])?;

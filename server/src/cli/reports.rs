@@ -25,7 +25,9 @@ const STALLED: &str = "quipu.disk.stalled";
 const FAILING: &str = "quipu.failing.partitions";
 const DAMAGED: &str = "quipu.damaged.partitions";
 const LOSSES: &str = "quipu.lost.records";
-const ASKED: [&str; 10] = [
+const DIVERGED: &str = "quipu.diverged.records";
+const AHEAD: &str = "quipu.logs.ahead";
+const ASKED: [&str; 12] = [
     QUORUM_VOTERS,
     VOTERS,
     CLOCK_AHEAD,
@@ -36,6 +38,8 @@ const ASKED: [&str; 10] = [
     FAILING,
     DAMAGED,
     LOSSES,
+    DIVERGED,
+    AHEAD,
 ];
 
 /// What a broker reports about itself. Other versions of Kafka report none of it.
@@ -60,6 +64,10 @@ pub(crate) struct Settings {
     pub(crate) damaged: BTreeSet<(String, i32)>,
     /// Descriptions of the records that its start has truncated and that no other replica had.
     pub(crate) losses: Vec<String>,
+    /// Descriptions of the records that it has put aside because the cluster lacks them. They may have been acknowledged.
+    pub(crate) diverged: Vec<String>,
+    /// Descriptions of its logs that are offline because their leaders lack committed records.
+    pub(crate) ahead: Vec<String>,
 }
 
 impl Settings {
@@ -69,6 +77,7 @@ impl Settings {
         let values: BTreeMap<String, Option<String>> = configs.map(|c| (c.name, c.value)).collect();
         let number = |value: &Option<String>| value.as_ref().and_then(|v| v.parse().ok());
         let words = |name: &str| values.get(name).cloned().flatten().unwrap_or_default();
+        let descriptions = |name: &str| words(name).split_terminator("; ").map(str::to_string).collect();
         // The ids, in `quipu.voters` each with an address: `1@host:port`.
         let voters = |name: &str| -> BTreeSet<i32> {
             words(name).split(',').filter_map(|voter| voter.split('@').next()?.trim().parse().ok()).collect()
@@ -85,7 +94,9 @@ impl Settings {
             disk: values.get(DISK_FREE).and_then(number).zip(values.get(DISK_RESERVE).and_then(number)),
             is_stalled: words(STALLED) == "true",
             failing: words(FAILING).split(',').filter_map(partition).collect(),
-            losses: words(LOSSES).split_terminator("; ").map(str::to_string).collect(),
+            losses: descriptions(LOSSES),
+            diverged: descriptions(DIVERGED),
+            ahead: descriptions(AHEAD),
             damaged: words(DAMAGED).split(',').filter_map(partition).collect(),
         }
     }

@@ -61,6 +61,7 @@ pub(super) fn ordered(broker: &Broker, op: &StoreOp) -> String {
         StoreOp::SetAside { log } => format!("disk: set {} aside", name(broker, *log)),
         StoreOp::HighWatermarks { .. } => "disk: store the high watermarks".to_string(),
         StoreOp::Directory { .. } => "disk: store a new directory id".to_string(),
+        StoreOp::KeepTail { log, from, to } => format!("disk: keep {} {from}..{to}", name(broker, *log)),
         StoreOp::ForgetCrash => "disk: forget the last crash".to_string(),
         StoreOp::Tidy { logs } => {
             let logs: Vec<String> = logs.iter().map(|log| name(broker, *log)).collect();

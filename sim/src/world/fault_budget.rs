@@ -19,13 +19,14 @@ use crate::rng::Rng;
 const KNOWN_BY_BYTES: u64 = 21;
 
 /// The endings of the files that a broker rebuilds, or can do without. Damage to them excuses nothing.
-const REBUILT: [&str; 9] = [
+const REBUILT: [&str; 10] = [
     ".index",
     ".timeindex",
     ".txnindex",
     ".torn",
     ".holed",
     ".damaged",
+    ".diverged",
     "leader-epoch-checkpoint",
     "offset-checkpoint",
     "last-crash",

@@ -1,4 +1,4 @@
-//! What a start keeps of the bytes that it truncates, and of the crash before it.
+//! What is kept of truncated bytes, and of the crash before a start.
 
 use quipu_core::disk::Disk;
 use quipu_core::storage::ops::{TailKind, TruncatedTail};
@@ -85,6 +85,45 @@ fn torn_tail_is_removed_once_the_log_has_grown() {
 
     assert_eq!(summary(&disk), None);
     assert_eq!(disk.contents(&file), None);
+}
+
+/// Returns the operations with which a follower removes its records from offset 3 on.
+fn keep_and_truncate(end: i64) -> Vec<StoreOp> {
+    let keep = StoreOp::KeepTail { log: LOG, from: Offset(3), to: Offset(end) };
+
+    vec![keep, StoreOp::Truncate { log: LOG, to: Offset(3) }]
+}
+
+fn diverged_files(disk: &SimDisk) -> Vec<String> {
+    disk.paths().into_keys().filter(|path| path.contains(".diverged")).collect()
+}
+
+#[test]
+fn diverged_tail_is_kept_across_segments() {
+    let disk = crashed();
+    let (mut store, _) = open(&disk);
+    let last = batch(5, &[0], BATCH_BYTES);
+    run(&mut store, vec![StoreOp::Append { log: LOG, batches: vec![last.clone()], roll: true }]);
+    let first = disk.contents(FIRST).expect("the segment");
+
+    run(&mut store, keep_and_truncate(6));
+    disk.lose_power();
+
+    assert_eq!(summary(&disk), None, "a start does not take the file for damage");
+    let kept = disk.contents(&diverged_files(&disk)[0]).expect("the file is durable");
+    assert_eq!(kept[..], [&first[position(3) as usize..position(5) as usize], &last.to_bytes()].concat());
+}
+
+#[test]
+fn diverged_tail_is_truncated_without_room_to_keep_it() {
+    let disk = crashed();
+    let (mut store, _) = open(&disk);
+    disk.set_room(Some(disk.used() + BATCH_BYTES as u64));
+
+    assert!(run(&mut store, keep_and_truncate(5)).failed.is_empty());
+
+    assert!(diverged_files(&disk).is_empty());
+    assert_eq!(open(&disk).1.logs[0].end, Offset(3));
 }
 
 #[test]

@@ -8,7 +8,7 @@ use quipu_tests::kafka::Admin;
 
 use crate::{THREE, has, three, write, writes_nothing};
 
-const TOPIC: &str = "orders";
+pub(crate) const TOPIC: &str = "orders";
 
 #[test]
 fn damaged_replica_waits_for_the_intact_one() {
@@ -52,21 +52,28 @@ fn single_broker_names_the_records_that_it_truncates() {
     let health = fleet.quipu(&[1], &["cluster", "health"]);
     assert_ne!(health.code, 0, "{health:?}");
     for told in [health.text, fleet.log(1)] {
-        let words = told.split_whitespace().collect::<Vec<_>>().join(" ");
-        assert!(["orders-0", "offsets 1 to 4", kept].iter().all(|part| words.contains(part)), "{told}");
+        assert_names_the_lost_records(&told, kept);
     }
 }
 
+pub(crate) fn in_one_line(text: &str) -> String {
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+pub(crate) fn assert_names_the_lost_records(told: &str, file: &str) {
+    let words = in_one_line(told);
+
+    assert!(["orders-0", "offsets 1 to 4", file].iter().all(|part| words.contains(part)), "{told}");
+}
+
 /// Writes numbered records, each in a batch of its own.
-fn write_one_by_one(bootstrap: &str, count: usize) {
+pub(crate) fn write_one_by_one(bootstrap: &str, count: usize) {
     (0..count).for_each(|number| write(bootstrap, TOPIC, number..number + 1));
 }
 
 /// Flips a bit in the value of the second record, and returns the path of its segment.
 fn damage_second_record(home: &Path) -> PathBuf {
-    let mut entries = fs::read_dir(home).expect("a data directory").map(|entry| entry.expect("an entry"));
-    let log = entries.find(|entry| entry.file_name().to_string_lossy().starts_with(TOPIC)).expect("the log");
-    let segment = log.path().join("00000000000000000000.log");
+    let segment = first_segment(home);
 
     let mut bytes = fs::read(&segment).expect("the first segment");
     let at = position_of(&bytes, "record 1").expect("the second record");
@@ -76,6 +83,13 @@ fn damage_second_record(home: &Path) -> PathBuf {
     segment
 }
 
-fn position_of(bytes: &[u8], text: &str) -> Option<usize> {
+pub(crate) fn first_segment(home: &Path) -> PathBuf {
+    let mut entries = fs::read_dir(home).expect("a data directory").map(|entry| entry.expect("an entry"));
+    let log = entries.find(|entry| entry.file_name().to_string_lossy().starts_with(TOPIC)).expect("the log");
+
+    log.path().join("00000000000000000000.log")
+}
+
+pub(crate) fn position_of(bytes: &[u8], text: &str) -> Option<usize> {
     bytes.windows(text.len()).position(|window| window == text.as_bytes())
 }

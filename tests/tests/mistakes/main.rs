@@ -5,6 +5,7 @@ mod damaged_tail;
 mod dead_voter;
 mod empty_controller;
 mod first_start;
+mod forgetful_disks;
 mod forgotten_voters;
 mod missing_volume;
 mod missing_vote;

@@ -14,7 +14,7 @@ use crate::cluster::topic_names;
 use crate::cluster::view::ControllerView;
 use crate::config::broker_table::broker_def;
 use crate::config::{
-    AlterOp, BrokerConfig, ConfigEntry, Kind, Settings, Source, Unalterable, alter_broker, alter_topic,
+    AlterOp, BrokerConfig, ConfigEntry, Settings, Source, Unalterable, alter_broker, alter_topic,
     describe_broker, describe_topic, validate_overrides,
 };
 use crate::group::Groups;
@@ -31,31 +31,6 @@ use crate::wire::messages::describe_configs::{
 use crate::wire::messages::incremental_alter_configs as incremental;
 use crate::wire::resource_type::{BROKER, GROUP, TOPIC};
 
-/// How far a broker's wall clock is from the others. It is shown among the configs, since Kafka has no request for it.
-const CLOCK_AHEAD: &str = "quipu.clock.ahead.ms";
-const CLOCK_DOC: &str = "Milliseconds that the wall clock of this broker is ahead of the median of the cluster; null when no majority agrees. Not a setting.";
-/// The free space on the volume of the data directory.
-const DISK_FREE: &str = "quipu.disk.free.bytes";
-const DISK_DOC: &str = "Bytes that are free on the volume of the data directory. Not a setting.";
-/// Whether the disk is stalled.
-const STALLED: &str = "quipu.disk.stalled";
-const STALLED_DOC: &str = "Whether the disk has needed longer than quipu.disk.timeout.ms. Not a setting.";
-/// The partitions whose logs keep failing on this broker.
-const FAILING: &str = "quipu.failing.partitions";
-const FAILING_DOC: &str =
-    "Partitions that this broker keeps failing to read or write, as topic-partition. Not a setting.";
-/// The partitions whose logs are damaged on this broker.
-const DAMAGED: &str = "quipu.damaged.partitions";
-const DAMAGED_DOC: &str =
-    "Partitions whose logs on this broker are damaged, as topic-partition. Not a setting.";
-/// The records that this broker has lost at its start.
-const LOSSES: &str = "quipu.lost.records";
-const LOSSES_DOC: &str =
-    "Records that this start has truncated and no other replica had, separated by semicolons. Not a setting.";
-/// The voters of the metadata quorum. `quipu.voters` may still name brokers whose votes were removed.
-const QUORUM: &str = "quipu.quorum.voters";
-const QUORUM_DOC: &str =
-    "Ids of the voters of the metadata quorum, by the metadata that this broker has. Not a setting.";
 /// The config for how many replicas must be in sync.
 const MIN_ISR: &str = "min.insync.replicas";
 
@@ -65,20 +40,6 @@ struct Resource(i8, String);
 
 /// The result of altering one resource.
 type Outcome = (Resource, ErrorCode, Option<String>);
-
-/// Returns a status value of a broker, shown as a read-only config, since tools already ask for configs.
-fn told_entry(name: &'static str, value: Option<String>, doc: &'static str) -> ConfigEntry {
-    ConfigEntry {
-        name,
-        value,
-        source: Source::Default,
-        read_only: true,
-        sensitive: false,
-        kind: Kind::Long,
-        doc,
-        synonyms: Vec::new(),
-    }
-}
 
 /// One alteration: the config name, the operation, and its value.
 type Alteration = (String, AlterOp, Option<String>);
@@ -311,7 +272,7 @@ impl Cluster {
             }
             ConfigOwner::Broker(id) if id == self.me => {
                 let mut entries = describe_broker(&self.config);
-                entries.extend(self.told_of_itself(logs));
+                entries.extend(self.status_entries(logs));
                 let own = self.unknown_configs(ConfigOwner::Broker(id), Source::DynamicBroker);
                 (
                     entries,
@@ -332,27 +293,6 @@ impl Cluster {
             }
         };
         Ok(entries.into_iter().map(|entry| described_config(entry, show)).chain(unknown).collect())
-    }
-
-    /// Returns the status values that a broker shows among its configs: clock offset, free disk space, damaged logs and
-    /// voters.
-    fn told_of_itself(&self, logs: &Logs) -> impl Iterator<Item = ConfigEntry> {
-        let ahead =
-            self.clock_ahead_ms().map(|ms| told_entry(CLOCK_AHEAD, ms.map(|ms| ms.to_string()), CLOCK_DOC));
-        let damaged = logs.damaged_partitions().collect::<Vec<_>>().join(",");
-        let damaged = ConfigEntry { kind: Kind::List, ..told_entry(DAMAGED, Some(damaged), DAMAGED_DOC) };
-        let voters = self.quorum.as_ref().map(|quorum| {
-            let ids = quorum.voters().ids().iter().map(BrokerId::to_string).collect::<Vec<_>>().join(",");
-            ConfigEntry { kind: Kind::List, ..told_entry(QUORUM, Some(ids), QUORUM_DOC) }
-        });
-        let free = told_entry(DISK_FREE, Some(logs.space.free.to_string()), DISK_DOC);
-        let stalled = told_entry(STALLED, Some(logs.stall.is_stalled().to_string()), STALLED_DOC);
-        let stalled = ConfigEntry { kind: Kind::Boolean, ..stalled };
-        let failing = told_entry(FAILING, Some(logs.failing_partitions().join(",")), FAILING_DOC);
-        let failing = ConfigEntry { kind: Kind::List, ..failing };
-        let losses = logs.truncations.losses(self.image(), logs.partitions.keys().copied());
-        let losses = told_entry(LOSSES, Some(losses.join("; ")), LOSSES_DOC);
-        ahead.into_iter().chain([free, stalled, failing, damaged, losses]).chain(voters)
     }
 
     /// Handles IncrementalAlterConfigs (KIP-339).

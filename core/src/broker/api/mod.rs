@@ -26,6 +26,7 @@ pub(super) mod reassignments;
 pub(super) mod repeated_names;
 mod scram_credentials;
 mod security;
+mod status_configs;
 pub(super) mod topic_ids;
 pub(super) mod topics;
 pub(super) mod unregister_broker;

@@ -57,6 +57,11 @@ impl Cluster {
         self.greetings.newest.get(&broker).map(|speaker| speaker.directory)
     }
 
+    /// Returns the run in a broker's last greeting.
+    pub(crate) fn greeted_run(&self, broker: BrokerId) -> Option<u64> {
+        self.greetings.newest.get(&broker).map(|speaker| speaker.incarnation)
+    }
+
     /// Returns the runs that a broker's directory contains.
     pub(crate) fn runs_of(&self, broker: BrokerId) -> &[u64] {
         let others = || self.greetings.newest.get(&broker).map_or(&[][..], |speaker| &speaker.runs);

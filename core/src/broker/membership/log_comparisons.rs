@@ -36,7 +36,8 @@ struct Collected {
 
 /// What a new report leads to.
 enum Outcome {
-    Elect(BrokerId),
+    /// This replica leads. The others have not returned in time to be compared with it.
+    Elect(BrokerId, Vec<BrokerId>),
     /// The partition stays without a leader until these brokers return. The operator has not been told yet.
     Explain(Vec<BrokerId>),
     Wait,
@@ -68,10 +69,14 @@ impl Cluster {
     ) {
         let mut facts = Vec::new();
         let mut blocked: BTreeMap<Vec<BrokerId>, Vec<String>> = BTreeMap::new();
+        let mut uncompared: BTreeMap<Vec<BrokerId>, Vec<String>> = BTreeMap::new();
 
         for log in self.collect_reports(from, run, reports) {
             match self.judge_logs(turn.now.mono, log) {
-                Outcome::Elect(leader) => {
+                Outcome::Elect(leader, absent) => {
+                    if !absent.is_empty() {
+                        uncompared.entry(absent).or_default().push(self.partition_name(log));
+                    }
                     self.warn_of_shorter_logs(turn, log, leader);
                     facts.extend(elect_chosen(&self.view(), log, leader, Choice::Compared));
                 }
@@ -82,6 +87,9 @@ impl Cluster {
 
         for (absent, partitions) in blocked {
             turn.warn(why_leaderless(&partitions, &absent));
+        }
+        for (absent, partitions) in uncompared {
+            turn.warn(why_uncompared(&partitions, &absent));
         }
         if !facts.is_empty() {
             self.decide(logs, turn, facts);
@@ -136,7 +144,7 @@ impl Cluster {
         let verdict = self.comparison(log).map_or(Verdict::Nobody, |logs| logs.verdict(may_have));
 
         let (best, absent, is_enough) = match verdict {
-            Verdict::Elect(leader) => return Outcome::Elect(leader),
+            Verdict::Elect(leader) => return Outcome::Elect(leader, Vec::new()),
             Verdict::Nobody => return Outcome::Wait,
             Verdict::Likely(best, absent) => (best, absent, true),
             Verdict::Doubtful(best, absent) => (best, absent, self.view().allows_unclean(log.topic)),
@@ -149,7 +157,7 @@ impl Cluster {
         if now < collected.waits_since.get_or_insert(now).after_ms(wait_ms) {
             Outcome::Wait
         } else if is_enough {
-            Outcome::Elect(best)
+            Outcome::Elect(best, absent)
         } else if std::mem::replace(&mut collected.is_explained, true) {
             Outcome::Wait
         } else {
@@ -191,16 +199,36 @@ impl Cluster {
 
 /// Explains why partitions stay without a leader, and what to do.
 fn why_leaderless(partitions: &[String], absent: &[BrokerId]) -> String {
+    format!(
+        "no leader is elected for {}: the replicas that are back have crashed, and may have lost acknowledged \
+         records that are still on {}. Start the missing brokers. If they are gone for good, `quipu cluster \
+         elect --unclean` elects the replica with the most records",
+        first_few(partitions),
+        any_of(absent)
+    )
+}
+
+/// Explains that partitions get leaders although some of their logs were not compared.
+fn why_uncompared(partitions: &[String], absent: &[BrokerId]) -> String {
+    format!(
+        "a leader is elected for {} without the log of {}, which has not returned in time \
+         (quipu.replica.crash.wait.ms). If that log has more records, its broker reports them when it returns",
+        first_few(partitions),
+        any_of(absent)
+    )
+}
+
+fn first_few(partitions: &[String]) -> String {
     let mut names = partitions[..partitions.len().min(NAMED_AT_ONCE)].join(", ");
     if partitions.len() > NAMED_AT_ONCE {
         names.push_str(&format!(" and {} more", partitions.len() - NAMED_AT_ONCE));
     }
 
-    let absent: Vec<String> = absent.iter().map(|broker| format!("broker {broker}")).collect();
-    format!(
-        "no leader is elected for {names}: the replicas that are back have crashed, and may have lost acknowledged \
-         records that are still on {}. Start the missing brokers. If they are gone for good, `quipu cluster \
-         elect --unclean` elects the replica with the most records",
-        absent.join(" or ")
-    )
+    names
+}
+
+fn any_of(brokers: &[BrokerId]) -> String {
+    let names: Vec<String> = brokers.iter().map(|broker| format!("broker {broker}")).collect();
+
+    names.join(" or ")
 }

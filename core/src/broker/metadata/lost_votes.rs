@@ -1,8 +1,8 @@
-//! Whether so many voters have lost their votes that no leader can be elected.
+//! Whether so many votes are lost or withheld that no leader can be elected.
 
 use crate::time::Instant;
 
-/// Whether a majority of the votes is lost, as this broker last found.
+/// Whether a majority of the votes is missing, as this broker last found.
 #[derive(Debug, Default)]
 pub(crate) struct LostVotes {
     pub(super) since: Option<Instant>,

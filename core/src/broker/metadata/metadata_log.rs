@@ -334,8 +334,11 @@ impl Broker {
         }
     }
 
-    /// Truncates the records that the leader's log does not have. The quorum ensures that no committed record is lost.
+    /// Truncates the records that the leader's log does not have. None of them is committed, as far as this broker knows.
     fn cut_metadata(&mut self, turn: &mut Turn, to: Offset) {
+        let is_reported = self.logs.keep_diverged_tail(&self.cluster, turn, LogId::METADATA, to);
+        self.cluster.metadata_found = self.cluster.metadata_found.min(to);
+
         let Logs { partitions, tails, .. } = &mut self.logs;
         let metadata = partitions.get_mut(&LogId::METADATA).expect("the quorum looks at it");
         let end = metadata.log.end();
@@ -344,9 +347,11 @@ impl Broker {
         self.logs.lane.store(turn, StoreOp::Truncate { log: LogId::METADATA, to });
         self.cluster.controller.cut(to);
         self.cluster.voters_changed();
-        turn.info(format!(
-            "the metadata log is truncated from offset {end} to {to}: the records after it were never committed"
-        ));
+        if !is_reported {
+            turn.info(format!(
+                "the metadata log is truncated from offset {end} to {to}: the records after it were never committed"
+            ));
+        }
         undecided.into_iter().for_each(|part| self.forward_undecided(turn, part));
     }
 

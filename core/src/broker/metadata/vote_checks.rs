@@ -1,4 +1,5 @@
-//! A quorum that cannot elect a leader although its voters run, because too many of them have lost their votes.
+//! A quorum that cannot elect a leader although voters run: too many have lost their votes, or one withholds its vote
+//! after a crash.
 //!
 //! A vote belongs to a data directory. A voter on an empty directory, or on an older copy of its own, gets its vote back
 //! only from a leader. Backups that were taken one broker after the other are such copies: each knows later runs of the
@@ -14,26 +15,53 @@ use crate::ids::{BrokerId, LogId, Offset};
 /// voters until it has found the leader.
 const PATIENCE_MS: i64 = 2_000;
 
+/// The same for a vote that is withheld. It is longer than the default of `quipu.voter.crash.wait.ms`.
+const CRASH_PATIENCE_MS: i64 = 10_000;
+
 impl Cluster {
-    /// Logs the way out if too few voters have their votes to elect a leader.
+    /// Logs the way out if too few voters can vote to elect a leader.
     pub(crate) fn check_votes(&mut self, logs: &Logs, turn: &mut Turn) {
-        let Some((lost, kept)) = self.voters_without_majority() else {
+        let lost_votes = self.voters_without_majority().map(|(lost, kept)| {
+            (self.way_out(&lost, &kept, logs.partitions[&LogId::METADATA].log.end()), PATIENCE_MS)
+        });
+        let withheld_vote = || self.why_vote_is_withheld().map(|report| (report, CRASH_PATIENCE_MS));
+
+        let Some((report, patience_ms)) = lost_votes.or_else(withheld_vote) else {
             self.lost_votes.since = None;
             self.lost_votes.report = None;
             return;
         };
 
         let since = *self.lost_votes.since.get_or_insert(turn.now.mono);
-        if turn.now.mono < since.after_ms(PATIENCE_MS) {
+        if turn.now.mono < since.after_ms(patience_ms) {
             return;
         }
 
-        let report = self.way_out(&lost, &kept, logs.partitions[&LogId::METADATA].log.end());
         if self.lost_votes.report.as_ref() != Some(&report) {
             turn.warn(report.clone());
             self.lost_votes.report = Some(report);
             self.lost_votes.was_reported = true;
         }
+    }
+
+    /// Explains which voters this broker waits for after its crash, if it does.
+    fn why_vote_is_withheld(&self) -> Option<String> {
+        let quorum = self.quorum.as_ref().filter(|quorum| !quorum.has_leader())?;
+        let awaited: Vec<String> = quorum.awaited_voters().iter().map(ToString::to_string).collect();
+        let remedy = match quorum.has_wait_limit() {
+            true => "restart the running brokers with a lower quipu.voter.crash.wait.ms",
+            false => "follow the warning that it has logged at its start",
+        };
+
+        (!awaited.is_empty()).then(|| {
+            format!(
+                "the metadata quorum cannot elect a leader: broker {} may have lost committed metadata in a crash, so it \
+                 does not vote before it has seen the logs of these voters: {}. Start them. If they are gone for good, \
+                 {remedy}",
+                self.me,
+                awaited.join(", ")
+            )
+        })
     }
 
     /// Returns the voters that have lost their votes and the others, if the others are no majority and none leads.

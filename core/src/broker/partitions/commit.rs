@@ -69,6 +69,7 @@ impl Logs {
         let partition = self.partitions.get_mut(&log).expect("an append to a partition that is here");
         let context = AppendContext { epoch: partition.epoch, shape, at: turn.now.wall };
         let before = partition.log.end();
+        partition.appended_at = cluster.controller.position().0;
         let appended = partition.log.append(&mut batch, &context, &mut self.tails);
         if let Role::Leads(leading) = &mut partition.role {
             leading.appended(turn.now.mono, before);
@@ -93,6 +94,7 @@ impl Logs {
         let shape = cluster.shape(log);
         let partition = self.partitions.get_mut(&log).expect("an append to a partition that is here");
         let appended = partition.log.follow(batch, shape, turn.now.wall, &mut self.tails)?;
+        partition.appended_at = cluster.controller.position().0;
         let (cuts, start) = (partition.log.cuts(), partition.log.start());
         self.write(turn, (log, batch.clone()), appended, (cuts, start));
         Ok(())

@@ -67,11 +67,11 @@ impl DamagedLogs {
 
 impl Logs {
     /// Returns the partitions with damaged logs on this broker, as `topic-partition`: those that are offline, and those
-    /// with unreadable records.
+    /// with unreadable records. A log that has more than its leader's is offline, but not damaged.
     pub(crate) fn damaged_partitions(&self) -> impl Iterator<Item = String> {
         let is_damaged = |log: &LogId, partition: &Replica| {
             let below = self.damaged.beyond_repair.get(log);
-            partition.offline.is_some()
+            partition.offline.is_some() && !self.truncations.is_ahead(*log)
                 || self.damaged.heard_in.contains_key(log)
                 || below.is_some_and(|(_, end)| partition.log.start() < *end)
         };
@@ -192,8 +192,8 @@ impl Broker {
 
         let leader = state.leader.map_or(-1, |leader| leader.0);
         turn.warn(format!(
-            "{topic}-{}: the damaged log is copied again from broker {leader}. Its files are kept in a directory whose \
-             name ends with .aside: delete that once this broker is in sync",
+            "{topic}-{}: the damaged log is copied again from broker {leader}. If it has files, they are kept in a \
+             directory whose name ends with .aside: delete that once this broker is in sync",
             log.partition
         ));
         self.make_log(turn, log, topic);

@@ -26,6 +26,9 @@ impl Logs {
         // A replica gets back into the ISR by an election or by catching up. Either shows that its log is complete.
         if !state.elr.contains(&me) && !state.last_known_elr.contains(&me) {
             self.reports.unverified.remove(&log);
+            if self.marks.remove(&log).is_some() {
+                self.tasks.mark_moved();
+            }
         }
 
         if state.replicas.len() == 1 {
@@ -69,7 +72,7 @@ impl Logs {
             log,
             leader_epoch: partition.epoch,
             start: described.start(),
-            high: described.high(),
+            high: described.high().max(self.marks.get(&log).copied().unwrap_or_default()),
             end: described.end(),
             epochs: epochs.iter().map(|epoch| (epoch.epoch, epoch.start)).collect(),
             condition,

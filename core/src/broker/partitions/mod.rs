@@ -11,6 +11,7 @@ pub(super) mod disk_errors;
 pub(super) mod disk_space;
 pub(super) mod disk_stall;
 pub(super) mod disk_timing;
+mod diverged_tails;
 pub(super) mod failing_logs;
 pub(super) mod lane;
 pub(super) mod log_reporting;

@@ -223,6 +223,7 @@ impl Broker {
         self.logs.damaged.forget(log);
         self.logs.reports.forget(log);
         self.logs.truncations.forget(log);
+        self.logs.marks.remove(&log);
         self.logs.failing.leadership_ended(log);
         self.logs.compactions.forget(log);
         self.shares.log_changed(log);

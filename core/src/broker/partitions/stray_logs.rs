@@ -27,6 +27,14 @@ impl Logs {
             return;
         }
         let when = known_at.map_or("at an unknown time".into(), |(at, _)| format!("at metadata offset {at}"));
+        self.truncations.diverged(
+            log,
+            format!(
+                "the cluster's metadata lacks a topic of which this broker had records. They are kept in the directory \
+                 *-{}-{}.*.aside, whose name begins with the topic's",
+                log.partition, log.topic
+            ),
+        );
         turn.warn(format!(
             "the metadata on this broker ends at offset {metadata_end} and does not contain the log {}-{}, which \
              was created {when}: probably an older copy of the metadata was restored. The log is not deleted, but \

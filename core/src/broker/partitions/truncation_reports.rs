@@ -1,5 +1,5 @@
-//! Reports of the records that recovery has truncated: a line in the log, and a finding of the health check unless
-//! another replica had them.
+//! Reports of truncated records that may have been acknowledged: a line in the log, and a finding of the health check
+//! unless another replica had them.
 
 use std::collections::BTreeMap;
 
@@ -22,6 +22,10 @@ pub(crate) struct Truncations {
     open: BTreeMap<LogId, Loss>,
     /// The descriptions of the losses in logs that have led afterwards.
     lost: BTreeMap<LogId, String>,
+    /// The description of the records that were last taken out of each log because the cluster lacked them.
+    diverged: BTreeMap<LogId, String>,
+    /// The descriptions of the logs that are offline instead, because these records are known to be committed.
+    ahead: BTreeMap<LogId, String>,
     /// The file that keeps a damaged append journal.
     journal: Option<String>,
     /// The bytes that were truncated at the end of the metadata log.
@@ -38,7 +42,14 @@ struct Loss {
 
 impl Truncations {
     pub(crate) fn new(damaged_journal: Option<String>) -> Truncations {
-        Truncations { open: BTreeMap::new(), lost: BTreeMap::new(), journal: damaged_journal, metadata: None }
+        Truncations {
+            open: BTreeMap::new(),
+            lost: BTreeMap::new(),
+            diverged: BTreeMap::new(),
+            ahead: BTreeMap::new(),
+            journal: damaged_journal,
+            metadata: None,
+        }
     }
 
     /// Logs what recovery has truncated from a log, or what the log lacks below its stored high watermark. Returns
@@ -128,10 +139,37 @@ impl Truncations {
         }
     }
 
+    /// Notes that this broker has given up records which may have been acknowledged, and which the cluster lacks.
+    pub(super) fn diverged(&mut self, log: LogId, description: String) {
+        self.diverged.insert(log, description);
+    }
+
+    /// Returns the descriptions of these truncations.
+    pub(crate) fn diverged_tails(&self) -> Vec<String> {
+        self.diverged.values().take(SHOWN).cloned().collect()
+    }
+
+    /// Notes that a log has committed records which its leader lacks.
+    pub(crate) fn ahead(&mut self, log: LogId, description: String) {
+        self.ahead.insert(log, description);
+    }
+
+    /// Returns whether that is so.
+    pub(super) fn is_ahead(&self, log: LogId) -> bool {
+        self.ahead.contains_key(&log)
+    }
+
+    /// Returns the descriptions of these logs.
+    pub(crate) fn logs_ahead(&self) -> Vec<String> {
+        self.ahead.values().take(SHOWN).cloned().collect()
+    }
+
     /// Forgets a removed log.
     pub(crate) fn forget(&mut self, log: LogId) {
         self.open.remove(&log);
         self.lost.remove(&log);
+        self.diverged.remove(&log);
+        self.ahead.remove(&log);
     }
 
     /// Returns the descriptions of the losses that no other replica has made up for. `logs` are those of this broker.
@@ -145,14 +183,19 @@ impl Truncations {
 
 /// Describes which offsets were truncated, and where their bytes are.
 fn truncated(tail: &TruncatedTail) -> String {
-    let offsets = match tail.to.0 - tail.from.0 {
-        ..=0 => format!("everything from offset {} on was", tail.from),
-        1 => format!("offset {} was", tail.from),
-        _ => format!("offsets {} to {} were", tail.from, tail.to.0 - 1),
-    };
+    let offsets = offsets_were(tail.from, tail.to);
 
     match &tail.file {
         Some(file) => format!("{offsets} truncated, and the bytes are kept in {file}"),
         None => format!("{offsets} truncated, and the disk had no room to keep the bytes"),
+    }
+}
+
+/// Names a range of offsets as the subject of a sentence, with its verb.
+pub(super) fn offsets_were(from: Offset, to: Offset) -> String {
+    match to.0 - from.0 {
+        ..=0 => format!("everything from offset {from} on was"),
+        1 => format!("offset {from} was"),
+        _ => format!("offsets {from} to {} were", to.0 - 1),
     }
 }

@@ -122,7 +122,10 @@ impl Broker {
     fn follow_step(&mut self, turn: &mut Turn, log: LogId, step: FollowerStep) {
         match step {
             FollowerStep::Take(batches) => self.logs.take_batches(&self.cluster, turn, log, &batches),
-            FollowerStep::Cut(to) => self.logs.cut_follower(turn, log, to),
+            FollowerStep::Cut(to) => {
+                self.logs.keep_diverged_tail(&self.cluster, turn, log, to);
+                self.logs.cut_follower(turn, log, to);
+            }
             FollowerStep::Restart(at) => {
                 self.logs.restart_follower(turn, log, at, "its leader has deleted the older records");
                 self.logs.begin_as_compacted(&self.cluster, turn, log);
@@ -144,17 +147,26 @@ impl Broker {
                 self.logs.restart_follower(turn, log, anew, why);
                 self.logs.begin_as_compacted(&self.cluster, turn, log);
             }
-            FollowerStep::Lost { to, high, .. } => {
-                let why = format!(
-                    "its leader has records only up to offset {to}, but this broker knows that they were committed up to \
-                     offset {high}. Look for a broker that was started on an old copy of its disk. This log was not truncated"
-                );
-                self.partition_lost(turn, log, why, Note::LeaderLacksCommitted);
-            }
+            FollowerStep::Lost { to, high, .. } => self.leader_lacks_committed(turn, log, to, high),
             FollowerStep::Wait(ReplicaRefusal::Offline) => self.read_old_records(turn, log),
             // The leader answers again once that changes.
             FollowerStep::Wait(_) => {}
         }
+    }
+
+    /// Handles a leader whose log agrees with this one only below `to`, although it is committed below `high`.
+    fn leader_lacks_committed(&mut self, turn: &mut Turn, log: LogId, to: Offset, high: Offset) {
+        let Some(partition) = self.logs.partitions.get(&log) else { return };
+        let why = format!(
+            "its leader has records only up to offset {to}, but this broker knows that they were committed up to \
+             offset {high}. The other disks have lost records, or a broker was started on an old copy of its disk. This \
+             log was not truncated, and may be the only copy. Stop this broker, move the partition's directory out of \
+             the data directory, and start it again: it then copies the leader's log. Kafka's kafka-dump-log reads the \
+             records from the moved .log files"
+        );
+
+        self.logs.truncations.ahead(log, format!("{}-{} is offline: {why}", partition.topic, log.partition));
+        self.partition_lost(turn, log, why, Note::LeaderLacksCommitted);
     }
 
     /// Takes a replica offline that would lose committed records, so that a person can look at it.

@@ -91,12 +91,23 @@ fn two_logs_suffice_unless_both_are_truncated() {
 }
 
 #[test]
-fn out_of_sync_replica_confirms_only_the_same_log() {
+fn out_of_sync_replica_confirms_nothing() {
     let with = |end| verdict(&[1], &[(1, plain(Crashed, 5)), (2, plain(Intact, end))]);
 
     assert_eq!(with(4), Verdict::Doubtful(BrokerId(1), ids(&[3])));
-    assert_eq!(with(5), Verdict::Likely(BrokerId(1), ids(&[3])));
+    assert_eq!(with(5), Verdict::Doubtful(BrokerId(1), ids(&[3])));
     assert_eq!(with(6), Verdict::Doubtful(BrokerId(2), ids(&[3])));
+}
+
+#[test]
+fn high_watermark_of_one_log_shows_the_loss_in_another() {
+    let with = |high| {
+        let shortened = LogReport { high: Offset(high), ..plain(Truncated, 5) };
+        verdict(&[1, 2, 3], &[(1, plain(Crashed, 7)), (2, shortened)])
+    };
+
+    assert_eq!(with(7), Verdict::Likely(BrokerId(1), ids(&[3])));
+    assert_eq!(with(8), Verdict::Doubtful(BrokerId(1), ids(&[3])));
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_core::wire::messages::metadata::MetadataResponse;
 
-use super::{Finding, bad, partitions};
+use super::{Finding, bad, note, partitions};
 use crate::cli::cluster_view::ClusterView;
 use crate::cli::reports::Settings;
 use crate::cli::table::{list, named};
@@ -18,6 +18,7 @@ pub(super) fn of_settings(view: &ClusterView) -> Vec<Finding> {
     findings.extend(view.settings.iter().filter_map(|(id, settings)| of_stall(*id, settings)));
     findings.extend(view.settings.iter().filter_map(|(id, settings)| of_failures(*id, settings)));
     findings.extend(view.settings.iter().flat_map(|(id, settings)| of_losses(*id, settings)));
+    findings.extend(view.settings.iter().flat_map(|(id, settings)| of_diverged(*id, settings)));
     findings
 }
 
@@ -118,6 +119,27 @@ fn of_losses(id: i32, settings: &Settings) -> impl Iterator<Item = Finding> {
 
         bad("records_lost", vec![id], text)
     })
+}
+
+/// Returns the findings about records that a broker has and the cluster lacks. Unless they are known to be committed,
+/// that is no problem: any crash under load can leave records that were never acknowledged.
+fn of_diverged(id: i32, settings: &Settings) -> impl Iterator<Item = Finding> {
+    let committed = settings.ahead.iter().map(move |log| {
+        bad(
+            "leader_lacks_records",
+            vec![id],
+            format!("the cluster has lost acknowledged records. On broker {id}, {log}"),
+        )
+    });
+    let unknown = settings.diverged.iter().map(move |records| {
+        note(
+            "records_diverged",
+            vec![id],
+            format!("on broker {id}, {records}. Its next start clears this note"),
+        )
+    });
+
+    committed.chain(unknown)
 }
 
 /// Finds logs with unreadable records, by broker.

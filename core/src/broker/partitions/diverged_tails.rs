@@ -1,0 +1,89 @@
+//! Records that a follower has and its leader lacks, although they may have been acknowledged.
+//!
+//! A diverging tail was never committed, unless the other disks have lost it without a trace and elected a leader while
+//! this broker was away. Only a restart can bring such a loss to light. So the tail is kept in a file and reported if the
+//! leader has restarted since it was written.
+
+use crate::broker::cluster::Cluster;
+use crate::broker::logs::Logs;
+use crate::broker::partitions::truncation_reports::offsets_were;
+use crate::broker::turn::Turn;
+use crate::cluster::facts::Fact;
+use crate::ids::{LogId, Offset};
+use crate::storage::names;
+use crate::storage::ops::{StoreOp, TailKind};
+
+impl Logs {
+    /// Keeps the records that a truncation to `from` will remove, if they may have been acknowledged. Returns whether it
+    /// did.
+    pub(crate) fn keep_diverged_tail(
+        &mut self,
+        cluster: &Cluster,
+        turn: &mut Turn,
+        log: LogId,
+        from: Offset,
+    ) -> bool {
+        let Some(partition) = self.partitions.get(&log) else { return false };
+        let to = partition.log.end();
+
+        let may_be_acknowledged = if log == LogId::METADATA {
+            cluster.has_restarted_voter() && cluster.controller.facts_beyond(from).any(is_made_by_user)
+        } else {
+            partition.copy.is_none() && cluster.has_restarted_leader(log, partition.appended_at)
+        };
+        if !may_be_acknowledged || from >= to {
+            return false;
+        }
+
+        let file = names::tail(&names::log_dir(log, &partition.topic), from, to, TailKind::Diverged);
+        let description = format!(
+            "{}-{} had records that its leader lacks: {} truncated, and the bytes are kept in {file} if the disk has \
+             room. They were never acknowledged with acks=all, unless the disks of other brokers have lost synced data",
+            partition.topic,
+            log.partition,
+            offsets_were(from, to)
+        );
+        turn.warn(description.clone());
+
+        self.truncations.diverged(log, description);
+        self.lane.store(turn, StoreOp::KeepTail { log, from, to });
+
+        true
+    }
+}
+
+impl Cluster {
+    /// Returns whether the leader of a partition has registered at or after an offset of the metadata log.
+    fn has_restarted_leader(&self, log: LogId, since: Offset) -> bool {
+        let image = self.image();
+        let leader = image.partition(log).and_then(|state| image.brokers().get(&state.leader?));
+
+        leader.is_some_and(|registration| registration.at >= since)
+    }
+
+    /// Returns whether another voter has greeted from a run that this broker's metadata does not have yet.
+    fn has_restarted_voter(&self) -> bool {
+        let image = self.controller.draft();
+
+        image.voters().keys().any(|voter| {
+            let registered = image.brokers().get(voter).map(|known| known.incarnation);
+            registered
+                .zip(self.greeted_run(*voter))
+                .is_some_and(|(registered, greeted)| registered != greeted)
+        })
+    }
+}
+
+/// Returns whether a fact holds something that a user has set up. The controller decides the others again by itself, and
+/// stopping all brokers often leaves some of them uncommitted.
+fn is_made_by_user(fact: &Fact) -> bool {
+    matches!(
+        fact,
+        Fact::TopicCreated { .. }
+            | Fact::PartitionsAdded { .. }
+            | Fact::TopicDeleted { .. }
+            | Fact::ConfigSet { .. }
+            | Fact::GroupConfigured { .. }
+            | Fact::Security(_)
+    )
+}

@@ -1,0 +1,126 @@
+//! Every broker crashes, two disks forget acknowledged records, and the intact broker returns late.
+
+use std::fs;
+use std::path::Path;
+
+use quipu_tests::fleet::{Fleet, PATIENCE};
+use quipu_tests::kafka::{Admin, until};
+
+use crate::damaged_tail::{
+    TOPIC, assert_names_the_lost_records, first_segment, in_one_line, position_of, write_one_by_one,
+};
+use crate::{THREE, has, three, write, writes_nothing};
+
+const HIGH_WATERMARKS: &str = "replication-offset-checkpoint";
+
+#[test]
+fn late_broker_keeps_the_records_that_two_disks_have_lost() {
+    let (mut fleet, voters) = crashed_with_two_short_logs("quipu.voter.crash.wait.ms=0");
+    let flags = ["--voters", voters.as_str()];
+    THREE.iter().for_each(|id| forget_high_watermarks(&fleet.home(*id)));
+
+    [1, 2].iter().for_each(|id| fleet.start(*id, &flags));
+    write(&fleet.bootstrap(&[1, 2]), TOPIC, 1..2);
+    fleet.start(3, &flags);
+    fleet.in_sync(&THREE);
+
+    let kept = "00000000000000000001-00000000000000000005.diverged";
+    let bytes = fs::read(first_segment(&fleet.home(3)).with_file_name(kept)).expect("the records are kept");
+    assert!(position_of(&bytes, "record 4").is_some());
+
+    for told in [fleet.quipu(&THREE, &["cluster", "health"]).text, fleet.log(3)] {
+        assert_names_the_lost_records(&told, kept);
+    }
+}
+
+#[test]
+fn health_names_committed_records_that_the_leader_lacks() {
+    let (mut fleet, voters) = crashed_with_two_short_logs("quipu.voter.crash.wait.ms=0");
+    let flags = ["--voters", voters.as_str()];
+    [1, 2].iter().for_each(|id| forget_high_watermarks(&fleet.home(*id)));
+
+    [1, 2].iter().for_each(|id| fleet.start(*id, &flags));
+    write(&fleet.bootstrap(&[1, 2]), TOPIC, 1..2);
+    fleet.start(3, &flags);
+    health_says(&fleet, &THREE, "the cluster has lost acknowledged records. On broker 3, orders-0");
+
+    fleet.stop(3);
+    let segment = first_segment(&fleet.home(3));
+    let saved = fleet.home(3).with_file_name("saved");
+    fs::rename(segment.parent().expect("the log"), saved).expect("the directory can be moved");
+    fleet.start(3, &flags);
+    fleet.healthy(&THREE);
+}
+
+#[test]
+fn stored_high_watermark_shows_the_loss_after_further_restarts() {
+    let (mut fleet, voters) = crashed_with_two_short_logs("quipu.voter.crash.wait.ms=0");
+    let flags = ["--voters", voters.as_str()];
+    forget_high_watermarks(&fleet.home(1));
+
+    [1, 2].iter().for_each(|id| fleet.start(*id, &flags));
+    writes_nothing(&fleet.bootstrap(&[1, 2]), TOPIC);
+    fleet.stop(2);
+    fleet.start(2, &flags);
+    writes_nothing(&fleet.bootstrap(&[1, 2]), TOPIC);
+
+    fleet.start(3, &flags);
+    fleet.in_sync(&THREE);
+    has(&fleet.bootstrap(&THREE), TOPIC, 0..5);
+}
+
+#[test]
+fn crashed_voters_say_whom_they_wait_for() {
+    let (mut fleet, voters) = crashed_with_two_short_logs("quipu.voter.crash.wait.ms=2147483647");
+    let flags = ["--voters", voters.as_str()];
+
+    [1, 2].iter().for_each(|id| fleet.start(*id, &flags));
+    health_says(&fleet, &[1, 2], "these voters: 3. Start them");
+
+    fleet.start(3, &flags);
+    fleet.in_sync(&THREE);
+    has(&fleet.bootstrap(&THREE), TOPIC, 0..5);
+}
+
+/// Returns three killed brokers and their voters. All have stored that five records are committed, but the logs of
+/// brokers 1 and 2 have only the first one.
+fn crashed_with_two_short_logs(config: &str) -> (Fleet, String) {
+    let (mut fleet, voters) = three(&["broker.session.timeout.ms=3000", config]);
+    let all = fleet.bootstrap(&THREE);
+    Admin::new(&all).create_placed(TOPIC, &[&THREE], &[]).expect("a new topic is created");
+    fleet.in_sync(&THREE);
+    write_one_by_one(&all, 5);
+
+    // The file ends with the high watermark of the only partition, which is encoded as twice its value.
+    let stored = |id: &i32| fs::read(fleet.home(*id).join(HIGH_WATERMARKS)).unwrap_or_default();
+    let has_stored = |id: &i32| stored(id).ends_with(&[10]);
+    until("the high watermarks are stored", PATIENCE, || THREE.iter().all(has_stored));
+
+    THREE.iter().for_each(|id| fleet.process(*id).pause());
+    THREE.iter().for_each(|id| fleet.process(*id).kill());
+    [1, 2].iter().for_each(|id| forget_all_but_the_first_record(&fleet.home(*id)));
+
+    (fleet, voters)
+}
+
+fn health_says(fleet: &Fleet, ids: &[i32], text: &str) {
+    until(&format!("health says: {text}"), PATIENCE, || {
+        let told = fleet.quipu(ids, &["cluster", "health"]);
+        told.code != 0 && in_one_line(&told.text).contains(text)
+    });
+}
+
+/// Removes the high watermarks, as a power loss may.
+fn forget_high_watermarks(home: &Path) {
+    fs::remove_file(home.join(HIGH_WATERMARKS)).expect("the file can be removed");
+}
+
+/// Shortens the log to its first batch, so that it looks as if nothing else was ever written.
+fn forget_all_but_the_first_record(home: &Path) {
+    let segment = first_segment(home);
+    let bytes = fs::read(&segment).expect("the first segment");
+
+    // A batch begins with its base offset, and the length of what follows that length.
+    let length = u32::from_be_bytes(bytes[8..12].try_into().expect("four bytes"));
+    fs::write(&segment, &bytes[..12 + length as usize]).expect("the segment can be written");
+}
