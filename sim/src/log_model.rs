@@ -2,7 +2,7 @@
 //! offset up to which it has reported them as committed.
 
 use std::cell::OnceCell;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use quipu_core::broker::door::{Effect, Note};
@@ -20,6 +20,8 @@ const JOURNAL: [&str; 2] = ["append-journal-1", "append-journal-2"];
 pub struct BrokerModel {
     /// The logs, by id.
     pub logs: BTreeMap<LogId, LogModel>,
+    /// The logs whose files were ever damaged, where the damage was confined to one log.
+    pub damaged: BTreeSet<LogId>,
     /// The checkpoints in progress, each with the offsets that it guarantees once it is done.
     checkpoints: VecDeque<(Mark, BTreeMap<LogId, i64>)>,
     /// The outdated logs, while `logs` has their copies. A crash brings them back.
@@ -248,6 +250,7 @@ impl BrokerModel {
         let mut logs = BTreeMap::new();
         for log in &found.logs {
             // A damaged disk may hold less than before.
+            let damaged = damaged || self.damaged.contains(&log.log);
             let before = self.logs.get(&log.log).filter(|_| !damaged);
             let mut model = LogModel {
                 // A start makes everything it finds durable. On a single broker that is as good as committed.

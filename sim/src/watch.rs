@@ -1,11 +1,12 @@
 //! Checks the state claims after every step of every broker, and keeps the models that they compare brokers with.
 
+mod losses;
+
 use std::collections::BTreeMap;
 
 use quipu_client::TopicPartition;
 use quipu_core::broker::Broker;
 use quipu_core::broker::door::{Effect, Input, Note};
-use quipu_core::cluster::topic_names::CLUSTER_METADATA;
 use quipu_core::ids::LogId;
 use quipu_core::log::Log;
 use quipu_core::storage::ops::{Recovered, StoreOp};
@@ -38,13 +39,18 @@ pub struct Scene<'a> {
     pub now: Now,
     /// The number of steps it has taken.
     pub turn: u64,
-    /// Whether its disk was damaged. The disk may then hold, and the broker may refuse, any excused data.
+    /// Whether any file on its disk may be damaged. The disk may then hold, and the broker may refuse, any excused data.
     pub damaged: bool,
     /// The batches that the current effect appends, parsed once for all claims. Invalid batches are left out.
     pub written: &'a [Written],
 }
 
 impl Scene<'_> {
+    /// Returns whether the files of a log on this broker, whose model this is, may ever have been damaged.
+    pub fn is_damaged(&self, model: &BrokerModel, log: LogId) -> bool {
+        self.damaged || model.damaged.contains(&log)
+    }
+
     /// Returns the broker's logs, each with the name of its topic and whether it is offline. If there are thousands,
     /// which a flooding client may create, it returns them after some steps only. Otherwise the checks would take
     /// longer than the run.
@@ -88,6 +94,8 @@ pub struct Watch {
     /// Whether each broker's disk was damaged. The broker may then refuse stored records, but never return wrong
     /// ones.
     pub damaged: Vec<bool>,
+    /// Whether the damage of each disk may go beyond the logs in [`BrokerModel::damaged`].
+    pub damaged_anywhere: Vec<bool>,
     /// The first claim that broke.
     pub broken: Option<Broken>,
     /// The number of steps checked.
@@ -118,6 +126,7 @@ impl Watch {
             claims: claims::state_claims(servers, silent_ms),
             broker_coverage: BrokerCoverage::new(servers),
             damaged: vec![false; servers],
+            damaged_anywhere: vec![false; servers],
             broken: None,
             steps: 0,
             removed: Vec::new(),
@@ -142,96 +151,6 @@ impl Watch {
         self.broker_coverage.struck(fault);
     }
 
-    /// Records that the data on a broker's disk was damaged.
-    pub fn damage(&mut self, server: usize) {
-        self.damaged[server] = true;
-        self.metadata.damaged(server, false);
-        for claim in &mut self.claims {
-            claim.damaged(server);
-            claim.forgets(server);
-        }
-    }
-
-    /// Records that the damage has struck a broker's log of this partition.
-    pub fn damage_log(&mut self, server: usize, log: LogId) {
-        self.partitions.replicas.damaged(log, server);
-    }
-
-    /// Tells the claims that a partition, or the metadata, was left without an intact replica.
-    pub fn impair(&mut self, topic: &str, log: LogId) {
-        for claim in &mut self.claims {
-            claim.lost(log);
-            claim.impaired(topic);
-        }
-    }
-
-    /// Records that an operator requests an unclean election. Committed records of that partition may be lost.
-    pub fn let_go(&mut self, log: LogId) {
-        self.partitions.let_go(log);
-        self.claims.iter_mut().for_each(|claim| claim.let_go(log));
-        for model in self.models.iter_mut().filter_map(|model| model.logs.get_mut(&log)) {
-            model.committed = model.start;
-        }
-    }
-
-    /// Returns whether committed records of a partition may be lost.
-    pub fn is_let_go(&self, log: LogId) -> bool {
-        self.partitions.is_lost(log)
-    }
-
-    /// Returns the partitions that were lost with disks.
-    #[deprecated(note = "use `impaired`, which also has the partitions without an intact replica")]
-    pub fn lost_with_disks(&self) -> Vec<LogId> {
-        self.partitions.lost_with_disks().collect()
-    }
-
-    /// Returns the impaired partitions of a cluster. Each has its topic, and the first offset that may be lost, if any may.
-    pub fn impaired(&self) -> impl Iterator<Item = (TopicPartition, Option<i64>)> + '_ {
-        self.impaired.iter().map(|(log, topic)| {
-            (TopicPartition::new(topic.as_str(), log.partition), self.partitions.replicas.exposed_from(*log))
-        })
-    }
-
-    /// Tells the claims of the partitions that have become impaired, as soon as a broker knows their topics.
-    fn note_losses(&mut self, scene: &Scene<'_>) {
-        if self.metadata.torn && !std::mem::replace(&mut self.partitions.forgot, true) {
-            self.impair(CLUSTER_METADATA, LogId::METADATA);
-        }
-
-        let new: Vec<LogId> =
-            self.partitions.impaired().filter(|log| !self.impaired.contains_key(log)).collect();
-        for log in new {
-            self.claims.iter_mut().for_each(|claim| claim.lost(log));
-
-            if let Some(topic) = scene.broker.image().topic_by_id(log.topic) {
-                self.impaired.insert(log, topic.name.clone());
-                self.impair(&topic.name, log);
-            }
-        }
-    }
-
-    /// Records that a broker's disk was emptied. In a cluster, the broker comes back as a new one.
-    pub fn wiped(&mut self, server: usize) {
-        self.damaged[server] = true;
-        self.metadata.damaged(server, true);
-        self.partitions.emptied(server);
-        self.claims.iter_mut().for_each(|c| c.damaged(server));
-    }
-
-    /// Records that a broker's disk is replaced with an older copy, and that other brokers know it. The broker comes
-    /// back as a new one that has some of the records. Only records that it alone had received since the copy may be
-    /// lost.
-    pub fn aged(&mut self, server: usize) {
-        self.damaged[server] = true;
-        self.metadata.damaged(server, false);
-        self.partitions.emptied(server);
-        for claim in &mut self.claims {
-            claim.damaged(server);
-            claim.is_older(server);
-            self.partitions.impaired().for_each(|log| claim.lost(log));
-        }
-    }
-
     /// Checks the claims before a broker's process opens its log directory.
     pub fn starting(&mut self, server: usize, disk: &SimDisk) {
         let verdicts = self.claims.iter_mut().map(|c| (c.id(), c.says(), c.starting(server, disk))).collect();
@@ -240,7 +159,7 @@ impl Watch {
 
     /// Checks the claims after a broker's process has opened its log directory.
     pub fn started(&mut self, server: usize, disk: &SimDisk, found: &Recovered) {
-        let damaged = self.damaged[server];
+        let damaged = self.damaged_anywhere[server];
         let before = &self.models[server];
         let verdicts: Vec<_> = self
             .claims

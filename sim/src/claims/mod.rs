@@ -45,8 +45,10 @@ pub trait Claim {
     fn starting(&mut self, _server: usize, _disk: &SimDisk) -> Verdict {
         Ok(())
     }
-    /// Called when data on a broker's disk was damaged.
+    /// Called when any data on a broker's disk may be damaged.
     fn damaged(&mut self, _server: usize) {}
+    /// Called when only the files of one partition were damaged. [`BrokerModel::damaged`] names it.
+    fn log_damaged(&mut self, _server: usize) {}
     /// Called when a broker's disk has lost, or may have lost, data that it had acknowledged, and is not empty. The
     /// broker does not know of the loss.
     fn forgets(&mut self, _server: usize) {}
@@ -60,7 +62,7 @@ pub trait Claim {
     /// Called when a committed record of a topic, or of the metadata, is left without an intact replica.
     fn impaired(&mut self, _topic: &str) {}
     /// Called when a process has opened its log directory. `before` is the model as it was until then. `damaged` is
-    /// true if the plan has damaged this disk: the broker may then refuse data that was on it.
+    /// true if any file on this disk may be damaged: the broker may then refuse data that was on it.
     fn started(
         &mut self,
         _server: usize,

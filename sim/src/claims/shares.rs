@@ -84,7 +84,7 @@ fn of_state(world: &World) -> Vec<Row> {
         (&["S25"], has_user(world, |does| matches!(does, Deeds::Visit(_)))),
         (&["S26"], has_user(world, |does| matches!(does, Deeds::Beat(_)))),
         (&["S27"], has_user(world, |does| matches!(does, Deeds::Share(_))) && !history.has_losses()),
-        (&["S28"], world.has_compacted() && world.watch.damaged.contains(&false) && !history.has_losses()),
+        (&["S28"], world.has_compacted_undamaged() && !history.has_losses()),
         (&["S29"], world.has_compacted()),
         (&["P3"], restarts),
         (&["P5"], has_struck(&["failed sync", "failed write"])),

@@ -14,6 +14,11 @@ impl World {
         self.servers.iter().any(|server| server.compacted_at > 0)
     }
 
+    /// Returns whether a broker whose disk was never damaged has compacted a log.
+    pub(crate) fn has_compacted_undamaged(&self) -> bool {
+        self.servers.iter().any(|server| server.compacted_at > 0 && !self.watch.damaged[server.id])
+    }
+
     /// Records the partitions of the compacted topic in which deleted keys must stay deleted, and how long they keep
     /// their tombstones. The final reader is done.
     pub(super) fn judge_deletions(&mut self) {

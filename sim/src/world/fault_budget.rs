@@ -181,7 +181,10 @@ impl World {
 
     /// Records that a byte of a file is wrong, or will be after a power loss.
     fn damage_file(&mut self, server: usize, path: &str, at: u64) {
-        self.watch.damage(server);
+        match path.split_once('/').and_then(|(dir, _)| log_of(dir)) {
+            Some(log) if log != LogId::METADATA => self.watch.damage_within(server, log),
+            _ => self.watch.damage(server),
+        }
         if REBUILT.iter().any(|ending| path.ends_with(ending)) {
             return;
         }

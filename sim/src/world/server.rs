@@ -307,7 +307,7 @@ impl Server {
                 disk: &self.disk,
                 now,
                 turn: self.turn,
-                damaged: around.watch.damaged[self.id],
+                damaged: around.watch.damaged_anywhere[self.id],
                 written: &[],
             };
             around.watch.stepped(&scene, &effects[told..]);

@@ -9,15 +9,25 @@ use crate::claims::Verdict;
 use crate::history::{Fate, History, Transaction};
 
 /// H2: all records of a committed transaction are visible, and none of any other. If the outcome is unknown, all are
-/// visible or none.
+/// visible or none. An impaired partition excuses only its own records.
 pub fn are_atomic(history: &History) -> Verdict {
-    let Some(visible) = visible(history) else { return Ok(()) };
+    if history.is_topic_impaired(TRANSACTION_STATE) {
+        return Ok(());
+    }
+
+    let visible = visible(history);
+    let passed = is_excused(history).then(|| passed(history, &visible));
+    let is_due = |number: &&u64| passed.as_ref().is_none_or(|passed| passed.contains(number));
+
     for (nth, transaction) in history.transactions.iter().enumerate() {
         let Transaction { id, records, fate, commits_at, .. } = transaction;
-        let seen = records.iter().filter(|number| visible.contains(number)).count();
+        let intact = || records.iter().filter(|number| is_intact(history, **number));
+        let seen = intact().filter(|number| visible.contains(number)).count();
+        let is_whole = intact().filter(is_due).all(|number| visible.contains(number));
+
         let right = match fate {
-            Fate::Done(_) => seen == records.len(),
-            Fate::Open | Fate::Unknown if commits_at.is_some() => seen == 0 || seen == records.len(),
+            Fate::Done(_) => is_whole,
+            Fate::Open | Fate::Unknown if commits_at.is_some() => seen == 0 || is_whole,
             _ => seen == 0,
         };
         if !right {
@@ -39,14 +49,13 @@ pub fn only_committed_is_read(history: &History) -> Verdict {
     for transaction in &history.transactions {
         commits_at.extend(transaction.records.iter().map(|number| (*number, transaction.commits_at)));
     }
-    let is_excused = is_excused(history);
     let mut read = BTreeSet::new();
     for one in &history.committed_reads {
         let Some(commits_at) = commits_at.get(&one.number) else { continue };
         if commits_at.is_none_or(|at| at > one.at) {
             return Err(format!("record {} was read at {} µs, before its commit", one.number, one.at));
         }
-        if !read.insert((one.by, one.number)) && !is_excused {
+        if !read.insert((one.by, one.number)) && is_intact(history, one.number) {
             return Err(format!("user {} has read record {} twice", one.by, one.number));
         }
     }
@@ -56,10 +65,11 @@ pub fn only_committed_is_read(history: &History) -> Verdict {
 /// H6: the committed transactions of a transactional id process all inputs once, in order. Every transaction begins where
 /// a committed one has ended.
 pub fn inputs_are_processed_once(history: &History) -> Verdict {
-    let Some(visible) = visible(history) else { return Ok(()) };
-    if !keeps_offsets(history) {
+    if is_excused(history) || !keeps_offsets(history) {
         return Ok(());
     }
+
+    let visible = visible(history);
     let mut ends: BTreeMap<&str, BTreeSet<i64>> = BTreeMap::new();
     for transaction in history.transactions.iter().filter(|t| visible.contains(&t.records[0])) {
         let (first, end) = transaction.inputs;
@@ -79,10 +89,22 @@ pub fn inputs_are_processed_once(history: &History) -> Verdict {
     Ok(())
 }
 
-/// Returns the records that a consumer with `read_committed` has read, or `None` if a disk may have lost some.
-fn visible(history: &History) -> Option<BTreeSet<u64>> {
-    let reads = || history.committed_reads.iter().map(|read| read.number).collect();
-    (!is_excused(history)).then(reads)
+/// Returns the records that a consumer with `read_committed` has read.
+fn visible(history: &History) -> BTreeSet<u64> {
+    history.committed_reads.iter().map(|read| read.number).collect()
+}
+
+/// Returns the records up to the last visible one of each partition. A transaction that waits for an impaired partition
+/// may keep consumers from reading further, in all of its partitions.
+fn passed(history: &History, visible: &BTreeSet<u64>) -> BTreeSet<u64> {
+    let newest_first =
+        history.logs.values().map(|log| log.records.iter().rev().map(|(_, number, _)| *number));
+
+    newest_first.flat_map(|numbers| numbers.skip_while(|number| !visible.contains(number))).collect()
+}
+
+fn is_intact(history: &History, number: u64) -> bool {
+    history.sends.get(number as usize).is_none_or(|sent| !history.is_impaired(&sent.partition))
 }
 
 /// Returns whether records, offsets or the state of transactions were left without an intact replica.
@@ -101,8 +123,11 @@ pub fn keeps_offsets(history: &History) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use quipu_client::TopicPartition;
+
     use super::*;
-    use crate::history::CommittedRead;
+    use crate::claims::history::tests::{log, sent};
+    use crate::history::{CommittedRead, Sent};
 
     /// Returns a history with transactions of two records each, given by outcome and time of the commit, and with reads
     /// at time 5.
@@ -130,6 +155,29 @@ mod tests {
         assert!(are_atomic(&history(&[COMMITTED], &[])).is_err());
         assert!(are_atomic(&history(&[(Fate::Failed, None)], &[0, 1])).is_err());
         assert!(are_atomic(&history(&[(Fate::Unknown, Some(4))], &[1])).is_err());
+    }
+
+    /// Returns the same history, with the even records in an intact partition and the odd ones in an impaired one.
+    fn half_impaired(mut history: History) -> History {
+        let [intact, impaired] = [0, 1].map(|index| TopicPartition::new("t", index));
+        let sent_to = |partition: &TopicPartition| Sent { partition: partition.clone(), ..sent(Fate::Open) };
+
+        history.sends = [&intact, &impaired, &intact, &impaired].map(sent_to).into();
+        history.logs.insert(intact, log(0, &[(0, 0), (2, 2)]));
+        history.impaired.insert(impaired);
+        history
+    }
+
+    #[test]
+    fn impaired_partition_excuses_only_its_own_records() {
+        let aborted = (Fate::Failed, None);
+
+        assert!(are_atomic(&half_impaired(history(&[COMMITTED, COMMITTED], &[0]))).is_ok());
+        assert!(are_atomic(&half_impaired(history(&[COMMITTED, COMMITTED], &[2]))).is_err());
+        assert!(are_atomic(&half_impaired(history(&[aborted], &[0]))).is_err());
+
+        assert!(only_committed_is_read(&half_impaired(history(&[COMMITTED], &[1, 1]))).is_ok());
+        assert!(only_committed_is_read(&half_impaired(history(&[COMMITTED], &[0, 0]))).is_err());
     }
 
     #[test]

@@ -21,10 +21,6 @@ impl Claim for AcknowledgedIsDurable {
     }
 
     fn told(&mut self, scene: &Scene<'_>, before: &BrokerModel, effect: &Effect) -> Verdict {
-        // On a damaged disk, the records need not be as they were written.
-        if scene.damaged {
-            return Ok(());
-        }
         let Effect::Reply { response: Response::Produce(response), .. } = effect else { return Ok(()) };
         for topic in &response.responses {
             let Some(named) = scene.broker.image().topic(&topic.name) else { continue };
@@ -37,7 +33,10 @@ impl Claim for AcknowledgedIsDurable {
                 if !acked || !scene.broker.leads(id) {
                     continue;
                 }
-                let Some(log) = before.logs.get(&id) else { continue };
+                // In a damaged log, the records need not be as they were written.
+                let Some(log) = before.logs.get(&id).filter(|_| !scene.is_damaged(before, id)) else {
+                    continue;
+                };
                 // Records that retention has removed since are not lost.
                 if part.base_offset >= log.start && !log.is_durable(id, part.base_offset, scene.disk) {
                     return Err(format!(

@@ -83,7 +83,8 @@ impl Claim for CommittedRecordsStay {
             return Ok(());
         }
         let files = disk.paths();
-        let is_claimed = |id: &LogId| !self.is_excused && !self.lost.contains(id);
+        let is_claimed =
+            |id: &LogId| !self.is_excused && !self.lost.contains(id) && !before.damaged.contains(id);
         for (id, model) in before.logs.iter().filter(|(id, _)| is_claimed(id) && !before.is_copy(**id)) {
             let Some(log) = found.logs.iter().find(|l| l.log == *id) else {
                 // The log may have been removed on order, although the process was killed before it could report that.

@@ -28,7 +28,8 @@ impl Claim for IsrHasCommitted {
         let partitions = cluster.partitions;
         // A broker that became leader in this very step reports the high watermark that it learned as a follower.
         let leads = scene.broker.leads(*of) && !partitions.has_news(scene);
-        if *of == LogId::METADATA || scene.damaged || partitions.forgot || !leads {
+        let is_damaged = scene.is_damaged(&cluster.models[scene.server], *of);
+        if *of == LogId::METADATA || is_damaged || partitions.forgot || !leads {
             return Ok(());
         }
         let (Some(state), Some(log)) =

@@ -149,9 +149,11 @@ impl Claim for KeysHaveNewestValues {
         Ok(())
     }
 
-    fn stepped(&mut self, scene: &Scene<'_>, _: &BrokerModel) -> Verdict {
+    fn stepped(&mut self, scene: &Scene<'_>, model: &BrokerModel) -> Verdict {
         let ending = self.ending[scene.server].take_if(|ending| ending.is_in_place);
-        ending.filter(|_| !scene.damaged).map_or(Ok(()), |ending| self.check(scene, ending))
+        let ending = ending.filter(|ending| !scene.is_damaged(model, ending.log));
+
+        ending.map_or(Ok(()), |ending| self.check(scene, ending))
     }
 
     fn ended(&mut self, server: usize, _: bool) {

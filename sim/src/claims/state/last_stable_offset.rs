@@ -60,7 +60,9 @@ impl Claim for LastStableOffset {
         }
         for (log, topic, offline) in scene.logs() {
             let known = model.logs.get(&log.id()).filter(|known| !known.rewound && !known.has_hole);
-            let Some(known) = known.filter(|_| !offline) else { continue };
+            let Some(known) = known.filter(|_| !offline && !scene.is_damaged(model, log.id())) else {
+                continue;
+            };
             // The first offset of a transaction may have been deleted.
             if log.start().0 > 0
                 || !known.batches.iter().any(|batch| batch.is_marker || batch.is_transactional)

@@ -40,7 +40,7 @@ impl Claim for LatestOffsetIsCommitted {
 
     fn told_among(&mut self, scene: &Scene<'_>, cluster: &Cluster<'_>, effect: &Effect) -> Verdict {
         let Effect::Reply { to, response: Response::ListOffsets(told) } = effect else { return Ok(()) };
-        let Some((_, asked)) = self.asked.as_ref().filter(|(asked, _)| asked == to && !scene.damaged) else {
+        let Some((_, asked)) = self.asked.as_ref().filter(|(asked, _)| asked == to) else {
             return Ok(());
         };
         for topic in &told.topics {
@@ -49,7 +49,8 @@ impl Claim for LatestOffsetIsCommitted {
                 let id = LogId { topic: known.id, partition: part.partition_index };
                 let partition = cluster.partitions.get(id).zip(epoch_of(scene, id));
                 let is_end = asked.iter().any(|(t, p)| *t == topic.name && *p == part.partition_index);
-                if let Some((partition, epoch)) = partition.filter(|_| is_end) {
+                let is_damaged = scene.is_damaged(&cluster.models[scene.server], id);
+                if let Some((partition, epoch)) = partition.filter(|_| is_end && !is_damaged) {
                     not_below(partition, epoch, part.offset)
                         .map_err(|why| format!("{}-{}: {why}", topic.name, part.partition_index))?;
                 }

@@ -35,7 +35,7 @@ impl Claim for OffsetsAreDense {
 
     fn told(&mut self, scene: &Scene<'_>, before: &BrokerModel, effect: &Effect) -> Verdict {
         if let Effect::Store { op: StoreOp::Truncate { log, to }, .. } = effect
-            && !scene.damaged
+            && !scene.is_damaged(before, *log)
             && [*log, LogId::METADATA].iter().all(|log| !self.lost.contains(log))
             && before.logs.get(log).is_some_and(|known| known.parts_batch(to.0))
         {
@@ -52,7 +52,7 @@ impl Claim for OffsetsAreDense {
         }
         for batch in scene.written {
             // No checksum covers the leader epoch of a batch, so a damaged disk may return any.
-            let last_epoch = last.map(|l| l.epoch).filter(|_| !scene.damaged);
+            let last_epoch = last.map(|l| l.epoch).filter(|_| !scene.is_damaged(before, *log));
             let batch = match self.compacted.get(log).is_some_and(|below| batch.base <= *below) {
                 true => &without_gap(last.as_ref(), batch),
                 false => batch,

@@ -102,13 +102,13 @@ impl Claim for OneGroupMemberPerPartition {
     fn started(
         &mut self,
         server: usize,
-        _: &BrokerModel,
+        before: &BrokerModel,
         _: &SimDisk,
         _: &Recovered,
         damaged: bool,
     ) -> Verdict {
         // After damage, the broker may find less than what was durable in earlier runs.
-        if damaged {
+        if damaged || !before.damaged.is_empty() {
             self.brokers[server] = Told::default();
         }
         Ok(())

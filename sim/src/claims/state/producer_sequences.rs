@@ -45,7 +45,7 @@ impl Claim for ProducerSequences {
         let from = known.filter(|_| several).map_or(0, |g| g.batches.partition_point(|b| b.next <= g.start));
         let old = known.map(|g| &g.batches[from..]).unwrap_or_default();
         let silent_since = scene.now.wall.0 - self.silent_ms;
-        let forgotten = |b: &&Written| scene.damaged && b.max_timestamp < silent_since;
+        let forgotten = |b: &&Written| scene.is_damaged(before, *log) && b.max_timestamp < silent_since;
         // Markers, and offsets that a transaction commits, have a producer id but no sequence number.
         let has_sequence = |batch: &Written| batch.producer >= 0 && batch.sequence >= 0;
         for (nth, batch) in scene.written.iter().enumerate().filter(|(_, batch)| has_sequence(batch)) {

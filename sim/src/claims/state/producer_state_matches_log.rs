@@ -91,7 +91,7 @@ impl Claim for ProducerStateMatchesLog {
         }
         for (log, topic, offline) in scene.logs() {
             let fresh = seen.insert(log.id());
-            if offline || !(fresh || all) {
+            if offline || scene.is_damaged(model, log.id()) || !(fresh || all) {
                 continue;
             }
             let Some(known) = model.logs.get(&log.id()).filter(|known| !known.rewound) else { continue };

@@ -29,7 +29,7 @@ impl Claim for ReadsBelowHighWatermark {
             for part in topic.partitions.iter().filter(|p| p.error_code == ErrorCode::NONE) {
                 let id = quipu_core::ids::LogId { topic: named.id, partition: part.partition_index };
                 if let Some(log) = model.logs.get(&id) {
-                    committed(log, part, scene.damaged)
+                    committed(log, part, scene.is_damaged(model, id))
                         .map_err(|why| format!("{}-{}: {why}", named.name, id.partition))?;
                 }
             }

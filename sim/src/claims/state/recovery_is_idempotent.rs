@@ -42,6 +42,10 @@ impl Claim for RecoveryIsIdempotent {
         self.damaged = true;
     }
 
+    fn log_damaged(&mut self, server: usize) {
+        self.damaged(server);
+    }
+
     fn starting(&mut self, server: usize, disk: &SimDisk) -> Verdict {
         let damaged = self.damaged;
         if self.rng.below(EVERY) != 0 || disk.is_full() {

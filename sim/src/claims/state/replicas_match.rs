@@ -37,7 +37,9 @@ impl Claim for ReplicasMatch {
         match op {
             // No checksum covers the leader epoch of a batch, so a damaged disk may return any.
             StoreOp::Append { log, .. }
-                if !scene.damaged && !cluster.partitions.forgot && *log != LogId::METADATA =>
+                if !scene.is_damaged(&cluster.models[server], *log)
+                    && !cluster.partitions.forgot
+                    && *log != LogId::METADATA =>
             {
                 let known = self.first.entry(*log).or_default();
                 let below = self.compacted.get(log).copied().unwrap_or(0);

@@ -89,7 +89,7 @@ impl Claim for RetentionAndDeleteRecords {
     fn stepped(&mut self, scene: &Scene<'_>, model: &BrokerModel) -> Verdict {
         let removed_now = std::mem::take(&mut self.removed);
         // On a damaged disk, the age of a batch need not be the one that the broker remembers.
-        for (log, from, start) in removed_now.into_iter().filter(|_| !scene.damaged) {
+        for (log, from, start) in removed_now.into_iter().filter(|(log, ..)| !scene.is_damaged(model, *log)) {
             // Retention does not apply to the committed offsets of groups and to the metadata.
             let topic = scene.broker.image().topic_by_id(log.topic).filter(|t| t.name != GROUP_OFFSETS);
             let (Some(topic), Some(known)) = (topic, model.logs.get(&log)) else { continue };

@@ -194,7 +194,7 @@ impl Cluster {
             let mut effects = Vec::new();
             process.broker.step(now, input, &mut effects);
             node.turn += 1;
-            let scene = node.scene(self.watch.damaged[at]).expect("it runs");
+            let scene = node.scene(self.watch.damaged_anywhere[at]).expect("it runs");
             self.watch.stepped(&scene, &effects);
             self.told.extend(self.events.stepped(at, scene.broker, &effects));
             self.dies_of_something(&effects);
@@ -268,7 +268,7 @@ impl Cluster {
         {
             met = response_records::fill(&mut response, &process.store.reader());
         }
-        let scene = node.scene(self.watch.damaged[at]).expect("it runs");
+        let scene = node.scene(self.watch.damaged_anywhere[at]).expect("it runs");
         self.watch.sending(&scene, &response);
         match &mut self.heard {
             Some(heard) => heard.push(Heard::Answer(to, response)),

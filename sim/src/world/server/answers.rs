@@ -46,7 +46,7 @@ impl Server {
             disk: &self.disk,
             now: self.clock.at(around.queue.now()),
             turn: self.turn,
-            damaged: around.watch.damaged[self.id],
+            damaged: around.watch.damaged_anywhere[self.id],
             written: &[],
         };
         around.watch.sending(&scene, answer);

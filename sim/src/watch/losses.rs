@@ -1,0 +1,109 @@
+//! Tells the claims what damaged disks and unclean elections excuse.
+
+use quipu_client::TopicPartition;
+use quipu_core::cluster::topic_names::CLUSTER_METADATA;
+use quipu_core::ids::LogId;
+
+use super::{Scene, Watch};
+
+impl Watch {
+    /// Records that any data on a broker's disk may be damaged.
+    pub fn damage(&mut self, server: usize) {
+        self.damaged[server] = true;
+        self.damaged_anywhere[server] = true;
+        self.metadata.damaged(server, false);
+        for claim in &mut self.claims {
+            claim.damaged(server);
+            claim.forgets(server);
+        }
+    }
+
+    /// Records that a file of one log was damaged. The claims go on checking the broker's other logs and its metadata.
+    pub fn damage_within(&mut self, server: usize, log: LogId) {
+        self.damaged[server] = true;
+        self.models[server].damaged.insert(log);
+        self.claims.iter_mut().for_each(|claim| claim.log_damaged(server));
+    }
+
+    /// Records that the damage has struck a broker's log of this partition.
+    pub fn damage_log(&mut self, server: usize, log: LogId) {
+        self.partitions.replicas.damaged(log, server);
+    }
+
+    /// Tells the claims that a partition, or the metadata, was left without an intact replica.
+    pub fn impair(&mut self, topic: &str, log: LogId) {
+        for claim in &mut self.claims {
+            claim.lost(log);
+            claim.impaired(topic);
+        }
+    }
+
+    /// Records that an operator requests an unclean election. Committed records of that partition may be lost.
+    pub fn let_go(&mut self, log: LogId) {
+        self.partitions.let_go(log);
+        self.claims.iter_mut().for_each(|claim| claim.let_go(log));
+        for model in self.models.iter_mut().filter_map(|model| model.logs.get_mut(&log)) {
+            model.committed = model.start;
+        }
+    }
+
+    /// Returns whether committed records of a partition may be lost.
+    pub fn is_let_go(&self, log: LogId) -> bool {
+        self.partitions.is_lost(log)
+    }
+
+    /// Returns the partitions that were lost with disks.
+    #[deprecated(note = "use `impaired`, which also has the partitions without an intact replica")]
+    pub fn lost_with_disks(&self) -> Vec<LogId> {
+        self.partitions.lost_with_disks().collect()
+    }
+
+    /// Returns the impaired partitions of a cluster. Each has its topic, and the first offset that may be lost, if any may.
+    pub fn impaired(&self) -> impl Iterator<Item = (TopicPartition, Option<i64>)> + '_ {
+        self.impaired.iter().map(|(log, topic)| {
+            (TopicPartition::new(topic.as_str(), log.partition), self.partitions.replicas.exposed_from(*log))
+        })
+    }
+
+    /// Tells the claims of the partitions that have become impaired, as soon as a broker knows their topics.
+    pub(super) fn note_losses(&mut self, scene: &Scene<'_>) {
+        if self.metadata.torn && !std::mem::replace(&mut self.partitions.forgot, true) {
+            self.impair(CLUSTER_METADATA, LogId::METADATA);
+        }
+
+        let new: Vec<LogId> =
+            self.partitions.impaired().filter(|log| !self.impaired.contains_key(log)).collect();
+        for log in new {
+            self.claims.iter_mut().for_each(|claim| claim.lost(log));
+
+            if let Some(topic) = scene.broker.image().topic_by_id(log.topic) {
+                self.impaired.insert(log, topic.name.clone());
+                self.impair(&topic.name, log);
+            }
+        }
+    }
+
+    /// Records that a broker's disk was emptied. In a cluster, the broker comes back as a new one.
+    pub fn wiped(&mut self, server: usize) {
+        self.damaged[server] = true;
+        self.damaged_anywhere[server] = true;
+        self.metadata.damaged(server, true);
+        self.partitions.emptied(server);
+        self.claims.iter_mut().for_each(|c| c.damaged(server));
+    }
+
+    /// Records that a broker's disk is replaced with an older copy, and that other brokers know it. The broker comes
+    /// back as a new one that has some of the records. Only records that it alone had received since the copy may be
+    /// lost.
+    pub fn aged(&mut self, server: usize) {
+        self.damaged[server] = true;
+        self.damaged_anywhere[server] = true;
+        self.metadata.damaged(server, false);
+        self.partitions.emptied(server);
+        for claim in &mut self.claims {
+            claim.damaged(server);
+            claim.is_older(server);
+            self.partitions.impaired().for_each(|log| claim.lost(log));
+        }
+    }
+}
