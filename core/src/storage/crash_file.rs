@@ -13,9 +13,9 @@ const VERSION: u32 = 1;
 /// What must be assumed if the file is damaged.
 const UNKNOWN: Crash = Crash { checkpoint: None, is_journal_damaged: true, has_lost_metadata: false };
 
-/// Returns the crash that the logs have not been verified after, if there is one, and stores it durably. Of several
-/// crashes, the first recovery point counts. A full disk does not keep a broker from starting.
-pub(crate) fn note<D: Disk>(
+/// Returns the crash that the logs have not been verified after, if there is one. Of several crashes, the first recovery
+/// point counts.
+pub(crate) fn find<D: Disk>(
     disk: &D,
     point: &RecoveryPoint,
     is_journal_damaged: bool,
@@ -28,14 +28,25 @@ pub(crate) fn note<D: Disk>(
     let mut crash = stored.unwrap_or(Crash { checkpoint: metadata_end(point), ..Crash::default() });
     crash.is_journal_damaged |= is_journal_damaged;
 
-    if stored != Some(crash) {
-        match save(disk, crash) {
-            Err(error) if error.is_shortage() => {}
-            other => other?,
-        }
-    }
-
     Ok(Some(crash))
+}
+
+/// Stores a crash durably and takes it out of `unsaved`. On a full disk it stays there, to be stored later: that must not
+/// keep a broker from starting.
+pub(crate) fn keep<D: Disk>(disk: &D, unsaved: &mut Option<Crash>) -> DiskResult<()> {
+    let Some(mut crash) = *unsaved else { return Ok(()) };
+
+    let saved = load(disk).and_then(|stored| {
+        crash.has_lost_metadata |= stored.is_some_and(|stored| stored.has_lost_metadata);
+        if stored == Some(crash) { Ok(()) } else { save(disk, crash) }
+    });
+
+    match saved {
+        Ok(()) => *unsaved = None,
+        Err(error) if error.is_shortage() => {}
+        Err(error) => return Err(error),
+    }
+    Ok(())
 }
 
 /// Stores durably that the metadata log is about to be set aside.

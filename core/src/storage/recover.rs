@@ -42,7 +42,9 @@ pub(crate) fn open<D: Disk>(
     let identity = identify(&disk, &root, fresh)?;
     let (point, rescan) = load_point(&disk, options.rescan)?;
     let journal = journal_frames::replay(&disk, &root.logs, options.max_open_files)?;
-    let crash = crash_file::note(&disk, &point, journal.damaged.is_some())?;
+    let crash = crash_file::find(&disk, &point, journal.damaged.is_some())?;
+    let mut unsaved_crash = crash;
+    crash_file::keep(&disk, &mut unsaved_crash)?;
     let damaged_journal = journal.remove(&disk)?;
     for outdated in std::mem::take(&mut root.outdated) {
         outdated.recover(&disk, &point, &mut root.logs)?;
@@ -54,6 +56,7 @@ pub(crate) fn open<D: Disk>(
     let shelf = Shelf::new(disk, options.max_open_files.max(1), options.index_cache_bytes);
     let mut store = empty_store(shelf, options);
     (store.removals, store.lost_tail) = (removals, lost_tail);
+    store.unsaved_crash = unsaved_crash;
     store.first_cleaned = first_cleaned(&point);
     let (election, run) = match election::open(&store.shelf.disk)? {
         Some((mut file, kept)) => {
@@ -177,6 +180,7 @@ fn empty_store<D: Disk>(shelf: Shelf<D>, options: StoreOptions) -> Store<D> {
         reclaim: Vec::new(),
         markers: Vec::new(),
         lost_tail: false,
+        unsaved_crash: None,
         replaced: Vec::new(),
         births: 0,
         first_cleaned: 1,

@@ -14,7 +14,7 @@ use super::high_watermark_file;
 use super::identity::{self, FreshIdentity};
 use super::journal_frames::{AppendJournal, Write};
 use super::log_restart::{Beginning, Rebirth};
-use super::ops::{CleanedSegment, LogFailure, Recovered, StoreOp, Stored};
+use super::ops::{CleanedSegment, Crash, LogFailure, Recovered, StoreOp, Stored};
 use super::reader::Reader;
 use super::recover;
 use super::recovery_point::{ProducersKept, Witness};
@@ -96,6 +96,8 @@ pub struct Store<D: Disk> {
     /// Whether an earlier run may have lost records that it had reported as stored, and no orderly shutdown has
     /// followed.
     pub(crate) lost_tail: bool,
+    /// The crash before this run, while the disk has no room for `last-crash`.
+    pub(crate) unsaved_crash: Option<Crash>,
     /// The last number of a segment's state. The lane uses even numbers, and the cleaner odd ones.
     pub(crate) births: u64,
     /// The first number for files of compacted segments. The recovery point on disk names no such file.
@@ -344,7 +346,10 @@ impl<D: Disk> Store<D> {
             StoreOp::Directory { directory_id } => {
                 identity::change_directory_id(&self.shelf.disk, directory_id).map_err(Trouble::Dead)
             }
-            StoreOp::ForgetCrash => crash_file::forget(&self.shelf.disk).map_err(Trouble::from),
+            StoreOp::ForgetCrash => {
+                self.unsaved_crash = None;
+                crash_file::forget(&self.shelf.disk).map_err(Trouble::from)
+            }
             StoreOp::Tidy { logs } => self.tidy(&logs, false),
             StoreOp::Checkpoint { clean } => {
                 let kept = self.checkpoint(clean);
@@ -371,7 +376,9 @@ impl<D: Disk> Store<D> {
     fn finish(&mut self) -> Result<(), Trouble> {
         self.flush_all()?;
         self.sync_round()?;
-        self.reclaim_some()
+        self.reclaim_some()?;
+
+        Ok(crash_file::keep(&self.shelf.disk, &mut self.unsaved_crash)?)
     }
 
     pub(crate) fn stored(&mut self, done: Mark) -> Stored {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::checksummed_file;
+use super::crash_file;
 use super::file_cache::SegmentKey;
 use super::index_files::remove_indexes;
 use super::log_restart::{Rebirth, bare_point};
@@ -129,7 +130,10 @@ impl<D: Disk> Store<D> {
         for _ in 0..left.div_ceil(RECLAIMED_A_ROUND) {
             self.reclaim_some()?;
         }
-        self.save_point(clean)
+
+        // A clean recovery point would hide a crash that is not stored yet.
+        crash_file::keep(&self.shelf.disk, &mut self.unsaved_crash)?;
+        self.save_point(clean && self.unsaved_crash.is_none())
     }
 
     /// Returns whether a compacted segment is to take the place of one with appends in the journal.

@@ -143,6 +143,21 @@ fn crash_is_remembered_until_it_is_forgotten() {
 }
 
 #[test]
+fn crash_is_stored_once_a_full_disk_has_room() {
+    let disk = crashed();
+    drop(open(&disk));
+    disk.remove("last-crash").expect("that start has stored the crash");
+
+    disk.set_room(Some(disk.used()));
+    let (mut store, _) = open(&disk);
+    assert_eq!(disk.contents("last-crash"), None);
+
+    disk.set_room(None);
+    run(&mut store, vec![StoreOp::Checkpoint { clean: true }]);
+    assert!(open(&disk).1.crash.is_some());
+}
+
+#[test]
 fn orderly_stop_with_an_unwritten_log_is_no_crash() {
     let disk = SimDisk::new(1);
     let (mut store, _) = open(&disk);
