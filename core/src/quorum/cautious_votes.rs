@@ -18,6 +18,14 @@ impl Quorum {
         self.distrusted = Some(DistrustedLog::new(patience, gone));
     }
 
+    /// Notes that this node's distrusted log lacks records that were committed up to this log end. For a candidate that
+    /// lacks them too, it votes only after it has seen the log ends of all other voters, however long that takes.
+    pub fn lacks_committed(&mut self, committed: Tip) {
+        if let Some(distrusted) = &mut self.distrusted {
+            distrusted.lacks(committed);
+        }
+    }
+
     /// Notes that this node has caught up with a leader.
     pub fn trust_log(&mut self) {
         self.distrusted = None;

@@ -18,11 +18,18 @@ pub(super) struct DistrustedLog {
     patience: Option<Duration>,
     /// When another voter was last heard.
     heard: Option<Instant>,
+    /// A committed log end that the node's own log is known not to reach.
+    committed: Option<Tip>,
 }
 
 impl DistrustedLog {
     pub(super) fn new(patience: Option<Duration>, gone: BTreeSet<BrokerId>) -> DistrustedLog {
-        DistrustedLog { tips: BTreeMap::new(), gone, patience, heard: None }
+        DistrustedLog { tips: BTreeMap::new(), gone, patience, heard: None, committed: None }
+    }
+
+    /// Notes a committed log end that the node's own log does not reach.
+    pub(super) fn lacks(&mut self, committed: Tip) {
+        self.committed = Some(committed);
     }
 
     /// Notes the log end of another voter. A voter without a leader is heard at least once per `interval`.
@@ -36,26 +43,35 @@ impl DistrustedLog {
 
     /// Returns those of these voters that are still awaited, once another one has been heard.
     pub(super) fn awaited(&self, mut voters: Vec<BrokerId>) -> Vec<BrokerId> {
-        let waits = self.heard.is_some() && self.patience != Some(Duration::ZERO);
+        let is_awaited = |voter: &BrokerId| {
+            self.is_lacked_by_all() || self.patience != Some(Duration::ZERO) && !self.gone.contains(voter)
+        };
 
-        voters.retain(|voter| waits && !self.tips.contains_key(voter) && !self.gone.contains(voter));
+        voters.retain(|voter| self.heard.is_some() && !self.tips.contains_key(voter) && is_awaited(voter));
         voters
     }
 
     /// Returns whether the wait ends by itself.
     pub(super) fn has_limit(&self) -> bool {
-        self.patience.is_some()
+        self.patience.is_some() && !self.is_lacked_by_all()
     }
 
-    /// Returns whether no log of these voters is longer than the candidate's, or they had enough time to show one.
+    /// Returns whether no log of these voters is longer than the candidate's, or they had enough time to show one. No
+    /// time is enough for a candidate that lacks committed records.
     pub(super) fn is_covered(&self, voters: &[BrokerId], candidate: Tip) -> bool {
-        if self.patience == Some(Duration::ZERO) {
+        let lacks_committed = self.committed > Some(candidate);
+        if self.patience == Some(Duration::ZERO) && !lacks_committed {
             return true;
         }
 
         voters.iter().all(|voter| match self.tips.get(voter) {
             Some(tip) => *tip <= candidate,
-            None => self.gone.contains(voter),
+            None => self.gone.contains(voter) && !lacks_committed,
         })
+    }
+
+    /// Returns whether records are known to be committed that no log seen so far has.
+    fn is_lacked_by_all(&self) -> bool {
+        self.committed > self.tips.values().max().copied()
     }
 }

@@ -1,4 +1,4 @@
-//! Every broker crashes, two disks forget acknowledged records, and the intact broker returns late.
+//! Every broker crashes, disks forget acknowledged records, and the intact broker returns late.
 
 use std::fs;
 use std::path::Path;
@@ -7,7 +7,8 @@ use quipu_tests::fleet::{Fleet, PATIENCE};
 use quipu_tests::kafka::{Admin, until};
 
 use crate::damaged_tail::{
-    TOPIC, assert_names_the_lost_records, first_segment, in_one_line, position_of, write_one_by_one,
+    TOPIC, assert_names_the_lost_records, first_segment, first_segment_of, in_one_line, position_of,
+    write_one_by_one,
 };
 use crate::{THREE, has, three, write, writes_nothing};
 
@@ -82,6 +83,28 @@ fn crashed_voters_say_whom_they_wait_for() {
     has(&fleet.bootstrap(&THREE), TOPIC, 0..5);
 }
 
+#[test]
+fn voter_with_a_topic_that_its_metadata_lacks_waits_for_the_intact_one() {
+    let (mut fleet, voters) = three(&["broker.session.timeout.ms=3000", "quipu.voter.crash.wait.ms=0"]);
+    let flags = ["--voters", voters.as_str()];
+    fleet.stop(2);
+
+    let running = fleet.bootstrap(&[1, 3]);
+    Admin::new(&running).create_placed(TOPIC, &[&[1, 3]], &[]).expect("a new topic is created");
+    write_one_by_one(&running, 5);
+
+    [1, 3].iter().for_each(|id| fleet.process(*id).pause());
+    [1, 3].iter().for_each(|id| fleet.process(*id).kill());
+    forget_the_topic(&fleet.home(1));
+
+    [1, 2].iter().for_each(|id| fleet.start(*id, &flags));
+    health_says(&fleet, &[1, 2], "these voters: 3. Start them");
+
+    fleet.start(3, &flags);
+    fleet.in_sync(&THREE);
+    has(&fleet.bootstrap(&THREE), TOPIC, 0..5);
+}
+
 /// Returns three killed brokers and their voters. All have stored that five records are committed, but the logs of
 /// brokers 1 and 2 have only the first one.
 fn crashed_with_two_short_logs(config: &str) -> (Fleet, String) {
@@ -120,7 +143,23 @@ fn forget_all_but_the_first_record(home: &Path) {
     let segment = first_segment(home);
     let bytes = fs::read(&segment).expect("the first segment");
 
+    fs::write(&segment, &bytes[..first_batch_size(&bytes)]).expect("the segment can be written");
+}
+
+/// Shortens the metadata log to the batches before the one that creates the topic.
+fn forget_the_topic(home: &Path) {
+    let segment = first_segment_of(home, "__cluster_metadata");
+    let bytes = fs::read(&segment).expect("the metadata log");
+    let created_at = position_of(&bytes, TOPIC).expect("the metadata names the topic");
+
+    let mut kept = 0;
+    while kept + first_batch_size(&bytes[kept..]) <= created_at {
+        kept += first_batch_size(&bytes[kept..]);
+    }
+    fs::write(&segment, &bytes[..kept]).expect("the segment can be written");
+}
+
+fn first_batch_size(bytes: &[u8]) -> usize {
     // A batch begins with its base offset, and the length of what follows that length.
-    let length = u32::from_be_bytes(bytes[8..12].try_into().expect("four bytes"));
-    fs::write(&segment, &bytes[..12 + length as usize]).expect("the segment can be written");
+    12 + u32::from_be_bytes(bytes[8..12].try_into().expect("four bytes")) as usize
 }

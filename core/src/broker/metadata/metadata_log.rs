@@ -1,7 +1,6 @@
 //! The broker's part in the metadata quorum: it carries out what the quorum decides.
 
 use std::collections::BTreeMap;
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::broker::Broker;
@@ -22,7 +21,7 @@ use crate::peer::message::PeerMessage;
 use crate::quorum::messages::{Body, Message, QuorumAnswer};
 use crate::quorum::{Config, ElectionState, Output, Quorum, QuorumTimeouts, ServingRecords, Voter, Voters};
 use crate::record::{Batch, Records};
-use crate::storage::ops::{StoreOp, TailKind};
+use crate::storage::ops::StoreOp;
 use crate::time::Instant;
 use crate::wire::error::ErrorCode;
 
@@ -200,33 +199,6 @@ impl Broker {
             self.cluster.judge_greetings(turn);
         }
         self.drive_quorum(turn, |quorum, now, log, out| quorum.tick(now, log, out));
-    }
-
-    /// Makes the quorum vote cautiously if the metadata log may have lost records.
-    fn distrust_after_crash(&self, turn: &mut Turn, quorum: &mut Quorum) {
-        if self.logs.reports.has_lost_metadata() {
-            turn.warn(
-                "this broker has lost its metadata, so it votes for no controller before it has heard from all other \
-                 voters. If one of them is gone for good, start a broker that has the metadata once with --recover-quorum",
-            );
-            quorum.know_cluster();
-            return quorum.distrust_log(None, BTreeSet::new());
-        }
-
-        // Most crashes lose nothing that was synced, so they must not stop a majority for good.
-        let patience = self.cluster.config.cluster.crash_wait;
-
-        match self.logs.truncations.of_metadata().map(|tail| tail.kind) {
-            Some(TailKind::Damaged) => quorum.distrust_log(None, BTreeSet::new()),
-            Some(_) => quorum.distrust_log(Some(patience), BTreeSet::new()),
-            None if self.logs.reports.has_crashed() => {
-                let image = self.cluster.controller.draft();
-                let gone = quorum.voters().nodes().filter(|voter| !image.is_active(*voter)).collect();
-
-                quorum.distrust_log(Some(patience), gone);
-            }
-            None => {}
-        }
     }
 
     /// Passes an event to the quorum, and carries out everything that follows from it.

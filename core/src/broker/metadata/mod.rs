@@ -2,6 +2,7 @@
 
 pub(super) mod apply_metadata;
 pub(super) mod cordon;
+pub(super) mod crash_distrust;
 pub(super) mod damaged_metadata;
 pub(super) mod decide;
 pub(super) mod features;

@@ -1,0 +1,58 @@
+//! How far a voter trusts its own metadata log after a crash, by the signs of a loss that its start has found.
+
+use std::collections::BTreeSet;
+
+use crate::broker::Broker;
+use crate::broker::start::Phase;
+use crate::broker::turn::Turn;
+use crate::quorum::Quorum;
+use crate::replica::divergence::Tip;
+use crate::storage::ops::TailKind;
+
+impl Broker {
+    /// Makes the quorum vote cautiously if the metadata log may have lost records.
+    pub(super) fn distrust_after_crash(&self, turn: &mut Turn, quorum: &mut Quorum) {
+        if self.logs.reports.has_lost_metadata() {
+            turn.warn(
+                "this broker has lost its metadata, so it votes for no controller before it has heard from all other \
+                 voters. If one of them is gone for good, start a broker that has the metadata once with --recover-quorum",
+            );
+            quorum.know_cluster();
+            return quorum.distrust_log(None, BTreeSet::new());
+        }
+
+        // Most crashes lose nothing that was synced, so they must not stop a majority for good.
+        let patience = self.cluster.config.cluster.crash_wait;
+
+        match self.logs.truncations.of_metadata().map(|tail| tail.kind) {
+            Some(TailKind::Damaged) => quorum.distrust_log(None, BTreeSet::new()),
+            Some(_) => quorum.distrust_log(Some(patience), BTreeSet::new()),
+            None if self.logs.reports.has_crashed() => {
+                let image = self.cluster.controller.draft();
+                let gone = quorum.voters().nodes().filter(|voter| !image.is_active(*voter)).collect();
+
+                quorum.distrust_log(Some(patience), gone);
+            }
+            None => return,
+        }
+
+        if let Some(committed) = self.lost_committed_metadata() {
+            turn.warn(format!(
+                "the metadata log ends at offset {}, but this broker has a partition that was created at offset {}. It \
+                 votes for a controller without that metadata only after it has heard from all other voters. If one of \
+                 them is gone for good, start the broker with the longest metadata log once with --recover-quorum",
+                self.cluster.metadata_found, committed.end
+            ));
+            quorum.lacks_committed(committed);
+        }
+    }
+
+    /// Returns a committed end of the metadata log that the log no longer reaches. Each partition with records stores
+    /// how far the metadata was committed when it was created.
+    fn lost_committed_metadata(&self) -> Option<Tip> {
+        let Phase::Starting { logs } = &self.logs.phase else { return None };
+        let (end, epoch) = logs.values().filter_map(|log| log.known_at).max()?;
+
+        (end > self.cluster.metadata_found && !self.cluster.is_alone()).then_some(Tip { epoch, end })
+    }
+}
