@@ -180,7 +180,7 @@ impl<'a> Comparison<'a> {
         let has_whole_log = eligible().any(|(_, report)| report.condition == Condition::Crashed);
 
         let end = self.reports[&best].end;
-        let lacks_committed = self.usable().any(|(_, report)| report.high > end);
+        let lacks_committed = self.current().any(|(_, report)| report.high > end);
 
         eligible().count() > 1 && has_whole_log && !lacks_committed
     }
@@ -195,11 +195,16 @@ impl<'a> Comparison<'a> {
 
     /// Returns the reports of all replicas that could lead, in the order of preference.
     fn usable(&self) -> impl Iterator<Item = Reported<'a>> + '_ {
+        self.current().filter(|(_, report)| report.condition != Condition::Offline)
+    }
+
+    /// Returns the reports of all replicas whose history no unclean election has given up.
+    fn current(&self) -> impl Iterator<Item = Reported<'a>> + '_ {
         self.reports_of(&self.state.replicas).filter(|(broker, report)| {
             let is_given_up = self.unclean_epoch.is_some_and(|epoch| report.last_epoch() < Some(epoch));
             let is_candidate = self.state.elr.contains(broker) || self.state.last_known_elr.contains(broker);
 
-            report.condition != Condition::Offline && (is_candidate || !is_given_up)
+            is_candidate || !is_given_up
         })
     }
 

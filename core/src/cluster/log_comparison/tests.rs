@@ -111,6 +111,15 @@ fn high_watermark_of_one_log_shows_the_loss_in_another() {
 }
 
 #[test]
+fn high_watermark_of_an_offline_log_shows_the_loss_too() {
+    let state = PartitionState { replicas: ids(&[1, 2, 3, 4]), ..leaderless(&[1, 2, 3, 4]) };
+    let offline = LogReport { high: Offset(8), ..plain(Offline, 5) };
+    let reports = [(1, plain(Crashed, 7)), (2, plain(Crashed, 7)), (3, offline)];
+
+    assert_eq!(comparison(&state, &reports).verdict(|_, _| true), Verdict::Doubtful(BrokerId(1), ids(&[4])));
+}
+
+#[test]
 fn empty_log_is_confirmed_only_by_an_eligible_replica() {
     let empty = |elr| verdict(elr, &[(1, log(Crashed, &[], 0)), (2, log(Crashed, &[], 0))]);
 
