@@ -11,8 +11,8 @@ use crate::ids::Offset;
 use crate::record::Batch;
 use crate::record::batch::HEADER_BYTES;
 
-/// The most files of one log that are kept although the log has grown. The oldest go first.
-const MOST_DAMAGED: usize = 4;
+/// The most files of one kind that a log keeps although it has grown. The oldest go first.
+const MOST_OF_A_KIND: usize = 4;
 /// The number of bytes read at once.
 const CHUNK: usize = 256 << 10;
 /// The number of bytes that a disk writes whole or not at all.
@@ -94,9 +94,13 @@ pub(crate) fn at_end(
     let (current, earlier): (Vec<_>, Vec<_>) =
         tails.into_iter().partition(|tail| tail.from == end && tail.kind != TailKind::Diverged);
 
-    let (damaged, torn): (Vec<_>, Vec<_>) = earlier.into_iter().partition(|tail| tail.kind != TailKind::Torn);
-    let too_old = damaged.into_iter().rev().skip(MOST_DAMAGED);
-    leftovers.extend(too_old.chain(torn).filter_map(|tail| tail.file));
+    // Each kind has its own limit: what ordinary crashes leave must not displace the bytes of a damaged log.
+    for kind in [TailKind::Damaged, TailKind::Holed, TailKind::Diverged, TailKind::Torn] {
+        let kept = if kind == TailKind::Torn { 0 } else { MOST_OF_A_KIND };
+        let newest_first = earlier.iter().rev().filter(|tail| tail.kind == kind);
+
+        leftovers.extend(newest_first.skip(kept).filter_map(|tail| tail.file.clone()));
+    }
 
     current.into_iter().next_back()
 }

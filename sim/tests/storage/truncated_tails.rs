@@ -115,6 +115,24 @@ fn diverged_tail_is_kept_across_segments() {
 }
 
 #[test]
+fn diverged_tails_do_not_displace_a_damaged_one() {
+    let disk = crashed();
+    disk.flip(FIRST, position(1) + 100, 0);
+    let (mut store, mut found) = open(&disk);
+    let damaged = found.logs.remove(0).truncated.and_then(|tail| tail.file).expect("it is kept");
+
+    for at in 1..7 {
+        let keep = StoreOp::KeepTail { log: LOG, from: Offset(at), to: Offset(at + 1) };
+        run(&mut store, vec![append(at, BATCH_BYTES)]);
+        run(&mut store, vec![keep]);
+    }
+    drop(open(&disk));
+
+    assert!(disk.contents(&damaged).is_some());
+    assert_eq!(diverged_files(&disk).len(), 4);
+}
+
+#[test]
 fn diverged_tail_is_truncated_without_room_to_keep_it() {
     let disk = crashed();
     let (mut store, _) = open(&disk);
