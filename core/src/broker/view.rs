@@ -65,7 +65,7 @@ impl Broker {
         self.logs.partitions.get(&id).is_some_and(Partition::knows_end)
     }
 
-    /// Returns whether this broker reports damaged logs.
+    /// Returns whether this broker reports damaged logs, or logs with committed records that their leaders lack.
     pub fn has_damaged_logs(&self) -> bool {
         self.logs.damaged_partitions().next().is_some() || !self.logs.truncations.logs_ahead().is_empty()
     }

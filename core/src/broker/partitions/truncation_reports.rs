@@ -15,7 +15,7 @@ const SHOWN: usize = 20;
 /// What follows the description of a loss in the log.
 const REMEDY: &str = "Records that another replica has are copied from there. Check the disk of this broker";
 
-/// The truncations that this run has found and that no other replica has made up for.
+/// The signs of lost records that this run has found, in its own logs and in those of its leaders.
 #[derive(Debug)]
 pub(crate) struct Truncations {
     /// The truncated logs that have not taken a role yet.
@@ -80,7 +80,7 @@ impl Truncations {
         true
     }
 
-    /// Logs that a partition has no files although its stored high watermark shows records. Returns whether that is so.
+    /// Logs a partition that has no files, if its stored high watermark shows records. Returns whether it shows any.
     pub(crate) fn missing(&mut self, turn: &mut Turn, topic: &str, log: LogId, high: Offset) -> bool {
         if high <= Offset(0) {
             return false;
@@ -144,7 +144,7 @@ impl Truncations {
         self.diverged.insert(log, description);
     }
 
-    /// Returns the descriptions of these truncations.
+    /// Returns the descriptions of the records that this broker has given up because the cluster lacks them.
     pub(crate) fn diverged_tails(&self) -> Vec<String> {
         self.diverged.values().take(SHOWN).cloned().collect()
     }
@@ -154,12 +154,12 @@ impl Truncations {
         self.ahead.insert(log, description);
     }
 
-    /// Returns whether that is so.
+    /// Returns whether a log has committed records which its leader lacks.
     pub(super) fn is_ahead(&self, log: LogId) -> bool {
         self.ahead.contains_key(&log)
     }
 
-    /// Returns the descriptions of these logs.
+    /// Returns the descriptions of the logs that have committed records which their leaders lack.
     pub(crate) fn logs_ahead(&self) -> Vec<String> {
         self.ahead.values().take(SHOWN).cloned().collect()
     }

@@ -9,7 +9,8 @@ use crate::claims::Verdict;
 use crate::history::{Fate, History, Transaction};
 
 /// H2: all records of a committed transaction are visible, and none of any other. If the outcome is unknown, all are
-/// visible or none. An impaired partition excuses only its own records.
+/// visible or none. An impaired partition excuses its own records. It may also keep a transaction open for good, so in
+/// such a run the other partitions need to show records only up to their last visible one.
 pub fn are_atomic(history: &History) -> Verdict {
     if history.is_topic_impaired(TRANSACTION_STATE) {
         return Ok(());
