@@ -4,16 +4,42 @@ use crate::cluster::api_error::ApiError;
 use crate::cluster::facts::Fact;
 use crate::cluster::heartbeats::check_run;
 use crate::cluster::view::ControllerView;
-use crate::ids::BrokerId;
+use crate::ids::{BrokerId, LeaderEpoch};
+use crate::time::Timestamp;
 use crate::wire::error::ErrorCode;
 
 /// The number of ids in a block (Kafka: `ProducerIdsBlock.PRODUCER_ID_BLOCK_SIZE`).
 pub const BLOCK: i64 = 1000;
 
-/// Allocates a block of ids to this run of a broker. No id is ever allocated twice.
+/// The latest time that counts for an id, in the year 2248. A wrong clock cannot use up the ids, and they stay exact as
+/// JSON numbers.
+const LATEST_MS: i64 = 1 << 43;
+
+/// Returns the lowest id that a controller may allocate in an epoch of the metadata quorum.
+///
+/// The metadata may have lost allocations, by a faulty disk or a restored backup. A leader would then take the records
+/// of a new producer for retries of an old one with the same id, and acknowledge them without appending them. So after
+/// the first epoch, each millisecond has its own block.
+pub fn lowest_id(epoch: LeaderEpoch, now: Timestamp) -> i64 {
+    if epoch <= LeaderEpoch(1) { 0 } else { now.0.clamp(0, LATEST_MS) * BLOCK }
+}
+
+/// Allocates the next block of ids to this run of a broker.
+#[deprecated(note = "use `grant_from`, which also avoids the ids of lost allocations")]
 pub fn grant(view: &ControllerView<'_>, broker: BrokerId, incarnation: u64) -> Result<Fact, ApiError> {
+    grant_from(view, broker, incarnation, 0)
+}
+
+/// Allocates a block of ids from `lowest` on to this run of a broker. No id is ever allocated twice.
+pub fn grant_from(
+    view: &ControllerView<'_>,
+    broker: BrokerId,
+    incarnation: u64,
+    lowest: i64,
+) -> Result<Fact, ApiError> {
     check_run(view, broker, incarnation)?;
-    let first = view.image.next_producer_id();
+
+    let first = view.image.next_producer_id().max(lowest);
     let Some(end) = first.checked_add(BLOCK) else {
         return Err((ErrorCode::UNKNOWN_SERVER_ERROR, "All producer ids are allocated.".into()));
     };
@@ -32,7 +58,7 @@ mod tests {
         let config = BrokerConfig::default();
         image.apply(&Fact::BrokerStarted { broker: BrokerId(1), incarnation: 5 });
         image.apply(&Fact::ProducerIdsAllocated { next: 700 });
-        let fact = grant(&ControllerView { image: &image, config: &config }, BrokerId(1), 5).unwrap();
+        let fact = grant_from(&ControllerView { image: &image, config: &config }, BrokerId(1), 5, 0).unwrap();
         let granted = |first| Fact::ProducerIdsGranted {
             broker: BrokerId(1),
             incarnation: 5,
@@ -42,8 +68,9 @@ mod tests {
         assert_eq!(fact, granted(700));
         image.apply(&fact);
         let view = ControllerView { image: &image, config: &config };
-        assert_eq!(grant(&view, BrokerId(1), 5), Ok(granted(1700)));
-        let code = |broker, run| grant(&view, BrokerId(broker), run).unwrap_err().0;
+        assert_eq!(grant_from(&view, BrokerId(1), 5, 1000), Ok(granted(1700)));
+        assert_eq!(grant_from(&view, BrokerId(1), 5, 9000), Ok(granted(9000)));
+        let code = |broker, run| grant_from(&view, BrokerId(broker), run, 0).unwrap_err().0;
         assert_eq!(
             (code(1, 4), code(2, 5)),
             (ErrorCode::STALE_BROKER_EPOCH, ErrorCode::BROKER_ID_NOT_REGISTERED)

@@ -159,6 +159,11 @@ impl World {
                 self.history.excuse_from(of, from);
             }
             self.damage_metadata();
+
+            // On an empty disk, the broker begins a new cluster. Its clients still have the producer ids of the old one.
+            if kept.is_empty() {
+                self.history.reissued_at.get_or_insert(self.queue.now());
+            }
         }
 
         if self.servers[server].is_up() {
@@ -221,18 +226,10 @@ impl World {
 
     /// Records that a broker may have forgotten metadata. Whether a cluster has is seen when it commits again.
     fn damage_metadata(&mut self) {
-        self.metadata_damaged_at.get_or_insert(self.queue.now());
-
         if self.servers.len() == 1 {
             self.watch.impair(CLUSTER_METADATA, LogId::METADATA);
-            self.lose_metadata();
+            self.history.lost_metadata = true;
         }
-    }
-
-    fn lose_metadata(&mut self) {
-        self.history.lost_metadata = true;
-        // Producer ids may be handed out a second time.
-        self.history.reissued_at = self.metadata_damaged_at;
     }
 
     /// Excuses the partitions of a cluster that have lost their last intact replica.
@@ -242,9 +239,7 @@ impl World {
             self.history.damaged = self.watch.damaged.contains(&true);
         }
 
-        if self.watch.metadata.torn {
-            self.lose_metadata();
-        }
+        self.history.lost_metadata |= self.watch.metadata.torn;
 
         for (partition, lost_from) in self.watch.impaired() {
             match lost_from {

@@ -96,8 +96,6 @@ pub struct World {
     last_start: Moment,
     /// How often a broker was started.
     starts: usize,
-    /// The moment at which a copy of the metadata was first damaged.
-    metadata_damaged_at: Option<Moment>,
 }
 
 impl World {
@@ -141,7 +139,6 @@ impl World {
             synced_since: None,
             last_start: 0,
             starts: 0,
-            metadata_damaged_at: None,
             plan,
         }
     }

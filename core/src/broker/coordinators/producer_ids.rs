@@ -3,10 +3,11 @@
 use std::collections::VecDeque;
 
 use crate::broker::Broker;
+use crate::broker::cluster::Cluster;
 use crate::broker::door::Caller;
 use crate::broker::turn::Turn;
 use crate::cluster::facts::Fact;
-use crate::cluster::producer_ids::BLOCK;
+use crate::cluster::producer_ids::{BLOCK, lowest_id};
 use crate::ids::ConnId;
 use crate::peer::message::ToController;
 use crate::wire::dialect::Dialect;
@@ -46,6 +47,13 @@ impl ProducerIds {
         for to in self.waiting.drain(..) {
             turn.reply(to, failed(ErrorCode::COORDINATOR_NOT_AVAILABLE).into());
         }
+    }
+}
+
+impl Cluster {
+    /// Returns the lowest producer id that this controller may allocate now.
+    pub(crate) fn lowest_producer_id(&self, turn: &Turn) -> i64 {
+        self.quorum.as_ref().map_or(0, |quorum| lowest_id(quorum.epoch(), turn.now.wall))
     }
 }
 
@@ -90,7 +98,8 @@ impl Broker {
                     .cluster
                     .tell_controller(turn, ToController::ProducerIds(self.cluster.member.run));
             }
-            let next = self.cluster.controller.draft().next_producer_id() + BLOCK;
+            let lowest = self.cluster.lowest_producer_id(turn);
+            let next = self.cluster.controller.draft().next_producer_id().max(lowest) + BLOCK;
             self.cluster.decide(&mut self.logs, turn, vec![Fact::ProducerIdsAllocated { next }]);
         }
     }

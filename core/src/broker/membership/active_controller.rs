@@ -262,9 +262,10 @@ impl Broker {
             ToController::Heartbeat(beat) => self.heartbeat(turn, from, beat),
             ToController::Report(beat, report) => self.reported(turn, from, beat, report),
             ToController::ProducerIds(run) => {
-                let decided = self
-                    .cluster
-                    .deciding(&self.logs, turn.now.mono, |view, _, _| producer_ids::grant(view, from, run.0));
+                let lowest = self.cluster.lowest_producer_id(turn);
+                let decided = self.cluster.deciding(&self.logs, turn.now.mono, |view, _, _| {
+                    producer_ids::grant_from(view, from, run.0, lowest)
+                });
                 if let Some(Ok(fact)) = decided {
                     self.cluster.decide(&mut self.logs, turn, vec![fact]);
                 }

@@ -126,24 +126,40 @@ fn delete_records_moves_the_log_start() {
     assert_eq!(ask(&mut rig, -1), (ErrorCode::NONE, 3), "-1 is everything committed");
 }
 
+fn new_producer_id(rig: &mut Rig) -> i64 {
+    let response = rig.ask(InitProducerIdRequest { transactional_id: None, ..Default::default() });
+    let Response::InitProducerId(response) = response else { panic!("{response:?}") };
+
+    assert_eq!((response.error_code, response.producer_epoch), (ErrorCode::NONE, 0));
+    response.producer_id
+}
+
+#[test]
+fn producer_ids_are_unique_after_lost_allocations() {
+    let mut rig = Rig::new(&[]);
+    let backup = rig.disk.clone();
+    let mut ids = std::collections::BTreeSet::from([new_producer_id(&mut rig)]);
+
+    for seconds in [1, 2] {
+        let logs = backup.iter().map(|(log, batches)| super::recovered(*log, batches)).collect();
+        let mut restored = Rig::over(&[], logs);
+        restored.disk = backup.clone();
+        restored.now.wall.0 += seconds * 1000;
+        restored.wake();
+
+        assert!(ids.insert(new_producer_id(&mut restored)), "one of {ids:?} is given out again");
+    }
+}
+
 #[test]
 fn producer_ids_are_unique_over_restarts() {
     let mut rig = Rig::new(&[]);
-    let take = |rig: &mut Rig| {
-        let Response::InitProducerId(r) =
-            rig.ask(InitProducerIdRequest { transactional_id: None, ..Default::default() })
-        else {
-            panic!()
-        };
-        assert_eq!((r.error_code, r.producer_epoch), (ErrorCode::NONE, 0));
-        r.producer_id
-    };
-    let first: Vec<i64> = (0..1500).map(|_| take(&mut rig)).collect();
+    let first: Vec<i64> = (0..1500).map(|_| new_producer_id(&mut rig)).collect();
     let logs = rig.disk.iter().map(|(log, batches)| super::recovered(*log, batches)).collect();
     let mut next = Rig::over(&[], logs);
     next.disk = std::mem::take(&mut rig.disk);
     next.wake();
-    let mut all: Vec<i64> = first.into_iter().chain((0..10).map(|_| take(&mut next))).collect();
+    let mut all: Vec<i64> = first.into_iter().chain((0..10).map(|_| new_producer_id(&mut next))).collect();
     all.sort_unstable();
     all.dedup();
     assert_eq!(all.len(), 1510);

@@ -252,7 +252,8 @@ impl World {
             2 => unregister(&self.stage.view(), BrokerId(self.draw.broker())).unwrap_or_default(),
             _ => {
                 let broker = self.draw.broker();
-                let granted = producer_ids::grant(&self.stage.view(), BrokerId(broker), self.runs[&broker].0);
+                let granted =
+                    producer_ids::grant_from(&self.stage.view(), BrokerId(broker), self.runs[&broker].0, 0);
                 granted.into_iter().collect()
             }
         };
