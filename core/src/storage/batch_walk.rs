@@ -7,6 +7,7 @@ use crate::ids::{LeaderEpoch, Offset};
 use crate::record::batch::HEADER_BYTES;
 use crate::record::control::is_marker;
 use crate::record::{Batch, BatchHeader};
+use crate::time::Timestamp;
 
 /// The number of bytes read at once if only headers are needed.
 const HEADERS_CHUNK: usize = 16 << 10;
@@ -25,6 +26,8 @@ pub(crate) struct Walk<'a, D: Disk> {
     epoch: LeaderEpoch,
     /// Set if the log is compacted, so that batches may be missing: the offset where the segment ends at the latest.
     gaps_below: Option<Offset>,
+    /// The largest timestamp of the file's first batch, if it is known.
+    first_timestamp: Option<Timestamp>,
     /// The bytes that were read last, and their position in the file.
     chunk: Bytes,
     chunk_at: u64,
@@ -63,6 +66,7 @@ impl<'a, D: Disk> Walk<'a, D> {
             expected: None,
             epoch: LeaderEpoch(i32::MIN),
             gaps_below: None,
+            first_timestamp: None,
             chunk: Bytes::new(),
             chunk_at: 0,
             chunk_bytes: HEADERS_CHUNK,
@@ -83,6 +87,12 @@ impl<'a, D: Disk> Walk<'a, D> {
     /// Accepts gaps between batches that end at this offset at the latest. With `None`, a gap is damage.
     pub(crate) fn with_gaps_below(self, gaps_below: Option<Offset>) -> Walk<'a, D> {
         Walk { gaps_below, ..self }
+    }
+
+    /// Sets the largest timestamp that the file's first batch must have. A batch does not name its log, so one that a
+    /// disk has written to the wrong file passes all other checks where its offset fits: most likely at offset 0.
+    pub(crate) fn with_first_timestamp(self, timestamp: Timestamp) -> Walk<'a, D> {
+        Walk { first_timestamp: Some(timestamp), ..self }
     }
 
     /// Sets the lowest leader epoch that a batch may have.
@@ -176,6 +186,9 @@ impl<'a, D: Disk> Walk<'a, D> {
         }
         if header.leader_epoch < self.epoch {
             return Err(format!("leader epoch {} comes after {}", header.leader_epoch, self.epoch));
+        }
+        if self.position == 0 && self.first_timestamp.is_some_and(|first| first != header.max_timestamp) {
+            return Err("the segment begins with another batch than the one that was written there".into());
         }
         Ok(())
     }

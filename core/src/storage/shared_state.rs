@@ -161,7 +161,7 @@ impl View {
     /// Returns a walk over the batches of the segment, from this place on or from the first batch on.
     pub(crate) fn walk<'a, D: Disk>(&self, disk: &'a D, file: D::File, from: Option<Place>) -> Walk<'a, D> {
         let walk = Walk::headers(disk, file, from.map_or(0, |p| p.position), self.span.bytes);
-        let walk = walk.with_gaps_below(self.gaps_below);
+        let walk = walk.with_gaps_below(self.gaps_below).with_first_timestamp(self.span.first_timestamp);
         if from.is_none() { walk.expecting(self.span.base) } else { walk }
     }
 

@@ -35,6 +35,20 @@ fn io_error_stops_the_directory() {
 }
 
 #[test]
+fn first_batch_of_another_log_is_not_served() {
+    let disk = SimDisk::new(1);
+    let mut store = filled(&disk, 3);
+    run(&mut store, vec![StoreOp::Checkpoint { clean: true }]);
+
+    let file = disk.open(FIRST).expect("the segment");
+    disk.write_at(&file, 0, &[batch(0, &[777], 100).to_bytes()]).expect("room");
+
+    for store in [store, open(&disk).0] {
+        assert!(matches!(store.reader().read(all(0, 1)), Err(ReadError::Damaged(_))));
+    }
+}
+
+#[test]
 fn truncation_inside_a_batch_takes_the_log_offline() {
     let disk = SimDisk::new(4);
     let mut store = filled(&disk, 3);
