@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::ids::{BrokerId, LeaderEpoch, Offset};
+use crate::log::Log;
 use crate::quorum::Quorum;
 use crate::quorum::distrusted_log::DistrustedLog;
 use crate::quorum::messages::Fetch;
@@ -41,6 +42,13 @@ impl Quorum {
     /// Returns whether the wait for them ends by itself.
     pub fn has_wait_limit(&self) -> bool {
         self.distrusted.as_ref().is_none_or(DistrustedLog::has_limit)
+    }
+
+    /// Returns the node with the longest log, among this one and the voters that it has heard from since its crash.
+    pub fn longest_log(&self, log: &Log) -> BrokerId {
+        let other = self.distrusted.as_ref().and_then(DistrustedLog::longest);
+
+        other.filter(|(_, tip)| *tip >= self.tip(log)).map_or(self.config.me.id, |(voter, _)| voter)
     }
 
     /// Notes the log end in a fetch. A voter that has lost its directory has nothing that was committed with its vote.

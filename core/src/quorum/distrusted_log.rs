@@ -51,6 +51,11 @@ impl DistrustedLog {
         voters
     }
 
+    /// Returns the voter with the longest log that was seen, and its log end.
+    pub(super) fn longest(&self) -> Option<(BrokerId, Tip)> {
+        self.tips.iter().map(|(voter, tip)| (*voter, *tip)).max_by_key(|(_, tip)| *tip)
+    }
+
     /// Returns whether the wait ends by itself.
     pub(super) fn has_limit(&self) -> bool {
         self.patience.is_some() && !self.is_lacked_by_all()
@@ -72,6 +77,6 @@ impl DistrustedLog {
 
     /// Returns whether records are known to be committed that no log seen so far has.
     fn is_lacked_by_all(&self) -> bool {
-        self.committed > self.tips.values().max().copied()
+        self.committed > self.longest().map(|(_, tip)| tip)
     }
 }

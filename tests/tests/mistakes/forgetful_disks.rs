@@ -12,6 +12,7 @@ use crate::damaged_tail::{
 };
 use crate::{THREE, has, three, write, writes_nothing};
 
+const METADATA: &str = "__cluster_metadata";
 const HIGH_WATERMARKS: &str = "replication-offset-checkpoint";
 
 #[test]
@@ -105,6 +106,18 @@ fn voter_with_a_topic_that_its_metadata_lacks_waits_for_the_intact_one() {
     has(&fleet.bootstrap(&THREE), TOPIC, 0..5);
 }
 
+#[test]
+fn voter_without_metadata_names_the_broker_to_recover_from() {
+    let (mut fleet, voters) = three(&["broker.session.timeout.ms=3000"]);
+    let flags = ["--voters", voters.as_str()];
+    [1, 2].iter().for_each(|id| fleet.stop(*id));
+    fleet.process(3).kill();
+    fs::write(first_segment_of(&fleet.home(1), METADATA), []).expect("the segment can be emptied");
+
+    [1, 2].iter().for_each(|id| fleet.start(*id, &flags));
+    health_says(&fleet, &[1, 2], "start broker 2 once with --recover-quorum");
+}
+
 /// Returns three killed brokers and their voters. All have stored that five records are committed, but the logs of
 /// brokers 1 and 2 have only the first one.
 fn crashed_with_two_short_logs(config: &str) -> (Fleet, String) {
@@ -148,7 +161,7 @@ fn forget_all_but_the_first_record(home: &Path) {
 
 /// Shortens the metadata log to the batches before the one that creates the topic.
 fn forget_the_topic(home: &Path) {
-    let segment = first_segment_of(home, "__cluster_metadata");
+    let segment = first_segment_of(home, METADATA);
     let bytes = fs::read(&segment).expect("the metadata log");
     let created_at = position_of(&bytes, TOPIC).expect("the metadata names the topic");
 

@@ -43,6 +43,8 @@ pub(crate) struct Active {
     pub(super) returning: BTreeMap<BrokerId, membership::RegistrationRequest>,
     /// True if internal topics may get more replicas once a reassignment has ended.
     pub(crate) extends_later: bool,
+    /// The time until which new internal topics wait for voters that have not registered, if it has not passed.
+    pub(crate) awaits_voters_until: Option<Instant>,
     /// The reports about partitions without a leader.
     pub(super) comparisons: LogComparisons,
     pub(super) fence_requests: FenceRequests,
@@ -122,6 +124,7 @@ impl Cluster {
             clocks: Clocks::default(),
             returning: BTreeMap::new(),
             extends_later: false,
+            awaits_voters_until: Some(turn.now.mono.after_ms(session)),
             comparisons: LogComparisons::default(),
             fence_requests: FenceRequests::default(),
             relieved: Relieved::new(),

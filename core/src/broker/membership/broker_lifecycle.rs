@@ -220,14 +220,16 @@ impl Broker {
     fn beat(&mut self, turn: &mut Turn) {
         self.cluster.member.next_beat =
             Some(turn.now.mono.after_ms(self.cluster.config.cluster.heartbeat_ms));
+        self.cluster.end_wait_for_voters(turn.now.mono);
+        if self.cluster.member.taken_out == Some(self.cluster.member.run) {
+            return;
+        }
+
+        self.cluster.check_votes(&self.logs, turn);
         if self.cluster.cluster_id().is_none() {
             // The metadata does not name the cluster yet.
             return;
         }
-        if self.cluster.member.taken_out == Some(self.cluster.member.run) {
-            return;
-        }
-        self.cluster.check_votes(&self.logs, turn);
         self.cluster.renew_lease(turn);
         self.mark_directory(turn);
         if self.logs.cannot_write() {

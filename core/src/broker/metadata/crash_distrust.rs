@@ -39,8 +39,7 @@ impl Broker {
         if let Some(committed) = self.lost_committed_metadata() {
             turn.warn(format!(
                 "the metadata log ends at offset {}, but this broker has a partition that was created at offset {}. It \
-                 votes for a controller without that metadata only after it has heard from all other voters. If one of \
-                 them is gone for good, start the broker with the longest metadata log once with --recover-quorum",
+                 votes for a controller without that metadata only after it has heard from all other voters",
                 self.cluster.metadata_found, committed.end
             ));
             quorum.lacks_committed(committed);

@@ -14,6 +14,7 @@ use crate::cluster::topic_names;
 use crate::cluster::view::Movement;
 use crate::config::cordon::CORDONED_LOG_DIRS;
 use crate::ids::BrokerId;
+use crate::time::Instant;
 use crate::wire::error::ErrorCode;
 
 /// The configs for the replication factors of ordinary topics and of the internal ones.
@@ -38,8 +39,12 @@ impl Cluster {
             return Ok(factor.min(1));
         }
         let voters = self.quorum.as_ref().map_or(0, |q| q.voters().nodes().filter(is_broker).count()) as i16;
+        // A voter that does not register is down, or was unregistered. Topics get its replicas later if it comes.
+        let awaits_voters = self.active.as_ref().is_none_or(|active| active.awaits_voters_until.is_some());
+        let expected = if awaits_voters { voters.max(registered) } else { registered };
+
         let is_configured = config == DEFAULT_FACTOR || self.config.settings().get(config).is_some();
-        let wanted = if is_configured { factor } else { factor.min(voters.max(registered)) };
+        let wanted = if is_configured { factor } else { factor.min(expected) };
         if wanted <= registered {
             return Ok(wanted);
         }
@@ -49,6 +54,13 @@ impl Cluster {
         };
         let why = format!("{config} is {wanted}, but only {registered} brokers are registered{remedy}");
         Err((ErrorCode::LEADER_NOT_AVAILABLE, why))
+    }
+
+    /// Ends the wait of new internal topics for voters that have not registered, once it is due.
+    pub(crate) fn end_wait_for_voters(&mut self, now: Instant) {
+        if let Some(active) = &mut self.active {
+            active.awaits_voters_until.take_if(|until| *until <= now);
+        }
     }
 
     /// Returns the changes that give a topic's partitions more replicas, and whether some have to wait for a

@@ -24,7 +24,7 @@ impl Cluster {
         let lost_votes = self.voters_without_majority().map(|(lost, kept)| {
             (self.way_out(&lost, &kept, logs.partitions[&LogId::METADATA].log.end()), PATIENCE_MS)
         });
-        let withheld_vote = || self.why_vote_is_withheld().map(|report| (report, CRASH_PATIENCE_MS));
+        let withheld_vote = || self.why_vote_is_withheld(logs).map(|report| (report, CRASH_PATIENCE_MS));
 
         let Some((report, patience_ms)) = lost_votes.or_else(withheld_vote) else {
             self.lost_votes.since = None;
@@ -45,12 +45,16 @@ impl Cluster {
     }
 
     /// Explains which voters this broker waits for after its crash, if it does.
-    fn why_vote_is_withheld(&self) -> Option<String> {
+    fn why_vote_is_withheld(&self, logs: &Logs) -> Option<String> {
         let quorum = self.quorum.as_ref().filter(|quorum| !quorum.has_leader())?;
         let awaited: Vec<String> = quorum.awaited_voters().iter().map(ToString::to_string).collect();
         let remedy = match quorum.has_wait_limit() {
-            true => "restart the running brokers with a lower quipu.voter.crash.wait.ms",
-            false => "follow the warning that it has logged at its start",
+            true => "restart the running brokers with a lower quipu.voter.crash.wait.ms".to_string(),
+            false => format!(
+                "stop the running brokers, and start broker {} once with --recover-quorum: it has the longest \
+                 metadata log. Changes that it lacks are undone, deletions too",
+                quorum.longest_log(&logs.partitions.get(&LogId::METADATA)?.log)
+            ),
         };
 
         (!awaited.is_empty()).then(|| {

@@ -54,7 +54,7 @@ fn of_partition(
         let partitions = vec![(topic.to_string(), p.partition_index)];
         Some(Finding { partitions, ..bad(kind, missing.clone(), text) })
     };
-    if let Some(text) = without_leader(p, dead, (&all, &isr)) {
+    if let Some(text) = without_leader(topic, p, dead, (&all, &isr)) {
         return finding("no_leader", format!("it cannot be read or written: {text}"));
     }
     if let Some(needed) = needed.filter(|needed| in_sync < *needed) {
@@ -79,6 +79,7 @@ fn of_partition(
 /// Describes why a partition has no leader, and what to do. Returns `None` if it has one. `all` and `isr` are its
 /// replicas and its in-sync replicas.
 fn without_leader(
+    topic: &str,
     p: &MetadataResponsePartition,
     dead: &BTreeSet<i32>,
     (all, isr): (&str, &str),
@@ -89,8 +90,9 @@ fn without_leader(
         )),
         0.. => None,
         _ if isr.is_empty() => Some(format!(
-            "no leader. Start its brokers {all}: one that has all records leads it. If those are lost for good, \
-             `quipu cluster elect --unclean` or `kafka-leader-election --election-type unclean` lets another lead without them"
+            "no leader. Start its brokers {all} if any is down: one that has all records leads it. If those are lost \
+             for good, `quipu cluster elect --unclean -t {topic}` or `kafka-leader-election --election-type unclean` \
+             lets another lead without them"
         )),
         _ => Some(format!(
             "no leader. Start its brokers {isr}: the first that is back leads it; replicas: {all}"

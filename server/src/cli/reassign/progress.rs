@@ -147,7 +147,7 @@ pub(super) fn summary(ongoing: &BTreeMap<Partition, Ongoing>) -> String {
     if !stuck.is_empty() {
         summary += &format!(
             "; no source to copy from for {}: start a broker that has the records, or give them up with `quipu cluster \
-             elect --unclean`",
+             elect --unclean -t TOPIC`",
             named(&stuck)
         );
     }
