@@ -30,6 +30,11 @@ impl Watch {
         self.partitions.replicas.damaged(log, server);
     }
 
+    /// Returns whether a broker's log of this partition is damaged, and was not copied again since.
+    pub fn is_log_damaged(&self, server: usize, log: LogId) -> bool {
+        self.partitions.replicas.is_damaged(log, server)
+    }
+
     /// Tells the claims that a partition, or the metadata, was left without an intact replica.
     pub fn impair(&mut self, topic: &str, log: LogId) {
         for claim in &mut self.claims {

@@ -4,12 +4,14 @@
 use std::ops::Range;
 
 use quipu_client::TopicPartition;
+use quipu_core::broker::Broker;
 use quipu_core::cluster::topic_names::CLUSTER_METADATA;
-use quipu_core::ids::LogId;
+use quipu_core::ids::{BrokerId, LogId};
 
 use super::World;
 use super::log_directory::log_of;
 use crate::batch;
+use crate::committed_partitions::place;
 use crate::log_model::LogModel;
 use crate::plan::fault::{Fault, FaultPlan};
 use crate::rng::Rng;
@@ -247,6 +249,31 @@ impl World {
                 None => drop(self.history.impaired.insert(partition)),
             }
         }
+    }
+
+    /// Marks the partitions that wait for an unclean election because their only eligible replica is damaged, and has
+    /// records that no other one has. No broker can know that these were never acknowledged. No record is excused.
+    pub(super) fn give_up_on_offline_replicas(&mut self) {
+        let Some(newest) = self.newest() else { return };
+        let mut waiting = Vec::new();
+
+        for (topic, index, state) in newest.image().partitions() {
+            let log = LogId { topic: topic.id, partition: index };
+            let (None, [only]) = (state.leader, &state.elr[..]) else { continue };
+
+            let end_at = |id: &BrokerId| Some(self.servers.get(place(*id))?.broker()?.log(log)?.end());
+            let is_shorter = |id: &BrokerId| end_at(id).is_some_and(|end| Some(end) < end_at(only));
+            let is_longest = state.replicas.iter().all(|id| id == only || is_shorter(id));
+
+            let mut logs = self.servers[place(*only)].broker().into_iter().flat_map(Broker::logs);
+            let is_offline = logs.any(|(kept, _, is_offline)| is_offline && kept.id() == log);
+
+            if is_longest && is_offline && self.watch.is_log_damaged(place(*only), log) {
+                waiting.push(TopicPartition::new(topic.name.as_str(), index));
+            }
+        }
+
+        self.history.impaired.extend(waiting);
     }
 
     /// Excuses the loss of a single broker's records at and beyond a damaged byte of a log, if it is above the recovery
