@@ -202,7 +202,7 @@ fn why_leaderless(partitions: &[String], absent: &[BrokerId]) -> String {
     format!(
         "no leader is elected for {}: the replicas that are back have crashed, and may have lost acknowledged \
          records that are still on {}. Start the missing brokers. If they are gone for good, `quipu cluster \
-         elect --unclean --all` elects the replica with the most records",
+         elect --unclean -t TOPIC` elects the replica with the most records",
         first_few(partitions),
         any_of(absent)
     )
