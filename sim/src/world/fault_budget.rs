@@ -252,7 +252,8 @@ impl World {
     }
 
     /// Marks the partitions that wait for an unclean election because their only eligible replica is damaged, and has
-    /// records that no other one has. No broker can know that these were never acknowledged. No record is excused.
+    /// records that no other one has. No broker can know that these were never acknowledged. No simulated operator
+    /// holds that election, so such a partition stays unreadable, and the run does not check its records.
     pub(super) fn give_up_on_offline_replicas(&mut self) {
         let Some(newest) = self.newest() else { return };
         let mut waiting = Vec::new();
