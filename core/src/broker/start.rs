@@ -192,7 +192,7 @@ impl Broker {
         self.disk_responded(turn, began);
         match &result {
             Err(ReadError::Damaged(why)) => self.logs.log_damaged(&mut self.cluster, turn, log, why),
-            Err(ReadError::Io(error)) if matches!(purpose, Purpose::Serve(_) | Purpose::Follower(_)) => {
+            Err(ReadError::Io(error)) if matches!(purpose, Purpose::Serve(_) | Purpose::Follower(..)) => {
                 self.logs.read_failed(&self.cluster, turn, log, &error.message);
             }
             _ => {}
@@ -204,7 +204,7 @@ impl Broker {
                 return self.metadata_read(turn, serving, result.map_err(|error| error.to_string()));
             }
             Purpose::OldRecords(of, from) => return self.old_records_read(turn, of, from, result),
-            Purpose::Follower(answer) => return self.follower_read(turn, (answer, log), result),
+            Purpose::Follower(answer, from) => return self.follower_read(turn, (answer, log), from, result),
         };
         let batches = match result {
             Ok(batches) if batches.is_empty() => {

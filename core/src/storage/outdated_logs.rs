@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! BeginCopy     t-0-<id> is renamed to t-0-<id>.<n>.outdated; the copy is written to a new t-0-<id>
-//! FinishCopy    a recovery point names the copy; then the outdated directory is removed
+//! FinishCopy    a recovery point names the copy; then the outdated directory is removed, but for truncated tails
 //! AbandonCopy   the copy is removed, and the outdated directory gets its name back. A start does the same
 //! ```
 //!
@@ -13,8 +13,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::names;
-use super::ops::LogFailure;
+use super::names::{self, Named};
+use super::ops::{LogFailure, TailKind};
 use super::recovery_point::{LogPoint, RecoveryPoint};
 use super::shared_state::{LogState, read};
 use super::store::{Lane, OutdatedLog, Reclaim, Store, Trouble};
@@ -122,7 +122,17 @@ impl<D: Disk> Store<D> {
     /// Removes the outdated logs whose copies the recovery point on disk describes.
     pub(crate) fn remove_superseded_logs(&mut self) -> Result<(), Trouble> {
         let superseded: Vec<_> = self.outdated.extract_if(.., |_, old| old.is_superseded).collect();
-        superseded.iter().try_for_each(|(log, old)| self.send_outdated_away(*log, old, old.number))
+
+        for (log, old) in superseded {
+            let aside = names::aside_dir(&old.own_dir(), old.number);
+
+            if keep_tails_aside(&self.shelf.disk, &old.outdated_dir(), &aside)? {
+                self.shelf.take(log.outdated());
+            } else {
+                self.send_outdated_away(log, &old, old.number)?;
+            }
+        }
+        Ok(())
     }
 
     /// Returns the recovery point's entry for a log: that of the outdated log, while its copy is not complete.
@@ -192,7 +202,9 @@ impl OutdatedDir {
 
         let is_named = point.logs.iter().any(|log| log.dir == self.name);
         if !is_named && self.number <= point.removals {
-            remove_dir_if_there(disk, &self.name)?;
+            if !keep_tails_aside(disk, &self.name, &names::aside_dir(&self.own_name, self.number))? {
+                remove_dir_if_there(disk, &self.name)?;
+            }
             return disk.sync(&[], &[""]);
         }
 
@@ -200,6 +212,29 @@ impl OutdatedDir {
         logs.insert(self.log, self.own_name);
         Ok(())
     }
+}
+
+/// Sets the directory of a replaced log aside if it has truncated tails that only people may remove, and removes its
+/// other files. Returns whether it did.
+fn keep_tails_aside<D: Disk>(disk: &D, dir: &str, aside: &str) -> DiskResult<bool> {
+    let is_kept =
+        |name: &str| matches!(names::parse(name), Some(Named::Tail(.., kind)) if kind != TailKind::Torn);
+
+    let entries = match disk.list(dir) {
+        Ok(entries) if entries.iter().any(|(name, _)| is_kept(name)) => entries,
+        Ok(_) => return Ok(false),
+        // Nothing is removed unseen.
+        Err(error) if error.is_shortage() => Vec::new(),
+        Err(error) => return Err(error),
+    };
+
+    disk.rename(dir, aside)?;
+    disk.sync(&[], &[""])?;
+
+    for (name, _) in entries.iter().filter(|(name, bytes)| bytes.is_some() && !is_kept(name)) {
+        disk.remove(&format!("{aside}/{name}"))?;
+    }
+    Ok(true)
 }
 
 /// Removes the copy in `dir`, and gives that name to the outdated directory.

@@ -110,3 +110,30 @@ fn removal_takes_the_outdated_log_along() {
     assert!(open(&disk).1.logs.is_empty());
     assert!(disk.paths().keys().all(|path| !path.starts_with("orders")));
 }
+
+#[test]
+fn truncated_tail_outlives_its_log_whenever_the_power_is_lost() {
+    let keep = StoreOp::KeepTail { log: LOG, from: Offset(3), to: Offset(OLD_END) };
+
+    for changes in 0.. {
+        let disk = SimDisk::new(changes);
+        let mut store = filled(&disk, OLD_END);
+        run(&mut store, [vec![keep.clone()], copying()].concat());
+
+        disk.crash_after(changes);
+        let is_finished = store.run(&mut vec![(Mark(1), StoreOp::FinishCopy { log: LOG })]).is_ok();
+        let aside: Vec<String> = disk.paths().into_keys().filter(|path| path.contains(".aside/")).collect();
+        drop(store);
+        disk.lose_power();
+        disk.calm();
+
+        let (_, found) = open(&disk);
+        assert_eq!(found.logs[0].damage, None, "after {changes} changes");
+        assert!(disk.paths().keys().any(|path| path.ends_with(".diverged")), "after {changes} changes");
+
+        if is_finished {
+            assert_eq!((found.logs[0].end, aside.len()), (Offset(COPY_END), 1), "{aside:?}");
+            break;
+        }
+    }
+}

@@ -34,8 +34,8 @@ pub(crate) enum Purpose {
     Replay(Offset),
     /// To answer another broker's fetch of the metadata.
     Serve(ServingRecords),
-    /// To answer a follower's fetch. The number names the answer that waits for the records.
-    Follower(u64),
+    /// To answer a follower's fetch. The number names the answer that waits for the records from this offset on.
+    Follower(u64, Offset),
     /// To continue the copy of this log, which ends at this offset, with records of its old log.
     OldRecords(LogId, Offset),
 }
@@ -85,7 +85,7 @@ impl Loads {
     /// Cancels the reads of a log: their results are ignored. Reads for followers continue, since the other partitions
     /// in the same answer wait for them.
     pub(crate) fn cancel(&mut self, log: LogId) {
-        self.under_way.retain(|_, load| load.log != log || matches!(load.purpose, Purpose::Follower(_)));
+        self.under_way.retain(|_, load| load.log != log || matches!(load.purpose, Purpose::Follower(..)));
         self.retries.remove(&log);
     }
 }

@@ -7,7 +7,8 @@
 //! ```
 //!
 //! A leader that is alone in the ISR waits for a follower to catch up. If the damage keeps an eligible follower from that,
-//! the leader goes offline, and that follower is elected: it has all committed records.
+//! the leader goes offline, and that follower is elected: it has all committed records. Without one, see
+//! `unreadable_tails.rs`.
 //!
 //! The log may be replaced once this broker is neither in the ISR nor in the ELR of the committed metadata, in a leader
 //! epoch in which no leader knows what the log contains. The leader of that epoch has all committed records, and cannot
@@ -17,6 +18,7 @@ use std::collections::BTreeMap;
 
 use crate::broker::cluster::Cluster;
 use crate::broker::logs::Logs;
+use crate::broker::partitions::unreadable_tails::UnreadableTail;
 use crate::broker::turn::Turn;
 use crate::broker::{Broker, Replica};
 use crate::cluster::features::FeatureLevel;
@@ -35,6 +37,7 @@ pub(crate) struct DamagedLogs {
     heard_in: BTreeMap<LogId, LeaderEpoch>,
     /// The damage that no other replica can repair: a description, and an offset that it lies below.
     beyond_repair: BTreeMap<LogId, (String, Offset)>,
+    pub(super) unreadable_tails: BTreeMap<LogId, UnreadableTail>,
 }
 
 impl DamagedLogs {
@@ -52,6 +55,7 @@ impl DamagedLogs {
     pub(crate) fn forget(&mut self, log: LogId) {
         self.heard_in.remove(&log);
         self.beyond_repair.remove(&log);
+        self.unreadable_tails.remove(&log);
     }
 
     /// Returns whether the log may be replaced: `me` is neither in the ISR nor in the ELR, and the leader does not know

@@ -36,14 +36,21 @@ impl Broker {
                 quorum.found_no_room(now);
             });
         }
-        let Some(partition) = self.logs.partitions.get_mut(&failure.log) else { return };
+        let Some(partition) = self.logs.partitions.get(&failure.log) else { return };
         let to = partition.log.flushed().max(partition.log.high());
-        // If there is nothing to truncate, it was the truncation itself that found no room.
-        let is_cut = partition.log.end() == to;
         turn.warn(format!(
             "{}-{}: the log is truncated to offset {to}: {}",
             partition.topic, failure.log.partition, failure.message
         ));
+        self.undo_appends(turn, failure, to);
+    }
+
+    /// Truncates uncommitted records, and refuses the requests that waited. A leader continues in a new epoch.
+    pub(super) fn undo_appends(&mut self, turn: &mut Turn, failure: &LogFailure, to: Offset) {
+        let Some(partition) = self.logs.partitions.get_mut(&failure.log) else { return };
+
+        // If there is nothing to truncate, it was the truncation itself that found no room.
+        let is_cut = partition.log.end() == to;
         self.logs.gaps.lost(turn.now.mono, &partition.topic, &partition.log, to);
         partition.log.truncate(to, &mut self.logs.tails);
         let waiting = partition.take_waiting();

@@ -23,3 +23,4 @@ pub(super) mod space_checks;
 pub(super) mod stray_logs;
 pub(super) mod truncate_retry;
 pub(super) mod truncation_reports;
+mod unreadable_tails;

@@ -192,7 +192,8 @@ impl Broker {
 
         partition.copy = None;
         turn.info(format!(
-            "{}-{}: the log was copied anew, and the old one is deleted",
+            "{}-{}: the log was copied anew, and the old one is deleted. Any .damaged or .diverged files of it are now \
+             in a directory whose name ends with .aside",
             partition.topic, log.partition
         ));
         if let Role::Follows(following) = &partition.role {

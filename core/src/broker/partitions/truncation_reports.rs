@@ -139,6 +139,11 @@ impl Truncations {
         }
     }
 
+    /// Notes that this broker has truncated damaged records which no other replica has.
+    pub(super) fn lost(&mut self, log: LogId, description: String) {
+        self.lost.insert(log, description);
+    }
+
     /// Notes that this broker has given up records which may have been acknowledged, and which the cluster lacks.
     pub(super) fn diverged(&mut self, log: LogId, description: String) {
         self.diverged.insert(log, description);

@@ -11,7 +11,7 @@ use crate::broker::turn::Turn;
 use crate::broker::{Broker, Replica};
 use crate::config::min_isr::MinIsr;
 use crate::ids::LogRange;
-use crate::ids::{BrokerId, LogId};
+use crate::ids::{BrokerId, LogId, Offset};
 use crate::log::ForReplica;
 use crate::peer::message::{Carried, PeerMessage, ToController};
 use crate::record::Batch;
@@ -194,7 +194,7 @@ impl Broker {
         }
         let id = self.replication.reading(Reading { to, answer, outstanding: reads.len(), reserved });
         for range in reads {
-            self.coordinators.loads.read(turn, range, Purpose::Follower(id));
+            self.coordinators.loads.read(turn, range, Purpose::Follower(id, range.from));
         }
     }
 
@@ -203,6 +203,7 @@ impl Broker {
         &mut self,
         turn: &mut Turn,
         (id, log): (u64, LogId),
+        from: Offset,
         result: Result<Vec<Batch>, ReadError>,
     ) {
         let is_damaged = matches!(result, Err(ReadError::Damaged(_)));
@@ -245,6 +246,7 @@ impl Broker {
             self.replication.serving.withheld(follower, log);
             if is_damaged {
                 self.follower_blocked(turn, log, follower);
+                self.tail_unreadable(turn, log, from);
             }
         }
     }

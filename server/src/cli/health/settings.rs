@@ -151,8 +151,10 @@ pub(super) fn of_damage(view: &ClusterView, metadata: &MetadataResponse) -> Vec<
         let is_shared = |of: &&(String, i32)| replicas.get(&(of.0.as_str(), of.1)).is_some_and(|n| *n > 1);
         let (shared, alone): (Vec<_>, Vec<_>) = settings.damaged.iter().partition(is_shared);
         let mended = "Another replica leads them as soon as one is in sync, and the damaged log is replaced by a \
-                      copy automatically. If this lasts, start the brokers that are missing, or see the logs of \
-                      the replicas for the file and the position";
+                      copy automatically. If this lasts, start the brokers that are missing, or unregister those \
+                      that are gone for good. The broker's log names the file and the offset. If no replica has \
+                      these records, none can catch up: save the earlier ones, and delete all up to the next \
+                      intact batch with kafka-delete-records";
         let lost = "There is no other replica. The broker's log names the file and the position. All other records \
                     are served. The damaged ones can only be restored from a backup of the data directory; \
                     otherwise retention deletes them";

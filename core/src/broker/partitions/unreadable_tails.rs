@@ -1,0 +1,109 @@
+//! Damage above a leader's high watermark, in records that no other replica has.
+//!
+//! No follower gets past such a batch, so the ISR stays below `min.insync.replicas`, and nothing is ever committed again.
+//! As a rule a follower is eligible then, and takes over. None is if the controller's `min.insync.replicas` was lower than
+//! the leader's is now. The leader then does what recovery does with damage that it finds: it keeps the bytes in a file,
+//! and truncates the log.
+
+use crate::broker::Broker;
+use crate::broker::partitions::truncation_reports::offsets_were;
+use crate::broker::turn::Turn;
+use crate::cluster::features::FeatureLevel;
+use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset};
+use crate::replica::Role;
+use crate::storage::names;
+use crate::storage::ops::{LogFailure, StoreOp, TailKind};
+use crate::time::Instant;
+
+/// A batch that no replica can supply.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct UnreadableTail {
+    epoch: LeaderEpoch,
+    from: Offset,
+    /// Since when all followers have waited for it.
+    since: Instant,
+}
+
+impl Broker {
+    /// Handles a damaged batch that a follower has asked for. Truncates the log there once all followers have waited for
+    /// it for `quipu.disk.timeout.ms`, and the disk has room to keep the bytes.
+    pub(crate) fn tail_unreadable(&mut self, turn: &mut Turn, log: LogId, from: Offset) {
+        let now = turn.now.mono;
+        let known = self.logs.damaged.unreadable_tails.remove(&log);
+        let Some(epoch) = self.epoch_blocked_at(log, from) else { return };
+
+        let known = known.filter(|tail| (tail.epoch, tail.from) == (epoch, from));
+        let tail = known.unwrap_or(UnreadableTail { epoch, from, since: now });
+
+        if now.since(tail.since) < self.cluster.config.disk_timeout || !self.has_room_for_tail(log, from) {
+            self.logs.damaged.unreadable_tails.insert(log, tail);
+        } else {
+            self.truncate_unreadable_tail(turn, log, from);
+        }
+    }
+
+    /// Returns the epoch in which this broker leads a partition that can commit nothing, because all other replicas end
+    /// at an offset that is not known to be committed.
+    fn epoch_blocked_at(&self, log: LogId, from: Offset) -> Option<LeaderEpoch> {
+        let state = self.cluster.image().partition(log)?;
+        let partition = self.logs.partitions.get(&log).filter(|partition| partition.offline.is_none())?;
+        let Role::Leads(leading) = &partition.role else { return None };
+
+        let waits_there = |replica: &BrokerId| {
+            leading.progress().any(|(id, progress)| {
+                let is_alive = self.cluster.alive.get(&id) == Some(&progress.incarnation());
+
+                // A follower that copies its log anew reports nothing as flushed. Its old log may have the batch.
+                let ends_there = progress.records().at() == from && progress.disk().at() == from;
+
+                id == *replica && is_alive && ends_there
+            })
+        };
+        // An operator has given up whatever an unregistered broker had.
+        let is_registered = |id: &BrokerId| self.cluster.image().brokers().contains_key(id);
+        let mut followers = state.replicas.iter().filter(|id| **id != self.cluster.me && is_registered(id));
+
+        let is_blocked = state.isr == [self.cluster.me]
+            && leading.in_flight().is_none()
+            && leading.check_isr(self.cluster.min_isr(log)).is_err()
+            && (partition.log.high()..partition.log.end()).contains(&from)
+            && followers.all(waits_there);
+        let may_truncate =
+            self.logs.is_ready() && self.cluster.image().level() >= FeatureLevel::COMPARED_LOGS;
+
+        (is_blocked && may_truncate).then_some(leading.epoch())
+    }
+
+    /// Returns whether the disk has room for a copy of the segments from an offset on.
+    fn has_room_for_tail(&self, log: LogId, from: Offset) -> bool {
+        let Some(partition) = self.logs.partitions.get(&log) else { return false };
+        let segments = partition.log.segments();
+        let before: u64 = segments.closed().filter(|(_, end)| *end <= from).map(|(span, _)| span.bytes).sum();
+
+        segments.bytes() - before < self.logs.space.free
+    }
+
+    fn truncate_unreadable_tail(&mut self, turn: &mut Turn, log: LogId, from: Offset) {
+        let Some(partition) = self.logs.partitions.get(&log) else { return };
+        let to = partition.log.end();
+
+        let file = names::tail(&names::log_dir(log, &partition.topic), from, to, TailKind::Diverged);
+        let description = format!(
+            "{}-{} is damaged at offset {from}, which no other replica has: {} truncated, and the bytes are kept in \
+             {file} if the disk has room. They may have been acknowledged with acks=1, or while this was the only \
+             in-sync replica",
+            partition.topic,
+            log.partition,
+            offsets_were(from, to)
+        );
+        turn.warn(description.clone());
+        self.logs.truncations.lost(log, description);
+
+        // The damage goes with the tail, so the log need not be copied anew.
+        self.logs.damaged.forget(log);
+        self.logs.lane.store(turn, StoreOp::KeepTail { log, from, to });
+
+        let message = "the record was truncated, because the log is damaged before it".into();
+        self.undo_appends(turn, &LogFailure { log, full: false, message }, from);
+    }
+}
