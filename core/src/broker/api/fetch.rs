@@ -125,6 +125,8 @@ impl DelayedRequests {
         let session = refuse(&request).map_or(Ok(()), Err).and_then(|()| {
             self.fetches.sessions.take_up(turn.now.mono, to.conn, (&mut request, by_id), room)
         });
+        self.refuse_evicted_fetch(logs, turn);
+
         let session = match session {
             Ok(session) => session,
             Err(error_code) => {
@@ -145,6 +147,17 @@ impl DelayedRequests {
             let partition = logs.partitions.get_mut(&log).expect("a fetch parks at partitions that are here");
             partition.parked.insert(id);
         }
+    }
+
+    /// Answers a parked fetch that has lost its session, so that its client names all partitions again. No record would
+    /// wake it.
+    fn refuse_evicted_fetch(&mut self, logs: &mut Logs, turn: &mut Turn) {
+        let Some(to) = self.fetches.sessions.take_evicted().and_then(|id| self.unpark(logs, id)) else {
+            return;
+        };
+
+        let error_code = ErrorCode::FETCH_SESSION_ID_NOT_FOUND;
+        turn.reply(to, FetchResponse { error_code, ..Default::default() }.into());
     }
 
     /// Answers the fetches parked at a log that has advanced, if they have enough bytes now.

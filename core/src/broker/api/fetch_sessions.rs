@@ -42,6 +42,8 @@ pub(crate) struct FetchSessions {
     sessions: BTreeMap<SessionId, Session>,
     /// The number of partitions in all sessions.
     partitions: usize,
+    /// The parked fetch of the session that was just evicted.
+    evicted: Option<FetchId>,
 }
 
 /// The fetch session of one client.
@@ -223,6 +225,7 @@ impl FetchSessions {
         let gives_way =
             idle.or_else(|| small().filter(|(_, s)| s.partitions.len() < count)).map(|(id, _)| *id);
         if let Some(id) = gives_way {
+            self.evicted = self.sessions[&id].parked;
             self.end(id);
         }
         fits(self)
@@ -264,6 +267,11 @@ impl FetchSessions {
     /// Returns the parked fetch of a session on this connection.
     pub(crate) fn waiting(&self, conn: ConnId, id: i32) -> Option<FetchId> {
         self.sessions.get(&SessionId { conn, id })?.parked
+    }
+
+    /// Takes the parked fetch whose session [`FetchSessions::take_up`] has evicted. Its partitions are no longer known.
+    pub(crate) fn take_evicted(&mut self) -> Option<FetchId> {
+        self.evicted.take()
     }
 
     /// Sets or clears the parked fetch of a session.

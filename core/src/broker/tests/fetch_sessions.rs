@@ -198,3 +198,18 @@ fn idle_or_smaller_session_is_evicted() {
     reader.conn = ConnId(9);
     assert!(reader.ask((0, 0), &[(0, 0)]).session_id > 0, "nobody uses the other any more");
 }
+
+#[test]
+fn waiting_fetch_is_told_that_its_session_is_evicted() {
+    let mut reader = Reader::new(&[("max.incremental.fetch.session.cache.slots", "1")], 2);
+    let id = reader.ask((0, 0), &[(0, 1)]).session_id;
+    reader.rig.pass_ms(130_000);
+
+    let waits = FetchRequest { max_wait_ms: 500, ..reader.request((id, 1), &[]) };
+    let waiting = reader.send_in(13, waits);
+    assert!(!reader.rig.replies.contains_key(&waiting));
+
+    reader.conn = ConnId(8);
+    assert!(reader.ask((0, 0), &[(0, 1), (1, 1)]).session_id > 0);
+    assert_eq!(reader.answer(waiting).error_code, ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
+}
