@@ -13,6 +13,8 @@ pub struct Liveness {
     /// The active controller itself. It is alive, even without heartbeats from itself.
     me: BrokerId,
     session_ms: i64,
+    /// The silence after which a broker is late.
+    late_after_ms: i64,
     contacts: BTreeMap<BrokerId, Contact>,
     /// When the session of each broker expires, the earliest first. So a wake looks at the brokers that are due, and not
     /// at all of them.
@@ -56,6 +58,7 @@ impl Liveness {
         let mut liveness = Liveness {
             me,
             session_ms,
+            late_after_ms: session_ms / 3,
             contacts: BTreeMap::new(),
             expiries: BTreeSet::new(),
             restarted: BTreeSet::new(),
@@ -65,6 +68,13 @@ impl Liveness {
             liveness.set(*id, Contact::new(registration.incarnation, Offset(0), now));
         }
         liveness
+    }
+
+    /// Allows for the interval between heartbeats, which may be half a session. A broker whose heartbeats are on time
+    /// is never late.
+    #[must_use]
+    pub fn with_heartbeat_interval(self, interval_ms: i64) -> Liveness {
+        Liveness { late_after_ms: self.late_after_ms.max(interval_ms + interval_ms / 2), ..self }
     }
 
     fn set(&mut self, broker: BrokerId, contact: Contact) {
@@ -114,19 +124,18 @@ impl Liveness {
         contact.is_some_and(|c| now < self.expiry(c))
     }
 
-    /// Returns the brokers that may be dead: this controller has not heard from them at all, or not for a third of
-    /// their session.
+    /// Returns the brokers that may be dead: this controller has not heard from them at all, or they are late.
     pub fn silent(&self, now: Instant) -> Vec<BrokerId> {
         self.others(|c| !c.heard || self.is_late(c, now))
     }
 
-    /// Returns the brokers that were not heard from for a third of their session.
+    /// Returns the brokers that were not heard from for a third of their session, and whose heartbeat is overdue.
     pub fn late(&self, now: Instant) -> Vec<BrokerId> {
         self.others(|c| self.is_late(c, now))
     }
 
     fn is_late(&self, contact: &Contact, now: Instant) -> bool {
-        contact.lost || now >= contact.at.after_ms(self.session_ms / 3)
+        contact.lost || now >= contact.at.after_ms(self.late_after_ms)
     }
 
     /// Notes that a broker is fenced by the decisions from `end` on.
@@ -291,6 +300,15 @@ mod tests {
         assert_eq!(liveness.next_expiry(&image), Some(at(10_000)));
         liveness.touch(BrokerId(2), 20, Offset(5), at(9500));
         assert_eq!(liveness.next_expiry(&image), Some(at(9000)));
+    }
+
+    #[test]
+    fn broker_is_not_late_between_two_heartbeats() {
+        let image = image(&[(1, 10), (2, 20)]);
+        let liveness = Liveness::new(BrokerId(2), &image, 9000, at(0)).with_heartbeat_interval(4000);
+
+        assert_eq!(liveness.late(at(5999)), []);
+        assert_eq!(liveness.late(at(6000)), [BrokerId(1)]);
     }
 
     #[test]

@@ -112,7 +112,8 @@ impl Cluster {
     /// Takes over as the active controller.
     pub(crate) fn become_active(&mut self, logs: &mut Logs, turn: &mut Turn) {
         let session = self.config.cluster.session_ms;
-        let mut liveness = Liveness::new(self.me, self.controller.draft(), session, turn.now.mono);
+        let mut liveness = Liveness::new(self.me, self.controller.draft(), session, turn.now.mono)
+            .with_heartbeat_interval(self.config.cluster.heartbeat_ms);
         self.member.absent.iter().for_each(|absent| liveness.lost(*absent));
         if let Some((before, at)) = self.member.led_by {
             liveness.silent_since(before, at);
