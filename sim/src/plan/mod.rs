@@ -60,6 +60,10 @@ pub struct Plan {
     /// handle that, though a single connection never does it.
     #[serde(default, skip_serializing_if = "is_none")]
     pub echoes_per_mille: u64,
+    /// The time from which no new fault starts until a record is acknowledged, in milliseconds. Dense faults can keep a
+    /// cluster from forming for the whole load, and would then strike no record.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_record_due_ms: Option<u64>,
 }
 
 fn is_none(number: &u64) -> bool {

@@ -139,6 +139,8 @@ impl HeartbeatMembers {
             (ErrorCode::UNRELEASED_INSTANCE_ID | ErrorCode::FENCED_INSTANCE_ID, _) => {
                 *member = Member::default()
             }
+            // Its user follows the advice in the error.
+            (ErrorCode::UNSUPPORTED_ASSIGNOR, _) => member.beat.server_assignor = None,
             _ => {}
         }
     }
@@ -195,6 +197,12 @@ impl Workload for HeartbeatMembers {
         if let (Some(Some(at)), Ok(Response::ConsumerGroupHeartbeat(answer)), false) =
             (self.asked.answered(tag), result, self.is_at_rest())
         {
+            if answer.error_code != ErrorCode::NONE {
+                env.say(|| {
+                    format!("member {at} is refused: {}: {:?}", answer.error_code, answer.error_message)
+                });
+            }
+
             self.answered(at, answer);
             self.calm = if !env.loading && self.is_whole() { self.calm + 1 } else { 0 };
         }

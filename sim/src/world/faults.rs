@@ -15,9 +15,23 @@ use crate::plan::mistake::Mistake;
 const ATTEMPTS: u64 = 100;
 
 impl World {
+    /// Returns whether the cluster should have acknowledged a record by now, and has not.
+    fn is_first_record_overdue(&self) -> bool {
+        let is_due = self.plan.first_record_due_ms.is_some_and(|ms| self.queue.now() >= ms * 1000);
+
+        is_due && self.history.acknowledged() == 0
+    }
+
     /// Starts a fault of the plan.
     pub(super) fn strike(&mut self, index: usize) {
         let fault = self.plan.faults[index].what.clone();
+
+        // Operators go on: a restart may be what lifts the limits that refuse every record.
+        let is_operation = matches!(fault, Fault::Mistake(_) | Fault::Stop { .. });
+        if self.is_first_record_overdue() && !is_operation {
+            return;
+        }
+
         if self.must_wait(&fault) {
             return self.queue.plan_in((self.plan.load_ms * 1000 / ATTEMPTS).max(1), Event::Fault(index));
         }

@@ -125,11 +125,16 @@ impl World {
         let mut waiting = Vec::new();
         for (topic, index, state) in newest.image().partitions() {
             let log = LogId { topic: topic.id, partition: index };
-            // A replica stays eligible only as long as nothing can be committed without it.
-            let can_commit =
-                !state.elr.contains(&retired) && state.leader.is_some_and(|id| knows_end(log, id));
+            if !state.replicas.contains(&retired) {
+                continue;
+            }
 
-            if state.replicas.contains(&retired) && !can_commit {
+            // A replica stays eligible only as long as nothing can be committed without it. `min.insync.replicas` may
+            // also have been raised after it left.
+            let is_needed =
+                state.elr.contains(&retired) || self.min_in_sync(&topic.name) >= state.replicas.len().max(2);
+
+            if is_needed || !state.leader.is_some_and(|id| knows_end(log, id)) {
                 waiting.push(TopicPartition::new(topic.name.as_str(), index));
             }
         }

@@ -307,11 +307,7 @@ impl World {
             return false;
         }
 
-        // Each broker may have another default, and any of them may lead.
-        let brokers = self.servers.iter().filter_map(Server::broker);
-        let known = brokers.flat_map(|broker| broker.partition_metrics(None, usize::MAX));
-        let required = known.filter(|it| *it.topic.name == *of.topic).map(|it| it.topic.min_in_sync).max();
-        let required = required.unwrap_or(1).min(state.replicas.len());
+        let required = self.min_in_sync(&of.topic).min(state.replicas.len());
 
         // After a crash, a replica is not promised to lead before its log was compared with another eligible one.
         let eligible = || state.elr.iter().filter(|id| is_healthy(id));
@@ -324,6 +320,15 @@ impl World {
         let may_lead = if state.isr.is_empty() { &state.elr } else { &state.isr };
         may_lead.iter().any(&is_healthy)
             && state.replicas.iter().filter(|id| is_healthy(id)).count() >= required
+    }
+
+    /// Returns the highest `min.insync.replicas` of a topic. Each broker may have another default, and any of them may
+    /// lead.
+    pub(super) fn min_in_sync(&self, topic: &str) -> usize {
+        let brokers = self.servers.iter().filter_map(Server::broker);
+        let known = brokers.flat_map(|broker| broker.partition_metrics(None, usize::MAX));
+
+        known.filter(|it| *it.topic.name == *topic).map(|it| it.topic.min_in_sync).max().unwrap_or(1)
     }
 }
 

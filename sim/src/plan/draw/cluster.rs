@@ -32,6 +32,9 @@ const ALL: u64 = ALONE + 12;
 /// The delivery timeout of a patient producer, in milliseconds: the default of Kafka's.
 const PATIENT_MS: i64 = 120_000;
 
+/// How long faults may keep a cluster from forming after its last broker has started, in milliseconds.
+const FORMATION_MS: u64 = 3_000;
+
 impl Plan {
     /// Draws the plan of a seed for several brokers.
     pub fn draw_cluster(seed: u64, count: usize) -> Plan {
@@ -62,6 +65,8 @@ impl Plan {
         draw_damage(seed, &servers, &mut users, &mut faults);
         draw_damaged_record(seed, course.load_ms, &servers, &mut faults);
         draw_lasting_faults(seed, course.load_ms, &mut servers, &mut faults);
+        let last_start_ms = servers.iter().map(|server| server.starts_at_ms).max().unwrap_or(0);
+
         Plan {
             seed,
             load_ms: course.load_ms,
@@ -73,6 +78,7 @@ impl Plan {
             faults,
             power_loss_at_end: rng.percent(50),
             echoes_per_mille: if rng.percent(50) { rng.below(200) } else { 0 },
+            first_record_due_ms: Some(last_start_ms + FORMATION_MS),
         }
         .tuned()
         .with_strict_limits()
