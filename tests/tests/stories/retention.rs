@@ -37,12 +37,14 @@ fn retention_by_size_deletes_the_oldest_segments() {
         [("segment.bytes", "1048576"), ("retention.bytes", "3000000"), ("file.delete.delay.ms", "100")];
     Admin::new(server.bootstrap()).create(&topic, 1, &configs).expect("a new topic is created");
     fill(&server, &topic, 1000, 0);
-    until("the start moves", RETENTION, || start_and_end(&server, &topic).0 > 500);
+
+    // A segment has 101 to 104 records, so six segments go. A check that runs during the filling deletes fewer.
+    until("six segments are deleted", RETENTION, || start_and_end(&server, &topic).0 > 600);
     let (start, end) = start_and_end(&server, &topic);
     assert_eq!(end, 1000, "the end stays");
     // Kafka keeps at least `retention.bytes`: it deletes a segment only if the rest is still as large.
     let kept = (end - start) * 10_000;
-    assert!((2_900_000..6_000_000).contains(&kept), "{kept} bytes are kept, from offset {start}");
+    assert!((2_900_000..4_000_000).contains(&kept), "{kept} bytes are kept, from offset {start}");
     let found = read(server.bootstrap(), &topic, 0, Offset::Beginning, (end - start) as usize);
     assert_eq!(found.first().map(|(offset, _)| *offset), Some(start));
     assert_eq!(found.len() as i64, end - start);
