@@ -47,6 +47,10 @@ pub struct History {
     /// For each partition, the offset from which on its records may be lost, because they were on a damaged disk
     /// only.
     pub excused: BTreeMap<TopicPartition, i64>,
+    /// The records below those offsets whose commit or abort marker may be lost, each by partition and offset.
+    pub unmarked: BTreeSet<(TopicPartition, i64)>,
+    /// The transactional ids whose partition of the transaction state is impaired.
+    pub lost_coordinators: BTreeSet<String>,
     /// Group memberships, in the order in which clients learned of them.
     pub members: Vec<Membership>,
     /// Requests that hostile clients made in the name of others and that brokers accepted.

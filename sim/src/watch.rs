@@ -1,6 +1,7 @@
 //! Checks the state claims after every step of every broker, and keeps the models that they compare brokers with.
 
 mod losses;
+mod markers;
 
 use std::collections::BTreeMap;
 
@@ -103,6 +104,8 @@ pub struct Watch {
     /// The deletions from the start of logs since the caller last took them: each partition with its new log start
     /// offset.
     pub removed: Vec<(TopicPartition, i64)>,
+    /// For each transactional record of the compacted ledger, the highest offset at which its marker was written.
+    pub markers: BTreeMap<TopicPartition, BTreeMap<i64, i64>>,
     leader_epochs: LeaderEpochs,
     /// Whether a deposed coordinator has returned committed offsets since the caller last reset this.
     pub deposed_told: bool,
@@ -130,6 +133,7 @@ impl Watch {
             broken: None,
             steps: 0,
             removed: Vec::new(),
+            markers: BTreeMap::new(),
             leader_epochs: LeaderEpochs::new(servers),
             deposed_told: false,
             deposed_listed: false,
@@ -256,6 +260,8 @@ impl Watch {
         }
         let flushed = |log| scene.broker.log(log).filter(|_| several).map(|log| log.flushed().0);
         self.models[scene.server].effect(effect, &written, flushed);
+        self.note_markers(scene, effect);
+
         if let Effect::Store { op: StoreOp::Trim { log, start }, .. } = effect
             && let Some(topic) = scene.broker.image().topic_by_id(log.topic)
         {

@@ -5,11 +5,12 @@ use std::ops::Range;
 
 use quipu_client::TopicPartition;
 use quipu_core::broker::Broker;
-use quipu_core::cluster::topic_names::CLUSTER_METADATA;
+use quipu_core::cluster::topic_names::{CLUSTER_METADATA, TRANSACTION_STATE};
 use quipu_core::ids::{BrokerId, LogId};
 
 use super::World;
 use super::log_directory::log_of;
+use super::shards::shard_of;
 use crate::batch;
 use crate::committed_partitions::place;
 use crate::log_model::LogModel;
@@ -249,6 +250,30 @@ impl World {
                 None => drop(self.history.impaired.insert(partition)),
             }
         }
+
+        self.excuse_lost_markers();
+        self.excuse_lost_coordinators();
+    }
+
+    fn excuse_lost_markers(&mut self) {
+        for (partition, markers) in &self.watch.markers {
+            let Some(lost_from) = self.history.excused.get(partition) else { continue };
+            let unmarked = markers.range(..lost_from).filter(|(_, marker)| *marker >= lost_from);
+
+            self.history.unmarked.extend(unmarked.map(|(offset, _)| (partition.clone(), *offset)));
+        }
+    }
+
+    fn excuse_lost_coordinators(&mut self) {
+        let state = self.newest().and_then(|broker| broker.image().topic(TRANSACTION_STATE));
+        let Some(shards) = state.map(|topic| topic.partitions.len()) else { return };
+
+        let is_lost = |id: &&String| {
+            self.history.impaired.contains(&TopicPartition::new(TRANSACTION_STATE, shard_of(id, shards)))
+        };
+        let ids = self.history.transactions.iter().map(|transaction| &transaction.id);
+
+        self.history.lost_coordinators.extend(ids.filter(is_lost).cloned());
     }
 
     /// Marks the partitions that wait for an unclean election because their only eligible replica is damaged, and has

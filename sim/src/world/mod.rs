@@ -21,6 +21,7 @@ mod quorum_convergence;
 mod replica_convergence;
 pub mod server;
 mod settling;
+mod shards;
 pub mod user;
 
 use std::collections::BTreeMap;

@@ -18,6 +18,7 @@ use super::clock::Clock;
 use super::event_queue::Moment;
 use super::server::Server;
 use super::settling::PATIENCE;
+use super::shards::shard_of;
 use super::user::User;
 use super::{Phase, World};
 use crate::committed_partitions::place;
@@ -330,10 +331,4 @@ impl World {
 
         known.filter(|it| *it.topic.name == *topic).map(|it| it.topic.min_in_sync).max().unwrap_or(1)
     }
-}
-
-/// Returns the shard of a group, by Java's hash of its id.
-fn shard_of(group: &str, shards: usize) -> i32 {
-    let hash = group.bytes().fold(0i32, |hash, byte| hash.wrapping_mul(31).wrapping_add(i32::from(byte)));
-    hash.abs() % shards as i32
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use quipu_client::TopicPartition;
 
 use crate::claims::Verdict;
-use crate::history::{COMPACTED, Fate, History, Sent, change};
+use crate::history::{COMPACTED, Fate, History, Sent, Transaction, change};
 use crate::workload::transactional_processor::COMPACTED_LEDGER;
 
 /// Checks the claim.
@@ -28,7 +28,7 @@ pub fn check(history: &History) -> Verdict {
             let from = history.excused.get(of).copied().unwrap_or(i64::MAX);
             let shared = sent.idempotent && history.reissued_at.is_some_and(|at| sent.done_at >= at);
             let superseded = is_superseded(history, of, number as u64, offset)
-                || may_be_aborted(history, of, number as u64);
+                || may_be_aborted(history, of, number as u64, offset);
             // Without an offset, the record may be anywhere, so it must only be there if nothing may be lost.
             let excused = offset.map_or(from < i64::MAX, |offset| offset >= from);
             if !deleted && !shared && !superseded && !excused {
@@ -67,10 +67,17 @@ fn is_superseded(history: &History, of: &TopicPartition, number: u64, offset: Op
     history.logs[of].records.iter().rev().any(newer) || (0..).zip(&history.sends).any(deletes)
 }
 
-/// Returns true if compaction may have removed a record because its transaction was aborted.
-fn may_be_aborted(history: &History, of: &TopicPartition, number: u64) -> bool {
-    let mut committed = history.transactions.iter().filter(|one| matches!(one.fate, Fate::Done(_)));
-    &*of.topic == COMPACTED_LEDGER && !committed.any(|one| one.records.contains(&number))
+/// Returns true if compaction may have removed a record because its transaction was aborted. So is a committed one whose
+/// marker was among the records that no intact replica had.
+fn may_be_aborted(history: &History, of: &TopicPartition, number: u64, offset: Option<i64>) -> bool {
+    if &*of.topic != COMPACTED_LEDGER {
+        return false;
+    }
+
+    let commits_it = |one: &Transaction| matches!(one.fate, Fate::Done(_)) && one.records.contains(&number);
+    let lacks_marker = offset.is_some_and(|offset| history.unmarked.contains(&(of.clone(), offset)));
+
+    lacks_marker || !history.transactions.iter().any(commits_it)
 }
 
 fn is_there(number: u64, sent: &Sent, told: Option<i64>, found: Option<i64>) -> Verdict {
@@ -118,6 +125,32 @@ mod tests {
         let mut compacted = History { sends: vec![one], ..History::default() };
         compacted.logs.insert(partition, log(0, &[]));
         assert!(check(&compacted).is_ok(), "its key may have had a newer record");
+    }
+
+    #[test]
+    fn committed_record_may_be_compacted_away_only_if_its_marker_may_be_lost() {
+        let partition = TopicPartition::new(COMPACTED_LEDGER, 0);
+        let at = |offset| Sent { partition: partition.clone(), ..sent(Fate::Done(Some(offset))) };
+        let committed = |number| Transaction {
+            id: "p".to_owned(),
+            records: vec![number],
+            inputs: (0, 0),
+            commits_at: Some(0),
+            fate: Fate::Done(None),
+        };
+        let mut history = History {
+            sends: vec![at(0), at(2)],
+            transactions: vec![committed(0), committed(1)],
+            logs: [(partition.clone(), log(0, &[(2, 1)]))].into(),
+            ..History::default()
+        };
+        assert!(check(&history).is_err(), "nothing is lost");
+
+        history.excuse_from(partition.clone(), 2);
+        assert!(check(&history).is_err(), "only records after its marker are lost");
+
+        history.unmarked.insert((partition, 0));
+        assert!(check(&history).is_ok());
     }
 
     #[test]

@@ -6,6 +6,7 @@ use quipu_client::TopicPartition;
 
 use crate::claims::Verdict;
 use crate::history::{COMPACTED, History, Poll};
+use crate::workload::transactional_processor::COMPACTED_LEDGER;
 
 /// Checks the claim.
 pub fn check(history: &History) -> Verdict {
@@ -17,8 +18,10 @@ pub fn check(history: &History) -> Verdict {
         for (offset, number, _) in &log.records {
             seen.insert((of, *offset), *number);
         }
-        // The markers of transactions take offsets, and no client sees them.
-        let may_skip = is_compacted(of) || transactional.contains(&of.topic);
+        // The markers of transactions take offsets, and no client sees them. In the compacted ledger, a record that the
+        // progress probe has sent twice supersedes its first copy.
+        let may_skip =
+            is_compacted(of) || transactional.contains(&of.topic) || &*of.topic == COMPACTED_LEDGER;
         in_order(log.records.iter().map(|r| r.0), may_skip).map_err(|why| format!("{of}: {why}"))?;
     }
     let mut last: BTreeMap<(usize, u64, u64, &TopicPartition), i64> = BTreeMap::new();

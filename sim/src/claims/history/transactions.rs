@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use quipu_core::cluster::topic_names::{GROUP_OFFSETS, TRANSACTION_STATE};
 
 use crate::claims::Verdict;
-use crate::history::{Fate, History, Transaction};
+use crate::history::{CommittedRead, Fate, History, Transaction};
 
 /// H2: all records of a committed transaction are visible, and none of any other. If the outcome is unknown, all are
 /// visible or none. An impaired partition excuses its own records. It may also keep a transaction open for good, so in
@@ -53,7 +53,7 @@ pub fn only_committed_is_read(history: &History) -> Verdict {
     let mut read = BTreeSet::new();
     for one in &history.committed_reads {
         let Some(commits_at) = commits_at.get(&one.number) else { continue };
-        if commits_at.is_none_or(|at| at > one.at) {
+        if commits_at.is_none_or(|at| at > one.at) && !may_share_later_commit(history, one) {
             return Err(format!("record {} was read at {} µs, before its commit", one.number, one.at));
         }
         if !read.insert((one.by, one.number)) && is_intact(history, one.number) {
@@ -61,6 +61,22 @@ pub fn only_committed_is_read(history: &History) -> Verdict {
         }
     }
     Ok(())
+}
+
+/// Returns whether the coordinator may have lost a record's transaction, and a later one of the same id has written to
+/// the record's partition and asked to commit. Its marker ends all of that producer's open records there.
+fn may_share_later_commit(history: &History, read: &CommittedRead) -> bool {
+    let mut transactions = history.transactions.iter().skip_while(|one| !one.records.contains(&read.number));
+    let Some(own) = transactions.next() else { return false };
+
+    let partition_of = |number: u64| history.sends.get(number as usize).map(|sent| &sent.partition);
+    let ends_it = |later: &Transaction| {
+        later.id == own.id
+            && later.commits_at.is_some_and(|at| at <= read.at)
+            && later.records.iter().any(|number| partition_of(*number) == partition_of(read.number))
+    };
+
+    (history.lost_metadata || history.lost_coordinators.contains(&own.id)) && transactions.any(ends_it)
 }
 
 /// H6: the committed transactions of a transactional id process all inputs once, in order. Every transaction begins where
@@ -128,7 +144,7 @@ mod tests {
 
     use super::*;
     use crate::claims::history::tests::{log, sent};
-    use crate::history::{CommittedRead, Sent};
+    use crate::history::Sent;
 
     /// Returns a history with transactions of two records each, given by outcome and time of the commit, and with reads
     /// at time 5.
@@ -193,6 +209,24 @@ mod tests {
         assert!(only_committed_is_read(&history(&[(Fate::Failed, None)], &[0])).is_err());
         assert!(only_committed_is_read(&history(&[COMMITTED], &[0, 1, 0])).is_err());
         assert!(only_committed_is_read(&history(&[COMMITTED], &[0, 1])).is_ok());
+    }
+
+    #[test]
+    fn only_a_transaction_that_its_coordinator_has_lost_may_share_a_later_commit() {
+        let open = (Fate::Open, None);
+        let holds = |mut history: History, lost_id: &str| {
+            history.lost_coordinators.insert(lost_id.to_owned());
+            only_committed_is_read(&history).is_ok()
+        };
+
+        assert!(holds(history(&[open, COMMITTED], &[0]), "p"));
+        assert!(!holds(history(&[open, COMMITTED], &[0]), "another"));
+        assert!(!holds(history(&[COMMITTED, open], &[2]), "p"));
+
+        let mut elsewhere = history(&[open, COMMITTED], &[0]);
+        let sent_to = |index| Sent { partition: TopicPartition::new("t", index), ..sent(Fate::Open) };
+        elsewhere.sends = [0, 0, 1, 1].map(sent_to).into();
+        assert!(!holds(elsewhere, "p"));
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! S25: a guest is denied exactly what the ACLs deny. A forwarded request may also be denied by the controller's ACLs.
 //! No broker allows anything by ACLs that have been out of date for longer than `quipu.acl.max.staleness.ms`.
+//! A request that waits is decided either when it arrives or when it is answered, so they must be too old at both times.
 
 use std::collections::BTreeMap;
 
@@ -39,6 +40,8 @@ struct Probe {
     /// Whether some ACLs have allowed it, and denied it, since it was sent.
     may_pass: bool,
     may_fail: bool,
+    /// Whether the broker's ACLs were too old when it arrived. `None` until the end of that step.
+    met_stale_acls: Option<bool>,
 }
 
 impl AclsDecide {
@@ -87,6 +90,7 @@ impl Claim for AclsDecide {
                     is_forwarded,
                     may_pass: false,
                     may_fail: false,
+                    met_stale_acls: None,
                 };
                 self.open.extend(action(request).map(|action| ((server, *to), probe(action))));
             }
@@ -100,10 +104,12 @@ impl Claim for AclsDecide {
         let Effect::Reply { to, response } = effect else { return Ok(()) };
         self.look(scene.server, scene.broker);
         let Some(probe) = self.open.remove(&(scene.server, *to)) else { return Ok(()) };
+        let is_stale = self.is_stale(scene) && probe.met_stale_acls != Some(false);
+
         let wrong = match is_denied(response) {
             Some(true) if !probe.may_fail => "denied, but the ACLs allow it",
             Some(false) if !probe.may_pass => "allowed, but the ACLs deny it",
-            Some(false) if !probe.is_forwarded && self.is_stale(scene) => "allowed by ACLs that are too old",
+            Some(false) if !probe.is_forwarded && is_stale => "allowed by ACLs that are too old",
             _ => return Ok(()),
         };
         Err(format!(
@@ -116,6 +122,11 @@ impl Claim for AclsDecide {
     }
 
     fn stepped(&mut self, scene: &Scene<'_>, _: &BrokerModel) -> Verdict {
+        let is_stale = self.is_stale(scene);
+        for (_, probe) in self.open.iter_mut().filter(|((at, _), _)| *at == scene.server) {
+            probe.met_stale_acls.get_or_insert(is_stale);
+        }
+
         let own = scene.broker.metadata_position();
         self.newest = self.newest.max(own);
         if self.behind.get(&scene.server).is_none_or(|(position, _)| *position <= own) {

@@ -10,10 +10,11 @@ use std::ops::Range;
 use quipu_core::broker::Broker;
 use quipu_core::broker::door::{Effect, Input};
 use quipu_core::ids::{LeaderEpoch, LogId, Mark, Offset};
-use quipu_core::storage::ops::StoreOp;
+use quipu_core::storage::ops::{Recovered, StoreOp};
 
 use crate::claims::{Claim, Verdict};
 use crate::coverage::sometimes;
+use crate::disk::SimDisk;
 use crate::log_model::{self, BrokerModel};
 use crate::watch::Scene;
 use keyed_records::{Change, KeyedBatch, Outcomes};
@@ -22,6 +23,8 @@ use keyed_records::{Change, KeyedBatch, Outcomes};
 pub struct KeysHaveNewestValues {
     /// The batches that leaders have appended to compacted logs, by leader epoch and offset.
     appended: BTreeMap<LogId, BTreeMap<(i32, i64), KeyedBatch>>,
+    /// The batches whose offsets were used again. A crash before their truncation is durable brings them back.
+    displaced: BTreeMap<LogId, Vec<KeyedBatch>>,
     /// By broker: the compaction that is checked once its segments are in their places.
     ending: Vec<Option<Ending>>,
     /// The partitions that may have lost committed records, and with them tombstones. If the metadata has, one
@@ -42,15 +45,33 @@ struct Ending {
 impl KeysHaveNewestValues {
     /// Returns the claim for `servers` brokers.
     pub fn new(servers: usize) -> KeysHaveNewestValues {
-        KeysHaveNewestValues { appended: BTreeMap::new(), ending: vec![None; servers], lost: BTreeSet::new() }
+        KeysHaveNewestValues {
+            appended: BTreeMap::new(),
+            displaced: BTreeMap::new(),
+            ending: vec![None; servers],
+            lost: BTreeSet::new(),
+        }
     }
 
     fn note_appended(&mut self, log: LogId, batch: KeyedBatch) {
         let appended = self.appended.entry(log).or_default();
         // A leader without followers uses offsets again that a full disk has refused.
         let place = (batch.epoch, batch.base);
-        appended.extract_if(place..=(batch.epoch, i64::MAX), |_, _| true).for_each(drop);
+        for (_, displaced) in appended.extract_if(place..=(batch.epoch, i64::MAX), |_, _| true) {
+            self.displaced.entry(log).or_default().push(displaced);
+        }
         appended.insert(place, batch);
+    }
+
+    /// Counts the displaced batches of a log as appended again if a start has found them.
+    fn note_recovered(&mut self, log: LogId, disk: &SimDisk) {
+        for batch in read_log(disk, log) {
+            let was_displaced = self.displaced[&log].contains(&batch);
+
+            if was_displaced && self.appended[&log].get(&(batch.epoch, batch.base)) != Some(&batch) {
+                self.note_appended(log, batch);
+            }
+        }
     }
 
     fn check(&self, scene: &Scene<'_>, ending: Ending) -> Verdict {
@@ -80,8 +101,7 @@ impl KeysHaveNewestValues {
             newer.extend(changes.filter(|change| change.offset >= decided.end).map(|change| change.key));
         }
 
-        let segments = log_model::segments(scene.disk, &scene.disk.paths(), id);
-        let on_disk: Vec<KeyedBatch> = segments.iter().flat_map(|file| KeyedBatch::read_all(file)).collect();
+        let on_disk = read_log(scene.disk, id);
         let found = Outcomes::of(on_disk.iter().filter(|batch| batch.base < log.high().0));
 
         // A follower may have copied a record that its leader has compacted as committed, and lack the marker yet.
@@ -113,6 +133,13 @@ impl Claim for KeysHaveNewestValues {
 
     fn lost(&mut self, log: LogId) {
         self.lost.insert(log);
+    }
+
+    fn started(&mut self, _: usize, _: &BrokerModel, disk: &SimDisk, _: &Recovered, _: bool) -> Verdict {
+        for log in self.displaced.keys().copied().collect::<Vec<_>>() {
+            self.note_recovered(log, disk);
+        }
+        Ok(())
     }
 
     fn asking(&mut self, server: usize, _: &Broker, input: &Input) {
@@ -159,6 +186,11 @@ impl Claim for KeysHaveNewestValues {
     fn ended(&mut self, server: usize, _: bool) {
         self.ending[server] = None;
     }
+}
+
+fn read_log(disk: &SimDisk, log: LogId) -> Vec<KeyedBatch> {
+    let segments = log_model::segments(disk, &disk.paths(), log);
+    segments.iter().flat_map(|file| KeyedBatch::read_all(file)).collect()
 }
 
 fn is_compacted(scene: &Scene<'_>, log: LogId) -> bool {

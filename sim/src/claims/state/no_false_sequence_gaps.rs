@@ -85,8 +85,8 @@ impl Claim for NoFalseSequenceGaps {
         let lanes = &mut self.brokers[scene.server];
         match effect {
             Effect::Reply { to, response: Response::Produce(answer) } => {
-                let begins = |lane: &Lane| begins_an_epoch(scene, before, lane);
-                lanes.answered(*to, answer, scene.now.mono.0, &begins)
+                let next = |lane: &Lane| next_sequence(scene, before, lane);
+                lanes.answered(*to, answer, scene.now.mono.0, &next)
             }
             Effect::Store { op: StoreOp::Append { log, batches, .. }, .. } => {
                 let topic = scene.broker.image().topic_by_id(log.topic);
@@ -108,17 +108,23 @@ impl Claim for NoFalseSequenceGaps {
     }
 }
 
-/// Returns whether a log has batches of a producer, but none of this epoch: sequence 0 is next.
-fn begins_an_epoch(
+/// Returns the sequence number that continues a log, if the log has batches of the producer.
+fn next_sequence(
     scene: &Scene<'_>,
     model: &BrokerModel,
     (topic, partition, producer, epoch): &Lane,
-) -> bool {
+) -> Option<i32> {
     let topic = scene.broker.image().topic(topic).map(|topic| topic.id);
     let log = topic.and_then(|topic| model.logs.get(&LogId { topic, partition: *partition }));
     let batches = log.map(|log| &log.batches[..]);
-    let last = batches.unwrap_or_default().iter().rev().find(|batch| batch.producer == producer.0);
-    last.is_some_and(|last| last.producer_epoch < *epoch)
+    let last = batches.unwrap_or_default().iter().rev().find(|batch| batch.producer == producer.0)?;
+
+    if last.producer_epoch < *epoch {
+        Some(0)
+    } else {
+        // Sequence numbers wrap around to 0.
+        (!last.is_marker).then(|| last.sequence.wrapping_add((last.next - last.base) as i32) & i32::MAX)
+    }
 }
 
 /// Returns the lane and the first sequence number of each batch in a request that has a producer id.
@@ -153,13 +159,13 @@ impl Lanes {
         self.appended.insert(lane, first);
     }
 
-    /// `begins` says whether the next batch of a lane must be the first of its epoch.
+    /// `next` returns the sequence number that continues a lane in the log, if that is known.
     fn answered(
         &mut self,
         to: Caller,
         answer: &ProduceResponse,
         now: u64,
-        begins: &dyn Fn(&Lane) -> bool,
+        next: &dyn Fn(&Lane) -> Option<i32>,
     ) -> Verdict {
         self.events += 1;
         let (arrived, batches) = self.asked.remove(&to).unwrap_or_default();
@@ -175,7 +181,7 @@ impl Lanes {
                 self.refused.entry(lane).or_default().insert(first, Refusal { told: now, since });
             } else if code == ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER
                 && let Some(refused) = self.refused.get_mut(&lane)
-                && (refused.contains_key(&0) || !begins(&lane))
+                && next(&lane).is_none_or(|missing| refused.contains_key(&missing))
             {
                 // If something is missing before the first refused batch, the broker has not refused it.
                 refused.remove(&first);
@@ -189,8 +195,9 @@ impl Lanes {
                 let (topic, partition, producer, _) = &lane;
                 return Err(format!(
                     "producer {producer} gets an out-of-order error for sequence {first} in {topic}-{partition}, {} \
-                     us after sequence {earlier} was refused with a retriable error",
-                    now - refusal.told
+                     us after sequence {earlier} was refused with a retriable error: {:?}",
+                    now - refusal.told,
+                    part.and_then(|part| part.error_message.as_ref())
                 ));
             }
         }
@@ -220,7 +227,7 @@ mod tests {
                 ..Default::default()
             };
             let answer = ProduceResponse { responses: vec![topic], ..Default::default() };
-            verdict = lanes.answered(to, &answer, at as u64 * 2_000_000, &|_| false);
+            verdict = lanes.answered(to, &answer, at as u64 * 2_000_000, &|_| None);
         }
         verdict
     }
@@ -244,12 +251,12 @@ mod tests {
     }
 
     #[test]
-    fn refused_batch_does_not_excuse_a_missing_first_one_of_its_epoch() {
+    fn refused_batch_does_not_excuse_a_missing_earlier_one() {
         let (lane, to) = (("t".to_string(), 0, ProducerId(5), 1), Caller { conn: ConnId(1), seq: 1 });
-        for (refused, right) in [(1, true), (0, false)] {
+        for (missing, refused, right) in [(0, 1, true), (0, 0, false), (5, 6, true), (5, 5, false)] {
             let mut lanes = Lanes::default();
             lanes.refused.entry(lane.clone()).or_default().insert(refused, Refusal { told: 1, since: 0 });
-            lanes.ask(to, vec![(lane.clone(), 2)]);
+            lanes.ask(to, vec![(lane.clone(), 9)]);
             let part = PartitionProduceResponse {
                 error_code: ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER,
                 ..Default::default()
@@ -260,7 +267,7 @@ mod tests {
                 ..Default::default()
             };
             let answer = ProduceResponse { responses: vec![topic], ..Default::default() };
-            assert_eq!(lanes.answered(to, &answer, 1, &|_| true).is_ok(), right);
+            assert_eq!(lanes.answered(to, &answer, 1, &|_| Some(missing)).is_ok(), right);
         }
     }
 
@@ -293,9 +300,9 @@ mod tests {
         }
         lanes.ask(to(2), vec![(lane, 6)]);
         lanes
-            .answered(to(1), &answer(ErrorCode::NOT_LEADER_OR_FOLLOWER), 1, &|_| false)
+            .answered(to(1), &answer(ErrorCode::NOT_LEADER_OR_FOLLOWER), 1, &|_| None)
             .expect("it passes by itself");
-        lanes.answered(to(2), &answer(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER), 1, &|_| false)
+        lanes.answered(to(2), &answer(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER), 1, &|_| None)
     }
 
     #[test]
