@@ -1,7 +1,7 @@
 //! The leader's end of a link: the one fetch that each follower has parked here, and which of its partitions have
 //! news.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::ids::{BrokerId, LogId};
@@ -11,7 +11,7 @@ use crate::replica::messages::{Incarnation, Position, ReplicaAnswer, ReplicaFetc
 use crate::time::Instant;
 
 /// The part of an answer that in-sync partitions leave to those that catch up: one quarter.
-const LEFT_TO_CATCH_UP: usize = 4;
+pub(crate) const LEFT_TO_CATCH_UP: usize = 4;
 
 /// The fetches of all followers that are parked at this broker.
 #[derive(Clone, Debug)]
@@ -79,6 +79,20 @@ impl Serving {
         if let Some(held) = self.sessions.get_mut(&follower).and_then(|session| session.held.get_mut(&log)) {
             held.told = None;
         }
+    }
+
+    /// Lets these partitions go first in the next answer to a follower, because the last one had no room for them.
+    pub fn serve_first(&mut self, follower: BrokerId, logs: &BTreeSet<LogId>) {
+        if let Some(session) = self.sessions.get_mut(&follower).filter(|_| !logs.is_empty()) {
+            session.put_first(logs);
+        }
+    }
+
+    /// Returns the most record bytes that a follower's parked fetch wants.
+    pub fn max_bytes(&self, follower: BrokerId) -> usize {
+        let parked = self.sessions.get(&follower).and_then(|session| session.parked);
+
+        parked.map_or(0, |(_, max_bytes)| max_bytes as usize)
     }
 
     /// Notes that the in-sync replicas of a partition have changed. The quota may no longer apply to followers that

@@ -137,6 +137,13 @@ impl FollowerSession {
         again.into_iter().flatten().for_each(|log| self.queue(log));
     }
 
+    /// Moves these partitions to the front of their queues, in their order there.
+    pub(super) fn put_first(&mut self, logs: &BTreeSet<LogId>) {
+        for queue in [&mut self.tail, &mut self.behind] {
+            queue.make_contiguous().sort_by_cached_key(|log| !logs.contains(log));
+        }
+    }
+
     /// Takes the next partition to check, of the in-sync ones or of the others.
     pub(super) fn next(&mut self, in_sync: bool) -> Option<LogId> {
         let log = if in_sync { self.tail.pop_front() } else { self.behind.pop_front() }?;

@@ -1,12 +1,11 @@
 //! The leader's end of replication: it answers followers, advances the high watermark, and proposes in-sync replicas.
 
-use std::collections::BTreeMap;
-
 use crate::broker::cluster::Cluster;
 use crate::broker::coordinators::loads::Purpose;
 use crate::broker::logs::Logs;
+use crate::broker::replication::disk_reads::{self, PlannedRead, Reading};
 use crate::broker::replication::isr_log;
-use crate::broker::replication::state::{Reading, Replication};
+use crate::broker::replication::state::Replication;
 use crate::broker::turn::Turn;
 use crate::broker::{Broker, Replica};
 use crate::config::min_isr::MinIsr;
@@ -26,9 +25,6 @@ use crate::replica::messages::{
 use crate::replica::{Partition, Role};
 use crate::storage::error::ReadError;
 use crate::time::Instant;
-
-/// The most partitions in one answer whose records are read from disk. Each is held in memory until the answer is sent.
-const READS_AT_ONCE: usize = 4;
 
 impl Cluster {
     /// Returns the `min.insync.replicas` that applies to a partition.
@@ -162,7 +158,9 @@ impl Broker {
         let now = turn.now.mono;
         let Broker { replication, logs: Logs { partitions, .. }, cluster, .. } = self;
         let Replication { serving, throttle, unread, watched, .. } = replication;
-        let (mut reads, mut reserved) = (Vec::new(), BTreeMap::new());
+        let max_bytes = serving.max_bytes(to);
+        let mut reads = Vec::new();
+
         let answer = serving.answer(now, to, |log, at, run, room| {
             let Some(partition) = partitions.get_mut(&log) else {
                 return refused(at, ReplicaRefusal::NotLeader);
@@ -174,15 +172,17 @@ impl Broker {
                         watched.insert(log);
                     }
                     let news = leading.fetched(now, Follower { id: to, run }, at, &partition.log);
+                    let mut read = None;
+
                     let in_sync = leading.isr().contains(&to);
-                    let bounded = !in_sync && cluster.throttles_leader(log);
+                    let is_throttled = !in_sync && cluster.throttles_leader(log);
                     let rests = unread.get(&log).copied().filter(|until| *until > now);
-                    let found = throttle.within_leaders(now, bounded, room.bytes, |most| {
-                        found(partition, (log, at), news, (most, rests, &mut reads))
+                    let found = throttle.within_leaders(now, is_throttled, room.bytes, |most| {
+                        found(partition, at, news, &mut read, ReadTerms { most, rests, is_throttled })
                     });
-                    if found.quota == Share::Taken {
-                        reserved.insert(log, found.bytes);
-                    }
+
+                    let reserved = (found.quota == Share::Taken).then_some(found.bytes);
+                    reads.extend(read.map(|range| PlannedRead { range, in_sync, reserved }));
                     FollowerRead { in_sync, ..found }
                 }
                 Role::Follows(_) | Role::Idle => refused(at, ReplicaRefusal::NotLeader),
@@ -192,9 +192,37 @@ impl Broker {
         if reads.is_empty() {
             return self.cluster.tell(turn, to, PeerMessage::ReplicaAnswer(answer));
         }
-        let id = self.replication.reading(Reading { to, answer, outstanding: reads.len(), reserved });
-        for range in reads {
-            self.coordinators.loads.read(turn, range, Purpose::Follower(id, range.from));
+
+        let until = now + disk_reads::LONGEST.min(self.cluster.config.cluster.fetch_patience / 4);
+        let id = self.replication.begin_reading(Reading::new(to, answer, &reads, max_bytes, until));
+        self.continue_reading(turn, id);
+    }
+
+    /// Begins the next reads of an answer, or sends it if it is complete.
+    fn continue_reading(&mut self, turn: &mut Turn, id: u64) {
+        let now = turn.now.mono;
+        let Some(reading) = self.replication.readings.get_mut(&id) else { return };
+
+        while let Some(range) = reading.next_read(now) {
+            let epoch = reading.slot(range.log).epoch;
+            let is_unchanged =
+                |partition: &Replica| partition.epoch == epoch && partition.log.start() <= range.from;
+
+            if self.logs.partitions.get(&range.log).is_some_and(is_unchanged) {
+                self.coordinators.loads.read(turn, range, Purpose::Follower(id, range.from));
+            } else {
+                // The next answer says what has changed.
+                reading.end_read(range.log, 0);
+            }
+        }
+
+        if reading.is_complete()
+            && let Some(Reading { to, answer, unserved, reserved, .. }) =
+                self.replication.readings.remove(&id)
+        {
+            reserved.values().for_each(|bytes| self.replication.throttle.leader.settle(now, *bytes, 0));
+            self.replication.serving.serve_first(to, &unserved);
+            self.cluster.tell(turn, to, PeerMessage::ReplicaAnswer(answer));
         }
     }
 
@@ -206,48 +234,52 @@ impl Broker {
         from: Offset,
         result: Result<Vec<Batch>, ReadError>,
     ) {
-        let is_damaged = matches!(result, Err(ReadError::Damaged(_)));
-        let refused = self.replication.reader(id).filter(|_| result.is_err());
-        let mut result = result.map_err(|error| error.to_string());
-
         let now = turn.now.mono;
-        let gone = result.as_ref().map_or(0, |batches| batches.iter().map(Batch::size).sum());
-        if let Some(reserved) = self.replication.reserved(id, log) {
-            self.replication.throttle.leader.settle(now, reserved, gone);
-        }
-        if let Err(why) = &result {
-            self.replication.could_not_read(now, log);
-            if let Some(Partition { topic, .. }) = self.logs.partitions.get(&log) {
-                turn.warn(format!("{topic}-{} cannot be read for a follower: {why}", log.partition));
-            }
-        }
-        let epoch = self.logs.partitions.get(&log).map(|partition| partition.epoch);
-        if let Ok(batches) = &mut result
-            && self.replication.is_reading_in(id, log, epoch)
-        {
-            self.correct_epochs(turn, log, batches);
+        let Some(reading) = self.replication.readings.get_mut(&id) else { return };
+        let follower = reading.to;
+
+        let bytes = result.iter().flatten().map(Batch::size).sum();
+        let fits = reading.end_read(log, bytes);
+        if let Some(reserved) = reading.reserved.remove(&log) {
+            self.replication.throttle.leader.settle(now, reserved, if fits { bytes } else { 0 });
         }
 
-        let whole = self.replication.read(id, |answer| {
-            let slot = answer.partitions.iter_mut().find(|(of, _)| *of == log);
-            let Some((_, slot)) = slot else { return };
-            match (result, &mut slot.news) {
-                // In a later epoch, compaction may have removed tombstones that this follower needs.
-                (Ok(_), news) if epoch != Some(slot.epoch) => *news = News::Refused(ReplicaRefusal::Fenced),
-                (Ok(batches), News::Records { records, .. }) => records.batches = batches,
-                (Ok(_), _) => {}
-                (Err(_), news) => *news = News::Refused(ReplicaRefusal::Offline),
+        match result {
+            Ok(batches) => {
+                if fits {
+                    self.add_records(turn, id, log, batches);
+                }
+                self.continue_reading(turn, id);
             }
-        });
-        if let Some(Reading { to, answer, .. }) = whole {
-            self.cluster.tell(turn, to, PeerMessage::ReplicaAnswer(answer));
+            Err(error) => {
+                reading.slot(log).news = News::Refused(ReplicaRefusal::Offline);
+                self.replication.could_not_read(now, log);
+                if let Some(Partition { topic, .. }) = self.logs.partitions.get(&log) {
+                    turn.warn(format!("{topic}-{} cannot be read for a follower: {error}", log.partition));
+                }
+
+                self.continue_reading(turn, id);
+                self.replication.serving.withheld(follower, log);
+                if matches!(error, ReadError::Damaged(_)) {
+                    self.follower_blocked(turn, log, follower);
+                    self.tail_unreadable(turn, log, from);
+                }
+            }
         }
-        if let Some(follower) = refused {
-            self.replication.serving.withheld(follower, log);
-            if is_damaged {
-                self.follower_blocked(turn, log, follower);
-                self.tail_unreadable(turn, log, from);
-            }
+    }
+
+    fn add_records(&mut self, turn: &mut Turn, id: u64, log: LogId, mut batches: Vec<Batch>) {
+        let asked_in = self.replication.readings.get_mut(&id).map(|reading| reading.slot(log).epoch);
+        let is_current = self.logs.partitions.get(&log).map(|partition| partition.epoch) == asked_in;
+        if is_current {
+            self.correct_epochs(turn, log, &mut batches);
+        }
+
+        let Some(reading) = self.replication.readings.get_mut(&id) else { return };
+        match &mut reading.slot(log).news {
+            News::Records { records, .. } if is_current => records.batches = batches,
+            // In a later epoch, compaction may have removed tombstones that this follower needs.
+            news => *news = News::Refused(ReplicaRefusal::Fenced),
         }
     }
 }
@@ -257,14 +289,24 @@ fn refused(at: &Position, why: ReplicaRefusal) -> FollowerRead<Carried> {
     FollowerRead { answer, bytes: 0, more: false, in_sync: false, quota: Share::None }
 }
 
-/// Returns the answer for one partition, with about as many bytes as fit: from memory, or to be read from disk. If no
-/// records fit, the answer contains only the other news. Records that could not be read from disk are not read again
-/// until `rests`.
+/// What one partition may add to an answer.
+#[derive(Clone, Copy)]
+struct ReadTerms {
+    /// The bytes that fit, or `None` if the partition waits for the quota.
+    most: Option<usize>,
+    /// Until when the log is not read from disk, because that has failed.
+    rests: Option<Instant>,
+    is_throttled: bool,
+}
+
+/// Returns the answer for one partition, with about as many bytes as fit. Sets `read` if they are on disk. If no records
+/// fit, the answer contains only the other news.
 fn found(
     partition: &Replica,
-    (log, at): (LogId, &Position),
+    at: &Position,
     news: News<crate::replica::leader::RecordRange>,
-    (most, rests, reads): (Option<usize>, Option<Instant>, &mut Vec<LogRange>),
+    read: &mut Option<LogRange>,
+    ReadTerms { most, rests, is_throttled }: ReadTerms,
 ) -> FollowerRead<Carried> {
     let (mut bytes, mut more, mut quota) = (0, false, Share::None);
     let news = news.map(|wanted| match most.map(|most| partition.log.read_for_replica(wanted.from, most)) {
@@ -281,13 +323,13 @@ fn found(
             quota = rests.map_or(Share::None, Share::Awaited);
             Carried::default()
         }
-        Some(ForReplica::OnDisk(_)) if reads.len() == READS_AT_ONCE => {
-            more = true;
-            Carried::default()
-        }
         Some(ForReplica::OnDisk(range)) => {
-            (bytes, more) = (range.max_bytes.max(1), true);
-            reads.push(LogRange { log, ..range });
+            // The quota is charged in advance with the most that may be read.
+            let expected = if is_throttled { usize::MAX } else { disk_reads::EXPECTED_BYTES };
+
+            bytes = range.max_bytes.clamp(1, expected);
+            more = true;
+            *read = Some(range);
             Carried::default()
         }
     });

@@ -1,5 +1,6 @@
 //! Replication between a leader and its followers.
 
+mod disk_reads;
 pub(super) mod follower;
 pub(super) mod isr_log;
 pub(super) mod leader;

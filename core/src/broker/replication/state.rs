@@ -3,25 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
+use crate::broker::replication::disk_reads::Reading;
 use crate::broker::replication::throttle::Throttle;
 use crate::config::ClusterConfig;
-use crate::ids::{BrokerId, LeaderEpoch, LogId};
-use crate::peer::message::Carried;
+use crate::ids::{BrokerId, LogId};
 use crate::replica::fetch_requests::{Asking, FetchLimits};
 use crate::replica::fetch_responses::Serving;
 use crate::replica::isr::Proposal;
-use crate::replica::messages::{Incarnation, ReplicaAnswer};
+use crate::replica::messages::Incarnation;
 use crate::time::Instant;
-
-/// An answer to a follower whose records are still being read.
-#[derive(Debug)]
-pub(crate) struct Reading {
-    pub(crate) to: BrokerId,
-    pub(crate) answer: ReplicaAnswer<Carried>,
-    pub(crate) outstanding: usize,
-    /// The bytes that are reserved from the leader's quota, by partition. What is read may be less.
-    pub(crate) reserved: BTreeMap<LogId, usize>,
-}
 
 /// The state of replication, both as a follower and as a leader.
 #[derive(Debug)]
@@ -37,7 +27,8 @@ pub(crate) struct Replication {
     /// The ISR changes to propose to the active controller.
     pub(crate) proposals: Vec<(LogId, Proposal)>,
     next: u64,
-    readings: BTreeMap<u64, Reading>,
+    /// The answers to followers that wait for the disk.
+    pub(super) readings: BTreeMap<u64, Reading>,
     /// Logs led here whose records could not be read from disk for a follower, and when that may be retried.
     pub(crate) unread: BTreeMap<LogId, Instant>,
     /// Logs followed here whose records found the disk full: their leaders, and when the fetch is retried.
@@ -131,40 +122,11 @@ impl Replication {
         }
     }
 
-    /// Stores an answer whose records are being read, and returns its id.
-    pub(crate) fn reading(&mut self, reading: Reading) -> u64 {
+    /// Stores an answer whose records are to be read, and returns its id.
+    pub(super) fn begin_reading(&mut self, reading: Reading) -> u64 {
         self.next += 1;
         self.readings.insert(self.next, reading);
         self.next
-    }
-
-    /// Takes the number of bytes that are reserved from the quota for a partition that is being read.
-    pub(crate) fn reserved(&mut self, id: u64, log: LogId) -> Option<usize> {
-        self.readings.get_mut(&id)?.reserved.remove(&log)
-    }
-
-    /// Returns the follower that an answer is being read for.
-    pub(crate) fn reader(&self, id: u64) -> Option<BrokerId> {
-        self.readings.get(&id).map(|reading| reading.to)
-    }
-
-    /// Returns whether the records of a partition in an answer were asked for in this leader epoch.
-    pub(crate) fn is_reading_in(&self, id: u64, log: LogId, epoch: Option<LeaderEpoch>) -> bool {
-        let mut slots = self.readings.get(&id).into_iter().flat_map(|reading| &reading.answer.partitions);
-
-        slots.any(|(of, slot)| *of == log && Some(slot.epoch) == epoch)
-    }
-
-    /// Changes an answer whose records are being read. Returns it once nothing is outstanding.
-    pub(crate) fn read(
-        &mut self,
-        id: u64,
-        change: impl FnOnce(&mut ReplicaAnswer<Carried>),
-    ) -> Option<Reading> {
-        let reading = self.readings.get_mut(&id)?;
-        change(&mut reading.answer);
-        reading.outstanding -= 1;
-        if reading.outstanding == 0 { self.readings.remove(&id) } else { None }
     }
 
     /// Delays the next read of a log that could not be read from disk for a follower. Otherwise it would be retried as
