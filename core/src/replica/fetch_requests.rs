@@ -30,6 +30,7 @@ pub struct Asking {
     /// The last answered fetch, if the leader may still rely on its positions.
     amends: Option<u64>,
     under_way: Option<(u64, Instant)>,
+    is_paused: bool,
 }
 
 /// A correlation number that no fetch has.
@@ -60,6 +61,7 @@ impl Asking {
             last: NONE,
             amends: None,
             under_way: None,
+            is_paused: false,
         }
     }
 
@@ -91,6 +93,11 @@ impl Asking {
         self.start_over();
     }
 
+    /// Holds back further fetches, or lets them go again. What is flushed meanwhile is still reported.
+    pub fn set_paused(&mut self, is_paused: bool) {
+        self.is_paused = is_paused;
+    }
+
     fn start_over(&mut self) {
         (self.under_way, self.amends) = (None, None);
     }
@@ -106,7 +113,7 @@ impl Asking {
             self.start_over();
         }
         let nothing = self.followed.is_empty() && self.gone.is_empty();
-        if self.under_way.is_some() || nothing {
+        if self.under_way.is_some() || nothing || self.is_paused {
             return None;
         }
         let partitions = self.positions(&mut position);
@@ -176,12 +183,15 @@ impl Asking {
     }
 
     /// Returns the flushed offsets and durable log starts that the leader does not know yet, to send them at once
-    /// while a fetch is in flight. Without a fetch in flight, the next fetch contains them.
+    /// while a fetch is in flight or held back. Otherwise the next fetch contains them.
     ///
     /// The message may get lost, since the next fetch repeats its content. `flushed` returns the news about a
     /// partition, if there is any ([`crate::replica::follower::Following::flushed`]).
     pub fn tell(&self, mut flushed: impl FnMut(LogId) -> Option<OnDisk>) -> Option<ReplicaFlushed> {
-        self.under_way?;
+        if self.under_way.is_none() && !self.is_paused {
+            return None;
+        }
+
         let logs: Vec<OnDisk> = self.changed.iter().filter_map(|log| flushed(*log)).collect();
         (!logs.is_empty()).then_some(ReplicaFlushed { incarnation: self.incarnation, logs })
     }

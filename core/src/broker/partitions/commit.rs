@@ -97,6 +97,9 @@ impl Logs {
         partition.appended_at = cluster.controller.position().0;
         let (cuts, start) = (partition.log.cuts(), partition.log.start());
         self.write(turn, (log, batch.clone()), appended, (cuts, start));
+        if log != LogId::METADATA {
+            self.lane.add_to_backlog(batch.size());
+        }
         Ok(())
     }
 }
@@ -158,6 +161,8 @@ impl Broker {
         };
         (self.logs.space.free, self.logs.space.total) = (stored.free_bytes, stored.total_bytes);
         self.logs.watch_space(&self.cluster, turn);
+        self.logs.lane.shorten_backlog(stored.done);
+
         while let Some(append) = self.logs.lane.next_append(stored.done) {
             if !stored.failed.iter().any(|f| f.log == append.log) {
                 self.flushed(turn, append);

@@ -21,6 +21,9 @@ pub(crate) struct Lane {
     /// The log start offsets that no checkpoint has stored yet.
     trims: VecDeque<(Mark, LogId, Offset)>,
     checkpoints: VecDeque<Mark>,
+    /// The bytes from leaders that are not stored yet, each with the operation that completes them, and their sum.
+    fetched: VecDeque<(Mark, usize)>,
+    fetched_bytes: usize,
     /// True once the checkpoint of an orderly shutdown was sent.
     closed: bool,
 }
@@ -94,6 +97,24 @@ impl Lane {
         };
         let mark = self.store(turn, op);
         self.appends.push_back(Append { mark, log, end, cuts });
+    }
+
+    /// Notes that the operations sent last carry so many bytes from a leader.
+    pub(crate) fn add_to_backlog(&mut self, bytes: usize) {
+        self.fetched.push_back((self.next, bytes));
+        self.fetched_bytes += bytes;
+    }
+
+    /// Removes the completed operations from the backlog, whether they have succeeded or not.
+    pub(crate) fn shorten_backlog(&mut self, done: Mark) {
+        while let Some((_, bytes)) = self.fetched.pop_front_if(|(mark, _)| *mark <= done) {
+            self.fetched_bytes -= bytes;
+        }
+    }
+
+    /// Returns the bytes from leaders that wait for the disk.
+    pub(crate) fn backlog_bytes(&self) -> usize {
+        self.fetched_bytes
     }
 
     /// Advances the start offset of a log.

@@ -187,15 +187,19 @@ impl Broker {
     }
 
     /// Fetches from every leader without a pending fetch, and tells the others what is on disk and which log start
-    /// offsets are durable.
+    /// offsets are durable. Nothing is fetched while the disk is behind with what was fetched before.
     pub(crate) fn ask_leaders(&mut self, turn: &mut Turn) {
         let now = turn.now.mono;
-        let Broker { replication, logs: Logs { partitions, .. }, cluster, .. } = self;
+        let Broker { replication, logs: Logs { partitions, lane, .. }, cluster, .. } = self;
+        let is_disk_behind = lane.backlog_bytes() >= cluster.bounds.follower_backlog_bytes;
+
         replication.try_for_room(now);
         replication.try_for_quota(now);
         let Replication { asking, throttle, .. } = replication;
         let mut said = Vec::new();
         for (leader, asking) in asking {
+            asking.set_paused(is_disk_behind);
+
             let fetch = asking.ask(now, |log| {
                 let partition = partitions.get_mut(&log)?;
                 match &mut partition.role {

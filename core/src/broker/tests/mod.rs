@@ -3,6 +3,7 @@
 mod admin;
 mod audit_log;
 mod bounds;
+mod catch_up;
 mod checkpoints;
 mod cluster_id;
 mod compaction;

@@ -222,9 +222,14 @@ impl Tuner {
 
     fn bounds(&mut self) -> Bounds {
         let usual = Bounds::default();
+        let checkpoint_bytes = self.tiny(usual.checkpoint_bytes, 200_000).max(1_000);
+        let replay_bytes = self.tiny(usual.replay_bytes, 30_000);
+
         Bounds {
-            checkpoint_bytes: self.tiny(usual.checkpoint_bytes, 200_000).max(1_000),
-            replay_bytes: self.tiny(usual.replay_bytes, 30_000),
+            checkpoint_bytes,
+            replay_bytes,
+            // It shares a draw, and is 16 times as large by default, too.
+            follower_backlog_bytes: replay_bytes * 16,
             metadata_fetch_bytes: self.tiny(usual.metadata_fetch_bytes, 10_000),
             fetch_from_disk_bytes: self.tiny(usual.fetch_from_disk_bytes, 30_000),
             share_read_bytes: self.tiny(usual.share_read_bytes, 30_000),

@@ -1,0 +1,69 @@
+//! A follower that is behind: how many answers it needs, and how much it fetches ahead of its disk.
+
+use super::batch;
+use super::replicas::{create, ends, leader_of};
+use super::trio::Trio;
+use crate::ids::Offset;
+use crate::peer::message::PeerMessage;
+use crate::replica::messages::News;
+
+#[test]
+fn one_answer_has_records_of_many_partitions_from_disk() {
+    let mut trio = Trio::with(&[("quipu.hot.tail.bytes", "1")]);
+    create(&mut trio, 0, "t", 90);
+    let leader = trio.leader();
+    let behind = trio.others()[0];
+
+    let led =
+        |partition: &i32| leader_of(&trio, leader, trio.rigs[leader].log("t", *partition)) == Some(leader);
+    let partitions: Vec<i32> = (0..90).filter(led).collect();
+    assert_eq!(partitions.len(), 30);
+
+    trio.crash(behind);
+    trio.run(3_000);
+    for partition in &partitions {
+        trio.rigs[leader].produce_in("t", *partition, 1, Ok(batch(&["a"])));
+    }
+    trio.run(1_000);
+
+    trio.rigs[leader].hold_loads = true;
+    trio.restart(behind);
+    trio.run(1_000);
+    trio.rigs[leader].release_loads();
+
+    let with_records = |(_, message): &(_, PeerMessage)| {
+        let PeerMessage::ReplicaAnswer(answer) = message else { return 0 };
+        let news = answer.partitions.iter().map(|(_, slot)| &slot.news);
+        news.filter(|news| matches!(news, News::Records { records, .. } if !records.batches.is_empty()))
+            .count()
+    };
+    let first = trio.rigs[leader].sent.iter().map(with_records).max();
+    assert_eq!(first, Some(4), "a slow disk ends the answer after the reads that had begun");
+
+    trio.rigs[leader].hold_loads = true;
+    trio.run(10);
+    trio.rigs[leader].release_loads();
+    assert_eq!(trio.rigs[leader].sent.iter().map(with_records).max(), Some(26));
+}
+
+#[test]
+fn follower_fetches_no_further_ahead_of_its_disk_than_the_bound() {
+    let mut trio = Trio::new();
+    create(&mut trio, 0, "t", 1);
+    let log = trio.rigs[0].log("t", 0);
+    let leader = leader_of(&trio, 0, log).expect("somebody leads it");
+    let slow = (leader + 1) % 3;
+
+    trio.rigs[slow].broker.cluster.bounds.follower_backlog_bytes = 3 * batch(&["a"]).size();
+    trio.rigs[slow].prompt = false;
+    for _ in 0..10 {
+        trio.rigs[leader].produce("t", 1, batch(&["a"]));
+        trio.run(10);
+    }
+    assert_eq!(ends(&trio, log)[slow].1, Offset(3));
+
+    trio.rigs[slow].prompt = true;
+    trio.rigs[slow].complete(&[]);
+    trio.run(10);
+    assert_eq!(ends(&trio, log), [(Offset(10), Offset(10)); 3]);
+}
