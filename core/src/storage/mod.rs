@@ -43,6 +43,7 @@ mod shared_state;
 pub mod store;
 mod sync;
 mod time_lookup;
+mod trim;
 mod truncate;
 mod truncated_tails;
 mod unsynced_segments;

@@ -18,7 +18,7 @@ use super::ops::{CleanedSegment, Crash, LogFailure, Recovered, StoreOp, Stored};
 use super::reader::Reader;
 use super::recover;
 use super::recovery_point::{ProducersKept, Witness};
-use super::shared_state::{LogState, Shelf, read, write};
+use super::shared_state::{LogState, Shelf, View, read, write};
 use crate::disk::{Disk, DiskError, DiskErrorKind};
 use crate::ids::{LeaderEpoch, LogId, Mark, Offset};
 use crate::time::Timestamp;
@@ -181,6 +181,8 @@ pub(crate) struct Round<D: Disk> {
     pub(crate) others: Vec<D::File>,
     pub(crate) dirs: BTreeSet<String>,
     pub(crate) failed: BTreeMap<LogId, LogFailure>,
+    /// The segments that are below the start of their logs, and still have their files.
+    pub(crate) trimmed: Vec<View>,
     /// Logs whose snapshot could not be written. They must not be trimmed, because their records are still needed.
     pub(crate) snapless: BTreeSet<LogId>,
     /// Whether a checkpoint could not write a recovery point.
@@ -200,6 +202,7 @@ impl<D: Disk> Round<D> {
             others: Vec::new(),
             dirs: BTreeSet::new(),
             failed: BTreeMap::new(),
+            trimmed: Vec::new(),
             snapless: BTreeSet::new(),
             unkept: false,
             emptied: false,
@@ -299,6 +302,12 @@ impl<D: Disk> Store<D> {
 
     pub(crate) fn run_ops(&mut self, round: &mut Vec<(Mark, StoreOp)>) -> Result<(), String> {
         for (_, op) in round.drain(..) {
+            // Any other operation may rely on the files of a log being those that its state names.
+            if !matches!(op, StoreOp::Trim { .. } | StoreOp::Producers { .. } | StoreOp::Append { .. }) {
+                let removed = self.remove_trimmed();
+                self.settle(removed)?;
+            }
+
             let done = self.one(op);
             self.settle(done)?;
         }
@@ -375,6 +384,7 @@ impl<D: Disk> Store<D> {
 
     fn finish(&mut self) -> Result<(), Trouble> {
         self.flush_all()?;
+        self.remove_trimmed()?;
         self.sync_round()?;
         self.reclaim_some()?;
 

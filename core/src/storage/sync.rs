@@ -7,13 +7,11 @@ use bytes::Bytes;
 use super::checksummed_file;
 use super::crash_file;
 use super::file_cache::SegmentKey;
-use super::index_files::remove_indexes;
 use super::log_restart::{Rebirth, bare_point};
-use super::names::{self, DELETED, FileKind};
-use super::ops::LogFailure;
+use super::names::{self, FileKind};
 use super::producer_file;
 use super::recovery_point::{self, CompactionPoint, Ending, LogPoint, RecoveryPoint, SegmentPoint};
-use super::shared_state::{View, read, write};
+use super::shared_state::read;
 use super::store::{Lane, Reclaim, Store, Trouble};
 use crate::disk::{Disk, DiskErrorKind, DiskResult};
 use crate::ids::{LeaderEpoch, LogId, Offset};
@@ -255,70 +253,6 @@ impl<D: Disk> Store<D> {
         self.round.dirs.insert(dir.to_string());
         let before = self.lane(log).snapshot.replace(at).filter(|before| *before != at);
         self.superseded.extend(before.map(|(offset, epoch)| names::snapshot(&dir, offset, epoch)));
-        Ok(())
-    }
-
-    pub(crate) fn trim(&mut self, log: LogId, start: Offset) -> Result<(), Trouble> {
-        self.flush(log)?;
-        if self.lane(log).rebirth.is_some() {
-            return self.check_usable(log);
-        }
-        if self.round.snapless.contains(&log) || read(&self.lane(log).state).offline.is_some() {
-            let message =
-                "the log is not trimmed: its snapshot could not be kept, or it is offline".to_string();
-            return Err(Trouble::Log(LogFailure { log, full: false, message }));
-        }
-        let lane = self.lane(log);
-        let (dir, below) = {
-            let mut state = write(&lane.state);
-            assert!(start <= state.end, "{log:?} is trimmed to {start}, it ends at {}", state.end);
-            if start <= state.start {
-                return Ok(());
-            }
-            state.start = start;
-            super::shared_state::LogState::trim_epochs(&mut state.epochs, start);
-            // If the disk was too full for a producer snapshot, the producers can be recovered only from the batches.
-            let needed = lane.producers.replay_from.map_or(start, |from| from.min(start));
-            let keep = state.segment_of(needed);
-            let below: Vec<View> = (0..keep).map(|i| state.view(log, i)).collect();
-            state.segments.drain(..keep);
-            let first = state.segments[0].span.base;
-            state.aborted = state.aborted.split_off(&first);
-            (Arc::clone(&state.dir), below)
-        };
-        lane.epochs_changed = true;
-        if !below.is_empty() {
-            self.settle_dir(&dir)?;
-        }
-        for view in below {
-            self.send_away(&view)?;
-            self.round.dirs.insert(dir.to_string());
-        }
-        Ok(())
-    }
-
-    /// Syncs what remains of a log before the segments below it are removed: the directory entries of the other
-    /// segments, and the producer snapshots that replace the removed batches.
-    fn settle_dir(&mut self, dir: &str) -> Result<(), Trouble> {
-        if self.options.synced && !self.round.dirs.contains(dir) {
-            return Ok(());
-        }
-        self.sync_round()?;
-        self.sync_late()
-    }
-
-    /// Renames a segment that is below the log start offset. It is emptied once the new name is durable.
-    fn send_away(&mut self, view: &View) -> Result<(), Trouble> {
-        self.drop_replacement(view)?;
-        let (disk, path) = (&self.shelf.disk, view.path(FileKind::Log));
-        let gone = format!("{path}{DELETED}");
-        disk.rename(&path, &gone)?;
-        remove_indexes(disk, view)?;
-        self.shelf.files.forget(&view.key);
-        self.shelf.indexes.forget(&view.key);
-        self.round.touched.remove(&view.key);
-        self.unsynced.remove(&view.key);
-        self.reclaim.push(Reclaim::Segment { path: gone, dir: view.dir.to_string() });
         Ok(())
     }
 }
