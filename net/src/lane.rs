@@ -24,6 +24,8 @@ const OPERATION_BYTES: usize = 64;
 /// Appends with so many bytes are synced by another worker, while the next ones are written. For smaller ones, waking it
 /// would cost more than it saves.
 const LARGE_BYTES: usize = 512 * 1024;
+/// So many small appends wait for the other worker, to be synced through the append journal.
+const MANY_APPENDS: usize = 32;
 
 /// The queue between the machine and the worker of a log directory.
 #[derive(Debug)]
@@ -183,14 +185,18 @@ impl<D: Disk> Worker<D> {
             }
             let (is_busy, appends) = (self.syncs.is_busy(), self.store.overlapping(&self.ops));
             let bytes = self.ops[..appends].iter().map(|(_, op)| weight(op)).sum();
-            match appends {
-                0 if is_busy => {
-                    if self.syncs.will_ring() {
-                        return ControlFlow::Continue(());
-                    }
-                }
-                1.. if is_busy || bytes >= LARGE_BYTES => self.write_ahead(appends, bytes),
-                _ => self.round()?,
+
+            // One sync of the journal is worth more than the overlap, if it stands for many.
+            let overlaps = appends > 0
+                && (is_busy || bytes >= LARGE_BYTES)
+                && !(appends >= MANY_APPENDS && self.store.suits_journal(&self.ops[..appends]));
+
+            if overlaps {
+                self.write_ahead(appends, bytes);
+            } else if !is_busy {
+                self.round()?;
+            } else if self.syncs.will_ring() {
+                return ControlFlow::Continue(());
             }
         }
     }

@@ -152,7 +152,8 @@ fn open(
         node_id: plan.config.node_id.0,
         directory_id: entropy()?,
     };
-    let disk = GuardedDisk::new(RealDisk::new(held.path().to_path_buf()), Guard::start(held)?);
+    let disk = RealDisk::new(held.path().to_path_buf(), descriptors.files / 4);
+    let disk = GuardedDisk::new(disk, Guard::start(held)?);
     Store::open(disk, options, &fresh, wall_clock())
         .map_err(|e| format!("cannot use the data directory {}: {e}", held.path().display()))
 }

@@ -19,14 +19,33 @@ use super::checksummed_file::remove_if_there;
 use super::file_cache::SegmentKey;
 use super::journal_frames::{AppendJournal, Write, encode};
 use super::names;
+use super::ops::StoreOp;
 use super::store::{Store, Trouble};
 use crate::disk::Disk;
-use crate::ids::LogId;
+use crate::ids::{LogId, Mark};
+use crate::record::Batch;
 
 /// The most bytes for each segment. Writing more of them a second time costs more than a sync.
 const BYTES_A_SEGMENT: usize = 16 << 10;
 
 impl<D: Disk> Store<D> {
+    /// Returns whether these operations are small appends to many logs. [`Store::run`] may then sync them through the
+    /// journal, which [`Store::write`] never does.
+    pub fn suits_journal(&self, round: &[(Mark, StoreOp)]) -> bool {
+        let mut logs = BTreeSet::new();
+        let mut bytes = 0;
+
+        for (_, op) in round {
+            let StoreOp::Append { log, batches, .. } = op else { return false };
+            logs.insert(*log);
+            bytes += batches.iter().map(Batch::size).sum::<usize>();
+        }
+
+        logs.len() >= self.options.journal_from_segments.max(1)
+            && bytes <= logs.len() * BYTES_A_SEGMENT
+            && bytes as u64 <= self.options.journal_bytes / 4
+    }
+
     /// Makes this round durable through the journal. Returns false, and has changed nothing, if the round has other
     /// changes, or if syncing its segments costs less.
     pub(crate) fn journal_round(&mut self) -> Result<bool, Trouble> {

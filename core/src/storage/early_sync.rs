@@ -6,6 +6,10 @@ use std::sync::{Arc, OnceLock};
 use super::file_cache::SegmentKey;
 use crate::disk::{Disk, DiskErrorKind, DiskResult};
 
+/// The most segments that are synced together. Syncs of the lane must not wait for many of them, but the journal is not
+/// used while they last.
+const AT_ONCE: usize = 16;
+
 /// Some segments to sync. Any thread may do that, at any time.
 pub struct EarlySync<D: Disk> {
     pub(crate) disk: D,
@@ -31,23 +35,23 @@ pub(crate) struct Early {
 impl<D: Disk> EarlySync<D> {
     /// Syncs the segments. If the disk fails, the next round does, too.
     pub fn run(self) {
-        // One after the other: syncs of the lane must not wait for these.
-        let result = self.segments.iter().try_for_each(|(path, file)| self.sync(path, file.as_ref()));
+        let result = self.segments.chunks(AT_ONCE).try_for_each(|segments| self.sync(segments));
         match &result {
             Err(e) if !e.is_shortage() => drop(self.dead.set(e.message.clone())),
             _ => drop(self.done.set(result.is_ok())),
         }
     }
 
-    fn sync(&self, path: &str, file: Option<&D::File>) -> DiskResult<()> {
-        let file = match file {
-            Some(file) => file.clone(),
-            None => match self.disk.open(path) {
+    fn sync(&self, segments: &[(String, Option<D::File>)]) -> DiskResult<()> {
+        let mut files = Vec::new();
+
+        for (path, file) in segments {
+            match file.clone().map_or_else(|| self.disk.open(path), Ok) {
                 // It was trimmed or removed.
-                Err(e) if e.kind == DiskErrorKind::NotFound => return Ok(()),
-                opened => opened?,
-            },
-        };
-        self.disk.sync(&[file], &[])
+                Err(e) if e.kind == DiskErrorKind::NotFound => {}
+                opened => files.push(opened?),
+            }
+        }
+        self.disk.sync(&files, &[])
     }
 }

@@ -47,9 +47,11 @@ struct Open {
 }
 
 impl RealDisk {
-    /// Uses an existing directory.
-    pub(crate) fn new(root: PathBuf) -> RealDisk {
-        RealDisk { root: Arc::new(root), pool: Arc::default(), replaced: ReplacedFiles::default() }
+    /// Uses an existing directory. Its syncs may open so many files at once.
+    pub(crate) fn new(root: PathBuf, sync_descriptors: usize) -> RealDisk {
+        let pool = Arc::new(SyncPool::new(sync_descriptors));
+
+        RealDisk { root: Arc::new(root), pool, replaced: ReplacedFiles::default() }
     }
 
     /// Returns the full path of a file. Paths come from the storage, never directly from a client.

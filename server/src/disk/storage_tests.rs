@@ -17,7 +17,7 @@ use crate::scratch::Scratch;
 fn open(scratch: &Scratch) -> (Store<RealDisk>, Recovered) {
     let fresh =
         FreshIdentity { cluster_id: None, new_cluster_id: "c".into(), node_id: 1, directory_id: [7; 16] };
-    let disk = RealDisk::new(scratch.path().to_path_buf());
+    let disk = RealDisk::new(scratch.path().to_path_buf(), 64);
     Store::open(disk, StoreOptions::default(), &fresh, Timestamp(1)).unwrap()
 }
 

@@ -1,26 +1,37 @@
 //! Syncs many files and directories at the same time, with a few parked threads. One sync after the other would wait
 //! for the disk each time.
 //!
-//! Concurrent syncs share a commit of the file system: by measurement, 16 files take about as long as one.
+//! Concurrent syncs share a commit of the file system: by measurement, 16 files take about as long as one. More threads
+//! only cost CPU time on a fast disk, so they are used while syncs are slow.
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
+use std::time::{Duration, Instant};
 
 use quipu_core::disk::DiskResult;
 
 use super::{RealFile, sync_directory};
 
-/// The most concurrent syncs, and so the most threads, including the caller.
+/// The most concurrent syncs on a fast disk, and so the most threads, including the caller.
 const AT_ONCE: usize = 16;
+/// The same on a slow disk.
+const AT_ONCE_IF_SLOW: usize = 256;
+/// A disk counts as slow if its last sync has taken this long.
+const SLOW: Duration = Duration::from_millis(1);
+/// A thread ends after it had no work for this long.
+const IDLE: Duration = Duration::from_secs(30);
 /// The stack size of a thread. `fdatasync` needs no more.
 const STACK_BYTES: usize = 64 * 1024;
 
-/// The pool of sync threads. They are started when they are first needed, and end when the pool is dropped.
-#[derive(Default)]
+/// The pool of sync threads. They are started when they are needed, and end when they are idle or the pool is dropped.
 pub(super) struct SyncPool {
     shared: Arc<Shared>,
+    /// The most concurrent syncs on a slow disk.
+    widest: usize,
+    is_slow: AtomicBool,
 }
 
 #[derive(Default)]
@@ -63,37 +74,62 @@ struct Left {
 }
 
 impl SyncPool {
+    /// Creates a pool that may take so many file descriptors, one for each directory that is being synced.
+    pub(super) fn new(descriptors: usize) -> SyncPool {
+        let widest = descriptors.clamp(AT_ONCE, AT_ONCE_IF_SLOW);
+
+        SyncPool { shared: Arc::default(), widest, is_slow: AtomicBool::new(false) }
+    }
+
     /// Makes all targets durable.
     pub(super) fn sync_all(&self, targets: impl Iterator<Item = Target>) -> DiskResult<()> {
         let mut targets = targets.peekable();
         let Some(first) = targets.next() else { return Ok(()) };
         if targets.peek().is_none() {
-            return first.sync();
+            return self.timed(|| first.sync());
         }
         let rest: Vec<Target> = targets.collect();
         let left = Left { missing: rest.len() + 1, answer: Ok(()) };
         let round = Arc::new(Round { left: Mutex::new(left), done: Condvar::new() });
-        self.enqueue(rest, &round);
+        let was_slow = self.is_slow.load(Relaxed);
+
+        let mut queue = locked(&self.shared.queue);
+        queue.jobs.extend(rest.into_iter().map(|target| Job { target, round: round.clone() }));
+        self.wake_threads(queue);
+
         // The caller starts at once, while the threads wake up. Without any threads, it does all the work.
-        Job { target: first, round: round.clone() }.run();
+        self.timed(|| Job { target: first, round: round.clone() }.run());
+        if !was_slow && self.is_slow.load(Relaxed) {
+            self.wake_threads(locked(&self.shared.queue));
+        }
+
         while let Some(job) = self.shared.next() {
             job.run();
         }
         round.wait()
     }
 
-    fn enqueue(&self, targets: Vec<Target>, round: &Arc<Round>) {
-        let count = targets.len();
-        let mut queue = locked(&self.shared.queue);
-        queue.jobs.extend(targets.into_iter().map(|target| Job { target, round: round.clone() }));
-        let wanted = queue.jobs.len().min(AT_ONCE - 1);
+    /// Runs one sync, and notes whether it was slow.
+    fn timed<T>(&self, sync: impl FnOnce() -> T) -> T {
+        let begun = Instant::now();
+        let result = sync();
+
+        self.is_slow.store(begun.elapsed() >= SLOW, Relaxed);
+        result
+    }
+
+    /// Wakes as many threads as the queued jobs need, and starts those that are missing.
+    fn wake_threads(&self, mut queue: MutexGuard<'_, Queue>) {
+        let at_once = if self.is_slow.load(Relaxed) { self.widest } else { AT_ONCE };
+        let wanted = queue.jobs.len().min(at_once - 1);
+
         while queue.threads < wanted && self.spawn() {
             queue.threads += 1;
         }
-        let wake = count.min(queue.threads);
         drop(queue);
-        // Wakes only as many threads as needed: one that finds no work would only delay the others.
-        (0..wake).for_each(|_| self.shared.work.notify_one());
+
+        // A thread that finds no work would only delay the others.
+        (0..wanted).for_each(|_| self.shared.work.notify_one());
     }
 
     /// Starts a thread. Returns false if the system refuses; the other threads do its work then.
@@ -119,15 +155,20 @@ impl Shared {
     fn serve(&self) {
         let mut queue = locked(&self.queue);
         while !queue.closed {
-            match queue.jobs.pop_front() {
-                Some(job) => {
-                    drop(queue);
-                    job.run();
-                    queue = locked(&self.queue);
-                }
-                None => queue = self.work.wait(queue).unwrap_or_else(PoisonError::into_inner),
+            if let Some(job) = queue.jobs.pop_front() {
+                drop(queue);
+                job.run();
+                queue = locked(&self.queue);
+                continue;
+            }
+
+            let (woken, wait) = self.work.wait_timeout(queue, IDLE).unwrap_or_else(PoisonError::into_inner);
+            queue = woken;
+            if wait.timed_out() && queue.jobs.is_empty() {
+                break;
             }
         }
+        queue.threads -= 1;
     }
 }
 

@@ -10,7 +10,7 @@ use crate::scratch::Scratch;
 
 fn disk() -> (Scratch, RealDisk) {
     let scratch = Scratch::new("disk");
-    let disk = RealDisk::new(scratch.path().to_path_buf());
+    let disk = RealDisk::new(scratch.path().to_path_buf(), 64);
     (scratch, disk)
 }
 
