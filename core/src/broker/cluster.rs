@@ -24,6 +24,7 @@ use crate::peer::message::PeerMessage;
 use crate::quorum::Quorum;
 use crate::replica::messages::Incarnation;
 use crate::storage::ops::{Identity, Recovered};
+use crate::time::Instant;
 
 /// The broker's view of its cluster: the metadata, the other brokers, and its own configs and registration.
 pub(crate) struct Cluster {
@@ -60,6 +61,8 @@ pub(crate) struct Cluster {
     pub(crate) lost_votes: LostVotes,
     /// The broker's own registration and heartbeats.
     pub(crate) member: Member,
+    /// Until when other brokers are not blamed for their silence, after this process was paused.
+    pub(crate) grace_until: Option<Instant>,
     /// The state of the active controller, while this broker is that.
     pub(crate) active: Option<Active>,
     pub(crate) forwards: Forwards,
@@ -105,6 +108,7 @@ impl Cluster {
             greetings: Greetings::default(),
             lost_votes: LostVotes::default(),
             member: Member::new((found.run, seed), runs, &config),
+            grace_until: None,
             active: None,
             forwards: Forwards::default(),
             requests: BrokerRequests::default(),

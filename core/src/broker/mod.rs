@@ -45,7 +45,6 @@ use crate::broker::turn::Turn;
 use crate::broker::waiting::{DelayedRequests, HeldRequest};
 use crate::config::BrokerConfig;
 use crate::ids::{BrokerId, LeaderEpoch, LogId};
-use crate::quorum::Quorum;
 use crate::security::throttles::Throttles;
 use crate::storage::ops::Recovered;
 use crate::time::{Instant, Now};
@@ -122,6 +121,8 @@ impl Broker {
     pub fn step(&mut self, now: Now, input: Input, out: &mut Vec<Effect>) {
         let first = out.len();
         let turn = &mut Turn { now, out };
+        self.cluster.notice_pause(now.mono);
+
         match input {
             Input::Request { to, from, dialect, request } => {
                 self.request(turn, HeldRequest { to, from, dialect, request });
@@ -167,7 +168,7 @@ impl Broker {
         let ready = self.logs.is_ready();
         let groups = if ready { self.coordinators.groups.next_deadline() } else { None };
         let transactions = if ready { self.coordinators.transactions.next_deadline() } else { None };
-        let quorum = self.cluster.quorum.as_ref().and_then(Quorum::next_deadline);
+        let quorum = self.cluster.next_quorum_deadline();
         let cluster = if self.cluster.is_alone() { None } else { self.next_of_cluster() };
         [
             self.waiting.answers.next_deadline(),
@@ -297,6 +298,7 @@ impl Broker {
         [
             self.cluster.member.next(),
             self.cluster.next_expiry(),
+            self.cluster.grace_until,
             self.cluster.forwards.next_deadline(),
             replication,
             doubt,

@@ -10,7 +10,6 @@ use crate::broker::partitions::checkpoints::Checkpoints;
 use crate::broker::start::Phase;
 use crate::broker::turn::Turn;
 use crate::ids::{LogId, Offset};
-use crate::quorum::Quorum;
 use crate::replica::log_copy::LogCopy;
 use crate::storage::ops::StoreOp;
 use crate::time::{Instant, Timestamp};
@@ -202,8 +201,9 @@ impl Broker {
             return self.begin(turn);
         }
         self.time_disk(turn);
-        if self.cluster.quorum.as_ref().and_then(Quorum::next_deadline).is_some_and(|at| at <= turn.now.mono)
-        {
+        self.cluster.end_grace(turn.now.mono);
+
+        if self.cluster.next_quorum_deadline().is_some_and(|at| at <= turn.now.mono) {
             self.drive_quorum(turn, |quorum, now, log, out| quorum.tick(now, log, out));
         }
         if !self.cluster.is_alone() {

@@ -106,7 +106,9 @@ impl Cluster {
 
     /// Returns when the next broker may have been silent for too long.
     pub(crate) fn next_expiry(&self) -> Option<Instant> {
-        self.active.as_ref().and_then(|active| active.liveness.next_expiry(self.controller.draft()))
+        let expiry = self.active.as_ref()?.liveness.next_expiry(self.controller.draft())?;
+
+        Some(self.after_grace(expiry))
     }
 
     /// Takes over as the active controller.
@@ -217,6 +219,10 @@ impl Cluster {
     /// meanwhile.
     pub(crate) fn wake_active(&mut self, logs: &mut Logs, turn: &mut Turn) {
         let now = turn.now.mono;
+        if self.after_grace(now) > now {
+            return;
+        }
+
         let expired = self.deciding(logs, now, |view, liveness, _| liveness.expired(view.image, now));
         let expired = expired.unwrap_or_default();
         if expired.is_empty() {

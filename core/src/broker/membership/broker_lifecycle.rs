@@ -40,7 +40,7 @@ pub(crate) struct Member {
     peer: PeerAddress,
     /// The addresses of the other brokers, as they were last passed to the peer links.
     pub(crate) others: BTreeMap<BrokerId, String>,
-    next_beat: Option<Instant>,
+    pub(super) next_beat: Option<Instant>,
     /// The deadline of the hand-over before a shutdown.
     leaves_by: Option<Instant>,
     /// The run that was unregistered while it was running.

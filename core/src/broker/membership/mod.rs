@@ -12,6 +12,7 @@ pub(super) mod greetings;
 pub(super) mod hand_over;
 pub(super) mod incarnations;
 pub(super) mod log_comparisons;
+mod own_pauses;
 pub(super) mod peer_messages;
 pub(super) mod pending_requests;
 pub(super) mod registrations;

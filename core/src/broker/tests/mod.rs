@@ -29,6 +29,7 @@ mod in_sync;
 mod metrics;
 mod moving;
 mod observers;
+mod pauses;
 mod peer_links;
 mod quorum;
 mod reading;
