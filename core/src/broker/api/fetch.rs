@@ -31,7 +31,8 @@ const READ_COMMITTED: i8 = 1;
 const MAX_WAIT_MS: i64 = 300_000;
 
 /// A response as far as it is known, and whether it may wait for more records.
-struct Plan {
+#[derive(Default)]
+pub(super) struct Plan {
     response: FetchResponse,
     /// The number of bytes found. Records on disk count with the size that is reserved for them.
     bytes: usize,
@@ -41,10 +42,10 @@ struct Plan {
 }
 
 /// One requested partition.
-struct Asked<'a> {
+pub(super) struct Asked<'a> {
     topic: &'a str,
     topic_id: TopicId,
-    partition: &'a FetchPartition,
+    pub(super) partition: &'a FetchPartition,
     /// What the client was told last, in a session whose responses contain only changes.
     told: Option<Told>,
 }
@@ -82,7 +83,7 @@ impl DelayedRequests {
     }
 
     /// Returns the partitions of a fetch: those that it names, or those of its session.
-    fn asked<'a>(
+    pub(super) fn asked<'a>(
         &'a self,
         request: &'a FetchRequest,
         session: Option<SessionId>,
@@ -160,20 +161,6 @@ impl DelayedRequests {
         turn.reply(to, FetchResponse { error_code, ..Default::default() }.into());
     }
 
-    /// Answers the fetches parked at a log that has advanced, if they have enough bytes now.
-    pub(crate) fn wake_fetches(&mut self, cluster: &Cluster, logs: &mut Logs, turn: &mut Turn, log: LogId) {
-        let Some(partition) = logs.partitions.get(&log) else { return };
-        let ids: Vec<FetchId> = partition.parked.iter().copied().collect();
-        for id in ids {
-            let Some(parked) = self.fetches.get(id) else { continue };
-            let topics = FetchTopics::of(cluster, turn, &parked.from, parked.dialect);
-            let plan = self.plan(&topics, logs, &parked.request, parked.session);
-            if plan.is_enough(&parked.request) {
-                self.answer_fetch(logs, turn, id, plan);
-            }
-        }
-    }
-
     /// Answers a fetch with the records that are available, because it has timed out or its partition is no longer
     /// served.
     pub(crate) fn answer_fetch_now(
@@ -189,7 +176,7 @@ impl DelayedRequests {
         self.answer_fetch(logs, turn, id, plan);
     }
 
-    fn answer_fetch(&mut self, logs: &mut Logs, turn: &mut Turn, id: FetchId, plan: Plan) {
+    pub(super) fn answer_fetch(&mut self, logs: &mut Logs, turn: &mut Turn, id: FetchId, plan: Plan) {
         let session = self.fetches.get(id).and_then(|parked| parked.session);
         if let Some(to) = self.unpark(logs, id) {
             self.reply_fetch(turn, to, session, plan);
@@ -211,7 +198,7 @@ impl DelayedRequests {
     }
 
     /// Plans the response that a fetch would get now. Changes nothing.
-    fn plan(
+    pub(super) fn plan(
         &self,
         topics: &FetchTopics<'_>,
         logs: &Logs,
@@ -220,12 +207,8 @@ impl DelayedRequests {
     ) -> Plan {
         let FetchTopics { cluster, dialect, .. } = *topics;
         let most = request.max_bytes.min(cluster.config.fetch_max_bytes).max(0) as usize;
-        let mut plan = Plan { response: FetchResponse::default(), bytes: 0, urgent: false, logs: Vec::new() };
-        let reader = Reader {
-            committed: request.isolation_level == READ_COMMITTED,
-            knows_zstd: dialect.fetch_zstd,
-            rack: dialect.fetch_followers.then_some(request.rack_id.as_str()),
-        };
+        let mut plan = Plan::default();
+        let reader = Reader::of(request, dialect);
         let mut topic = None;
         for asked in self.asked(request, session) {
             let named = (asked.topic, asked.topic_id);
@@ -251,6 +234,20 @@ impl DelayedRequests {
 }
 
 impl Logs {
+    /// Returns the most bytes that a partition adds to a response. An urgent answer counts as enough for any fetch.
+    pub(super) fn available_bytes(
+        &self,
+        cluster: &Cluster,
+        asked: &FetchPartition,
+        log: LogId,
+        reader: Reader<'_>,
+    ) -> u64 {
+        let mut plan = Plan::default();
+        plan.take(log.partition, (log, reader), self.read(cluster, asked, log, reader, (usize::MAX, true)));
+
+        if plan.urgent { u64::from(u32::MAX) } else { plan.bytes as u64 }
+    }
+
     fn read(
         &self,
         cluster: &Cluster,
@@ -308,11 +305,21 @@ impl Logs {
 
 /// What a client wants to read, and what it supports.
 #[derive(Clone, Copy)]
-struct Reader<'a> {
+pub(super) struct Reader<'a> {
     committed: bool,
     knows_zstd: bool,
     /// The client's rack. `None` for a client that reads from leaders only.
     rack: Option<&'a str>,
+}
+
+impl Reader<'_> {
+    pub(super) fn of(request: &FetchRequest, dialect: Dialect) -> Reader<'_> {
+        Reader {
+            committed: request.isolation_level == READ_COMMITTED,
+            knows_zstd: dialect.fetch_zstd,
+            rack: dialect.fetch_followers.then_some(request.rack_id.as_str()),
+        }
+    }
 }
 
 /// The result of reading one partition.
@@ -338,7 +345,7 @@ impl Read {
 }
 
 impl Plan {
-    fn is_enough(&self, request: &FetchRequest) -> bool {
+    pub(super) fn is_enough(&self, request: &FetchRequest) -> bool {
         self.urgent || self.bytes >= request.min_bytes.max(0) as usize
     }
 

@@ -13,6 +13,7 @@ pub(super) mod elect_leaders;
 pub(super) mod fetch;
 pub(super) mod fetch_sessions;
 pub(super) mod fetch_topics;
+mod fetch_wakeups;
 pub(super) mod find_coordinator;
 mod group_configs;
 pub(super) mod leader_hints;

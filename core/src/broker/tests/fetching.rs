@@ -135,3 +135,19 @@ fn diverging_reader_gets_the_diverging_epoch_at_once() {
     assert_eq!(ask(1, 3), (ErrorCode::NONE, none, false), "the end");
     assert_eq!(ask(-1, 3), (ErrorCode::NONE, none, false), "a client that does not say");
 }
+
+#[test]
+fn waiting_fetch_is_answered_by_the_batch_that_makes_up_min_bytes() {
+    let mut rig = Rig::new(&[]);
+    rig.create("t", 4, &[]);
+    let min_bytes = 5 * batch(&["a record"]).size() as i32;
+    let waiting = rig.send(FetchRequest { min_bytes, max_wait_ms: 500, ..fetch_all(&rig, "t", &[3, 0, 2]) });
+
+    for partition in [0, 2, 1, 0, 3, 1] {
+        fill(&mut rig, "t", partition);
+        assert!(!rig.replies.contains_key(&waiting));
+    }
+
+    fill(&mut rig, "t", 2);
+    assert_eq!(partitions(rig.answer(waiting)).iter().map(bytes).sum::<usize>(), min_bytes as usize);
+}

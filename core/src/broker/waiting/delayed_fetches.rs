@@ -9,7 +9,7 @@ use crate::caller::Client;
 use crate::ids::{ConnId, LogId};
 use crate::time::Instant;
 use crate::wire::dialect::Dialect;
-use crate::wire::messages::fetch::FetchRequest;
+use crate::wire::messages::fetch::{FetchPartition, FetchRequest};
 
 /// The id of a parked fetch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -27,7 +27,39 @@ pub(crate) struct Parked {
     pub(crate) dialect: Dialect,
     /// The logs at which the fetch is parked.
     pub(crate) logs: Vec<LogId>,
+    /// What its partitions have for it, once a change has left it with too few bytes.
+    pub(crate) available: Option<Available>,
     deadline: Instant,
+}
+
+/// The bytes that each partition has for a parked fetch.
+#[derive(Debug, Default)]
+pub(crate) struct Available {
+    /// A request may name a partition more than once, so the key also has a number.
+    partitions: BTreeMap<(LogId, usize), (FetchPartition, u64)>,
+    bytes: u64,
+}
+
+impl Available {
+    /// Adds a requested partition that has so many bytes.
+    pub(crate) fn add(&mut self, log: LogId, asked: &FetchPartition, bytes: u64) {
+        self.partitions.insert((log, self.partitions.len()), (asked.clone(), bytes));
+        self.bytes += bytes;
+    }
+
+    /// Replaces the bytes of a partition.
+    pub(crate) fn count(&mut self, log: LogId, bytes_for: impl Fn(&FetchPartition) -> u64) {
+        for (_, (asked, bytes)) in self.partitions.range_mut((log, 0)..=(log, usize::MAX)) {
+            self.bytes -= *bytes;
+            *bytes = bytes_for(asked);
+            self.bytes += *bytes;
+        }
+    }
+
+    /// Returns the bytes of all partitions.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.bytes
+    }
 }
 
 /// All parked fetches, and the fetch sessions.
@@ -52,13 +84,19 @@ impl Fetches {
         self.next += 1;
         let id = FetchId(self.next);
         self.deadlines.insert((deadline, id));
-        self.parked.insert(id, Parked { to, from, request, session, dialect, logs, deadline });
+        self.parked
+            .insert(id, Parked { to, from, request, session, dialect, logs, available: None, deadline });
         id
     }
 
     /// Returns a parked fetch.
     pub(crate) fn get(&self, id: FetchId) -> Option<&Parked> {
         self.parked.get(&id)
+    }
+
+    /// Returns a parked fetch, to change it.
+    pub(crate) fn get_mut(&mut self, id: FetchId) -> Option<&mut Parked> {
+        self.parked.get_mut(&id)
     }
 
     /// Removes and returns a parked fetch. The caller must remove it from its partitions too.
