@@ -12,6 +12,7 @@ use crate::broker::membership::incarnations;
 use crate::broker::membership::pending_requests::BrokerRequests;
 use crate::broker::metadata::lost_votes::LostVotes;
 use crate::broker::metadata::snapshots::Snapshots;
+use crate::broker::metadata::topic_changes::TopicChanges;
 use crate::broker::startup_checks::StartOptions;
 use crate::cluster::controller::Controller;
 use crate::cluster::facts::ConfigOwner;
@@ -67,8 +68,7 @@ pub(crate) struct Cluster {
     pub(crate) active: Option<Active>,
     pub(crate) forwards: Forwards,
     pub(crate) requests: BrokerRequests,
-    /// Changes whenever the topics, their sizes or the ACLs may have.
-    pub(crate) topics_version: u64,
+    pub(crate) topic_changes: TopicChanges,
     /// Topics that clients asked for and that the active controller is to create.
     pub(crate) topics_wanted: BTreeSet<String>,
     /// The active brokers by the committed metadata, each with its incarnation.
@@ -112,7 +112,7 @@ impl Cluster {
             active: None,
             forwards: Forwards::default(),
             requests: BrokerRequests::default(),
-            topics_version: 0,
+            topic_changes: TopicChanges::default(),
             topics_wanted: BTreeSet::new(),
             alive: BTreeMap::new(),
             lost_tail: found.lost_tail,

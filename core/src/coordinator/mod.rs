@@ -95,6 +95,11 @@ pub trait TopicView {
 pub trait GroupTopics: TopicView {
     /// Returns a number that changes whenever topics, their sizes or the ACLs do.
     fn version(&self) -> u64;
+    /// Returns the topics that were created or deleted after a version. `None` if that is not known, or if any other topic
+    /// may have become visible or invisible.
+    fn changed_since(&self, _version: u64) -> Option<Vec<&str>> {
+        None
+    }
     /// Returns the id of a topic.
     fn id(&self, name: &str) -> Option<TopicId>;
     /// Returns the name of a topic.

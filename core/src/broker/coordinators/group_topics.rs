@@ -17,7 +17,11 @@ impl TopicView for TopicsFor<'_> {
 
 impl GroupTopics for TopicsFor<'_> {
     fn version(&self) -> u64 {
-        self.0.topics_version
+        self.0.topic_changes.version()
+    }
+
+    fn changed_since(&self, version: u64) -> Option<Vec<&str>> {
+        self.0.topic_changes.names_since(version)
     }
 
     fn id(&self, name: &str) -> Option<TopicId> {

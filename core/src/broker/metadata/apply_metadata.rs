@@ -58,12 +58,14 @@ impl Cluster {
                 self.member.lease = self.member.lease.max(Some(*since));
             }
             Fact::Security(SecurityFact::QuotaSet(..)) => self.rules_stale = true,
-            Fact::TopicCreated { .. }
-            | Fact::TopicDeleted { .. }
-            | Fact::PartitionsAdded { .. }
-            | Fact::GroupConfigured { .. }
-            | Fact::Security(SecurityFact::AclCreated(_) | SecurityFact::AclDeleted(_)) => {
-                self.topics_version += 1
+            Fact::TopicCreated { name, .. } => self.topic_changes.changed(Some(name.clone())),
+            Fact::TopicDeleted { id } => match self.controller.deleted_name(*id) {
+                Some(name) => self.topic_changes.changed(Some(name)),
+                None => self.topic_changes.all_changed(),
+            },
+            Fact::PartitionsAdded { .. } | Fact::GroupConfigured { .. } => self.topic_changes.changed(None),
+            Fact::Security(SecurityFact::AclCreated(_) | SecurityFact::AclDeleted(_)) => {
+                self.topic_changes.all_changed()
             }
             // This broker is alive, and sends a heartbeat at once.
             Fact::BrokerFenced { broker, incarnation } if self.is(*broker, *incarnation) => {
@@ -142,7 +144,7 @@ impl Broker {
         }
         self.cluster.feature_level_changed(turn);
         self.cluster.addresses_stale = true;
-        self.cluster.topics_version += 1;
+        self.cluster.topic_changes.all_changed();
         let was_registered = before
             .brokers()
             .get(&self.cluster.me)

@@ -10,5 +10,6 @@ pub(super) mod lost_votes;
 pub(super) mod metadata_log;
 pub(super) mod replication_factor;
 pub(super) mod snapshots;
+pub(super) mod topic_changes;
 pub(super) mod vote_checks;
 pub(super) mod voter_changes;

@@ -1,4 +1,5 @@
-//! Finds the topics of a regular expression, a few with each heartbeat. The engine takes time linear in a name.
+//! Finds the topics of a regular expression, a few with each heartbeat. The engine takes time linear in a name. After a
+//! whole pass, only the names of new and deleted topics are matched.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +18,7 @@ pub(crate) struct RegexScan {
     regex: Regex,
     /// The result of the last whole pass.
     pub topics: Option<BTreeSet<String>>,
-    /// The version of the metadata when the newest pass began.
+    /// The version of the metadata when the newest pass began, or up to which its result was updated since.
     version: Option<u64>,
     /// The next name and the matches so far, during a pass.
     pass: Option<(String, BTreeSet<String>)>,
@@ -37,11 +38,22 @@ impl RegexScan {
         self.pass.is_some()
     }
 
-    /// Continues a pass, or begins one if the metadata has changed. Returns whether one has ended.
+    /// Continues a pass, or catches up with changed metadata. Returns whether the result may have changed.
     pub(super) fn advance(&mut self, topics: &dyn GroupTopics) -> bool {
-        if self.pass.is_none() && self.version.replace(topics.version()) == Some(topics.version()) {
-            return false;
+        if self.pass.is_none() {
+            let before = self.version.replace(topics.version());
+            if before == self.version {
+                return false;
+            }
+
+            let changed = before.and_then(|version| topics.changed_since(version));
+            let is_few =
+                |names: &Vec<&str>| names.iter().map(|name| name.len()).sum::<usize>() <= BYTES_AT_ONCE;
+            if let Some(names) = changed.filter(is_few) {
+                return self.match_again(&names, topics);
+            }
         }
+
         let ((first, mut found), mut bytes) = (self.pass.take().unwrap_or_default(), 0);
         for name in topics.names_from(&first) {
             bytes += name.len();
@@ -55,5 +67,20 @@ impl RegexScan {
         }
         self.topics = Some(found);
         true
+    }
+
+    /// Updates the result for these names. Returns whether it has changed.
+    fn match_again(&mut self, names: &[&str], topics: &dyn GroupTopics) -> bool {
+        let found = self.topics.get_or_insert_default();
+        let mut has_changed = false;
+
+        for name in names.iter().filter(|name| self.regex.is_match(name)) {
+            has_changed |= if topics.id(name).is_some() && topics.is_visible(name) {
+                found.insert((*name).into())
+            } else {
+                found.remove(*name)
+            };
+        }
+        has_changed
     }
 }
