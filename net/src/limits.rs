@@ -50,6 +50,8 @@ pub struct Limits {
     pub slowest_request: usize,
     /// The longest time that a response may wait for a client that does not read.
     pub stalled_answer: Duration,
+    /// The most memory that the process may use, in bytes. New partitions that would not fit are refused.
+    pub memory_bytes: Option<u64>,
 }
 
 const KIB: usize = 1024;
@@ -72,6 +74,7 @@ impl Default for Limits {
             fetches_in_flight: 4,
             bytes_in_flight: 8 * MIB,
             lane_bytes: 64 * MIB,
+            memory_bytes: None,
             idle: Duration::from_secs(600),
             stalled_request: Duration::from_secs(30),
             slowest_request: 64 * KIB,

@@ -207,7 +207,7 @@ impl Node {
         let mut endpoints: Vec<Endpoint> = doors.iter().map(|door| door.endpoint.clone()).collect();
         // The several addresses of a host name are bound one after the other and have the same endpoint.
         endpoints.dedup();
-        let broker = Broker::new(options.config, options.seed, found);
+        let broker = Broker::new(options.config, options.seed, found).with_memory(shell.limits.memory_bytes);
         let broker = broker.reached_at(endpoints).started_with(options.start);
         let me = broker.me();
         let driver = Arc::new(Driver::new(shell, broker));

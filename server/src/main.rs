@@ -10,6 +10,7 @@ mod generate;
 mod home;
 mod listeners;
 mod logs;
+mod memory_limit;
 mod monitoring;
 mod plan;
 #[cfg(test)]

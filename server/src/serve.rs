@@ -161,6 +161,8 @@ fn open(
 fn node_options(plan: &Plan, descriptors: Descriptors) -> Result<NodeOptions, String> {
     let mut limits = Limits::of(&plan.config);
     limits.connections = limits.connections.min(descriptors.connections);
+    limits.memory_bytes = crate::memory_limit::find();
+
     let listeners =
         plan.listeners.iter().map(|door| listener(plan, door)).collect::<Result<Vec<_>, String>>()?;
     let peer_listen = plan.peer_listen.as_ref().map(address_of).transpose()?;

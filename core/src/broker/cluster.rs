@@ -31,6 +31,8 @@ use crate::time::Instant;
 pub(crate) struct Cluster {
     pub(crate) config: BrokerConfig,
     pub(crate) bounds: Bounds,
+    /// The most memory that the process may use, if that is known.
+    pub(crate) memory_bytes: Option<u64>,
     pub(crate) identity: Identity,
     /// True if this broker belongs to the cluster that `identity` names. Until then that is only the id of the cluster
     /// that it would form.
@@ -92,6 +94,7 @@ impl Cluster {
             me: BrokerId(found.identity.node_id),
             identity: found.identity,
             bounds: Bounds::default(),
+            memory_bytes: None,
             belongs: false,
             seed,
             draws: 0,

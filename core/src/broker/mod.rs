@@ -117,6 +117,13 @@ impl Broker {
         self
     }
 
+    /// Sets the most memory that the process may use, before the first step. New partitions must fit into it.
+    #[must_use]
+    pub fn with_memory(mut self, limit_bytes: Option<u64>) -> Broker {
+        self.cluster.memory_bytes = limit_bytes;
+        self
+    }
+
     /// Handles one input completely: no partial state remains after a step. Appends the effects to `out`.
     pub fn step(&mut self, now: Now, input: Input, out: &mut Vec<Effect>) {
         let first = out.len();

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use crate::cluster::api_error::ApiError;
 use crate::cluster::facts::Fact;
 use crate::cluster::image::{MetadataImage, Topic};
+use crate::cluster::partition_memory::PartitionMemory;
 use crate::cluster::topic_names;
 use crate::cluster::topics::{self, NewTopic};
 use crate::ids::TopicId;
@@ -21,9 +22,24 @@ pub struct Additions {
     facts: Vec<Fact>,
     partitions: usize,
     shown: BTreeSet<String>,
+    memory: Option<PartitionMemory>,
+    /// The partitions of the cluster, once they were counted.
+    existing: Option<usize>,
+    /// Why the last addition did not fit into the memory, if one did not.
+    memory_refusal: Option<String>,
 }
 
 impl Additions {
+    /// Returns no additions yet. They must fit into this memory.
+    pub fn within(memory: Option<PartitionMemory>) -> Additions {
+        Additions { memory, ..Additions::default() }
+    }
+
+    /// Returns why an addition did not fit into the memory, if one did not.
+    pub fn memory_refusal(&self) -> Option<&str> {
+        self.memory_refusal.as_deref()
+    }
+
     /// Adds a topic. Returns the fact, or why the topic is refused.
     pub fn create(&mut self, image: &MetadataImage, topic: NewTopic, id: TopicId) -> Result<&Fact, ApiError> {
         let shown = shown(&topic.name);
@@ -37,6 +53,7 @@ impl Additions {
             if topic.assignments.is_empty() { topic.partitions } else { topic.assignments.len() as i32 };
         self.has_room(partitions)?;
         let fact = topics::create(image, topic, id)?;
+        self.check_memory(image, partitions)?;
         self.shown.insert(shown);
         Ok(self.add(partitions, fact))
     }
@@ -52,6 +69,7 @@ impl Additions {
         let more = count.saturating_sub(topic.partitions.len() as i32);
         self.has_room(more)?;
         let fact = topics::grow(image, topic, count, given)?;
+        self.check_memory(image, more)?;
         Ok(self.add(more, fact))
     }
 
@@ -74,6 +92,14 @@ impl Additions {
             "Excessively large number of partitions per request: more than {MAX_PARTITIONS}. Ask for the rest in further requests."
         );
         Err((ErrorCode::POLICY_VIOLATION, why))
+    }
+
+    fn check_memory(&mut self, image: &MetadataImage, more: i32) -> Result<(), ApiError> {
+        let Some(memory) = self.memory else { return Ok(()) };
+        let existing = *self.existing.get_or_insert_with(|| image.partition_count());
+        let new = self.partitions + usize::try_from(more).unwrap_or(0);
+
+        memory.check(existing, new).inspect_err(|(_, why)| self.memory_refusal = Some(why.clone()))
     }
 
     fn add(&mut self, partitions: i32, fact: Fact) -> &Fact {

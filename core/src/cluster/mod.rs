@@ -18,6 +18,7 @@ pub mod log_comparison;
 pub mod membership;
 pub mod partition;
 pub mod partition_change;
+pub mod partition_memory;
 pub mod placement;
 pub mod producer_ids;
 pub mod reassign;

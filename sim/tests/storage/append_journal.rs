@@ -192,3 +192,17 @@ fn damage_before_a_later_frame_is_reported_and_the_journal_is_kept() {
     assert_eq!(after_flip(true), (true, true));
     assert_eq!(after_flip(false), (false, false), "a last frame may be unfinished");
 }
+
+#[test]
+fn only_small_appends_to_many_logs_suit_the_journal() {
+    let (store, _) = try_open(&SimDisk::new(0), |options| options.journal_bytes = 32 << 20).expect("starts");
+    let suits = |logs: &[LogId], bytes| {
+        let append =
+            |log: &LogId| StoreOp::Append { log: *log, batches: vec![batch(0, &[0], bytes)], roll: false };
+        store.suits_journal(&logs.iter().map(|log| (Mark(1), append(log))).collect::<Vec<_>>())
+    };
+
+    assert!(suits(&LOGS, 16_000));
+    assert!(!suits(&LOGS, 17_000));
+    assert!(!suits(&[LOG; 3], 100));
+}

@@ -14,6 +14,7 @@ mod removed;
 mod restart;
 mod sealed;
 mod transactions;
+mod trims;
 mod truncated_tails;
 mod written;
 mod written_rounds;

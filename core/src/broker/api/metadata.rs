@@ -130,7 +130,7 @@ impl Broker {
     ) {
         let creates = request.allow_auto_topic_creation && self.cluster.config.auto_create_topics;
         let operations = request.include_topic_authorized_operations;
-        let mut additions = Additions::default();
+        let mut additions = self.cluster.additions(&self.logs);
         let topics = if asks_for_all(&request, dialect) {
             let topics = self.cluster.image().topics();
             topics.map(|t| self.cluster.topic_entry(&self.logs, t, operations)).collect()
@@ -155,6 +155,10 @@ impl Broker {
             ),
             ..Default::default()
         };
+        if let Some(why) = additions.memory_refusal() {
+            turn.warn(format!("a topic is not created on first use: {why}"));
+        }
+
         self.cluster.ask_for_topics(turn);
         // Topics that are being created are answered with LEADER_NOT_AVAILABLE, once they exist: the next request finds
         // them.

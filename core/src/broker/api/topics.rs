@@ -12,6 +12,7 @@ use crate::cluster::api_error::ApiError;
 use crate::cluster::creation_limits::Additions;
 use crate::cluster::facts::Fact;
 use crate::cluster::image::Configs;
+use crate::cluster::partition_memory::PartitionMemory;
 use crate::cluster::topic_names;
 use crate::cluster::topics::NewTopic;
 use crate::config::{describe_topic, validate_overrides};
@@ -228,6 +229,13 @@ impl Cluster {
         additions.grow(self.controller.draft(), topic, asked.count, given.as_deref()).map(|_| ())
     }
 
+    /// Returns no additions yet, to which a request of a client may add what fits into the memory.
+    pub(crate) fn additions(&self, logs: &Logs) -> Additions {
+        let replicas = (!self.is_controller_only(self.me)).then_some(logs.partitions.len());
+
+        Additions::within(self.memory_bytes.map(|limit_bytes| PartitionMemory { limit_bytes, replicas }))
+    }
+
     /// Handles CreateTopics.
     pub(crate) fn create_topics(
         &mut self,
@@ -238,7 +246,7 @@ impl Cluster {
     ) {
         let twice = repeated(request.topics.iter().map(|t| t.name.clone()));
         keep_first(&mut request.topics, |t| t.name.clone());
-        let mut additions = Additions::default();
+        let mut additions = self.additions(logs);
         let mut response = CreateTopicsResponse::default();
         for topic in &request.topics {
             let decided = if twice.contains(&topic.name) {
@@ -309,7 +317,7 @@ impl Cluster {
     ) {
         let twice = repeated(request.topics.iter().map(|t| t.name.clone()));
         keep_first(&mut request.topics, |t| t.name.clone());
-        let mut additions = Additions::default();
+        let mut additions = self.additions(logs);
         let mut response = CreatePartitionsResponse::default();
         for asked in request.topics {
             let decided = if twice.contains(&asked.name) {

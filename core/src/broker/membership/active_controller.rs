@@ -12,7 +12,6 @@ use crate::broker::turn::Turn;
 use crate::cluster::alter_partition::{AlterPartition, IsrMember, alter_partition};
 use crate::cluster::clock_check::Clocks;
 use crate::cluster::compaction_watermarks::CompactionReports;
-use crate::cluster::creation_limits::Additions;
 use crate::cluster::elections::settle_eligible;
 use crate::cluster::facts::{ConfigOwner, Fact};
 use crate::cluster::image::Configs;
@@ -206,10 +205,14 @@ impl Cluster {
     }
 
     fn make_topics(&mut self, logs: &mut Logs, turn: &mut Turn, names: &[String], shape: TopicShape) {
-        let mut additions = Additions::default();
+        let mut additions = self.additions(logs);
         for name in names.iter().take(TOPICS_AT_ONCE) {
             self.auto_create(name, shape, &mut additions);
         }
+        if let Some(why) = additions.memory_refusal() {
+            turn.warn(format!("a topic is not created on first use: {why}"));
+        }
+
         self.decide_some(logs, turn, additions.into_facts());
     }
 

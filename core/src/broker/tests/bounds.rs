@@ -118,3 +118,26 @@ fn repeated_resource_or_config_is_refused() {
     assert_eq!(told, [("a", ErrorCode::INVALID_REQUEST), ("b", ErrorCode::INVALID_REQUEST)]);
     assert!(rig.broker.cluster.controller.image().topics().all(|t| t.configs.is_empty()));
 }
+
+#[test]
+fn partitions_beyond_the_memory_are_refused() {
+    let mut rig = Rig::new(&[]);
+    rig.create("old", 200, &[]);
+    rig.broker.cluster.memory_bytes = Some(4 << 20);
+
+    let mut create = |name: &str, num_partitions| {
+        let topic =
+            CreatableTopic { name: name.into(), num_partitions, replication_factor: 1, ..Default::default() };
+        let Response::CreateTopics(mut made) =
+            rig.ask(CreateTopicsRequest { topics: vec![topic], ..Default::default() })
+        else {
+            panic!("not an answer to CreateTopics")
+        };
+        made.topics.remove(0)
+    };
+
+    let refused = create("large", 30);
+    assert_eq!(refused.error_code, ErrorCode::POLICY_VIOLATION);
+    assert!(refused.error_message.is_some_and(|why| why.contains("half of its limit of 4 MiB")));
+    assert_eq!(create("small", 20).error_code, ErrorCode::NONE);
+}

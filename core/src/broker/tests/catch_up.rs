@@ -26,10 +26,7 @@ fn one_answer_has_records_of_many_partitions_from_disk() {
     }
     trio.run(1_000);
 
-    trio.rigs[leader].hold_loads = true;
     trio.restart(behind);
-    trio.run(1_000);
-    trio.rigs[leader].release_loads();
 
     let with_records = |(_, message): &(_, PeerMessage)| {
         let PeerMessage::ReplicaAnswer(answer) = message else { return 0 };
@@ -37,13 +34,16 @@ fn one_answer_has_records_of_many_partitions_from_disk() {
         news.filter(|news| matches!(news, News::Records { records, .. } if !records.batches.is_empty()))
             .count()
     };
-    let first = trio.rigs[leader].sent.iter().map(with_records).max();
-    assert_eq!(first, Some(4), "a slow disk ends the answer after the reads that had begun");
 
-    trio.rigs[leader].hold_loads = true;
-    trio.run(10);
-    trio.rigs[leader].release_loads();
-    assert_eq!(trio.rigs[leader].sent.iter().map(with_records).max(), Some(26));
+    // The reads are held back for a moment, so that the answer can be seen before it is delivered.
+    let mut answers = Vec::new();
+    for _ in 0..200 {
+        trio.rigs[leader].hold_loads = true;
+        trio.run(10);
+        trio.rigs[leader].release_loads();
+        answers.extend(trio.rigs[leader].sent.iter().map(with_records).filter(|count| *count > 0));
+    }
+    assert_eq!(answers, [30]);
 }
 
 #[test]

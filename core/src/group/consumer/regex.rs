@@ -84,3 +84,86 @@ impl RegexScan {
         has_changed
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use super::*;
+    use crate::coordinator::TopicView;
+    use crate::ids::TopicId;
+
+    /// Topics that remember their changes, and count the passes over all of them.
+    #[derive(Default)]
+    struct Topics {
+        names: BTreeSet<&'static str>,
+        changes: Vec<&'static str>,
+        passes: Cell<usize>,
+    }
+
+    impl Topics {
+        /// Creates a topic, or deletes it if it exists.
+        fn toggle(&mut self, name: &'static str) {
+            if !self.names.remove(name) {
+                self.names.insert(name);
+            }
+            self.changes.push(name);
+        }
+    }
+
+    impl TopicView for Topics {
+        fn partitions(&self, topic: &str) -> Option<i32> {
+            self.names.contains(topic).then_some(1)
+        }
+    }
+
+    impl GroupTopics for Topics {
+        fn version(&self) -> u64 {
+            self.changes.len() as u64
+        }
+
+        fn changed_since(&self, version: u64) -> Option<Vec<&str>> {
+            Some(self.changes[version as usize..].to_vec())
+        }
+
+        fn id(&self, name: &str) -> Option<TopicId> {
+            self.names.contains(name).then_some(TopicId([1; 16]))
+        }
+
+        fn name(&self, _: TopicId) -> Option<&str> {
+            None
+        }
+
+        fn names_from<'a>(&'a self, first: &'a str) -> Box<dyn Iterator<Item = &'a str> + 'a> {
+            self.passes.set(self.passes.get() + 1);
+            Box::new(self.names.iter().copied().filter(move |name| *name >= first))
+        }
+
+        fn is_visible(&self, name: &str) -> bool {
+            name != "a-hidden"
+        }
+
+        fn is_in_rack(&self, _: (TopicId, i32), _: &str) -> bool {
+            false
+        }
+    }
+
+    #[test]
+    fn changes_are_matched_without_another_pass() {
+        let mut topics = Topics::default();
+        let mut scan = RegexScan::new("a.*").unwrap();
+        topics.toggle("a1");
+        assert!(scan.advance(&topics));
+
+        topics.toggle("b");
+        topics.toggle("a-hidden");
+        assert!(!scan.advance(&topics));
+
+        topics.toggle("a1");
+        topics.toggle("a2");
+        assert!(scan.advance(&topics));
+
+        assert_eq!(scan.topics, Some(["a2".to_owned()].into()));
+        assert_eq!(topics.passes.get(), 1);
+    }
+}

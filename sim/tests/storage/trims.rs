@@ -1,0 +1,63 @@
+//! Rounds that trim many logs.
+
+use super::*;
+
+const LOGS: i32 = 20;
+
+fn logs() -> impl Iterator<Item = LogId> {
+    (0..LOGS).map(|partition| LogId { partition, ..LOG })
+}
+
+/// Returns a directory whose logs have one record each.
+fn one_record_each(disk: &SimDisk) -> Store<SimDisk> {
+    let (mut store, _) = try_open(disk, |options| options.max_open_files = 100).expect("starts");
+    let first = |log| [create(log), StoreOp::Append { log, batches: vec![batch(0, &[0], 100)], roll: false }];
+
+    run(&mut store, logs().flat_map(first).collect());
+    store
+}
+
+/// Rolls each log and trims its first segment, in one round. Returns whether that was completed.
+fn roll_and_trim(store: &mut Store<SimDisk>) -> bool {
+    let ops = |log| {
+        let append = StoreOp::Append { log, batches: vec![batch(1, &[1], 100)], roll: true };
+        [(Mark(2), append), (Mark(2), StoreOp::Trim { log, start: Offset(1) })]
+    };
+
+    store.run(&mut logs().flat_map(ops).collect()).is_ok()
+}
+
+#[test]
+fn round_trims_many_logs_with_two_syncs() {
+    let disk = SimDisk::new(0);
+    let mut store = one_record_each(&disk);
+
+    disk.crash_in_sync(2);
+    assert!(roll_and_trim(&mut store));
+    assert!(disk.paths().keys().all(|path| !path.ends_with("00000000000000000000.log")));
+}
+
+#[test]
+fn trimmed_segment_goes_only_after_the_next_one_is_durable() {
+    for changes in 0.. {
+        let disk = SimDisk::new(changes);
+        let mut store = one_record_each(&disk);
+
+        disk.crash_after(changes);
+        let is_complete = roll_and_trim(&mut store);
+        drop(store);
+        disk.lose_power();
+        disk.calm();
+
+        let (_, found) = open(&disk);
+        assert_eq!(found.logs.len(), LOGS as usize);
+        for log in &found.logs {
+            let least_end = if is_complete || log.start == Offset(1) { 2 } else { 1 };
+            assert!(log.damage.is_none() && log.end.0 >= least_end, "after {changes} changes: {log:?}");
+        }
+
+        if is_complete {
+            break;
+        }
+    }
+}
