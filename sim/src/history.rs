@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use quipu_client::{Fetched, NewRecord, TopicPartition};
 use quipu_core::record::Record;
 
+pub use losses::FencedWrite;
 pub use values::change;
 use values::{number_of, print, record};
 
@@ -55,6 +56,8 @@ pub struct History {
     pub members: Vec<Membership>,
     /// Requests that hostile clients made in the name of others and that brokers accepted.
     pub trespasses: Vec<String>,
+    /// Records of a fenced producer epoch that brokers accepted.
+    pub fenced_writes: Vec<FencedWrite>,
     /// The current or last life of each client.
     pub lives: BTreeMap<usize, u64>,
     /// The time from which producer ids may be handed out a second time, in microseconds. Two producers that share an

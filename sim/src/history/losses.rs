@@ -4,7 +4,23 @@ use quipu_client::TopicPartition;
 
 use super::History;
 
+/// A record that was accepted although a newer epoch of its producer had written to the partition.
+#[derive(Clone, Debug)]
+pub struct FencedWrite {
+    /// The partition.
+    pub partition: TopicPartition,
+    /// The offset of the first record of the newer epoch.
+    pub fenced_at: i64,
+    /// A description of the accepted record.
+    pub words: String,
+}
+
 impl History {
+    /// Returns whether the record that fenced an older epoch may be lost, because no intact replica had it.
+    pub fn may_have_lost_fence(&self, write: &FencedWrite) -> bool {
+        self.excused.get(&write.partition).is_some_and(|from| *from <= write.fenced_at)
+    }
+
     /// Returns whether a committed record of a partition was left without an intact replica, or the metadata was.
     pub fn is_impaired(&self, partition: &TopicPartition) -> bool {
         self.lost_metadata || self.impaired.contains(partition)

@@ -12,7 +12,7 @@ use quipu_core::wire::{ErrorCode, Request, Response};
 use serde::{Deserialize, Serialize};
 
 use super::{Env, Workload, produce_by_hand};
-use crate::history::Fate;
+use crate::history::{Fate, FencedWrite};
 
 /// The plan for both epochs of the producer.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -104,7 +104,12 @@ impl FencedProducer {
                     && !env.history.is_trimmed(&self.partition())
                 {
                     let words = format!("a record of epoch {} at {base}", attempt.epoch);
-                    env.history.trespasses.push(words);
+                    let fenced_at = self.written[&(self.newest.0, 0)];
+                    env.history.fenced_writes.push(FencedWrite {
+                        partition: self.partition(),
+                        fenced_at,
+                        words,
+                    });
                 }
                 // A broker whose disk has lost the newer epoch accepts the older one again. That does not guarantee
                 // that the record is kept.

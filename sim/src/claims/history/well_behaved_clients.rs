@@ -15,7 +15,9 @@ pub fn check(history: &History) -> Verdict {
     if history.is_topic_impaired(GROUP_OFFSETS) {
         return Ok(());
     }
-    if let Some(words) = history.trespasses.first() {
+
+    let fenced = history.fenced_writes.iter().filter(|write| !history.may_have_lost_fence(write));
+    if let Some(words) = history.trespasses.iter().chain(fenced.map(|write| &write.words)).next() {
         return Err(format!("{words} was accepted, but had to be refused"));
     }
     // The outcome of requests that were in flight when their client's process was killed stays unknown.
@@ -42,6 +44,7 @@ pub fn check(history: &History) -> Verdict {
 mod tests {
     use super::*;
     use crate::claims::history::tests::sent;
+    use crate::history::FencedWrite;
 
     #[test]
     fn accepted_forgery_breaks_the_claim() {
@@ -57,5 +60,19 @@ mod tests {
         let unknown =
             History { sends: vec![sent(Fate::Unknown)], lives: [(1, 0)].into(), ..History::default() };
         assert!(check(&unknown).is_ok());
+    }
+
+    #[test]
+    fn older_epoch_may_write_only_if_the_newer_one_may_be_lost() {
+        let partition = sent(Fate::Open).partition;
+        let write = FencedWrite { partition: partition.clone(), fenced_at: 5, words: "a record".into() };
+        let mut history = History { fenced_writes: vec![write], ..History::default() };
+        assert!(check(&history).is_err());
+
+        history.excuse_from(partition.clone(), 6);
+        assert!(check(&history).is_err());
+
+        history.excuse_from(partition, 5);
+        assert!(check(&history).is_ok());
     }
 }
