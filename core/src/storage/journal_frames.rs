@@ -7,7 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use super::checksummed_file::{self, FRAME_BYTES};
 use super::file_cache::SegmentKey;
+use super::journal_holes::Holes;
 use super::names::{self, FileKind};
+use super::recovery_point::RecoveryPoint;
 use crate::disk::{Disk, DiskError, DiskErrorKind, DiskResult};
 use crate::ids::{LogId, Offset};
 
@@ -140,6 +142,7 @@ impl Replayed {
 pub(crate) fn replay<D: Disk>(
     disk: &D,
     dirs: &BTreeMap<LogId, String>,
+    point: &RecoveryPoint,
     at_once: usize,
 ) -> DiskResult<Replayed> {
     let mut found = Vec::new();
@@ -155,15 +158,17 @@ pub(crate) fn replay<D: Disk>(
     // The file with the earlier appends comes first.
     found.sort_by_key(|(_, file)| decode(file).map(|(head, ..)| head.generation));
     let mut files = BTreeMap::new();
+    let mut holes = Holes::below(point);
     for (name, file) in found {
         let generation = decode(&file).map(|(head, ..)| head.generation);
-        let rest = replay_file(disk, dirs, (file, at_once), &mut files)?;
+        let rest = replay_file(disk, dirs, (file, at_once), &mut files, &mut holes)?;
 
         if has_later_frame(&rest, generation) {
             replayed.damaged = Some(name);
         }
     }
     sync_all(disk, &mut files)?;
+    holes.truncate(disk, dirs)?;
 
     Ok(replayed)
 }
@@ -183,6 +188,7 @@ fn replay_file<D: Disk>(
     dirs: &BTreeMap<LogId, String>,
     (mut rest, at_once): (Bytes, usize),
     files: &mut BTreeMap<(LogId, Offset), D::File>,
+    holes: &mut Holes,
 ) -> DiskResult<Bytes> {
     let mut generation = None;
     while let Some((head, mut bytes, next)) = decode(&rest) {
@@ -201,7 +207,10 @@ fn replay_file<D: Disk>(
                     opened => drop(files.insert((log, base), opened?)),
                 }
             }
-            disk.write_at(&files[&(log, base)], position, &[part])?;
+
+            let file = &files[&(log, base)];
+            holes.check((log, base), disk.len(file)?, position, &part);
+            disk.write_at(file, position, &[part])?;
         }
         rest = next;
     }

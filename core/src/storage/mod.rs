@@ -27,6 +27,7 @@ pub mod identity;
 mod index;
 mod index_files;
 mod journal_frames;
+mod journal_holes;
 mod log_restart;
 pub(crate) mod names;
 pub mod ops;

@@ -41,7 +41,7 @@ pub(crate) fn open<D: Disk>(
     let mut root = look_around(&disk)?;
     let identity = identify(&disk, &root, fresh)?;
     let (point, rescan) = load_point(&disk, options.rescan)?;
-    let journal = journal_frames::replay(&disk, &root.logs, options.max_open_files)?;
+    let journal = journal_frames::replay(&disk, &root.logs, &point, options.max_open_files)?;
     let crash = crash_file::find(&disk, &point, journal.damaged.is_some())?;
     let mut unsaved_crash = crash;
     crash_file::keep(&disk, &mut unsaved_crash)?;

@@ -206,3 +206,23 @@ fn only_small_appends_to_many_logs_suit_the_journal() {
     assert!(!suits(&LOGS, 17_000));
     assert!(!suits(&[LOG; 3], 100));
 }
+
+#[test]
+fn replay_does_not_hide_that_a_segment_was_truncated() {
+    let disk = SimDisk::new(0);
+    let mut store = journaled(&disk);
+    run(&mut store, vec![StoreOp::Checkpoint { clean: false }]);
+    drop(store);
+    disk.set_len(&disk.open(FIRST).unwrap(), 50).unwrap();
+
+    for start in 0..2 {
+        let (_, found) = open(&disk);
+        let damage: Vec<_> = found.logs.iter().map(|log| log.damage.as_deref()).collect();
+
+        assert!(damage[0].is_some_and(|why| why.contains("it has 50 bytes")), "start {start}: {damage:?}");
+        assert_eq!(damage[1..], [None, None]);
+    }
+
+    let journaled = batch(1, &[1], 100).to_bytes();
+    assert!(disk.paths().keys().any(|path| disk.contents(path).is_some_and(|bytes| bytes == journaled)));
+}
