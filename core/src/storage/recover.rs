@@ -72,6 +72,8 @@ pub(crate) fn open<D: Disk>(
         let Some(recovered) = recover_log(&mut store, found, now, &mut leftovers)? else { continue };
         logs.push(recovered);
     }
+    store.sync_other_files()?;
+
     if !keep(&mut store)? {
         spare_markers(&mut store, &mut root, &mut leftovers);
     }

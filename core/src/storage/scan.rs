@@ -74,7 +74,7 @@ pub(crate) fn scan<D: Disk>(
     if scanned.segments.is_empty() {
         return Ok(Err(format!("the segments of {dir} that the recovery point names are missing")));
     }
-    sync(&store.shelf.disk, dir, &touched, found.clean)?;
+    make_durable(store, dir, touched, found.clean)?;
     index_left(store, found, dir, scanned)
 }
 
@@ -268,14 +268,23 @@ fn drop_later<D: Disk>(disk: &D, dir: &str, files: &Files, from: Offset) -> Disk
     disk.sync(&[], &[dir])
 }
 
-/// Writes the recovered bytes again and syncs them. After a crash they may not be on disk even if they can be read. A
-/// sync alone is not enough: after a failed sync, the operating system treats pages and lengths as clean, and the next
-/// sync reports success.
-fn sync<D: Disk>(disk: &D, dir: &str, touched: &[Touched<D::File>], clean: bool) -> DiskResult<()> {
-    touched.iter().try_for_each(|t| write_again(disk, t))?;
-    let files: Vec<D::File> = touched.iter().map(|t| t.file.clone()).collect();
-    let dirs = ["", dir];
-    disk.sync(&files, if clean { &[] } else { &dirs })
+/// Writes the recovered bytes again, to be synced with those of other logs. After a crash they may not be on disk even if
+/// they can be read. A sync alone is not enough: after a failed sync, the operating system treats pages and lengths as
+/// clean, and the next sync reports success.
+fn make_durable<D: Disk>(
+    store: &mut Store<D>,
+    dir: &str,
+    touched: Vec<Touched<D::File>>,
+    clean: bool,
+) -> DiskResult<()> {
+    touched.iter().try_for_each(|t| write_again(&store.shelf.disk, t))?;
+
+    store.round.others.extend(touched.into_iter().map(|t| t.file));
+    if !clean {
+        store.round.dirs.extend([String::new(), dir.to_owned()]);
+    }
+
+    if store.holds_many_files() { store.sync_other_files() } else { Ok(()) }
 }
 
 fn write_again<D: Disk>(disk: &D, touched: &Touched<D::File>) -> DiskResult<()> {

@@ -75,6 +75,19 @@ impl<D: Disk> Store<D> {
         Ok(self.shelf.disk.sync(&files, &dirs)?)
     }
 
+    /// Syncs the changed directories and the files that are not in the cache, even if rounds are not synced.
+    pub(crate) fn sync_other_files(&mut self) -> DiskResult<()> {
+        let files = std::mem::take(&mut self.round.others);
+        let dirs = std::mem::take(&mut self.round.dirs);
+
+        self.shelf.disk.sync(&files, &dirs.iter().map(String::as_str).collect::<Vec<_>>())
+    }
+
+    /// Returns whether so many of those files are open and wait for a sync that it is time for one.
+    pub(crate) fn holds_many_files(&self) -> bool {
+        self.round.others.len() >= self.options.max_open_files.div_ceil(2)
+    }
+
     pub(crate) fn drop_superseded(&mut self) -> Result<(), Trouble> {
         for path in self.superseded.drain(..) {
             checksummed_file::remove_if_there(&self.shelf.disk, &path)?;

@@ -42,7 +42,7 @@ impl<D: Disk> Store<D> {
         self.round.trimmed.extend(below);
 
         // Each producer snapshot stays open until it is synced.
-        if self.round.others.len() >= self.options.max_open_files.div_ceil(2) {
+        if self.holds_many_files() {
             self.remove_trimmed()?;
         }
         Ok(())

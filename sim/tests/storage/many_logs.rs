@@ -1,4 +1,4 @@
-//! Rounds that trim many logs.
+//! Trims, restarts and recoveries of many logs, which share their syncs.
 
 use super::*;
 
@@ -60,4 +60,14 @@ fn trimmed_segment_goes_only_after_the_next_one_is_durable() {
             break;
         }
     }
+}
+
+#[test]
+fn start_after_a_crash_syncs_all_logs_together() {
+    let disk = SimDisk::new(0);
+    drop(one_record_each(&disk));
+
+    disk.crash_in_sync(LOGS as u64 / 2);
+    let (_, found) = try_open(&disk, |options| options.max_open_files = 100).expect("few syncs are enough");
+    assert!(found.logs.iter().all(|log| log.end == Offset(1)));
 }
