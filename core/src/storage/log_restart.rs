@@ -8,7 +8,7 @@
 //!
 //! If a broker starts and finds a recovery point without segments, it repeats the last two steps. Old records therefore
 //! cannot reappear, whichever directory entries a power loss has left. The log takes no appends before the last step is
-//! done, because such a start would remove them.
+//! done, because such a start would remove them. Logs whose restarts follow each other in a round take each step together.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -51,30 +51,69 @@ impl Beginning {
 }
 
 impl<D: Disk> Store<D> {
-    pub(crate) fn restart(&mut self, log: LogId, new: Beginning) -> Result<(), Trouble> {
-        // Failures of the old log in this round do not concern the new log, whose operations follow.
-        self.round.failed.remove(&log);
-        self.begin_anew(log, new)
+    /// Restarts logs, all with the same syncs and recovery points. A log that fails is noted in the round.
+    pub(crate) fn restart_all(&mut self, logs: BTreeMap<LogId, Beginning>) -> Result<(), Trouble> {
+        // Failures of the old logs in this round do not concern the new logs, whose operations follow.
+        self.round.failed.retain(|log, _| !logs.contains_key(log));
+        self.begin_anew(logs)
     }
 
-    fn begin_anew(&mut self, log: LogId, new: Beginning) -> Result<(), Trouble> {
-        let offline = read(&self.lane(log).state).offline.clone();
-        if let Some(why) = offline {
-            return Err(self.take_offline(log, why));
+    fn begin_anew(&mut self, mut logs: BTreeMap<LogId, Beginning>) -> Result<(), Trouble> {
+        self.keep_if(&mut logs, |store, log, _| {
+            let offline = read(&store.lane(log).state).offline.clone();
+            offline.map_or(Ok(()), |why| Err(store.take_offline(log, why)))
+        })?;
+        if logs.is_empty() {
+            return Ok(());
         }
+
         // Pending batches would be removed at once, so they are not written.
-        self.round.pending.remove(&log);
-        // Everything is synced as one state, this log included: the old log is valid until the recovery point changes.
+        self.round.pending.retain(|log, _| !logs.contains_key(log));
+        // Everything is synced as one state, these logs included: an old log is valid until the recovery point changes.
         self.sync_everything()?;
-        let lane = self.lane(log);
-        lane.rebirth = Some(Rebirth::Due(new));
-        // The recovery point does not contain a log without files yet.
-        if !lane.missing && !self.save_point(false)? {
-            return Err(self.no_room(log));
+        for (log, new) in &logs {
+            self.lane(*log).rebirth = Some(Rebirth::Due(*new));
         }
-        self.empty_at(log, new);
-        self.replace_files(log)?;
-        self.finish_restart(log)
+
+        // The recovery point does not contain a log without files yet.
+        let has_files = logs.keys().any(|log| !self.lane(*log).missing);
+        if has_files && !self.save_point(false)? {
+            self.keep_if(
+                &mut logs,
+                |store, log, _| if store.lane(log).missing { Ok(()) } else { Err(store.no_room(log)) },
+            )?;
+        }
+
+        self.keep_if(&mut logs, |store, log, new| {
+            store.empty_at(log, new);
+            store.replace_files(log)
+        })?;
+        self.sync_other_files()?;
+        for log in logs.keys() {
+            let lane = self.lane(*log);
+            (lane.missing, lane.rebirth) = (false, Some(Rebirth::Made));
+        }
+
+        if !logs.is_empty() && !self.save_point(false)? {
+            self.keep_if(&mut logs, |store, log, _| Err(store.no_room(log)))?;
+        }
+        Ok(())
+    }
+
+    /// Does a step of the restart for each log. Those for which it fails are noted in the round, and left out from now on.
+    fn keep_if(
+        &mut self,
+        logs: &mut BTreeMap<LogId, Beginning>,
+        step: impl Fn(&mut Self, LogId, Beginning) -> Result<(), Trouble>,
+    ) -> Result<(), Trouble> {
+        for (log, new) in logs.clone() {
+            let done = step(self, log, new);
+            if done.is_err() {
+                logs.remove(&log);
+            }
+            self.settle(done).map_err(Trouble::Dead)?;
+        }
+        Ok(())
     }
 
     /// Continues a restart that failed because the disk was full. `to` is the offset of the restart; the truncation
@@ -83,20 +122,16 @@ impl<D: Disk> Store<D> {
         match rebirth {
             Rebirth::Due(new) => {
                 assert!(to == new.at, "{log:?} is cut to {to}, it begins anew at {}", new.at);
-                self.begin_anew(log, new)
+                self.begin_anew([(log, new)].into())
             }
             Rebirth::Made => {
                 let end = read(&self.lane(log).state).end;
                 assert!(to == end, "{log:?} is cut to {to}, it begins anew at {end}");
                 self.sync_everything()?;
                 self.full.remove(&log);
-                self.finish_restart(log)
+                if self.save_point(false)? { Ok(()) } else { Err(self.no_room(log)) }
             }
         }
-    }
-
-    fn finish_restart(&mut self, log: LogId) -> Result<(), Trouble> {
-        if self.save_point(false)? { Ok(()) } else { Err(self.no_room(log)) }
     }
 
     fn no_room(&mut self, log: LogId) -> Trouble {
@@ -134,16 +169,21 @@ impl<D: Disk> Store<D> {
         self.markers.retain(|item| !of_it(item));
     }
 
+    /// Removes the old files and creates the new segment. The caller syncs what is left of that.
     fn replace_files(&mut self, log: LogId) -> Result<(), Trouble> {
         let view = read(&self.lane(log).state).view(log, 0);
         let disk = self.shelf.disk.clone();
         let made = if self.lane(log).missing { disk.create_dir(&view.dir) } else { Ok(()) };
         let made = made.and_then(|()| sweep(&disk, &view.dir, view.span.base));
         let file = self.or_full(log, made)?;
-        disk.sync(std::slice::from_ref(&file), &["", &view.dir])?;
-        self.shelf.files.put(view.key, file, 1);
-        let lane = self.lane(log);
-        (lane.missing, lane.rebirth) = (false, Some(Rebirth::Made));
+
+        self.shelf.files.put(view.key, file.clone(), 1);
+        self.round.others.push(file);
+        self.round.dirs.extend([String::new(), view.dir.to_string()]);
+
+        if self.holds_many_files() {
+            self.sync_other_files()?;
+        }
         Ok(())
     }
 }

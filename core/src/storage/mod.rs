@@ -21,6 +21,7 @@ pub mod early_sync;
 mod election;
 mod epoch_file;
 pub mod error;
+mod execute;
 mod file_cache;
 mod high_watermark_file;
 pub mod identity;

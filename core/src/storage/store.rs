@@ -7,18 +7,17 @@ use super::append::{MAX_BATCHES, Pending};
 use super::compaction::cleaner::Cleaner;
 use super::crash_file;
 use super::early_sync::Early;
-use super::election::{self, ElectionFile};
+use super::election::ElectionFile;
 use super::error::StorageError;
 use super::file_cache::SegmentKey;
-use super::high_watermark_file;
-use super::identity::{self, FreshIdentity};
+use super::identity::FreshIdentity;
 use super::journal_frames::{AppendJournal, Write};
-use super::log_restart::{Beginning, Rebirth};
+use super::log_restart::Rebirth;
 use super::ops::{CleanedSegment, Crash, LogFailure, Recovered, StoreOp, Stored};
 use super::reader::Reader;
 use super::recover;
 use super::recovery_point::{ProducersKept, Witness};
-use super::shared_state::{LogState, Shelf, View, read, write};
+use super::shared_state::{LogState, Shelf, View, read};
 use crate::disk::{Disk, DiskError, DiskErrorKind};
 use crate::ids::{LeaderEpoch, LogId, Mark, Offset};
 use crate::time::Timestamp;
@@ -300,20 +299,6 @@ impl<D: Disk> Store<D> {
         }
     }
 
-    pub(crate) fn run_ops(&mut self, round: &mut Vec<(Mark, StoreOp)>) -> Result<(), String> {
-        for (_, op) in round.drain(..) {
-            // Any other operation may rely on the files of a log being those that its state names.
-            if !matches!(op, StoreOp::Trim { .. } | StoreOp::Producers { .. } | StoreOp::Append { .. }) {
-                let removed = self.remove_trimmed();
-                self.settle(removed)?;
-            }
-
-            let done = self.one(op);
-            self.settle(done)?;
-        }
-        Ok(())
-    }
-
     /// Records a failure that concerns one log, and returns one that concerns the whole directory.
     pub(crate) fn settle(&mut self, done: Result<(), Trouble>) -> Result<(), String> {
         match done {
@@ -324,62 +309,6 @@ impl<D: Disk> Store<D> {
             }
             Err(Trouble::Dead(why)) => Err(why),
         }
-    }
-
-    fn one(&mut self, op: StoreOp) -> Result<(), Trouble> {
-        match op {
-            StoreOp::Create { log, name, index_interval_bytes, known_at } => {
-                self.create(log, &name, index_interval_bytes);
-                self.lane(log).known_at = Some(known_at);
-                Ok(())
-            }
-            StoreOp::Append { log, batches, roll } => self.append(log, batches, roll),
-            StoreOp::Truncate { log, to } => self.truncate(log, to),
-            StoreOp::KeepTail { log, from, to } => self.keep_tail(log, from, to),
-            StoreOp::Restart { log, at, epoch } => self.restart(log, Beginning { at, epoch }),
-            StoreOp::Trim { log, start } => self.trim(log, start),
-            StoreOp::Replace { log, with } => self.replace(log, with),
-            StoreOp::Compacted { log, to } => {
-                write(&self.lane(log).state).compacted_to = to;
-                Ok(())
-            }
-            StoreOp::BeginCopy { log } => self.begin_copy(log),
-            StoreOp::FinishCopy { log } => self.finish_copy(log),
-            StoreOp::AbandonCopy { log } => self.abandon_copy(log),
-            StoreOp::Remove { log } => self.remove(log),
-            StoreOp::SetAside { log } => self.set_aside(log),
-            StoreOp::HighWatermarks { marks } => Ok(high_watermark_file::save(&self.shelf.disk, &marks)?),
-            StoreOp::Producers { log, at, table } => self.keep_producers(log, at, &table),
-            StoreOp::Snapshot { log, at, epoch, bytes } => self.keep_snapshot(log, (at, epoch), &bytes),
-            StoreOp::Election { state } => self.keep_election(&state),
-            StoreOp::Directory { directory_id } => {
-                identity::change_directory_id(&self.shelf.disk, directory_id).map_err(Trouble::Dead)
-            }
-            StoreOp::ForgetCrash => {
-                self.unsaved_crash = None;
-                crash_file::forget(&self.shelf.disk).map_err(Trouble::from)
-            }
-            StoreOp::Tidy { logs } => self.tidy(&logs, false),
-            StoreOp::Checkpoint { clean } => {
-                let kept = self.checkpoint(clean);
-                self.round.unkept |= !matches!(kept, Ok(true));
-                kept.map(|_| ())
-            }
-        }
-    }
-
-    /// Writes the election state and syncs it at once, because the round itself is not synced if `synced` is off.
-    fn keep_election(&mut self, state: &[u8]) -> Result<(), Trouble> {
-        let disk = &self.shelf.disk;
-        let file = match &mut self.election {
-            Some(file) => file,
-            none => {
-                let made = election::make(disk)?;
-                disk.sync(&[], &[""])?;
-                none.insert(made)
-            }
-        };
-        Ok(file.keep(disk, state)?)
     }
 
     fn finish(&mut self) -> Result<(), Trouble> {

@@ -71,3 +71,45 @@ fn start_after_a_crash_syncs_all_logs_together() {
     let (_, found) = try_open(&disk, |options| options.max_open_files = 100).expect("few syncs are enough");
     assert!(found.logs.iter().all(|log| log.end == Offset(1)));
 }
+
+/// Restarts all logs at offset 9, in one round. Returns whether that was completed.
+fn restart_all(store: &mut Store<SimDisk>) -> bool {
+    let restart = |log| (Mark(2), StoreOp::Restart { log, at: Offset(9), epoch: None });
+
+    store.run(&mut logs().map(restart).collect()).is_ok_and(|stored| stored.failed.is_empty())
+}
+
+#[test]
+fn logs_restart_with_shared_syncs() {
+    let disk = SimDisk::new(0);
+    let mut store = one_record_each(&disk);
+
+    disk.crash_in_sync(8);
+    assert!(restart_all(&mut store));
+}
+
+#[test]
+fn each_restarted_log_is_the_old_or_the_new_one_after_a_power_loss() {
+    for changes in 0.. {
+        let disk = SimDisk::new(changes);
+        let mut store = one_record_each(&disk);
+
+        disk.crash_after(changes);
+        let is_complete = restart_all(&mut store);
+        drop(store);
+        disk.lose_power();
+        disk.calm();
+
+        let (_, found) = open(&disk);
+        assert_eq!(found.logs.len(), LOGS as usize);
+        for log in &found.logs {
+            let range = (log.start.0, log.end.0);
+            let is_right = range == (9, 9) || range == (0, 1) && !is_complete;
+            assert!(log.damage.is_none() && is_right, "after {changes} changes: {log:?}");
+        }
+
+        if is_complete {
+            break;
+        }
+    }
+}

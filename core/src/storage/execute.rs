@@ -1,0 +1,104 @@
+//! Executes the operations of a round in order, each by the module that knows it.
+
+use std::collections::BTreeMap;
+use std::iter::Peekable;
+use std::vec::Drain;
+
+use super::log_restart::Beginning;
+use super::ops::StoreOp;
+use super::shared_state::write;
+use super::store::{Store, Trouble};
+use super::{crash_file, election, high_watermark_file, identity};
+use crate::disk::Disk;
+use crate::ids::{LogId, Mark};
+
+impl<D: Disk> Store<D> {
+    pub(crate) fn run_ops(&mut self, round: &mut Vec<(Mark, StoreOp)>) -> Result<(), String> {
+        let mut ops = round.drain(..).peekable();
+
+        while let Some((_, op)) = ops.next() {
+            // Any other operation may rely on the files of a log being those that its state names.
+            if !matches!(op, StoreOp::Trim { .. } | StoreOp::Producers { .. } | StoreOp::Append { .. }) {
+                let removed = self.remove_trimmed();
+                self.settle(removed)?;
+            }
+
+            let done = self.execute(op, &mut ops);
+            self.settle(done)?;
+        }
+        Ok(())
+    }
+
+    /// Executes an operation, with those of `later` that can share its syncs.
+    fn execute(
+        &mut self,
+        op: StoreOp,
+        later: &mut Peekable<Drain<'_, (Mark, StoreOp)>>,
+    ) -> Result<(), Trouble> {
+        match op {
+            StoreOp::Create { log, name, index_interval_bytes, known_at } => {
+                self.create(log, &name, index_interval_bytes);
+                self.lane(log).known_at = Some(known_at);
+                Ok(())
+            }
+            StoreOp::Append { log, batches, roll } => self.append(log, batches, roll),
+            StoreOp::Truncate { log, to } => self.truncate(log, to),
+            StoreOp::KeepTail { log, from, to } => self.keep_tail(log, from, to),
+            StoreOp::Restart { log, at, epoch } => {
+                let mut logs = BTreeMap::from([(log, Beginning { at, epoch })]);
+                while let Some((_, StoreOp::Restart { log, at, epoch })) =
+                    later.next_if(|(_, op)| restarts_another(op, &logs))
+                {
+                    logs.insert(log, Beginning { at, epoch });
+                }
+                self.restart_all(logs)
+            }
+            StoreOp::Trim { log, start } => self.trim(log, start),
+            StoreOp::Replace { log, with } => self.replace(log, with),
+            StoreOp::Compacted { log, to } => {
+                write(&self.lane(log).state).compacted_to = to;
+                Ok(())
+            }
+            StoreOp::BeginCopy { log } => self.begin_copy(log),
+            StoreOp::FinishCopy { log } => self.finish_copy(log),
+            StoreOp::AbandonCopy { log } => self.abandon_copy(log),
+            StoreOp::Remove { log } => self.remove(log),
+            StoreOp::SetAside { log } => self.set_aside(log),
+            StoreOp::HighWatermarks { marks } => Ok(high_watermark_file::save(&self.shelf.disk, &marks)?),
+            StoreOp::Producers { log, at, table } => self.keep_producers(log, at, &table),
+            StoreOp::Snapshot { log, at, epoch, bytes } => self.keep_snapshot(log, (at, epoch), &bytes),
+            StoreOp::Election { state } => self.keep_election(&state),
+            StoreOp::Directory { directory_id } => {
+                identity::change_directory_id(&self.shelf.disk, directory_id).map_err(Trouble::Dead)
+            }
+            StoreOp::ForgetCrash => {
+                self.unsaved_crash = None;
+                crash_file::forget(&self.shelf.disk).map_err(Trouble::from)
+            }
+            StoreOp::Tidy { logs } => self.tidy(&logs, false),
+            StoreOp::Checkpoint { clean } => {
+                let kept = self.checkpoint(clean);
+                self.round.unkept |= !matches!(kept, Ok(true));
+                kept.map(|_| ())
+            }
+        }
+    }
+
+    /// Writes the election state and syncs it at once, because the round itself is not synced if `synced` is off.
+    fn keep_election(&mut self, state: &[u8]) -> Result<(), Trouble> {
+        let disk = &self.shelf.disk;
+        let file = match &mut self.election {
+            Some(file) => file,
+            none => {
+                let made = election::make(disk)?;
+                disk.sync(&[], &[""])?;
+                none.insert(made)
+            }
+        };
+        Ok(file.keep(disk, state)?)
+    }
+}
+
+fn restarts_another(op: &StoreOp, logs: &BTreeMap<LogId, Beginning>) -> bool {
+    matches!(op, StoreOp::Restart { log, .. } if !logs.contains_key(log))
+}
