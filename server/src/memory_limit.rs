@@ -5,12 +5,18 @@ use std::path::Path;
 
 use rustix::process::{Resource, getrlimit};
 
+/// The part of `RLIMIT_DATA` that stacks and the allocator reserve without using it.
+const RESERVED_BYTES: u64 = 128 << 20;
+
 /// Returns the least of the machine's memory, the limits of the process's cgroups and `RLIMIT_DATA`, in bytes. `None` if
 /// none of them is known.
 pub(crate) fn find() -> Option<u64> {
     let read = |path: &Path| fs::read_to_string(path).ok();
 
-    [of_machine(read), of_cgroups(read), getrlimit(Resource::Data).current].into_iter().flatten().min()
+    let of_process =
+        getrlimit(Resource::Data).current.map(|limit| limit.saturating_sub(RESERVED_BYTES).max(limit / 4));
+
+    [of_machine(read), of_cgroups(read), of_process].into_iter().flatten().min()
 }
 
 fn of_machine(read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
