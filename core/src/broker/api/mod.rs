@@ -21,6 +21,7 @@ pub(super) mod list_config_resources;
 pub(super) mod list_offsets;
 pub(super) mod log_dirs;
 pub(super) mod metadata;
+mod preferred_read_replica;
 pub(super) mod produce;
 pub(super) mod raft_voters;
 pub(super) mod reassignments;
