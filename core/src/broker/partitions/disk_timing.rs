@@ -83,8 +83,8 @@ impl Broker {
             self.logs.stall.slowest_until = now + self.cluster.config.cluster.lag_max;
         }
 
-        if took >= self.cluster.config.disk_timeout {
-            // The answers of leaders were dropped meanwhile.
+        // The answers of leaders were dropped meanwhile. They still are, while another operation is overdue.
+        if took >= self.cluster.config.disk_timeout && !self.disk_hangs(now) {
             self.replication.asking.values_mut().for_each(|asking| asking.disconnected());
         }
     }
