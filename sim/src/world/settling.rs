@@ -56,7 +56,8 @@ impl World {
     /// Returns whether the clients of the load have had their time, and may be waiting for an impaired partition. The
     /// final reader must still read all other partitions.
     fn gives_up_clients(&self) -> bool {
-        let is_late = self.queue.now() > self.since + PATIENCE_WITH_LOSSES;
+        // A broker may stay down for longer than that after the healing.
+        let is_late = self.queue.now() > self.since.max(self.last_start) + PATIENCE_WITH_LOSSES;
 
         self.phase == Phase::Rest && is_late && self.history.has_losses()
     }
