@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quipu_core::broker::door::{Input, Request};
+use quipu_core::broker::door::{Backpressure, Input, Request};
 use quipu_core::caller::{Caller, Client};
 use quipu_core::exchange::request_decoding::{self, Decoded, Entry, LONG_CHECK_BYTES};
 use quipu_core::exchange::sasl::{Session, Step};
@@ -131,13 +131,13 @@ impl Connection {
         while let Some(frame) = self.next_frame()? {
             count += 1;
             bytes += PREFIX + frame.len();
-            let mut may_write = false;
+            let mut waits_at = None;
             if self.passes_sasl(&frame).await? {
                 let taken = self.charge(frame.len()).await?;
-                may_write = self.take_frame(&frame, taken).await?;
+                waits_at = self.take_frame(&frame, taken).await?;
             }
-            if !self.conn.has_room() || may_write && self.driver.lane().is_full() {
-                self.wait_for_room(may_write).await?;
+            if !self.conn.has_room() || waits_at.is_some_and(|level| self.driver.lane().is_full(level)) {
+                self.wait_for_room(waits_at).await?;
             }
         }
         self.frames.learn(count, bytes);
@@ -194,8 +194,8 @@ impl Connection {
         until_end(&self.conn, self.conn.shell.queued.take(bytes)).await
     }
 
-    /// Takes a request. Returns whether it may add to the writes that wait for the disk.
-    async fn take_frame(&mut self, frame: &Bytes, taken: usize) -> Result<bool, End> {
+    /// Takes a request. Returns the back-pressure at which the connection waits after it.
+    async fn take_frame(&mut self, frame: &Bytes, taken: usize) -> Result<Option<Backpressure>, End> {
         let began = self.start_timing();
         let decoded = request_decoding::decode(frame, taken);
         self.stop_timing(began);
@@ -215,15 +215,15 @@ impl Connection {
                         .inspect_err(|_| self.conn.shell.queued.give(taken))?;
                 }
                 let to = Caller { conn: self.conn.id, seq: self.conn.open(ask) };
-                let may_write = !asks_about_cluster(&request);
+                let waits_at = request.waits_at();
                 self.inputs.push(Input::Request { to, from: Arc::clone(&self.client), dialect, request });
-                Ok(may_write)
+                Ok(waits_at)
             }
             Entry::Answer { ask, response, software } => {
                 self.software = software.unwrap_or_default();
                 let seq = self.conn.open(ask);
                 self.conn.complete(seq, response);
-                Ok(false)
+                Ok(None)
             }
         }
     }
@@ -304,11 +304,11 @@ impl Connection {
         self.conn.flush(usize::MAX);
     }
 
-    async fn wait_for_room(&mut self, may_write: bool) -> Result<(), End> {
+    async fn wait_for_room(&mut self, waits_at: Option<Backpressure>) -> Result<(), End> {
         self.hand_in();
         until_end(&self.conn, self.conn.room()).await?;
-        if may_write {
-            until_end(&self.conn, self.driver.lane().room()).await?;
+        if let Some(level) = waits_at {
+            until_end(&self.conn, self.driver.lane().room(level)).await?;
         }
         Ok(())
     }
@@ -333,14 +333,6 @@ impl Connection {
             quote(&self.software)
         ))
     }
-}
-
-/// Returns whether a request only asks for the state of the cluster. Such requests do not wait for a disk that is behind:
-/// clients and operators need them most when it hangs.
-fn asks_about_cluster(request: &Request) -> bool {
-    use quipu_core::wire::Request::{DescribeCluster, DescribeConfigs, DescribeQuorum, Metadata};
-
-    matches!(request, Request::Api(Metadata(_) | DescribeCluster(_) | DescribeConfigs(_) | DescribeQuorum(_)))
 }
 
 /// Waits for `something`, or returns an error if the connection ends first.

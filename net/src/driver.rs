@@ -66,7 +66,9 @@ thread_local! {
 
 impl Driver {
     pub(crate) fn new(shell: Arc<Shell>, broker: Broker) -> Driver {
-        let lane = Arc::new(Lane::new(LANE, shell.limits.lane_bytes));
+        let lane = Arc::new(Lane::new(LANE));
+        let broker = broker.with_disk_backlog(shell.limits.lane_bytes);
+
         Driver {
             shell,
             phases: Phases::default(),
@@ -154,6 +156,8 @@ impl Driver {
                 other => effects.push(other),
             }
         }
+        self.lane.set_backpressure(locked.broker.backpressure());
+
         let ring = !locked.ops.is_empty() && self.lane.push(&mut locked.ops);
         let send = !locked.messages.is_empty();
         if send {

@@ -4,10 +4,10 @@
 use std::io;
 use std::mem;
 use std::ops::ControlFlow;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU8, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use quipu_core::broker::door::Input;
+use quipu_core::broker::door::{Backpressure, Input};
 use quipu_core::disk::Disk;
 use quipu_core::ids::{LaneId, Mark};
 use quipu_core::storage::ops::{StoreOp, Stored};
@@ -19,8 +19,6 @@ use crate::rt::{self, Bell, Notify};
 use crate::stats::add;
 use crate::sync_delay::Pace;
 
-/// What an operation counts besides the bytes of its batches.
-const OPERATION_BYTES: usize = 64;
 /// Appends with so many bytes are synced by another worker, while the next ones are written. For smaller ones, waking it
 /// would cost more than it saves.
 const LARGE_BYTES: usize = 512 * 1024;
@@ -35,7 +33,8 @@ pub(crate) struct Lane {
     bell: Arc<Bell>,
     /// The bytes queued and in the current round.
     bytes: AtomicUsize,
-    limit: usize,
+    /// The level at which the machine wants clients to wait for the disk, or 0.
+    backpressure: AtomicU8,
     room: Notify,
 }
 
@@ -47,13 +46,13 @@ struct Queue {
 }
 
 impl Lane {
-    pub(crate) fn new(id: LaneId, limit_bytes: usize) -> Lane {
+    pub(crate) fn new(id: LaneId) -> Lane {
         Lane {
             id,
             queue: Mutex::default(),
             bell: Arc::new(Bell::default()),
             bytes: AtomicUsize::new(0),
-            limit: limit_bytes,
+            backpressure: AtomicU8::new(0),
             room: Notify::new(),
         }
     }
@@ -68,7 +67,7 @@ impl Lane {
             return false;
         }
         let was_empty = queue.ops.is_empty();
-        self.bytes.fetch_add(ops.iter().map(|(_, op)| weight(op)).sum(), Relaxed);
+        self.bytes.fetch_add(ops.iter().map(|(_, op)| op.weight()).sum(), Relaxed);
         queue.ops.append(ops);
         was_empty
     }
@@ -78,16 +77,27 @@ impl Lane {
         self.bell.ring();
     }
 
-    /// Returns whether so many bytes wait for the disk that connections should stop reading.
-    pub(crate) fn is_full(&self) -> bool {
-        self.bytes.load(Relaxed) >= self.limit
+    /// Returns whether a connection that waits at this level must stop reading.
+    pub(crate) fn is_full(&self, level: Backpressure) -> bool {
+        self.backpressure.load(Relaxed) >= level as u8
     }
 
-    /// Waits until the lane is not full.
-    pub(crate) async fn room(&self) {
-        while self.is_full() {
+    /// Makes connections wait, or lets them go on. Nothing waits for a closed lane.
+    pub(crate) fn set_backpressure(&self, level: Option<Backpressure>) {
+        let level = level.map_or(0, |level| level as u8);
+
+        if level != self.backpressure.load(Relaxed) {
+            let queue = self.lock();
+            self.backpressure.store(if queue.closed { 0 } else { level }, Relaxed);
+            self.room.notify_waiters();
+        }
+    }
+
+    /// Waits until the back-pressure is below this level.
+    pub(crate) async fn room(&self, level: Backpressure) {
+        while self.is_full(level) {
             let freed = self.room.notified();
-            if !self.is_full() {
+            if !self.is_full(level) {
                 return;
             }
             freed.await;
@@ -98,6 +108,7 @@ impl Lane {
     pub(crate) fn close(&self) {
         self.lock().closed = true;
         self.bytes.store(0, Relaxed);
+        self.backpressure.store(0, Relaxed);
         self.room.notify_waiters();
         self.ring();
     }
@@ -141,9 +152,6 @@ impl Lane {
 
     fn release(&self, bytes: usize) {
         let _ = self.bytes.fetch_update(Relaxed, Relaxed, |all| Some(all.saturating_sub(bytes)));
-        if !self.is_full() {
-            self.room.notify_waiters();
-        }
     }
 }
 
@@ -184,7 +192,7 @@ impl<D: Disk> Worker<D> {
                 return ControlFlow::Continue(());
             }
             let (is_busy, appends) = (self.syncs.is_busy(), self.store.overlapping(&self.ops));
-            let bytes = self.ops[..appends].iter().map(|(_, op)| weight(op)).sum();
+            let bytes = self.ops[..appends].iter().map(|(_, op)| op.weight()).sum();
 
             // One sync of the journal is worth more than the overlap, if it stands for many.
             let overlaps = appends > 0
@@ -211,7 +219,7 @@ impl<D: Disk> Worker<D> {
     }
 
     fn round(&mut self) -> ControlFlow<()> {
-        let bytes = self.ops.iter().map(|(_, op)| weight(op)).sum();
+        let bytes = self.ops.iter().map(|(_, op)| op.weight()).sum();
         add(&self.driver.stats().rounds, 1);
         add(&self.driver.stats().stored_ops, self.ops.len());
         let clock = &self.driver.shell.clock;
@@ -231,31 +239,4 @@ impl<D: Disk> Drop for Worker<D> {
     fn drop(&mut self) {
         self.syncs.wake();
     }
-}
-
-fn weight(op: &StoreOp) -> usize {
-    let batches = match op {
-        StoreOp::Append { batches, .. } => batches.iter().map(|batch| batch.size()).sum(),
-        StoreOp::Snapshot { bytes, .. } => bytes.len(),
-        StoreOp::Create { .. }
-        | StoreOp::Truncate { .. }
-        | StoreOp::KeepTail { .. }
-        | StoreOp::Restart { .. }
-        | StoreOp::Trim { .. }
-        | StoreOp::Replace { .. }
-        | StoreOp::Compacted { .. }
-        | StoreOp::BeginCopy { .. }
-        | StoreOp::FinishCopy { .. }
-        | StoreOp::AbandonCopy { .. }
-        | StoreOp::Remove { .. }
-        | StoreOp::Producers { .. }
-        | StoreOp::Election { .. }
-        | StoreOp::Directory { .. }
-        | StoreOp::ForgetCrash
-        | StoreOp::SetAside { .. }
-        | StoreOp::HighWatermarks { .. }
-        | StoreOp::Tidy { .. }
-        | StoreOp::Checkpoint { .. } => 0,
-    };
-    OPERATION_BYTES + batches
 }

@@ -34,6 +34,7 @@ mod files;
 mod loss;
 mod silent_faults;
 mod state;
+mod work;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -88,6 +89,7 @@ impl SimDisk {
             life: 0,
             down: false,
             changes: 0,
+            work: work::Work::default(),
             crash_at: None,
             syncs_left: None,
             fail_at: None,
@@ -315,6 +317,7 @@ impl Disk for SimDisk {
             world.file(file)?.write(at, whole.slice(..part));
             return Err(error(DiskErrorKind::Full, "no space left on device"));
         }
+        world.work.bytes += whole.len() as u64;
         let now = world.clock;
         world.file(file)?.written_at = now;
         if !world.betray(file.handle.node, at, &whole) {

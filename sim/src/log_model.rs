@@ -5,6 +5,7 @@ use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
+use memchr::memmem::Finder;
 use quipu_core::broker::door::{Effect, Note};
 use quipu_core::ids::{LogId, Mark};
 use quipu_core::storage::ops::{Recovered, StoreOp};
@@ -137,12 +138,21 @@ impl LogModel {
 
 /// Returns whether the append journal has a batch. A start writes it to its segment again.
 fn is_journaled(batch: &Written, disk: &SimDisk, loss: Loss) -> bool {
-    let (base, size) = (batch.base.to_be_bytes(), batch.size as usize);
+    let size = batch.size as usize;
+
+    // A batch begins with its base offset and the length of the rest.
+    let beginning = [&batch.base.to_be_bytes()[..], &(size as u32 - 12).to_be_bytes()].concat();
+    let finder = Finder::new(&beginning);
     let has = |journal: &[u8]| {
-        let mut places = journal.windows(size).filter(|bytes| bytes.starts_with(&base));
+        let mut places = finder.find_iter(journal).filter_map(|at| journal.get(at..at + size));
         places.any(|bytes| batch::read(bytes).as_ref() == Some(batch))
     };
-    JOURNAL.iter().any(|file| disk.has_after(loss, file, has))
+
+    // Most batches are recent, and a whole journal takes long to search.
+    [64 << 10, 1 << 20, usize::MAX].into_iter().any(|last_bytes| {
+        let has_at_end = |journal: &[u8]| has(&journal[journal.len().saturating_sub(last_bytes)..]);
+        JOURNAL.iter().any(|file| disk.has_after(loss, file, has_at_end))
+    })
 }
 
 impl BrokerModel {

@@ -113,7 +113,8 @@ fn told(panic: &(dyn std::any::Any + Send)) -> String {
     text.unwrap_or("a panic").to_string()
 }
 
-fn check_history(world: &World) -> Option<Broken> {
+/// Checks the claims about what clients saw, at the end of a run.
+pub(crate) fn check_history(world: &World) -> Option<Broken> {
     let broken = history::ALL.iter().find_map(|claim| {
         let story = (claim.check)(&world.history).err()?;
         Some(Broken { claim: claim.id, says: claim.says, story })

@@ -19,6 +19,8 @@ pub struct Bounds {
     /// The most bytes that one partition of a fetch response takes from disk. That much stays in the processor's cache
     /// while it is read, checked and sent, and a consumer that is far behind fetches again at once.
     pub fetch_from_disk_bytes: usize,
+    /// The bytes that may wait for the disk. Beyond that, clients wait.
+    pub disk_backlog_bytes: usize,
     /// The bytes from leaders that may wait for the disk. Beyond that, this broker fetches no more until it has synced some.
     pub follower_backlog_bytes: usize,
     /// The size in bytes of a read from disk for a share group.
@@ -56,6 +58,7 @@ impl Default for Bounds {
             replay_bytes: 1 << 20,
             metadata_fetch_bytes: 1 << 20,
             fetch_from_disk_bytes: 1 << 20,
+            disk_backlog_bytes: 64 << 20,
             follower_backlog_bytes: 16 << 20,
             share_read_bytes: 512 << 10,
             session_partitions: 200_000,

@@ -21,6 +21,7 @@ use crate::config::BrokerConfig;
 use crate::ids::{LogId, Offset};
 use crate::log::tail::TailSpace;
 use crate::replica::Partition;
+use crate::replica::overload::FollowerLags;
 use crate::replica::refused_batches::Gaps;
 use crate::storage::ops::Recovered;
 use crate::wire::Response;
@@ -51,6 +52,8 @@ pub(crate) struct Logs {
     pub(crate) touched: BTreeSet<LogId>,
     /// The partitions led here that may have something new for their followers.
     pub(crate) news: Vec<LogId>,
+    /// The lags of the followers of the partitions that are led here.
+    pub(crate) follower_lags: FollowerLags,
     pub(crate) counters: Counters,
     pub(crate) space: DiskSpace,
     pub(crate) stall: DiskStall,
@@ -87,6 +90,7 @@ impl Logs {
             moved: BTreeSet::new(),
             touched: BTreeSet::new(),
             news: Vec::new(),
+            follower_lags: FollowerLags::default(),
             counters: Counters::default(),
             space: DiskSpace::new(found.space),
             stall: DiskStall::default(),

@@ -13,6 +13,7 @@
 //! | 3 | 4 | replicas outside the ISR are elected by a comparison of their logs |
 //! | 4 | 5 | leaders with a full or failing disk ask for a hand-over |
 //! | 5 | 6 | compaction watermarks, with snapshot format 6; outdated logs |
+//! | 6 | 7 | several answers to a follower are in flight, on a connection of their own |
 //!
 //! To add a level, add a row here, change [`FeatureLevel::NEWEST`], and add a peer protocol if brokers have new
 //! messages.
@@ -46,8 +47,10 @@ impl FeatureLevel {
     pub const HAND_OVER: FeatureLevel = FeatureLevel(4);
     /// The level from which on replicas report their compactions, and the metadata has compaction watermarks.
     pub const COMPACTION_WATERMARKS: FeatureLevel = FeatureLevel(5);
+    /// The level from which on followers offer their leaders a window.
+    pub const WINDOWS: FeatureLevel = FeatureLevel(6);
     /// The newest level that this release supports.
-    pub const NEWEST: FeatureLevel = FeatureLevel::COMPACTION_WATERMARKS;
+    pub const NEWEST: FeatureLevel = FeatureLevel::WINDOWS;
 
     /// Returns the oldest peer protocol that every broker of a cluster at this level supports.
     pub fn oldest_protocol(self) -> u16 {

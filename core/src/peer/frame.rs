@@ -6,6 +6,8 @@ use bytes::{Buf, Bytes};
 use crate::peer::message::PeerMessage;
 use crate::record::Batch;
 use crate::record::batch::{BatchHeader, PREFIX_BYTES as BATCH_PREFIX};
+use crate::replica::divergence::Tip;
+use crate::replica::messages::{ReplicaAnswer, ReplicaFetch};
 
 /// The size of the length field before every frame.
 pub const PREFIX_BYTES: usize = 4;
@@ -30,7 +32,7 @@ pub fn encode(message: &PeerMessage) -> Result<Vec<Bytes>, String> {
     let lists = message.lists();
     let sizes: Vec<u64> = lists.iter().map(|list| list.iter().map(|b| b.size() as u64).sum()).collect();
     let head = postcard::to_extend(&(&sizes, message), vec![0; PREFIX_BYTES + HEADER_LENGTH]);
-    let mut head = head.expect("plain values always encode");
+    let mut head = head.and_then(|head| append_window(message, head)).expect("plain values always encode");
     let header = head.len() - PREFIX_BYTES - HEADER_LENGTH;
     let rest = (HEADER_LENGTH + header) as u64 + sizes.iter().sum::<u64>();
     if header > LARGEST_HEADER || rest > LARGEST_FRAME as u64 {
@@ -39,6 +41,45 @@ pub fn encode(message: &PeerMessage) -> Result<Vec<Bytes>, String> {
     head[..PREFIX_BYTES].copy_from_slice(&(rest as u32).to_be_bytes());
     head[PREFIX_BYTES..PREFIX_BYTES + HEADER_LENGTH].copy_from_slice(&(header as u32).to_be_bytes());
     Ok(pieces(head, lists.into_iter().flatten()))
+}
+
+/// Appends the fields of a message in a window. They follow the message in its header, which is otherwise as in version 6.
+fn append_window(message: &PeerMessage, head: Vec<u8>) -> postcard::Result<Vec<u8>> {
+    match message {
+        PeerMessage::ReplicaFetch(ReplicaFetch { window: Some(window), .. }) => {
+            postcard::to_extend(window, head)
+        }
+        PeerMessage::ReplicaAnswer(ReplicaAnswer { number: Some(number), partitions, .. }) => {
+            let ends: Vec<Tip> = partitions.iter().filter_map(|(_, partition)| partition.about).collect();
+            postcard::to_extend(&(number, ends), head)
+        }
+        _ => Ok(head),
+    }
+}
+
+/// Sets the fields of a message in a window from the rest of its header. Returns `None` if the rest is anything else.
+fn read_window(message: &mut PeerMessage, rest: &[u8]) -> Option<()> {
+    let unread = match message {
+        PeerMessage::ReplicaFetch(fetch) => {
+            let (window, unread) = postcard::take_from_bytes(rest).ok()?;
+            fetch.window = Some(window);
+            unread
+        }
+        PeerMessage::ReplicaAnswer(answer) => {
+            let ((number, ends), unread): ((u64, Vec<Tip>), _) = postcard::take_from_bytes(rest).ok()?;
+            if ends.len() != answer.partitions.len() {
+                return None;
+            }
+
+            answer.number = Some(number);
+            for ((_, partition), about) in answer.partitions.iter_mut().zip(ends) {
+                partition.about = Some(about);
+            }
+            unread
+        }
+        _ => rest,
+    };
+    unread.is_empty().then_some(())
 }
 
 /// Returns the pieces of a frame. The header and the rewritten prefix of each batch are slices of one buffer. Between
@@ -87,7 +128,7 @@ pub fn decode(mut frame: Bytes) -> Result<PeerMessage, String> {
     let read = postcard::take_from_bytes(&header);
     let ((sizes, mut message), rest): ((Vec<u64>, PeerMessage), &[u8]) =
         read.map_err(|error| format!("the header of a message cannot be read: {error}"))?;
-    if !rest.is_empty() {
+    if !rest.is_empty() && read_window(&mut message, rest).is_none() {
         return Err(format!("{} bytes follow the message in its header", rest.len()));
     }
     let mut lists = message.lists_mut();

@@ -7,15 +7,19 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::ids::BrokerId;
+use crate::peer::message::Channel;
 use crate::peer::stream_prefix::FRONT;
 
 /// The newest protocol version that this release writes. It uses an older one with brokers that do not read this
 /// version.
-pub const SPEAKS: u16 = 6;
+pub const SPEAKS: u16 = 7;
 /// The protocol versions that this release reads and can write.
-pub const READS: RangeInclusive<u16> = 2..=6;
+pub const READS: RangeInclusive<u16> = 2..=7;
 /// The first version in which greetings contain runs.
 const RUNS: u16 = 3;
+/// The first version with a stream for records, and the byte after the runs that marks its greeting.
+const CHANNELS: u16 = 7;
+const FOR_RECORDS: u8 = 1;
 /// The size of the longest greeting or answer in bytes, without its length. A broker that is not accepted yet gets no
 /// more memory.
 pub const LONGEST_GREETING: usize = 4096;
@@ -62,6 +66,9 @@ pub struct Hello {
     /// The runs in the sender's log directory that the cluster may know. Appended to the greeting since version 3.
     #[serde(skip)]
     pub runs: Vec<u64>,
+    /// What the stream carries.
+    #[serde(skip)]
+    pub channel: Channel,
 }
 
 /// The answer of a broker that accepts a greeting.
@@ -122,6 +129,7 @@ impl Me {
             incarnation: self.incarnation,
             to,
             address: self.address.clone(),
+            channel: Channel::Control,
             runs: self.runs_in(protocol),
         }
     }
@@ -280,7 +288,12 @@ impl Hello {
 
     /// Encodes the greeting, with the front before it.
     pub fn to_bytes(&self) -> Vec<u8> {
-        greeting(self, (self.protocol >= RUNS).then_some(&self.runs))
+        let runs = (self.protocol >= RUNS).then_some(&self.runs);
+
+        match self.channel {
+            Channel::Records if self.protocol >= CHANNELS => greeting(self, runs, &[FOR_RECORDS]),
+            Channel::Records | Channel::Control => greeting(self, runs, &[]),
+        }
     }
 
     /// Decodes a greeting, without the front and the length.
@@ -290,10 +303,14 @@ impl Hello {
     pub fn read(bytes: &[u8]) -> Result<Hello, String> {
         match postcard::take_from_bytes::<u16>(bytes) {
             Ok((version, _)) if !READS.contains(&version) => Err(other_version(version)),
-            _ => match whole::<Hello>(bytes)? {
-                (hello, Some(runs)) if hello.protocol >= RUNS => Ok(Hello { runs, ..hello }),
-                (hello, None) if hello.protocol < RUNS => Ok(hello),
-                (hello, _) => Err(format!("it is not a greeting of version {}", hello.protocol)),
+            _ => match parts::<Hello>(bytes)? {
+                (hello, Some(runs), [FOR_RECORDS]) if hello.protocol >= CHANNELS => {
+                    Ok(Hello { runs, channel: Channel::Records, ..hello })
+                }
+                (_, _, rest @ [_, ..]) => Err(too_long(rest)),
+                (hello, Some(runs), []) if hello.protocol >= RUNS => Ok(Hello { runs, ..hello }),
+                (hello, None, []) if hello.protocol < RUNS => Ok(hello),
+                (hello, _, []) => Err(format!("it is not a greeting of version {}", hello.protocol)),
             },
         }
     }
@@ -311,7 +328,7 @@ impl Reception {
             Reception::Welcome(welcome) => Some(&welcome.runs).filter(|runs| !runs.is_empty()),
             Reception::Refused(_) => None,
         };
-        greeting(self, runs)
+        greeting(self, runs, &[])
     }
 
     /// Decodes the answer to a greeting, without the front and the length. Control characters in a refusal are
@@ -320,39 +337,47 @@ impl Reception {
     /// # Errors
     /// The bytes are not an answer to a greeting.
     pub fn read(bytes: &[u8]) -> Result<Reception, String> {
-        Ok(match whole(bytes)? {
-            (Reception::Refused(why), _) => {
+        Ok(match parts(bytes)? {
+            (_, _, rest @ [_, ..]) => return Err(too_long(rest)),
+            (Reception::Refused(why), _, []) => {
                 let plain = |c: char| if c.is_control() { ' ' } else { c };
                 Reception::Refused(why.chars().take(LONGEST_REFUSAL).map(plain).collect())
             }
-            (Reception::Welcome(welcome), runs) => {
+            (Reception::Welcome(welcome), runs, []) => {
                 Reception::Welcome(Welcome { runs: runs.unwrap_or_default(), ..welcome })
             }
         })
     }
 }
 
-fn greeting(value: &impl Serialize, runs: Option<&Vec<u64>>) -> Vec<u8> {
+fn greeting(value: &impl Serialize, runs: Option<&Vec<u64>>, rest: &[u8]) -> Vec<u8> {
     let mut out = FRONT.to_vec();
     out.extend([0; 4]);
     let mut out = postcard::to_extend(value, out).expect("plain values always encode");
     if let Some(runs) = runs {
         out = postcard::to_extend(runs, out).expect("plain values always encode");
     }
+    out.extend(rest);
+
     let length = (out.len() - FRONT.len() - 4) as u32;
     out[FRONT.len()..FRONT.len() + 4].copy_from_slice(&length.to_be_bytes());
     out
 }
 
-/// Decodes a greeting, and the runs after it, if there are any.
-fn whole<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, Option<Vec<u64>>), String> {
+/// A greeting, the runs after it if there are any, and the bytes after those.
+type Parts<'a, T> = (T, Option<Vec<u64>>, &'a [u8]);
+
+fn parts<T: DeserializeOwned>(bytes: &[u8]) -> Result<Parts<'_, T>, String> {
     let unread = |error| format!("the greeting cannot be read: {error}");
     let (value, rest) = postcard::take_from_bytes(bytes).map_err(unread)?;
     if rest.is_empty() {
-        return Ok((value, None));
+        return Ok((value, None, rest));
     }
-    match postcard::take_from_bytes(rest).map_err(unread)? {
-        (runs, []) => Ok((value, Some(runs))),
-        (_, rest) => Err(format!("the greeting is followed by {} bytes", rest.len())),
-    }
+
+    let (runs, rest) = postcard::take_from_bytes(rest).map_err(unread)?;
+    Ok((value, Some(runs), rest))
+}
+
+fn too_long(rest: &[u8]) -> String {
+    format!("the greeting is followed by {} bytes", rest.len())
 }

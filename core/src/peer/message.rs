@@ -222,7 +222,31 @@ pub struct Carried {
     pub batches: Vec<Batch>,
 }
 
+impl AsRef<[Batch]> for Carried {
+    fn as_ref(&self) -> &[Batch] {
+        &self.batches
+    }
+}
+
+/// One of the two streams from one broker to another.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Channel {
+    /// Heartbeats, votes, metadata, fetches and all other short messages.
+    #[default]
+    Control,
+    /// The answers in a follower's window. No other message waits behind them. Since version 7.
+    Records,
+}
+
 impl PeerMessage {
+    /// Returns the stream that carries this message.
+    pub fn channel(&self) -> Channel {
+        match self {
+            PeerMessage::ReplicaAnswer(ReplicaAnswer { number: Some(_), .. }) => Channel::Records,
+            _ => Channel::Control,
+        }
+    }
+
     /// Returns the first version of the protocol that has this message.
     pub fn protocol(&self) -> u16 {
         match self {
@@ -238,6 +262,8 @@ impl PeerMessage {
             PeerMessage::ToController(ToController::Logs(..)) => 4,
             PeerMessage::ToController(ToController::HandOver(..)) => 5,
             PeerMessage::ToController(ToController::Compacted(..)) => 6,
+            PeerMessage::ReplicaFetch(ReplicaFetch { window: Some(_), .. })
+            | PeerMessage::ReplicaAnswer(ReplicaAnswer { number: Some(_), .. }) => 7,
             _ => 2,
         }
     }

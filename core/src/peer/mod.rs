@@ -2,7 +2,7 @@
 //!
 //! Each stream has one direction: the broker that opened it sends messages. The other side sends only its answer to the
 //! greeting, and keep-alives from time to time. Two brokers that exchange messages therefore have two streams, each
-//! with its own protocol version.
+//! with its own protocol version. A leader opens one more to each follower, for records ([`message::Channel`]).
 //!
 //! ```text
 //! dialer    QPEER 1 | length  Hello |                 | frame | frame | keep-alive | frame ...
@@ -26,9 +26,9 @@
 //! - A release reads and writes a range of versions ([`handshake::READS`]). A broker that opens a stream greets in its
 //!   newest version. If the other side refuses that, its refusal names the versions that it reads, and the first broker
 //!   greets again in the newest version that both read. A cluster can therefore be upgraded one broker at a time.
-//! - A new version only adds variants ([`message::PeerMessage::protocol`] returns the first version that has a
-//!   variant). The machine sends them only to brokers that read them, and a link drops messages that its other side
-//!   cannot read.
+//! - A new version only adds variants, or fields after a message ([`message::PeerMessage::protocol`] returns the first
+//!   version that has a message). The machine sends them only to brokers that read them, and a link drops messages that
+//!   its other side cannot read.
 
 pub mod backoff;
 pub mod frame;

@@ -1,12 +1,12 @@
-//! The follower's end of a link: the one fetch that this broker has in flight to a leader, for all partitions that it
-//! follows there.
+//! The follower's end of a link: the fetches that this broker sends to a leader, for all partitions that it follows
+//! there, and the answers that it accepts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::ids::{BrokerId, LogId};
 use crate::replica::messages::{
-    Incarnation, OnDisk, PartitionAnswer, Position, ReplicaAnswer, ReplicaFetch, ReplicaFlushed,
+    Incarnation, OnDisk, PartitionAnswer, Position, ReplicaAnswer, ReplicaFetch, ReplicaFlushed, Window,
 };
 use crate::time::Instant;
 
@@ -16,7 +16,8 @@ use crate::time::Instant;
 /// correlation numbers of its fetches must never repeat.
 ///
 /// A fetch names only the partitions whose position has changed since the last answered fetch. After a timeout, a
-/// lost connection or a new partition, it names all of them.
+/// lost connection or a new partition, it names all of them. With a window, each fetch also acknowledges the answers
+/// before it, and the leader sends further ones without waiting for that.
 #[derive(Clone, Debug)]
 pub struct Asking {
     leader: BrokerId,
@@ -31,6 +32,18 @@ pub struct Asking {
     amends: Option<u64>,
     under_way: Option<(u64, Instant)>,
     is_paused: bool,
+    /// The bytes that the leader may have in flight, if it supports windows.
+    window_bytes: Option<u32>,
+    /// The numbered answers since the last fetch with all positions, if that offered a window.
+    answers: Option<Answers>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Answers {
+    /// The fetch with all positions.
+    first_fetch: u64,
+    /// The number of the last answer that was taken.
+    taken: u64,
 }
 
 /// A correlation number that no fetch has.
@@ -62,6 +75,8 @@ impl Asking {
             amends: None,
             under_way: None,
             is_paused: false,
+            window_bytes: None,
+            answers: None,
         }
     }
 
@@ -98,8 +113,17 @@ impl Asking {
         self.is_paused = is_paused;
     }
 
+    /// Sets the record bytes that the leader may have in flight. With `None`, each fetch gets one answer.
+    pub fn set_window(&mut self, bytes: Option<u32>) {
+        if std::mem::replace(&mut self.window_bytes, bytes).is_some() != bytes.is_some() {
+            self.start_over();
+        }
+    }
+
     fn start_over(&mut self) {
-        (self.under_way, self.amends) = (None, None);
+        self.under_way = None;
+        self.amends = None;
+        self.answers = None;
     }
 
     /// Returns the next fetch, if one is due. `position` returns this broker's position in a partition, or `None` if
@@ -119,6 +143,11 @@ impl Asking {
         let partitions = self.positions(&mut position);
         self.last += 1;
         self.under_way = Some((self.last, now + self.limits.patience));
+
+        let window = self.window_bytes.map(|bytes| {
+            let answers = self.answers.get_or_insert(Answers { first_fetch: self.last, taken: 0 });
+            Window { taken: answers.taken, bytes }
+        });
         Some(ReplicaFetch {
             correlation: self.last,
             incarnation: self.incarnation,
@@ -126,6 +155,7 @@ impl Asking {
             partitions,
             gone: std::mem::take(&mut self.gone).into_iter().collect(),
             max_bytes: self.limits.max_bytes,
+            window,
         })
     }
 
@@ -155,31 +185,52 @@ impl Asking {
         partitions
     }
 
-    /// Returns the part of an answer about partitions that are followed there. Only the answer to the fetch in flight
-    /// is used. Any other may be stale and describe logs that have changed since.
+    /// Returns the part of an answer about partitions that are followed there. Only the next answer is used. Any
+    /// other may be stale and describe logs that have changed since.
     pub fn take<R>(
         &mut self,
         now: Instant,
         from: BrokerId,
         answer: ReplicaAnswer<R>,
     ) -> Vec<(LogId, PartitionAnswer<R>)> {
-        let awaited =
-            self.under_way.is_some_and(|(number, _)| number != NONE && number == answer.correlation);
-        if from != self.leader || answer.incarnation != self.incarnation || !awaited {
+        if from != self.leader || answer.incarnation != self.incarnation || !self.awaits(&answer) {
             return Vec::new();
         }
         if answer.resync {
             // The leader does not know this run of the broker yet. Another fetch would be rejected too until the
             // leader has newer metadata, so this waits for the backoff.
             let rests = self.amends.is_none().then(|| (NONE, now + self.limits.backoff));
-            (self.under_way, self.amends) = (rests, None);
+            self.start_over();
+            self.under_way = rests;
             return Vec::new();
         }
-        (self.under_way, self.amends) = (None, Some(answer.correlation));
+
+        if let Some(answers) = &mut self.answers {
+            answers.taken += 1;
+            if answer.number != Some(answers.taken) {
+                // An answer is lost, and the leader believes that this broker has its news.
+                self.start_over();
+                return Vec::new();
+            }
+        }
+
+        self.under_way = None;
+        self.amends = Some(self.last);
         let ours = answer.partitions.into_iter().filter(|(log, _)| self.followed.contains_key(log));
         let ours: Vec<_> = ours.collect();
         self.changed.extend(ours.iter().map(|(log, _)| *log));
         ours
+    }
+
+    /// Returns whether an answer belongs to the current fetches, and was not taken before.
+    fn awaits<R>(&self, answer: &ReplicaAnswer<R>) -> bool {
+        match self.answers {
+            Some(Answers { first_fetch, taken }) => {
+                (first_fetch..=self.last).contains(&answer.correlation)
+                    && (answer.resync || answer.number > Some(taken))
+            }
+            None => self.under_way.is_some_and(|(number, _)| number != NONE && number == answer.correlation),
+        }
     }
 
     /// Returns the flushed offsets and durable log starts that the leader does not know yet, to send them at once

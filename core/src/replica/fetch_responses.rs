@@ -1,13 +1,14 @@
-//! The leader's end of a link: the one fetch that each follower has parked here, and which of its partitions have
-//! news.
+//! The leader's end of a link: the fetch that each follower has parked here, and which of its partitions have news.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::ids::{BrokerId, LogId};
+use crate::record::Batch;
+use crate::replica::divergence::Tip;
 use crate::replica::fetch_session::FollowerSession;
 use crate::replica::follower_read::{FollowerRead, Room, Share};
-use crate::replica::messages::{Incarnation, Position, ReplicaAnswer, ReplicaFetch};
+use crate::replica::messages::{Incarnation, News, Position, ReplicaAnswer, ReplicaFetch};
 use crate::time::Instant;
 
 /// The part of an answer that in-sync partitions leave to those that catch up: one quarter.
@@ -63,8 +64,8 @@ impl Serving {
                 self.sessions.entry(from).or_insert(FollowerSession::after(before, fetch.incarnation))
             }
         };
-        session.amend(fetch);
-        session.parked = Some((now + self.park, fetch.max_bytes));
+        session.amend(now, fetch);
+        session.parked_until = now + self.park;
         Received::Parked
     }
 
@@ -88,11 +89,9 @@ impl Serving {
         }
     }
 
-    /// Returns the most record bytes that a follower's parked fetch wants.
+    /// Returns the most record bytes for the next answer to a follower.
     pub fn max_bytes(&self, follower: BrokerId) -> usize {
-        let parked = self.sessions.get(&follower).and_then(|session| session.parked);
-
-        parked.map_or(0, |(_, max_bytes)| max_bytes as usize)
+        self.sessions.get(&follower).and_then(|session| session.window.room()).unwrap_or(0)
     }
 
     /// Notes that the in-sync replicas of a partition have changed. The quota may no longer apply to followers that
@@ -122,25 +121,25 @@ impl Serving {
 
     /// Returns the answer to a follower's fetch, if there is news or the fetch was parked for long enough. `look`
     /// returns what a partition has for it. In-sync partitions go first, or they would drop out of the ISR while
-    /// others catch up.
+    /// others catch up. The caller must pass the complete answer to [`Serving::sent`].
     pub fn answer<R>(
         &mut self,
         now: Instant,
         to: BrokerId,
         mut look: impl FnMut(LogId, &Position, Incarnation, Room) -> FollowerRead<R>,
     ) -> Option<ReplicaAnswer<R>> {
-        let session = self.sessions.get_mut(&to)?;
-        let (until, max_bytes) = session.parked?;
-        let incarnation = session.incarnation;
+        let session = self.sessions.get_mut(&to).filter(|session| session.window.is_open(now))?;
+        let most = session.window.room()?;
+        session.window.end_pause();
         session.wake(now);
+
         let (mut partitions, mut used) = (Vec::new(), 0);
-        let most = max_bytes as usize;
         let left = if session.has_behind() { most / LEFT_TO_CATCH_UP } else { 0 };
         for (in_sync, most) in [(true, most - left), (false, most)] {
             while used < most
                 && let Some(log) = session.next(in_sync)
             {
-                let room = Room { bytes: most - used, at_least_one: used == 0 };
+                let room = Room { bytes: most - used, at_least_one: used == 0, sent_below: None };
                 let Some((found, is_news)) = session.look(log, room, &mut look) else { continue };
                 if found.quota == Share::Taken {
                     self.turns += 1;
@@ -153,20 +152,50 @@ impl Serving {
             }
         }
         session.queue_again();
-        if partitions.is_empty() && now < until {
+        if partitions.is_empty() && !session.is_overdue(now) {
             return None;
         }
-        session.parked = None;
-        Some(ReplicaAnswer { correlation: session.last, incarnation, resync: false, partitions })
+
+        let number = session.window.begin(now);
+        Some(ReplicaAnswer {
+            correlation: session.last,
+            incarnation: session.incarnation,
+            resync: false,
+            partitions,
+            number: session.window.is_offered().then_some(number),
+        })
     }
 
-    /// Notes that the connection to a follower is lost. If its last fetch was already answered, that answer may be
-    /// lost, too: returns an answer that makes the follower send all positions again. If the follower did receive the
-    /// first answer, it ignores this one.
+    /// Notes that an answer has all its records and is sent. The next one may then continue it.
+    pub fn sent<R: AsRef<[Batch]>>(&mut self, now: Instant, to: BrokerId, answer: &ReplicaAnswer<R>) {
+        let Some(number) = answer.number else { return };
+        let Some(session) = self.sessions.get_mut(&to) else { return };
+        if session.incarnation != answer.incarnation || session.first > answer.correlation {
+            return;
+        }
+
+        let mut bytes = 0;
+        let mut ends = Vec::new();
+        for (log, partition) in &answer.partitions {
+            let (News::Records { records, .. }, Some(about)) = (&partition.news, partition.about) else {
+                continue;
+            };
+            let last = records.as_ref().last().map(Batch::header);
+            let end = last.map_or(about, |last| Tip { epoch: last.leader_epoch, end: last.next_offset() });
+
+            session.sent(*log, number, about, end);
+            bytes += records.as_ref().iter().map(Batch::size).sum::<usize>();
+            ends.push((*log, end));
+        }
+        session.window.sent(now, bytes, ends);
+    }
+
+    /// Notes that the connection to a follower is lost. Unacknowledged answers may be lost, too: if there are any,
+    /// returns an answer that makes the follower send all positions again.
     pub fn disconnected<R>(&self, follower: BrokerId) -> Option<ReplicaAnswer<R>> {
-        let session = self.sessions.get(&follower).filter(|session| session.parked.is_none())?;
-        let FollowerSession { last, incarnation, .. } = *session;
-        Some(ReplicaAnswer { correlation: last, incarnation, resync: true, partitions: Vec::new() })
+        let session = self.sessions.get(&follower).filter(|session| !session.window.is_empty())?;
+
+        Some(ReplicaAnswer::resync(session.last, session.incarnation))
     }
 
     /// Returns how many partitions wait for the quota, over all fetches.

@@ -5,17 +5,22 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::ids::LogId;
+use crate::replica::divergence::Tip;
 use crate::replica::follower_read::{FollowerRead, Room, Share};
 use crate::replica::messages::{Incarnation, News, Position, ReplicaFetch};
+use crate::replica::window::AnswerWindow;
 use crate::time::Instant;
 
 /// A follower's last fetch, together with the positions that it amends.
 #[derive(Clone, Debug)]
 pub(super) struct FollowerSession {
     pub(super) incarnation: Incarnation,
+    /// The fetch with all positions that began the session, and the last fetch.
+    pub(super) first: u64,
     pub(super) last: u64,
-    /// Until when the fetch is parked, and the most bytes that it wants.
-    pub(super) parked: Option<(Instant, u32)>,
+    /// When the last fetch is answered even without news, unless another answer is in flight.
+    pub(super) parked_until: Instant,
+    pub(super) window: AnswerWindow,
     pub(super) held: BTreeMap<LogId, CachedPartition>,
     /// The turn in which this follower last had a part of the quota. Turns are counted over all followers.
     pub(super) turn: u64,
@@ -44,14 +49,34 @@ pub(super) struct CachedPartition {
     pub(super) told: Option<News<()>>,
     /// Whether the follower was in sync at the last check.
     pub(super) in_sync: bool,
+    ahead: Option<Ahead>,
+}
+
+/// Unacknowledged answers about a partition, of which each continues the one before.
+#[derive(Clone, Copy, Debug)]
+struct Ahead {
+    /// The numbers of the first and the last of them.
+    first: u64,
+    last: u64,
+    /// The end of the follower's log after the last.
+    end: Tip,
+}
+
+impl CachedPartition {
+    /// Returns the end that the follower's log has after all answers in flight.
+    fn expected_end(&self) -> Tip {
+        self.ahead.map_or(self.position.tip, |ahead| ahead.end)
+    }
 }
 
 impl FollowerSession {
     pub(super) fn new(incarnation: Incarnation) -> FollowerSession {
         FollowerSession {
             incarnation,
+            first: 0,
             last: 0,
-            parked: None,
+            parked_until: Instant::default(),
+            window: AnswerWindow::default(),
             held: BTreeMap::new(),
             turn: 0,
             tail: VecDeque::new(),
@@ -74,7 +99,10 @@ impl FollowerSession {
     }
 
     /// Applies a fetch to the session.
-    pub(super) fn amend(&mut self, fetch: &ReplicaFetch) {
+    pub(super) fn amend(&mut self, now: Instant, fetch: &ReplicaFetch) {
+        if fetch.amends.is_none() {
+            self.first = fetch.correlation;
+        }
         self.last = fetch.correlation;
         for log in &fetch.gone {
             self.held.remove(log);
@@ -84,14 +112,54 @@ impl FollowerSession {
             let before = self.held.get(log);
             let in_sync = before.map_or(self.in_sync.contains(log), |held| held.in_sync);
             let before = before.filter(|held| held.position.epoch == position.epoch);
+            let ahead = before.and_then(|held| held.ahead);
             // The follower may have truncated or restarted its log. Then it must be sent everything again.
             let before = before
                 .filter(|held| held.position.tip == position.tip || held.position.tip.end < position.tip.end);
             let told = before.and_then(|held| held.told).filter(|told| matches!(told, News::Records { .. }));
-            self.held.insert(*log, CachedPartition { position: *position, told, in_sync });
+            self.held.insert(*log, CachedPartition { position: *position, told, in_sync, ahead });
             self.queue(*log);
         }
         self.in_sync.clear();
+
+        for (log, (number, end)) in self.window.fetched(now, fetch.window, fetch.max_bytes) {
+            self.acknowledged(log, number, end);
+        }
+    }
+
+    /// Compares the follower's position with the end that an acknowledged answer should have led to.
+    fn acknowledged(&mut self, log: LogId, number: u64, end: Tip) {
+        let Some(held) = self.held.get_mut(&log) else { return };
+        let Some(ahead) = held.ahead.filter(|ahead| ahead.first <= number) else { return };
+
+        if held.position.tip != end {
+            // The follower has not used the answer, for example because its disk was full. It will not use the later
+            // ones either, so the leader continues from its position.
+            held.ahead = None;
+            self.tell_again(log);
+        } else if ahead.last == number {
+            held.ahead = None;
+        }
+    }
+
+    /// Notes that an answer takes the follower's log from `about` to `end`.
+    pub(super) fn sent(&mut self, log: LogId, number: u64, about: Tip, end: Tip) {
+        let Some(held) = self.held.get_mut(&log) else { return };
+
+        if held.expected_end() == about {
+            let first = held.ahead.map_or(number, |ahead| ahead.first);
+            held.ahead = Some(Ahead { first, last: number, end });
+        } else {
+            // The follower has reported another position while the records were read.
+            self.tell_again(log);
+        }
+    }
+
+    fn tell_again(&mut self, log: LogId) {
+        if let Some(held) = self.held.get_mut(&log) {
+            held.told = None;
+        }
+        self.queue(log);
     }
 
     /// Checks a partition. Returns what it has for the follower, and whether that must be sent.
@@ -105,7 +173,14 @@ impl FollowerSession {
             self.resting.remove(&log);
             return None;
         };
-        let found = look(log, &held.position, self.incarnation, room);
+        let room = Room { sent_below: held.ahead.map(|ahead| ahead.end.end), ..room };
+        let mut found = look(log, &held.position, self.incarnation, room);
+
+        // Only records continue the answers in flight. All other news is about the position that the follower has sent.
+        found.answer.about = self.window.is_offered().then(|| match found.answer.news {
+            News::Records { .. } => held.expected_end(),
+            _ => held.position.tip,
+        });
         held.in_sync = found.in_sync;
         let news = Some(found.answer.news.marks());
         let is_news = found.bytes > 0 || held.told != news;
@@ -202,12 +277,23 @@ impl FollowerSession {
     /// Returns whether the follower's fetch may be answered now.
     pub(super) fn is_due(&self, now: Instant) -> bool {
         let ready = !self.queued.is_empty() || self.is_rested(now);
-        self.parked.is_some_and(|(until, _)| until <= now || ready)
+        self.window.is_open(now) && (ready || self.is_overdue(now))
+    }
+
+    /// Returns whether the follower must get an answer even without news, to know that its leader is alive.
+    pub(super) fn is_overdue(&self, now: Instant) -> bool {
+        self.window.is_empty() && self.parked_until <= now
     }
 
     /// Returns when the follower's fetch must be checked, unless something happens before.
     pub(super) fn deadline(&self) -> Option<Instant> {
-        let (until, _) = self.parked?;
-        Some(if self.resting.is_empty() { until } else { until.min(self.rest_until) })
+        self.window.room()?;
+
+        let paused_until = self.window.paused_until();
+        let idle = self.window.is_empty().then_some(self.parked_until);
+        let news = paused_until.filter(|_| !self.queued.is_empty());
+        let quota = (!self.resting.is_empty()).then(|| self.rest_until.max(paused_until.unwrap_or_default()));
+
+        [idle, news, quota].into_iter().flatten().min()
     }
 }

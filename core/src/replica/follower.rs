@@ -82,10 +82,16 @@ impl Following {
         news.then_some(OnDisk { log: log.id(), epoch: self.epoch, flushed, start })
     }
 
-    /// Returns what to do after an answer to the fetch in flight ([`crate::replica::fetch_requests::Asking::take`]). An
-    /// answer for another epoch, or for a log that has changed since, is ignored: a stale "diverging" must not
-    /// truncate anything.
+    /// Returns what to do after an awaited answer ([`crate::replica::fetch_requests::Asking::take`]). An answer for
+    /// another epoch, or about another end of this log, is ignored: a stale "diverging" must not truncate anything.
     pub fn answered(&mut self, answer: PartitionAnswer<Vec<Batch>>, log: &Log) -> Vec<FollowerStep> {
+        match answer.about {
+            Some(about) if about != self.older.unwrap_or(Tip::of(log)) => return Vec::new(),
+            // The answer may continue the previous one, before any fetch has named this end.
+            Some(about) if self.older.is_none() => self.asked = Some(about),
+            Some(_) | None => {}
+        }
+
         let older = self.older.take();
         if answer.epoch != self.epoch || self.asked.take() != Some(Tip::of(log)) {
             return Vec::new();

@@ -1,5 +1,6 @@
 //! What a partition has for a follower that fetches, and how much of it fits into the answer.
 
+use crate::ids::Offset;
 use crate::replica::messages::PartitionAnswer;
 use crate::time::Instant;
 
@@ -36,4 +37,6 @@ pub struct Room {
     pub bytes: usize,
     /// Whether the first batch may exceed the limit (KIP-74), because the answer is still empty.
     pub at_least_one: bool,
+    /// The end of the partition's records in unacknowledged answers, if there are any. The next records begin there.
+    pub sent_below: Option<Offset>,
 }

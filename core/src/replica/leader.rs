@@ -51,6 +51,13 @@ pub struct RecordRange {
     pub below: Offset,
 }
 
+impl RecordRange {
+    /// Returns the range without the records below an offset, which are in flight already.
+    pub fn after(self, sent_below: Option<Offset>) -> RecordRange {
+        RecordRange { from: sent_below.unwrap_or(self.from).min(self.below), ..self }
+    }
+}
+
 /// The state of the leader of one partition.
 #[derive(Clone, Debug)]
 pub struct Leading {

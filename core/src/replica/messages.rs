@@ -49,12 +49,25 @@ pub struct ReplicaFetch {
     pub gone: Vec<LogId>,
     /// The most record bytes that the answer should have.
     pub max_bytes: u32,
+    /// Set if the follower takes several answers without another fetch. It follows the message in its frame, since
+    /// version 7.
+    #[serde(skip)]
+    pub window: Option<Window>,
+}
+
+/// A follower's acknowledgement of answers, and its room for more.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Window {
+    /// The number of the last answer that the positions reflect; 0 before the first.
+    pub taken: u64,
+    /// The most record bytes that may be in flight. One answer is always allowed.
+    pub bytes: u32,
 }
 
 /// The answer to a [`ReplicaFetch`]. `R` is either the record batches, or the place that the sender reads them from.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaAnswer<R> {
-    /// The number of the fetch.
+    /// The number of the last fetch that the leader has received.
     pub correlation: u64,
     /// The run of the follower that this answers. Another run uses the same fetch numbers, and its log may be
     /// different.
@@ -64,6 +77,17 @@ pub struct ReplicaAnswer<R> {
     pub resync: bool,
     /// The partitions with news, each at most once.
     pub partitions: Vec<(LogId, PartitionAnswer<R>)>,
+    /// In a window, the number of the answer. It counts from 1 after each fetch with all positions. It follows the
+    /// message in its frame, since version 7.
+    #[serde(skip)]
+    pub number: Option<u64>,
+}
+
+impl<R> ReplicaAnswer<R> {
+    /// Returns the answer that makes a follower send all positions again.
+    pub fn resync(correlation: u64, incarnation: Incarnation) -> ReplicaAnswer<R> {
+        ReplicaAnswer { correlation, incarnation, resync: true, partitions: Vec::new(), number: None }
+    }
 }
 
 /// The news about one partition.
@@ -73,6 +97,17 @@ pub struct PartitionAnswer<R> {
     pub epoch: LeaderEpoch,
     /// The news.
     pub news: News<R>,
+    /// In a window, the end of the follower's log that the news is about. Earlier answers may have moved it beyond the
+    /// position in the fetch. It follows the message in its frame, since version 7.
+    #[serde(skip)]
+    pub about: Option<Tip>,
+}
+
+impl<R> PartitionAnswer<R> {
+    /// Returns news about the position in the fetch.
+    pub fn new(epoch: LeaderEpoch, news: News<R>) -> PartitionAnswer<R> {
+        PartitionAnswer { epoch, news, about: None }
+    }
 }
 
 /// A leader's answer to a follower's position.

@@ -2,13 +2,13 @@
 //! watermark.
 //!
 //! Replication is decided here, too. [`leader`] and [`follower`] are the two roles of a replica. [`fetch_requests`] and
-//! [`fetch_responses`] are the two ends of a link: a follower has one fetch in flight to each leader, for all partitions that
+//! [`fetch_responses`] are the two ends of a link: a follower has one session at each leader, for all partitions that
 //! they share. These state machines read logs and never change them; they return what is to be done as values. Four
 //! rules, from Kafka's TLA+ specification (KIP-320, KIP-497, KIP-966), keep replicas consistent:
 //!
 //! - In every epoch, a follower first finds out where its log diverges from the leader's. Nothing that it has counts
 //!   before that.
-//! - A follower truncates only on the word of the leader of its own epoch, in the answer to the fetch in flight.
+//! - A follower truncates only on the word of the leader of its own epoch, in an answer about its current log end.
 //! - The high watermark is the offset up to which every member of the *maximal* ISR (committed and proposed) has
 //!   flushed and reported this in the leader's epoch. The leader is one of the members.
 //! - A replica joins the ISR only if it has flushed up to the high watermark and up to the start of the leader's
@@ -28,10 +28,12 @@ mod isr_changes;
 pub mod leader;
 pub mod log_copy;
 pub mod messages;
+pub mod overload;
 pub mod progress;
 pub mod refused_batches;
 pub mod throttle;
 pub mod waiters;
+mod window;
 
 #[cfg(test)]
 mod tests;

@@ -62,6 +62,8 @@ pub struct Progress {
     fetched: Instant,
     records: Pace,
     disk: Pace,
+    /// When the flushed offset last rose.
+    stored_at: Instant,
     /// The log start that is durable at the follower.
     start: Offset,
 }
@@ -82,6 +84,7 @@ impl Progress {
             fetched: now,
             records: Pace::new(now, at.tip.end, end, caught_up),
             disk: Pace::new(now, flushed, end, caught_up),
+            stored_at: now,
             start: at.start,
         }
     }
@@ -89,13 +92,11 @@ impl Progress {
     /// Updates the progress from a fetch, while the leader's log ends at `end` (Kafka:
     /// `Replica.updateFetchStateOrThrow`).
     ///
-    /// The log is measured as in Kafka: at each fetch, against the leader's log end at the previous one. The disk
-    /// cannot be measured like that, because under a steady load a sync completes many fetches later. So its mark
-    /// stays until the flushed offset reaches it.
+    /// Kafka compares each fetch with the leader's log end at the previous one. That does not work here: under a steady
+    /// load, records are in flight or wait for a sync during many fetches. So a mark stays until it is reached.
     pub(super) fn fetched(&mut self, now: Instant, at: &Position, end: Offset) {
         self.fetched = now;
         self.records.reached(now, at.tip.end, end);
-        self.records.mark = (end, now);
         self.flushed(now, at.flushed, end);
         self.start_kept(at.start);
     }
@@ -108,6 +109,9 @@ impl Progress {
     /// Sets the flushed offset. It cannot exceed the log end that the follower has reported, and never falls.
     pub(super) fn flushed(&mut self, now: Instant, to: Offset, end: Offset) {
         let to = to.min(self.records.at).max(self.disk.at);
+        if to > self.disk.at {
+            self.stored_at = now;
+        }
         self.disk.reached(now, to, end);
     }
 
@@ -146,6 +150,20 @@ impl Progress {
     /// follower whose disk has stalled must leave the ISR, or the high watermark would wait for it for ever.
     pub fn keeps_up(&self, now: Instant, end: Offset, lag_max: Duration) -> bool {
         self.records.keeps_up(now, end, lag_max) && self.disk.keeps_up(now, end, lag_max)
+    }
+
+    /// Returns for how long its disk has lacked records, or `None` if it never had all.
+    pub(super) fn lag(&self, now: Instant, end: Offset) -> Option<Duration> {
+        if self.disk.at >= end {
+            Some(Duration::ZERO)
+        } else {
+            self.disk.caught_up.map(|then| now.since(then))
+        }
+    }
+
+    /// Returns when it last reported more records on its disk.
+    pub(super) fn stored_at(&self) -> Instant {
+        self.stored_at
     }
 
     /// Returns when it was last known to have all records on disk.

@@ -175,6 +175,39 @@ pub enum StoreOp {
     },
 }
 
+impl StoreOp {
+    /// Returns about the memory that the operation holds while it waits for the disk, in bytes.
+    pub fn weight(&self) -> usize {
+        /// What an operation counts besides the bytes of its batches.
+        const OPERATION_BYTES: usize = 64;
+
+        let batches = match self {
+            StoreOp::Append { batches, .. } => batches.iter().map(Batch::size).sum(),
+            StoreOp::Snapshot { bytes, .. } => bytes.len(),
+            StoreOp::Create { .. }
+            | StoreOp::Truncate { .. }
+            | StoreOp::KeepTail { .. }
+            | StoreOp::Restart { .. }
+            | StoreOp::Trim { .. }
+            | StoreOp::Replace { .. }
+            | StoreOp::Compacted { .. }
+            | StoreOp::BeginCopy { .. }
+            | StoreOp::FinishCopy { .. }
+            | StoreOp::AbandonCopy { .. }
+            | StoreOp::Remove { .. }
+            | StoreOp::Producers { .. }
+            | StoreOp::Election { .. }
+            | StoreOp::Directory { .. }
+            | StoreOp::ForgetCrash
+            | StoreOp::SetAside { .. }
+            | StoreOp::HighWatermarks { .. }
+            | StoreOp::Tidy { .. }
+            | StoreOp::Checkpoint { .. } => 0,
+        };
+        OPERATION_BYTES + batches
+    }
+}
+
 /// The result of a round of operations. Every operation with a mark up to `done` is durable, except for the logs in
 /// `failed`.
 #[derive(Clone, Debug, PartialEq, Eq)]

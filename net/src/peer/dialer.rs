@@ -7,11 +7,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quipu_core::peer::frame::KEEP_ALIVE;
-use quipu_core::peer::handshake::{Reception, SPEAKS, judge_welcome, newest_read};
+use quipu_core::peer::handshake::{Hello, Reception, SPEAKS, judge_welcome, newest_read};
+use quipu_core::peer::message::Channel;
 
 use crate::client::connect_words;
 use crate::outbox;
-use crate::peer::link::Link;
+use crate::peer::link::{Link, Outgoing};
 use crate::peer::outage::{Down, Outage};
 use crate::peer::shared::Shared;
 use crate::peer::stream::Stream;
@@ -26,19 +27,38 @@ const STEADY: Duration = Duration::from_secs(1);
 /// Maintains a link until it is no longer wanted.
 pub(super) async fn keep(shared: Arc<Shared>, link: Arc<Link>) {
     let unwanted = rt::first(shared.phases.at_least(Phase::Stopped), link.end.notified());
-    let dialer = Dialer { shared: &shared, link: &link, outage: Outage::default(), protocol: SPEAKS };
-    rt::first(unwanted, dialer.run()).await;
+    let dialer = |channel| Dialer {
+        shared: &shared,
+        link: &link,
+        channel,
+        outage: Outage::default(),
+        protocol: SPEAKS,
+    };
+
+    // Only a leader needs the connection for records, and older releases do not know it.
+    let records = async {
+        if link.channel(Channel::Records).status().waiting == 0 {
+            link.channel(Channel::Records).queued().await;
+        }
+        dialer(Channel::Records).run().await;
+    };
+    rt::first(unwanted, rt::first(dialer(Channel::Control).run(), records)).await;
 }
 
 struct Dialer<'a> {
     shared: &'a Shared,
     link: &'a Link,
+    channel: Channel,
     outage: Outage,
     /// The version of the protocol to speak: the newest one, or an older one that the other broker has asked for.
     protocol: u16,
 }
 
 impl Dialer<'_> {
+    fn outgoing(&self) -> &Outgoing {
+        self.link.channel(self.channel)
+    }
+
     async fn run(mut self) {
         let mut failed = 0;
         loop {
@@ -69,13 +89,14 @@ impl Dialer<'_> {
     /// older version from now on.
     fn speaks_older(&mut self, refusal: &str) -> bool {
         let older = newest_read(refusal).filter(|version| *version < self.protocol);
+        let older = older.filter(|_| self.channel == Channel::Control);
         self.protocol = older.unwrap_or(self.protocol);
         older.is_some()
     }
 
     fn rise(&mut self) {
         add(&self.shared.stats.linked, 1);
-        self.link.is_up();
+        self.outgoing().is_up();
         let Link { to, address, .. } = self.link;
         match self.outage.rises() {
             true => tracing::info!("the link to broker {to} at {address} is up again"),
@@ -84,8 +105,14 @@ impl Dialer<'_> {
     }
 
     fn fall(&mut self, down: &Down) {
-        self.link.is_down(&down.to_string());
+        self.outgoing().is_down(&down.to_string());
         let Link { to, address, .. } = self.link;
+
+        // If both connections are down, one line says so.
+        if self.channel == Channel::Records && !self.link.channel(Channel::Control).status().is_up {
+            self.outage = Outage::default();
+            return;
+        }
         match self.outage.is_news(down, self.shared.clock.mono()) {
             true => tracing::warn!("no link to broker {to} at {address}: {down}; trying again"),
             false => tracing::debug!("no link to broker {to} at {address}: {down}"),
@@ -118,7 +145,8 @@ impl Dialer<'_> {
 
     async fn greet(&self, mut stream: Stream, mut write: WriteSide) -> Result<(Stream, WriteSide), Down> {
         let (me, to) = (self.shared.me(), self.link.to);
-        let mut pieces = VecDeque::from([Bytes::from(me.hello_in(self.protocol, to).to_bytes())]);
+        let hello = Hello { channel: self.channel, ..me.hello_in(self.protocol, to) };
+        let mut pieces = VecDeque::from([Bytes::from(hello.to_bytes())]);
         write_all(&mut write, &mut pieces).await.map_err(Down::Lost)?;
         let answer = match stream.greeting().await {
             Ok(answer) => answer,
@@ -171,10 +199,10 @@ impl Dialer<'_> {
         let stats = &self.shared.stats;
         let mut pieces = VecDeque::new();
         loop {
-            let taken = self.link.take(&mut pieces, self.shared.clock.mono(), self.protocol);
+            let taken = self.outgoing().take(&mut pieces, self.shared.clock.mono(), self.protocol);
             add(&stats.dropped, taken.dropped);
             if pieces.is_empty() {
-                if rt::timeout(self.shared.limits.keep_alive, self.link.queued()).await.is_some() {
+                if rt::timeout(self.shared.limits.keep_alive, self.outgoing().queued()).await.is_some() {
                     continue;
                 }
                 pieces.push_back(Bytes::from_static(&KEEP_ALIVE));

@@ -1,10 +1,11 @@
-//! The link to one other broker, shared by all threads: its queue, its state, its end.
+//! The link to one other broker, shared by all threads: the queues and states of its connections, and its end.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard};
 
 use bytes::Bytes;
 use quipu_core::ids::BrokerId;
+use quipu_core::peer::message::Channel;
 use quipu_core::time::Instant;
 
 use crate::peer::queue::{Queue, Taken};
@@ -16,11 +17,18 @@ pub(super) struct Link {
     pub(super) to: BrokerId,
     /// The address of the other broker, as `host:port`.
     pub(super) address: String,
+    control: Outgoing,
+    records: Outgoing,
+    /// Notifies the dialer when the link is no longer wanted.
+    pub(super) end: Notify,
+}
+
+/// One of the two connections of a link.
+#[derive(Debug)]
+pub(super) struct Outgoing {
     state: Mutex<State>,
     /// Notifies the dialer when a message has been queued.
     queued: Notify,
-    /// Notifies the dialer when the link is no longer wanted.
-    pub(super) end: Notify,
 }
 
 #[derive(Debug)]
@@ -49,9 +57,45 @@ pub struct LinkStatus {
 }
 
 impl Link {
-    pub(super) fn new(to: BrokerId, address: String, queue: Queue) -> Link {
+    /// Creates a link. `queue` returns the queue of each connection.
+    pub(super) fn new(to: BrokerId, address: String, queue: impl Fn(Channel) -> Queue) -> Link {
+        let control = Outgoing::new(queue(Channel::Control));
+        let records = Outgoing::new(queue(Channel::Records));
+
+        Link { to, address, control, records, end: Notify::new() }
+    }
+
+    pub(super) fn channel(&self, channel: Channel) -> &Outgoing {
+        match channel {
+            Channel::Control => &self.control,
+            Channel::Records => &self.records,
+        }
+    }
+
+    /// Returns whether messages are on their way.
+    pub(super) fn is_busy(&self) -> bool {
+        self.control.is_busy() || self.records.is_busy()
+    }
+
+    /// Returns the status of both connections together. The one for records is opened only when it is needed.
+    pub(super) fn status(&self) -> LinkStatus {
+        let control = self.control.status();
+        let records = self.records.status();
+
+        LinkStatus {
+            is_up: control.is_up && records.trouble.is_none(),
+            trouble: control.trouble.or(records.trouble),
+            waiting: control.waiting + records.waiting,
+            waiting_bytes: control.waiting_bytes + records.waiting_bytes,
+            dropped: control.dropped + records.dropped,
+        }
+    }
+}
+
+impl Outgoing {
+    fn new(queue: Queue) -> Outgoing {
         let state = State { queue, is_up: false, is_writing: false, trouble: None, dropped: 0 };
-        Link { to, address, state: Mutex::new(state), queued: Notify::new(), end: Notify::new() }
+        Outgoing { state: Mutex::new(state), queued: Notify::new() }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -79,7 +123,7 @@ impl Link {
     }
 
     /// Returns whether messages are on their way: the link is up, and not everything has been written.
-    pub(super) fn is_busy(&self) -> bool {
+    fn is_busy(&self) -> bool {
         let state = self.state();
         state.is_up && (state.is_writing || state.queue.waiting().0 > 0)
     }

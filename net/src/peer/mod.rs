@@ -1,4 +1,5 @@
 //! The links to other brokers. Each broker opens a connection to every other one and sends its messages on it.
+//! A leader opens a second one for the records of each follower, so that no heartbeat waits behind them.
 //!
 //! Messages may be lost. If a link is down or too slow, the oldest messages are dropped and counted. A message is
 //! delivered only after it was read completely and checked. The messages of one connection arrive in order; the order
@@ -195,7 +196,7 @@ impl Peers {
     /// to a broker without a known address is dropped, and so is one that is too large for a frame.
     pub fn send(&self, to: BrokerId, message: PeerMessage) {
         match frame::encode(&message) {
-            Ok(pieces) => self.shared.send(to, pieces, message.protocol()),
+            Ok(pieces) => self.shared.send(to, message.channel(), pieces, message.protocol()),
             Err(why) => {
                 add(&self.shared.stats.dropped, 1);
                 tracing::warn!("a message to broker {to} was dropped: {why}");

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use bytes::Bytes;
 use quipu_core::ids::BrokerId;
 use quipu_core::peer::handshake::{self, Hello, Me, Speaker};
+use quipu_core::peer::message::Channel;
 
 use crate::client_warnings::Complaints;
 use crate::peer::counts::PeerStats;
@@ -47,7 +48,7 @@ struct Around {
     /// long as its connection.
     guests: BTreeSet<BrokerId>,
     /// The connections on which other brokers send messages.
-    voices: BTreeMap<BrokerId, Voice>,
+    voices: BTreeMap<(BrokerId, Channel), Voice>,
 }
 
 /// The connection on which another broker sends messages.
@@ -63,6 +64,7 @@ struct Voice {
 pub(super) struct Ear {
     shared: Arc<Shared>,
     pub(super) from: BrokerId,
+    channel: Channel,
     /// The other broker's identity, from its greeting.
     pub(super) speaker: Speaker,
     pub(super) end: Arc<Notify>,
@@ -74,9 +76,13 @@ pub(super) struct Ear {
 impl Drop for Ear {
     fn drop(&mut self) {
         let mut around = self.shared.around();
-        if around.voices.get(&self.from).is_some_and(|voice| Arc::ptr_eq(&voice.end, &self.end)) {
-            around.voices.remove(&self.from);
-            around.forget_guest(self.from);
+        let key = (self.from, self.channel);
+
+        if around.voices.get(&key).is_some_and(|voice| Arc::ptr_eq(&voice.end, &self.end)) {
+            around.voices.remove(&key);
+            if self.channel == Channel::Control {
+                around.forget_guest(self.from);
+            }
         }
     }
 }
@@ -151,10 +157,10 @@ impl Shared {
     }
 
     /// Queues an encoded message.
-    pub(super) fn send(&self, to: BrokerId, pieces: Vec<Bytes>, protocol: u16) {
+    pub(super) fn send(&self, to: BrokerId, channel: Channel, pieces: Vec<Bytes>, protocol: u16) {
         let now = self.clock.mono();
         let dropped = match self.around().links.get(&to) {
-            Some(link) => link.push(pieces, now, protocol),
+            Some(link) => link.channel(channel).push(pieces, now, protocol),
             None => 1,
         };
         if dropped > 0 {
@@ -170,7 +176,7 @@ impl Shared {
         guests.retain(|guest| !addresses.contains_key(guest));
         let stays = |id: &BrokerId| addresses.contains_key(id) || guests.contains(id);
         links.extract_if(.., |to, _| !stays(to)).for_each(|(_, link)| link.end.notify_one());
-        voices.extract_if(.., |from, _| !stays(from)).for_each(|(_, voice)| voice.end.notify_one());
+        voices.extract_if(.., |(from, _), _| !stays(from)).for_each(|(_, voice)| voice.end.notify_one());
         for (to, address) in addresses {
             let is_same = around.links.get(&to).is_some_and(|link| link.address == address);
             if !is_same {
@@ -218,13 +224,12 @@ impl Shared {
 
     /// Starts a link, and ends the one that it replaces, if any.
     fn begin(self: &Arc<Shared>, around: &mut Around, to: BrokerId, address: String) {
-        let queue = match around.links.get(&to) {
-            Some(old) => {
-                old.end.notify_one();
-                old.take_queue()
-            }
+        let old = around.links.get(&to).inspect(|old| old.end.notify_one());
+        let queue = |channel| match old {
+            Some(old) => old.channel(channel).take_queue(),
             None => Queue::new(self.limits.bounds()),
         };
+
         let link = Arc::new(Link::new(to, address, queue));
         around.links.insert(to, Arc::clone(&link));
         self.spawner.spawn(dialer::keep(Arc::clone(self), link));
@@ -243,14 +248,21 @@ impl Shared {
         let (from, end, incarnation) = (hello.from, Arc::new(Notify::new()), hello.incarnation);
         let mut voice = Voice { end: Arc::clone(&end), incarnation, replaced: None };
         let mut is_doubled = false;
-        if let Some(older) = around.voices.remove(&from) {
+        if let Some(older) = around.voices.remove(&(from, hello.channel)) {
             older.end.notify_one();
             let is_same = older.incarnation == incarnation;
             voice.replaced = if is_same { older.replaced } else { Some(older.incarnation) };
             is_doubled = !is_same && older.replaced == Some(incarnation);
         }
-        around.voices.insert(from, voice);
-        Ok(Ear { shared: Arc::clone(self), from, speaker: hello.speaker(), end, is_doubled })
+        around.voices.insert((from, hello.channel), voice);
+
+        // No message of another run may follow this greeting.
+        let both = (from, Channel::Control)..=(from, Channel::Records);
+        let others = around.voices.range(both).filter(|(_, voice)| voice.incarnation != incarnation);
+        others.for_each(|(_, voice)| voice.end.notify_one());
+
+        let speaker = hello.speaker();
+        Ok(Ear { shared: Arc::clone(self), from, channel: hello.channel, speaker, end, is_doubled })
     }
 
     /// Opens a link to a broker without a known address, at the address in its greeting. The link lasts until an

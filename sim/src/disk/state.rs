@@ -7,6 +7,7 @@ use quipu_core::time::Timestamp;
 
 use super::files::{DirNode, FileNode, NodeId};
 use super::silent_faults::{Image, SilentFault};
+use super::work::Work;
 use super::{Loss, SimFile};
 use crate::rng::Rng;
 
@@ -24,6 +25,7 @@ pub(super) struct DiskState {
     pub(super) down: bool,
     /// The number of changing operations so far.
     pub(super) changes: u64,
+    pub(super) work: Work,
     pub(super) crash_at: Option<u64>,
     /// The number of syncs before the one during which the machine stops.
     pub(super) syncs_left: Option<u64>,
@@ -72,6 +74,7 @@ impl DiskState {
     /// Starts a sync. Returns true if the machine stops during it.
     pub(super) fn sync_begins(&mut self) -> DiskResult<bool> {
         self.change()?;
+        self.work.syncs += 1;
         self.down |= self.syncs_left == Some(0);
         self.syncs_left = self.syncs_left.and_then(|left| left.checked_sub(1));
         Ok(self.down)

@@ -64,6 +64,7 @@ impl Plan {
             power_loss_at_end: rng.percent(50),
             echoes_per_mille: 0,
             first_record_due_ms: None,
+            costs: None,
         }
         .tuned()
         .with_strict_limits()

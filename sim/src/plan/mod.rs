@@ -2,6 +2,7 @@
 //! be made smaller and run again.
 
 pub mod brokers;
+pub mod costs;
 pub mod draw;
 pub mod fault;
 pub mod limits;
@@ -15,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use crate::workload::Workload;
 use crate::workload::assigned_consumer::{AssignedConsumer, AssignedConsumerPlan};
 use crate::workload::broker_replacer::{BrokerReplacer, BrokerReplacerPlan};
+use crate::workload::bulk_producer::{BulkProducer, BulkProducerPlan};
 use crate::workload::committed_reader::{CommittedReader, CommittedReaderPlan};
 use crate::workload::config_operator::{ConfigOperator, ConfigOperatorPlan};
 use crate::workload::fenced_producer::{FencedProducer, FencedProducerPlan};
@@ -29,6 +31,7 @@ use crate::workload::topic_operator::{TopicOperator, TopicOperatorPlan};
 use crate::workload::transactional_processor::{TransactionalProcessor, TransactionalProcessorPlan};
 use crate::workload::wraparound_producer::{WraparoundProducer, WraparoundProducerPlan};
 use crate::world::network::Weather;
+use costs::Costs;
 use fault::FaultPlan;
 use limits::Limits;
 use tide::Tide;
@@ -64,6 +67,9 @@ pub struct Plan {
     /// cluster from forming for the whole load, and would then strike no record.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_record_due_ms: Option<u64>,
+    /// What bytes and syncs cost. Without costs, only the weather and faults take time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub costs: Option<Costs>,
 }
 
 fn is_none(number: &u64) -> bool {
@@ -181,6 +187,8 @@ pub enum Deeds {
     Beat(HeartbeatMembersPlan),
     /// Works in a share group.
     Share(ShareWorkerPlan),
+    /// Produces a heavy, even load.
+    Bulk(BulkProducerPlan),
 }
 
 impl Deeds {
@@ -200,6 +208,7 @@ impl Deeds {
             Deeds::Process(plan) => Box::new(TransactionalProcessor::new(plan)),
             Deeds::Beat(plan) => Box::new(HeartbeatMembers::new(plan)),
             Deeds::Share(plan) => Box::new(ShareWorker::new(plan)),
+            Deeds::Bulk(plan) => Box::new(BulkProducer::new(plan)),
             Deeds::Visit(plan) => Box::new(Guest::new(plan)),
             Deeds::ReadCommitted(plan) => Box::new(CommittedReader::new(plan)),
         }

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use quipu_core::ids::LogRange;
 use quipu_core::ids::{ConnId, LoadId, LogId, LookupId, Offset};
+use quipu_core::peer::message::Channel;
 use quipu_core::storage::ops::Lookup;
 
 use super::event_queue::Moment;
@@ -110,7 +111,7 @@ pub enum ServerEvent {
     /// The cleaner has done a step.
     Cleaned,
     /// The pause before another broker is dialled again is over.
-    Dial(usize),
+    Dial(usize, Channel),
 }
 
 /// A read from disk.

@@ -11,6 +11,7 @@ mod fault_budget;
 mod faults;
 mod health;
 mod lasting_faults;
+mod link_costs;
 pub(crate) mod log_directory;
 pub mod network;
 mod operator_mistakes;
@@ -44,7 +45,7 @@ use user::{Outside, User};
 /// The interval at which the world checks whether the cluster has settled.
 const LOOK: Moment = 250_000;
 
-/// The number of events after which any load ends. A seed thus takes seconds, not minutes.
+/// The number of events after which a load without costs ends. A seed thus takes seconds, not minutes.
 const PLENTY: u64 = 60_000;
 
 /// The phase of a run.
@@ -109,15 +110,18 @@ impl World {
             plan.users.iter().map(|p| clock(p.drift_ppm, p.off_ms)).collect(),
         );
         let servers = plan.servers.iter().zip(clocks.0).enumerate();
-        let servers: Vec<Server> = servers
+        let mut servers: Vec<Server> = servers
             .map(|(id, (p, clock))| Server::new(id, rng.bits(), clock, p, plan.echoes_per_mille))
             .collect();
+        servers.iter_mut().for_each(|server| server.costs.clone_from(&plan.costs));
         let disks = servers.iter().map(|server| server.disk.clone()).collect();
         let silent_ms = plan.config("producer.id.expiration.ms", 86_400_000);
         let watch = Watch::new(Trace::new(aloud), disks, silent_ms);
         let users = user::users(&plan, clocks.1, &mut rng);
         let mut network = Network::new(rng.bits());
         network.set_weather(plan.weather.clone());
+        network.set_costs(plan.costs.as_ref());
+
         World {
             queue: EventQueue::default(),
             network,
@@ -146,16 +150,29 @@ impl World {
 
     /// Runs the plan to its end. Returns the first broken claim, if any.
     pub fn run(&mut self) -> Option<Broken> {
-        self.begin();
-        while self.phase != Phase::Over && self.watch.broken.is_none() {
+        self.run_until(Moment::MAX);
+        self.watch.broken.clone()
+    }
+
+    /// Runs the plan up to the first event at or after a moment, unless it ends or a claim breaks before.
+    pub fn run_until(&mut self, moment: Moment) {
+        if self.events == 0 {
+            self.begin();
+        }
+
+        while self.phase != Phase::Over && self.watch.broken.is_none() && self.queue.now() < moment {
             let event = self.queue.pop().expect("somebody always looks again");
             self.events += 1;
             self.happen(event);
-            if self.events == PLENTY && self.phase == Phase::Load {
+            if self.events == PLENTY && self.phase == Phase::Load && self.plan.costs.is_none() {
                 self.heal();
             }
         }
-        self.watch.broken.clone()
+    }
+
+    /// Returns the most bytes that wait for the disk of one broker.
+    pub fn largest_backlog_bytes(&self) -> usize {
+        self.servers.iter().map(Server::backlog_bytes).max().unwrap_or(0)
     }
 
     /// Returns the true time that has passed, in seconds.

@@ -6,6 +6,7 @@
 //! - A connection can be reset. Packets in flight are lost. Both ends learn of it, or only one (half-open).
 //! - A wall is a set of directions between brokers that are cut together. Several walls may exist at once.
 //! - A path can be slow. All packets in that direction then take longer by a fixed time.
+//! - In a plan with costs, the paths between brokers have a round trip and a bandwidth.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -15,6 +16,8 @@ use quipu_core::peer::handshake::Speaker;
 
 use super::event::Event;
 use super::event_queue::{EventQueue, Moment};
+use super::link_costs::LinkCosts;
+use crate::plan::costs::Costs;
 use crate::rng::Rng;
 
 /// A machine.
@@ -95,6 +98,7 @@ pub struct Network {
     walls: BTreeMap<usize, BTreeSet<(Place, Place)>>,
     /// The additional time that packets take in a direction, in microseconds.
     slow: BTreeMap<(Place, Place), u64>,
+    costs: Option<LinkCosts>,
     rng: Rng,
 }
 
@@ -122,6 +126,7 @@ impl Network {
             cuts: BTreeSet::new(),
             walls: BTreeMap::new(),
             slow: BTreeMap::new(),
+            costs: None,
             rng: Rng::new(seed),
         }
     }
@@ -129,6 +134,11 @@ impl Network {
     /// Sets the latencies and losses from now on.
     pub fn set_weather(&mut self, weather: Weather) {
         self.weather = weather;
+    }
+
+    /// Charges for the distance and the bytes of packets between brokers.
+    pub fn set_costs(&mut self, costs: Option<&Costs>) {
+        self.costs = costs.map(LinkCosts::new);
     }
 
     /// Requests a connection.
@@ -153,6 +163,11 @@ impl Network {
         let mut takes = self.draw_time();
         let Some(found) = self.links.get_mut(&link) else { return };
         takes += self.slow.get(&found.ends_of(way)).copied().unwrap_or(0);
+        if let Some(costs) = &mut self.costs {
+            let bytes = if let Packet::Frame(frame) = &packet { frame.len() } else { 0 };
+            takes += costs.send(queue.now(), found.ends_of(way), bytes as u64);
+        }
+
         let lane = found.lane(way);
         lane.packets.push_back(packet);
         lane.free_at = lane.free_at.max(queue.now() + takes);

@@ -159,7 +159,7 @@ impl World {
     }
 
     /// Returns the broker with the newest metadata.
-    pub(super) fn newest(&self) -> Option<&Broker> {
+    pub(crate) fn newest(&self) -> Option<&Broker> {
         let brokers = self.servers.iter().filter_map(|server| server.broker());
         brokers.max_by_key(|broker| broker.metadata_position())
     }

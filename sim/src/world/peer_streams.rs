@@ -7,6 +7,7 @@ use bytes::Bytes;
 use quipu_core::ids::{BrokerId, ConnId};
 use quipu_core::peer::backoff::Backoff;
 use quipu_core::peer::handshake::Speaker;
+use quipu_core::peer::message::Channel;
 
 use super::event::Event;
 use super::event_queue::{EventQueue, Moment};
@@ -20,8 +21,8 @@ const WAITING: usize = 1024;
 /// All streams of a process.
 #[derive(Default)]
 pub(super) struct PeerStreams {
-    /// The streams that this broker has dialled, by the broker they lead to.
-    own: BTreeMap<usize, Stream>,
+    /// The streams that this broker has dialled, by the broker they lead to and by what they carry.
+    own: BTreeMap<(usize, Channel), Stream>,
     /// The streams that other brokers have dialled, each with that broker.
     heard: BTreeMap<LinkId, usize>,
 }
@@ -41,6 +42,7 @@ struct Stream {
 pub(super) struct Fall {
     /// The other broker.
     pub(super) to: usize,
+    pub(super) channel: Channel,
     /// Whether the stream was never open.
     pub(super) refused: bool,
     /// The pause before that broker is dialled again, in microseconds.
@@ -58,8 +60,8 @@ pub(super) struct Road<'a> {
 impl PeerStreams {
     /// Sends a message to another broker, now or once the stream is open. If there is no stream, dials one with
     /// `name` as its connection id.
-    pub(super) fn say(&mut self, road: &mut Road<'_>, frame: Bytes, name: ConnId) {
-        let stream = self.own.entry(road.to).or_default();
+    pub(super) fn say(&mut self, road: &mut Road<'_>, channel: Channel, frame: Bytes, name: ConnId) {
+        let stream = self.own.entry((road.to, channel)).or_default();
         stream.waiting.push_back((road.queue.now(), frame));
         if stream.waiting.len() > WAITING {
             stream.waiting.pop_front();
@@ -75,8 +77,8 @@ impl PeerStreams {
     }
 
     /// Dials another broker after the pause.
-    pub(super) fn dial(&mut self, road: &mut Road<'_>, name: ConnId) {
-        if let Some(stream) = self.own.get_mut(&road.to) {
+    pub(super) fn dial(&mut self, road: &mut Road<'_>, channel: Channel, name: ConnId) {
+        if let Some(stream) = self.own.get_mut(&(road.to, channel)) {
             stream.pauses = false;
             stream.go_on(road, name);
         }
@@ -85,7 +87,7 @@ impl PeerStreams {
     /// Records that a stream to another broker is open, and sends the greeting on it.
     pub(super) fn opened(&mut self, road: &mut Road<'_>, link: LinkId, greeting: &Speaker) {
         let ours = |s: &&mut Stream| s.link.is_some_and(|(own, _)| own == link);
-        if let Some(stream) = self.own.get_mut(&road.to).filter(ours) {
+        if let Some(stream) = self.own.values_mut().find(ours) {
             (stream.open, stream.failed) = (true, 0);
             road.network.send(road.queue, link, Way::Up, Packet::Greeting(greeting.clone()));
             stream.flush(road);
@@ -115,13 +117,13 @@ impl PeerStreams {
     /// Removes a lost stream. Returns the details if it was a stream to another broker.
     pub(super) fn lost(&mut self, link: LinkId, seed: u64) -> Option<Fall> {
         self.heard.remove(&link);
-        let ours = |(_, s): &(&usize, &mut Stream)| s.link.is_some_and(|(own, _)| own == link);
-        let (to, stream) = self.own.iter_mut().find(ours)?;
+        let ours = |(_, s): &(&(usize, Channel), &mut Stream)| s.link.is_some_and(|(own, _)| own == link);
+        let ((to, channel), stream) = self.own.iter_mut().find(ours)?;
         let refused = !stream.open;
         (stream.link, stream.open, stream.pauses) = (None, false, true);
         stream.failed += 1;
         let pause = Backoff::default().pause(seed, BrokerId(*to as i32 + 1), stream.failed);
-        Some(Fall { to: *to, refused, pause: pause.as_micros() as u64 })
+        Some(Fall { to: *to, channel: *channel, refused, pause: pause.as_micros() as u64 })
     }
 }
 

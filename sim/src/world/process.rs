@@ -4,8 +4,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use quipu_core::broker::Broker;
-use quipu_core::broker::door::{Client, Effect};
+use quipu_core::broker::door::{Backpressure, Client, Effect};
 use quipu_core::cluster::features::FeatureLevel;
 use quipu_core::config::BrokerConfig;
 use quipu_core::exchange::replies::Replies;
@@ -16,7 +17,7 @@ use quipu_core::storage::Store;
 use quipu_core::storage::compaction::cleaner::Cleaner;
 use quipu_core::storage::compaction::progress::{CleanerOrder, Progress};
 use quipu_core::storage::early_sync::EarlySync;
-use quipu_core::storage::ops::{Recovered, StoreOp};
+use quipu_core::storage::ops::{Recovered, StoreOp, Stored};
 use quipu_core::storage::reader::Reader;
 use quipu_core::storage::written_round::Written;
 use quipu_core::wire;
@@ -49,6 +50,10 @@ pub(super) struct Process {
     pub(super) queue: Vec<(Mark, StoreOp)>,
     /// The round of writes in progress.
     pub(super) round: Option<Vec<(Mark, StoreOp)>>,
+    /// The round that is executed, and whose costs have not passed yet.
+    pub(super) finished: Option<FinishedRound>,
+    /// The connections that wait for the disk, each with the level at which it does and its frames.
+    pub(super) unread: BTreeMap<ConnId, (Backpressure, Vec<Bytes>)>,
     /// The appends that are being synced.
     pub(super) written: Option<Written<SimDisk>>,
     /// The appends that were written meanwhile.
@@ -63,6 +68,12 @@ pub(super) struct Process {
     pub(super) stopped: bool,
     /// Whether its list of voters lacks one.
     pub(super) runs_apart: bool,
+}
+
+/// The result of a round of writes, and the weight of its operations.
+pub(super) struct FinishedRound {
+    pub(super) result: Result<Stored, String>,
+    pub(super) bytes: usize,
 }
 
 /// A client's connection to the broker.
@@ -100,6 +111,8 @@ impl Process {
             accepted: 0,
             queue: Vec::new(),
             round: None,
+            finished: None,
+            unread: BTreeMap::new(),
             written: None,
             written_next: None,
             early: None,

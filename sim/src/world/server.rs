@@ -1,6 +1,7 @@
 //! A broker's process on its machine: the broker's state machine, its storage and its connections, driven by events.
 
 mod answers;
+mod backpressure;
 pub(super) mod cleaner;
 mod disk_rounds;
 mod peers;
@@ -24,6 +25,7 @@ use super::event_queue::{EventQueue, Moment};
 use super::network::{LinkId, Network, Packet, Place};
 use super::process::Process;
 use crate::disk::SimDisk;
+use crate::plan::costs::Costs;
 use crate::plan::limits::Limits;
 use crate::plan::{ServerPlan, StrictLimits};
 use crate::rng::Rng;
@@ -65,6 +67,8 @@ pub struct Server {
     pub is_retired: bool,
     /// The speed of its disk.
     pub disk_speed: DiskSpeed,
+    /// What the bytes and syncs of its disk cost, besides that.
+    pub(super) costs: Option<Costs>,
     /// The additional time that its log cleaner takes.
     pub(super) cleaner_delays: CleanerDelays,
     /// The moment until which the process is paused.
@@ -129,6 +133,7 @@ impl Server {
             copied_marks: Vec::new(),
             is_retired: false,
             disk_speed: DiskSpeed::FAIR,
+            costs: None,
             cleaner_delays: CleanerDelays::default(),
             paused_until: 0,
             stalled_until: 0,
@@ -153,7 +158,7 @@ impl Server {
     /// Returns the moment before which this event cannot happen in the process.
     pub fn waits_until(&self, what: &ServerEvent) -> Moment {
         match what {
-            ServerEvent::Wake | ServerEvent::Dial(_) => self.paused_until,
+            ServerEvent::Wake | ServerEvent::Dial(..) => self.paused_until,
             ServerEvent::RoundDone | ServerEvent::Read(_) | ServerEvent::Cleaned => {
                 self.paused_until.max(self.stalled_until)
             }
@@ -199,7 +204,7 @@ impl Server {
             ServerEvent::RoundDone => self.round_done(around),
             ServerEvent::Read(read) => self.read(around, read),
             ServerEvent::Cleaned => self.cleaned(around),
-            ServerEvent::Dial(to) => self.dial(around, to),
+            ServerEvent::Dial(to, channel) => self.dial(around, to, channel),
         }
     }
 
@@ -213,7 +218,9 @@ impl Server {
                 let conn = process.accept(self.id, link);
                 around.network.accept(around.queue, link, conn);
             }
-            (Packet::Frame(frame), Some(conn)) if process.has(conn, link) => self.frame(around, conn, &frame),
+            (Packet::Frame(frame), Some(conn)) if process.has(conn, link) => {
+                self.frame_arrived(around, conn, frame)
+            }
             (Packet::Closed(_), Some(conn)) => self.lost(around, link, conn),
             (Packet::Opened | Packet::Greeting(_) | Packet::Frame(_) | Packet::Closed(_), _) => {}
         }
@@ -248,7 +255,12 @@ impl Server {
                     session.from = Arc::new(Client { client_id, user, ..(*session.from).clone() });
                 }
                 let from = Arc::clone(&session.from);
+                let waits_at = request.waits_at();
+
                 self.step(around, [Input::Request { to, from, dialect, request }]);
+                if let Some(level) = waits_at {
+                    self.pause_at(level, conn);
+                }
             }
         }
     }

@@ -4,16 +4,17 @@ use std::io::Read;
 use std::net::TcpListener;
 use std::time::Duration;
 
-use quipu_core::ids::BrokerId;
+use quipu_core::ids::{BrokerId, LeaderEpoch, LogId, Offset};
 use quipu_core::peer::handshake::{Hello, Me, Reception};
-use quipu_core::peer::message::PeerMessage;
+use quipu_core::peer::message::{Carried, Channel, PeerMessage};
 use quipu_core::quorum::messages::{Body, QuorumAnswer};
 use quipu_core::record::Batch;
+use quipu_core::replica::messages::{Incarnation, News, PartitionAnswer, ReplicaAnswer};
 use quipu_core::wire::messages::api_versions::ApiVersionsRequest;
 use quipu_net::peer::PeerLimits;
 
 use crate::client::Client;
-use crate::peer::{Broker, Stranger, batch, bytes, introduce, me, number, numbered, records};
+use crate::peer::{Broker, PATIENCE, Stranger, batch, bytes, introduce, me, number, numbered, records};
 use crate::server::Server;
 
 /// Starts broker 2, which accepts broker 1. Also returns the listener at broker 1's address, which never answers.
@@ -340,4 +341,37 @@ fn accepted_broker_keeps_its_link_once_it_is_registered() {
     assert!(matches!(reception, Reception::Welcome(_)));
     assert!(broker.link(BrokerId(9)).is_up, "it is the same link");
     assert_eq!(broker.counts().linked, 1);
+}
+
+#[test]
+fn vote_does_not_wait_behind_records_that_are_not_read() {
+    let (broker, other) = listening(|limits| limits.unanswered = PATIENCE);
+    let accept = |channel| {
+        let mut stranger = Stranger::over(other.accept().unwrap().0);
+        let hello = Hello::read(&stranger.greeting()).unwrap();
+        assert_eq!(hello.channel, channel);
+
+        stranger.say(&Reception::Welcome(me(1, "A").welcome(hello.protocol)).to_bytes());
+        stranger
+    };
+    let mut control = accept(Channel::Control);
+
+    let records = Carried { batches: vec![batch(0, &vec![7; 24 << 20])] };
+    let news = News::Records { records, high: Offset(0), start: Offset(0) };
+    let answer = ReplicaAnswer {
+        correlation: 1,
+        incarnation: Incarnation(1),
+        resync: false,
+        partitions: vec![(LogId::METADATA, PartitionAnswer::new(LeaderEpoch(4), news))],
+        number: Some(1),
+    };
+    broker.send(BrokerId(1), PeerMessage::ReplicaAnswer(answer));
+    let _never_read = accept(Channel::Records);
+    broker.send(BrokerId(1), numbered(2));
+
+    let mut length = [0; 4];
+    while length == [0; 4] {
+        control.0.read_exact(&mut length).unwrap();
+    }
+    assert_eq!(length, bytes(&numbered(2))[..4]);
 }

@@ -302,6 +302,11 @@ impl DelayedRequests {
             response.responses.push(TopicProduceResponse { name, topic_id, partition_responses: results });
         }
         logs.tails.arrive(None);
+
+        // Only a late answer slows a producer down. Otherwise the followers would fall behind until they leave the ISR.
+        let is_overloaded = |(log, ..): &(LogId, _, _)| logs.is_overloaded(cluster, turn.now.mono, *log);
+        let acks = if acks == 1 && waits.iter().any(is_overloaded) { ALL } else { acks };
+
         match acks {
             0 => close_on_error(turn, to, &response),
             _ => self.answer_when_durable(logs, turn, (to, answer, acks), response, waits, timeout_ms),

@@ -98,7 +98,9 @@ impl Logs {
         let (cuts, start) = (partition.log.cuts(), partition.log.start());
         self.write(turn, (log, batch.clone()), appended, (cuts, start));
         if log != LogId::METADATA {
-            self.lane.add_to_backlog(batch.size());
+            let is_in_sync =
+                cluster.image().partition(log).is_some_and(|state| state.isr.contains(&cluster.me));
+            self.lane.add_to_backlog(batch.size(), is_in_sync);
         }
         Ok(())
     }

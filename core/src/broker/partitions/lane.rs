@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use crate::broker::door::Effect;
+use crate::broker::partitions::backlog::Backlog;
 use crate::broker::turn::Turn;
 use crate::broker::waiting::delayed_answers::AnswerId;
 use crate::ids::{LaneId, LogId, Mark, Offset};
@@ -21,9 +22,10 @@ pub(crate) struct Lane {
     /// The log start offsets that no checkpoint has stored yet.
     trims: VecDeque<(Mark, LogId, Offset)>,
     checkpoints: VecDeque<Mark>,
-    /// The bytes from leaders that are not stored yet, each with the operation that completes them, and their sum.
-    fetched: VecDeque<(Mark, usize)>,
-    fetched_bytes: usize,
+    /// All bytes that wait for the disk, those among them that came from leaders, and those for in-sync replicas.
+    pub(crate) queued: Backlog,
+    pub(crate) fetched: Backlog,
+    pub(crate) fetched_in_sync: Backlog,
     /// True once the checkpoint of an orderly shutdown was sent.
     closed: bool,
 }
@@ -78,6 +80,7 @@ impl Lane {
         if matches!(op, StoreOp::Checkpoint { .. }) {
             self.checkpoints.push_back(self.next);
         }
+        self.queued.add(self.next, op.weight());
         turn.out.push(Effect::Store { lane: LANE, mark: self.next, op });
         self.next
     }
@@ -100,21 +103,18 @@ impl Lane {
     }
 
     /// Notes that the operations sent last carry so many bytes from a leader.
-    pub(crate) fn add_to_backlog(&mut self, bytes: usize) {
-        self.fetched.push_back((self.next, bytes));
-        self.fetched_bytes += bytes;
-    }
-
-    /// Removes the completed operations from the backlog, whether they have succeeded or not.
-    pub(crate) fn shorten_backlog(&mut self, done: Mark) {
-        while let Some((_, bytes)) = self.fetched.pop_front_if(|(mark, _)| *mark <= done) {
-            self.fetched_bytes -= bytes;
+    pub(crate) fn add_to_backlog(&mut self, bytes: usize, is_in_sync: bool) {
+        self.fetched.add(self.next, bytes);
+        if is_in_sync {
+            self.fetched_in_sync.add(self.next, bytes);
         }
     }
 
-    /// Returns the bytes from leaders that wait for the disk.
-    pub(crate) fn backlog_bytes(&self) -> usize {
-        self.fetched_bytes
+    /// Takes the operations that are done out of the backlogs, whether they have succeeded or not.
+    pub(crate) fn shorten_backlog(&mut self, done: Mark) {
+        self.queued.shorten(done);
+        self.fetched.shorten(done);
+        self.fetched_in_sync.shorten(done);
     }
 
     /// Advances the start offset of a log.

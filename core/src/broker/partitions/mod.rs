@@ -1,6 +1,7 @@
 //! The logs on this broker: appends, leadership, truncation, checkpoints and cleanup.
 
 pub(super) mod access_failures;
+mod backlog;
 pub(super) mod checkpoints;
 pub(super) mod commit;
 pub(super) mod compaction;

@@ -180,6 +180,7 @@ mod tests {
             incarnation: Incarnation(1),
             resync: false,
             partitions: Vec::new(),
+            number: None,
         };
 
         Reading::new(BrokerId(2), answer, &reads, 4000, LATE)

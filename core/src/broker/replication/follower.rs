@@ -7,6 +7,7 @@ use crate::broker::door::{Effect, Note};
 use crate::broker::logs::Logs;
 use crate::broker::replication::state::Replication;
 use crate::broker::turn::Turn;
+use crate::cluster::features::FeatureLevel;
 use crate::ids::{BrokerId, LogId, Offset};
 use crate::log::tail::keeps_its_frame;
 use crate::peer::message::{Carried, PeerMessage};
@@ -16,6 +17,16 @@ use crate::replica::divergence::Tip;
 use crate::replica::follower::FollowerStep;
 use crate::replica::messages::{News, PartitionAnswer, Position, ReplicaAnswer, ReplicaRefusal};
 use crate::storage::ops::StoreOp;
+
+impl Cluster {
+    /// Returns the record bytes that each of so many leaders may have in flight to this broker, or `None` until all
+    /// brokers support windows. All of them together may send twice as much as may wait for the disk.
+    fn window_bytes(&self, leaders: usize) -> Option<u32> {
+        let bytes = 2 * self.bounds.follower_backlog_bytes / leaders.max(2);
+
+        (self.image().level() >= FeatureLevel::WINDOWS).then(|| u32::try_from(bytes).unwrap_or(u32::MAX))
+    }
+}
 
 impl Logs {
     fn cut_follower(&mut self, turn: &mut Turn, log: LogId, to: Offset) {
@@ -100,7 +111,7 @@ impl Broker {
             let throttled = self.cluster.throttles_follower(log);
             let Some(partition) = self.logs.partitions.get_mut(&log) else { continue };
             let Role::Follows(following) = &mut partition.role else { continue };
-            let PartitionAnswer { epoch, news } = answer;
+            let PartitionAnswer { epoch, news, about } = answer;
             if throttled && let News::Records { records, .. } = &news {
                 self.replication.throttle.took(now, log, records.batches.iter().map(Batch::size).sum());
             }
@@ -109,7 +120,7 @@ impl Broker {
                 _ => None,
             };
 
-            let answer = PartitionAnswer { epoch, news: news.map(|carried| carried.batches) };
+            let answer = PartitionAnswer { epoch, news: news.map(|carried| carried.batches), about };
             for step in following.answered(answer, &partition.log) {
                 self.follow_step(turn, log, step);
             }
@@ -191,14 +202,16 @@ impl Broker {
     pub(crate) fn ask_leaders(&mut self, turn: &mut Turn) {
         let now = turn.now.mono;
         let Broker { replication, logs: Logs { partitions, lane, .. }, cluster, .. } = self;
-        let is_disk_behind = lane.backlog_bytes() >= cluster.bounds.follower_backlog_bytes;
+        let is_disk_behind = lane.fetched.bytes() >= cluster.bounds.follower_backlog_bytes;
 
         replication.try_for_room(now);
         replication.try_for_quota(now);
         let Replication { asking, throttle, .. } = replication;
+        let window_bytes = cluster.window_bytes(asking.len());
         let mut said = Vec::new();
         for (leader, asking) in asking {
             asking.set_paused(is_disk_behind);
+            asking.set_window(window_bytes);
 
             let fetch = asking.ask(now, |log| {
                 let partition = partitions.get_mut(&log)?;

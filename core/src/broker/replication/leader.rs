@@ -33,9 +33,28 @@ impl Cluster {
         let held = self.image().partition(log).filter(|state| !state.elr.is_empty());
         held.map_or(min_isr, |state| min_isr.with_eligible_leaders(state.isr.len()))
     }
+
+    /// Returns what the decisions of a partition's leader depend on.
+    fn leader_terms(&self, log: LogId) -> LeaderTerms<'_> {
+        LeaderTerms {
+            lag_max: self.config.cluster.lag_max,
+            min_isr: self.min_isr(log),
+            retry: self.config.cluster.fetch_patience,
+            alive: &self.alive,
+        }
+    }
 }
 
 impl Logs {
+    /// Returns whether producers write faster to a partition that is led here than all its followers can copy it.
+    pub(crate) fn is_overloaded(&self, cluster: &Cluster, now: Instant, log: LogId) -> bool {
+        let Some(Partition { role: Role::Leads(leading), .. }) = self.partitions.get(&log) else {
+            return false;
+        };
+
+        leading.is_shared() && self.follower_lags.is_overloaded(now, leading, &cluster.leader_terms(log))
+    }
+
     /// Handles a follower's report of what is on its disk.
     pub(crate) fn follower_flushed(&mut self, turn: &mut Turn, from: BrokerId, flushed: &ReplicaFlushed) {
         let now = turn.now.mono;
@@ -84,8 +103,7 @@ impl Broker {
         match self.replication.serving.receive(now, from, fetch, known) {
             Received::Dropped => {}
             Received::Resync => {
-                let (correlation, incarnation) = (fetch.correlation, fetch.incarnation);
-                let answer = ReplicaAnswer { correlation, incarnation, resync: true, partitions: Vec::new() };
+                let answer = ReplicaAnswer::resync(fetch.correlation, fetch.incarnation);
                 self.cluster.tell(turn, from, PeerMessage::ReplicaAnswer(answer));
             }
             Received::Parked => {
@@ -104,17 +122,11 @@ impl Broker {
     /// Updates a partition that this broker leads: advances its high watermark and low watermark, and proposes ISR
     /// changes.
     pub(crate) fn advance(&mut self, turn: &mut Turn, log: LogId) {
-        let min_isr = self.cluster.min_isr(log);
-        let lag_max = self.cluster.config.cluster.lag_max;
-        let terms = LeaderTerms {
-            lag_max,
-            min_isr,
-            retry: self.cluster.config.cluster.fetch_patience,
-            alive: &self.cluster.alive,
-        };
+        let terms = self.cluster.leader_terms(log);
+        let lag_max = terms.lag_max;
+
         // Followers are not to blame for the time that this broker waits for its own disk, or receives nothing.
         let own_delay = self.disk_delay(turn.now.mono) + self.cluster.controller_silence(turn.now.mono);
-        let shrink_terms = LeaderTerms { lag_max: lag_max + own_delay, ..terms };
         self.replication.unwatch(log);
         let Some(partition) = self.logs.partitions.get_mut(&log) else { return };
         let Role::Leads(leading) = &mut partition.role else { return };
@@ -124,6 +136,14 @@ impl Broker {
         }
         let low = leading.raise_low(now, &partition.log, &terms);
         let proposal = if leading.is_shared() {
+            // Followers that wait for records which cannot be read here are not overloaded.
+            let mut allowance = own_delay;
+            if self.replication.unread.get(&log).is_none_or(|retry_at| now.since(*retry_at) > lag_max) {
+                self.logs.follower_lags.note(now, leading, &partition.log);
+                allowance += self.logs.follower_lags.allowance(now, leading, lag_max);
+            }
+            let shrink_terms = LeaderTerms { lag_max: lag_max + allowance, ..terms };
+
             leading
                 .resend(now, &terms)
                 .or_else(|| leading.shrink(now, &partition.log, &shrink_terms))
@@ -172,12 +192,16 @@ impl Broker {
                         watched.insert(log);
                     }
                     let news = leading.fetched(now, Follower { id: to, run }, at, &partition.log);
+                    let news = news.map(|range| range.after(room.sent_below));
                     let mut read = None;
 
+                    // A follower can keep to its own quota only if it acknowledges each answer before the next.
                     let in_sync = leading.isr().contains(&to);
+                    let waits = !in_sync && room.sent_below.is_some() && cluster.is_throttled_at(to, log);
                     let is_throttled = !in_sync && cluster.throttles_leader(log);
                     let rests = unread.get(&log).copied().filter(|until| *until > now);
                     let found = throttle.within_leaders(now, is_throttled, room.bytes, |most| {
+                        let most = most.filter(|_| !waits);
                         found(partition, at, news, &mut read, ReadTerms { most, rests, is_throttled })
                     });
 
@@ -190,7 +214,7 @@ impl Broker {
         });
         let Some(answer) = answer else { return };
         if reads.is_empty() {
-            return self.cluster.tell(turn, to, PeerMessage::ReplicaAnswer(answer));
+            return self.send_answer(turn, to, answer);
         }
 
         let until = now + disk_reads::LONGEST.min(self.cluster.config.cluster.fetch_patience / 4);
@@ -222,8 +246,13 @@ impl Broker {
         {
             reserved.values().for_each(|bytes| self.replication.throttle.leader.settle(now, *bytes, 0));
             self.replication.serving.serve_first(to, &unserved);
-            self.cluster.tell(turn, to, PeerMessage::ReplicaAnswer(answer));
+            self.send_answer(turn, to, answer);
         }
+    }
+
+    fn send_answer(&mut self, turn: &mut Turn, to: BrokerId, answer: ReplicaAnswer<Carried>) {
+        self.replication.serving.sent(turn.now.mono, to, &answer);
+        self.cluster.tell(turn, to, PeerMessage::ReplicaAnswer(answer));
     }
 
     /// Handles the records that were read from disk for a follower.
@@ -285,7 +314,7 @@ impl Broker {
 }
 
 fn refused(at: &Position, why: ReplicaRefusal) -> FollowerRead<Carried> {
-    let answer = PartitionAnswer { epoch: at.epoch, news: News::Refused(why) };
+    let answer = PartitionAnswer::new(at.epoch, News::Refused(why));
     FollowerRead { answer, bytes: 0, more: false, in_sync: false, quota: Share::None }
 }
 
@@ -333,6 +362,6 @@ fn found(
             Carried::default()
         }
     });
-    let answer = PartitionAnswer { epoch: at.epoch, news };
+    let answer = PartitionAnswer::new(at.epoch, news);
     FollowerRead { answer, bytes, more, in_sync: false, quota }
 }

@@ -137,9 +137,14 @@ impl Cluster {
 
     /// Returns whether this broker is throttled as a follower of a partition, and is not in sync.
     pub(crate) fn throttles_follower(&self, log: LogId) -> bool {
-        let config = self.topic_configs.get(&log.topic);
-        config.is_some_and(|c| c.followers_throttled.has(log.partition, self.me))
+        self.is_throttled_at(self.me, log)
             && self.image().partition(log).is_some_and(|state| !state.isr.contains(&self.me))
+    }
+
+    /// Returns whether a follower's own quota applies to a partition while it is not in sync.
+    pub(crate) fn is_throttled_at(&self, follower: BrokerId, log: LogId) -> bool {
+        let config = self.topic_configs.get(&log.topic);
+        config.is_some_and(|c| c.followers_throttled.has(log.partition, follower))
     }
 }
 

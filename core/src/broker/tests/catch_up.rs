@@ -3,6 +3,7 @@
 use super::batch;
 use super::replicas::{create, ends, leader_of};
 use super::trio::Trio;
+use crate::broker::door::Backpressure;
 use crate::ids::Offset;
 use crate::peer::message::PeerMessage;
 use crate::replica::messages::News;
@@ -66,4 +67,29 @@ fn follower_fetches_no_further_ahead_of_its_disk_than_the_bound() {
     trio.rigs[slow].complete(&[]);
     trio.run(10);
     assert_eq!(ends(&trio, log), [(Offset(10), Offset(10)); 3]);
+}
+
+#[test]
+fn producers_yield_the_disk_to_in_sync_replicas() {
+    let mut trio = Trio::new();
+    create(&mut trio, 0, "t", 3);
+    let leader =
+        |trio: &Trio, partition| leader_of(trio, 0, trio.rigs[0].log("t", partition)).expect("a leader");
+    let (slow, other) = (leader(&trio, 0), leader(&trio, 1));
+
+    trio.rigs[slow].broker.cluster.bounds.follower_backlog_bytes = 4 * batch(&["a"]).size();
+    trio.rigs[slow].prompt = false;
+    trio.rigs[slow].produce_in("t", 0, 1, Ok(batch(&["a"])));
+    assert_eq!(trio.rigs[slow].broker.backpressure(), None);
+
+    trio.rigs[other].produce_in("t", 1, 1, Ok(batch(&["a"])));
+    trio.run(10);
+    assert_eq!(trio.rigs[slow].broker.backpressure(), Some(Backpressure::Producers));
+
+    trio.rigs[slow].broker.cluster.bounds.disk_backlog_bytes = 2 * batch(&["a"]).size();
+    assert_eq!(trio.rigs[slow].broker.backpressure(), Some(Backpressure::Writers));
+
+    trio.rigs[slow].prompt = true;
+    trio.rigs[slow].complete(&[]);
+    assert_eq!(trio.rigs[slow].broker.backpressure(), None);
 }

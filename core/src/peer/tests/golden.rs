@@ -1,11 +1,13 @@
 //! The bytes of every kind of message, pinned: a change here needs a new protocol version (see [`crate::peer`]).
 
-use super::{every_kind, joined};
+use super::{every_kind, joined, rest};
 use crate::cluster::compaction_watermarks::CompactedLog;
 use crate::cluster::log_comparison::{Condition, LogReport};
 use crate::ids::{LeaderEpoch, LogId, Offset, TopicId};
+use crate::peer::frame::decode;
 use crate::peer::message::{HandOver, PeerMessage, ToController};
-use crate::replica::messages::Incarnation;
+use crate::replica::divergence::Tip;
+use crate::replica::messages::{Incarnation, News, PartitionAnswer, ReplicaAnswer, ReplicaFetch, Window};
 
 const BYTES: [(&str, &str); 12] = [
     ("vote", "000000200000001c0000ac020a000001060707070707070707070707070707070708d00f"),
@@ -81,4 +83,42 @@ fn compaction_reports_have_the_bytes_of_version_6() {
     let bytes: String = joined(&message).iter().map(|byte| format!("{byte:02x}")).collect();
     assert_eq!(bytes, "0000001c0000001800010b050107070707070707070707070707070707020406");
     assert_eq!(message.protocol(), 6);
+}
+
+#[test]
+fn windows_have_the_bytes_of_version_7() {
+    let log = LogId { topic: TopicId([7; 16]), partition: 1 };
+    let about = Some(Tip { epoch: LeaderEpoch(2), end: Offset(3) });
+    let news = PartitionAnswer { epoch: LeaderEpoch(2), news: News::Restart(Offset(4)), about };
+
+    let fetch = ReplicaFetch {
+        correlation: 9,
+        incarnation: Incarnation(5),
+        amends: Some(8),
+        partitions: Vec::new(),
+        gone: Vec::new(),
+        max_bytes: 100,
+        window: Some(Window { taken: 6, bytes: 127 }),
+    };
+    let answer = ReplicaAnswer {
+        correlation: 9,
+        incarnation: Incarnation(5),
+        resync: false,
+        partitions: vec![(log, news)],
+        number: Some(6),
+    };
+
+    for (message, pinned) in [
+        (PeerMessage::ReplicaFetch(fetch), "0000000f0000000b000309050108000064067f"),
+        (
+            PeerMessage::ReplicaAnswer(answer),
+            "000000220000001e000409050001070707070707070707070707070707070204020806010406",
+        ),
+    ] {
+        let bytes: String = joined(&message).iter().map(|byte| format!("{byte:02x}")).collect();
+        assert_eq!((bytes.as_str(), message.protocol()), (pinned, 7));
+
+        let decoded = decode(rest(&message)).expect("it was encoded");
+        assert_eq!(format!("{decoded:?}"), format!("{message:?}"));
+    }
 }

@@ -8,6 +8,7 @@ use crate::peer::backoff::Backoff;
 use crate::peer::handshake::{
     Hello, LONGEST_GREETING, Me, Reception, SPEAKS, judge, judge_welcome, newest_read, recent_enough,
 };
+use crate::peer::message::Channel;
 use crate::peer::stream_prefix::FRONT;
 
 fn me(id: i32, cluster: Option<&str>) -> Me {
@@ -153,4 +154,15 @@ fn waits_grow_to_a_bound_and_differ_between_brokers() {
     let waits: BTreeSet<Duration> = (0..50).map(|to| pause(5, to, 9)).collect();
     assert!(waits.len() > 40, "they spread: {waits:?}");
     assert_ne!(pause(5, 1, 9), pause(6, 1, 9), "two dialers of one broker do not come together");
+}
+
+#[test]
+fn greeting_names_the_stream_for_records_from_version_7_on() {
+    let read = |bytes: Vec<u8>| Hello::read(&bytes[FRONT.len() + 4..]);
+    let records = Hello { channel: Channel::Records, ..me(1, Some("A")).hello(BrokerId(2)) };
+    assert_eq!(read(records.to_bytes()), Ok(records));
+
+    let mut older = me(1, Some("A")).hello_in(6, BrokerId(2)).to_bytes();
+    older.push(1);
+    assert!(read(older).is_err_and(|why| why.contains("followed by 1 bytes")));
 }

@@ -74,9 +74,7 @@ impl World {
         match serving.receive(now, BrokerId(from), fetch, registered) {
             Received::Dropped => {}
             Received::Resync => {
-                let (correlation, incarnation) = (fetch.correlation, fetch.incarnation);
-                let partitions = Vec::new();
-                let answer = ReplicaAnswer { correlation, incarnation, resync: true, partitions };
+                let answer = ReplicaAnswer::resync(fetch.correlation, fetch.incarnation);
                 self.send(id, from, Talk::Answer(answer));
             }
             Received::Parked => {
@@ -215,7 +213,7 @@ impl World {
                 };
                 let (mut bytes, mut more) = (0, false);
                 let news = news.map(|wanted| {
-                    let from = (wanted.from - replica.kept.start) as usize;
+                    let from = (wanted.after(room.sent_below).from - replica.kept.start) as usize;
                     let mut batches = Vec::new();
                     for batch in &replica.kept.batches[from..] {
                         more = bytes + batch.size() > room.bytes && !(room.at_least_one && bytes == 0);
@@ -227,10 +225,11 @@ impl World {
                     }
                     batches
                 });
-                let answer = PartitionAnswer { epoch: at.epoch, news };
+                let answer = PartitionAnswer::new(at.epoch, news);
                 FollowerRead { answer, bytes, more, in_sync, quota: Share::None }
             });
             if let Some(answer) = answer {
+                serving.sent(now, to, &answer);
                 self.send(id, to.0, Talk::Answer(answer));
             }
         }
@@ -238,9 +237,11 @@ impl World {
 
     fn ask(&mut self, id: i32) {
         let now = self.now;
+        let window_bytes = self.window_bytes;
         let Some(Process { asking, replicas, .. }) = &mut self.node(id).process else { return };
         let mut talks = Vec::new();
         for (leader, asking) in asking {
+            asking.set_window(window_bytes);
             let fetch = asking.ask(now, |log| {
                 let replica = replicas.get_mut(&log).expect("it is kept here");
                 match &mut replica.role {

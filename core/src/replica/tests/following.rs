@@ -15,7 +15,7 @@ use crate::replica::messages::{Follower, News, PartitionAnswer};
 use crate::time::{Instant, Timestamp};
 
 fn answer<R>(epoch: i32, news: News<R>) -> PartitionAnswer<R> {
-    PartitionAnswer { epoch: LeaderEpoch(epoch), news }
+    PartitionAnswer::new(LeaderEpoch(epoch), news)
 }
 
 #[test]

@@ -12,7 +12,7 @@ fn taken(records: Vec<Batch>) -> Vec<i64> {
     let mut following = Following::new(BrokerId(1), LeaderEpoch(5));
     following.ask(&kept.log);
     let news = News::Records { records, high: Offset(0), start: Offset(0) };
-    let steps = following.answered(PartitionAnswer { epoch: LeaderEpoch(5), news }, &kept.log);
+    let steps = following.answered(PartitionAnswer::new(LeaderEpoch(5), news), &kept.log);
     let batches =
         steps.iter().flat_map(|step| if let FollowerStep::Take(batches) = step { &batches[..] } else { &[] });
     batches.map(|batch| batch.header().base_offset.0).collect()

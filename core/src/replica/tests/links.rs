@@ -70,7 +70,7 @@ impl Link {
             let fits = (room.bytes as i64 / 100).max(i64::from(room.at_least_one));
             let taken = all.min(fits);
             let news = News::Records { records: taken, high: Offset(high), start: Offset(0) };
-            let answer = PartitionAnswer { epoch: at.epoch, news };
+            let answer = PartitionAnswer::new(at.epoch, news);
             let in_sync = in_sync.contains(&log);
             FollowerRead {
                 answer,
@@ -196,14 +196,12 @@ fn unknown_base_fetch_requires_all_positions() {
     let lost = link.ask().expect("it is time");
     link.serving.forget(FOLLOWER);
     assert_eq!(link.receive(&lost), Received::Resync);
-    let partitions = Vec::new();
-    let resync = ReplicaAnswer { correlation: 2, incarnation: RUN, resync: true, partitions };
+    let resync = ReplicaAnswer::resync(2, RUN);
     assert!(link.take(resync).is_empty());
     let all = link.ask().expect("at once");
     assert_eq!((all.amends, all.partitions.len()), (None, 2));
     assert_eq!(link.serving.receive(link.now, FOLLOWER, &all, None), Received::Resync, "an unknown run");
-    let partitions = Vec::new();
-    link.take(ReplicaAnswer { correlation: 3, incarnation: RUN, resync: true, partitions });
+    link.take(ReplicaAnswer::resync(3, RUN));
     assert_eq!(link.ask(), None, "it rests: the leader has to hear of it first");
     link.now = link.now + LIMITS.backoff;
     assert!(link.ask().is_some());

@@ -2,12 +2,12 @@
 //! have ended.
 
 use super::node::log_id;
-use super::world::World;
+use super::world::{LIMITS, World};
 use crate::ids::BrokerId;
 
 /// The number of faults before a cluster is healed.
 const FAULTS: u64 = 30;
-const SEEDS: u64 = 80;
+const SEEDS: u64 = 160;
 const BROKERS: u64 = 3;
 const LOGS: u64 = 2;
 
@@ -60,6 +60,7 @@ fn strike(world: &mut World) {
 pub(super) fn round(seed: u64) -> World {
     let mut world = World::new(BROKERS as i32, LOGS as u8, seed);
     world.min_isr = 1 + (seed % 2) as usize;
+    world.window_bytes = (seed >= SEEDS / 2).then_some(2 * LIMITS.max_bytes);
     world.run(2_000);
     for _ in 0..FAULTS {
         strike(&mut world);

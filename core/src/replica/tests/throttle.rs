@@ -143,7 +143,7 @@ impl World {
                     shares.push((now, id, log, taken as usize * BYTES));
                 }
                 let news = News::Records { records: taken, high: Offset(0), start: Offset(0) };
-                let answer = PartitionAnswer { epoch: at.epoch, news };
+                let answer = PartitionAnswer::new(at.epoch, news);
                 let more = taken < all && left.is_ok();
                 FollowerRead { answer, bytes: taken as usize * BYTES, more, in_sync, quota: share }
             });

@@ -79,6 +79,7 @@ impl Plan {
             power_loss_at_end: rng.percent(50),
             echoes_per_mille: if rng.percent(50) { rng.below(200) } else { 0 },
             first_record_due_ms: Some(last_start_ms + FORMATION_MS),
+            costs: None,
         }
         .tuned()
         .with_strict_limits()

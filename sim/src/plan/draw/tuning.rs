@@ -228,7 +228,8 @@ impl Tuner {
         Bounds {
             checkpoint_bytes,
             replay_bytes,
-            // It shares a draw, and is 16 times as large by default, too.
+            // These share a draw, in the proportions of their defaults.
+            disk_backlog_bytes: replay_bytes * 64,
             follower_backlog_bytes: replay_bytes * 16,
             metadata_fetch_bytes: self.tiny(usual.metadata_fetch_bytes, 10_000),
             fetch_from_disk_bytes: self.tiny(usual.fetch_from_disk_bytes, 30_000),

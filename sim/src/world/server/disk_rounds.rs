@@ -10,10 +10,11 @@ use quipu_core::storage::ops::StoreOp;
 use quipu_core::storage::written_round::joined;
 
 use super::{Around, Server};
+use crate::plan::costs::transfer_us;
 use crate::watch::Watch;
 use crate::world::event::{Event, ServerEvent};
 use crate::world::event_queue::EventQueue;
-use crate::world::process::Process;
+use crate::world::process::{FinishedRound, Process};
 
 impl Server {
     /// Returns whether the disk is in the middle of a round of writes.
@@ -35,10 +36,12 @@ impl Server {
     /// and synced when the round ends.
     pub(super) fn begin_round(&mut self, queue: &mut EventQueue<Event>) {
         let Some(process) = &mut self.process else { return };
-        if process.queue.is_empty() || process.round.is_some() {
+        if process.queue.is_empty() || process.round.is_some() || process.finished.is_some() {
             return;
         }
-        let appends = process.store.overlapping(&process.queue);
+
+        // Costs are charged round by round.
+        let appends = if self.costs.is_some() { 0 } else { process.store.overlapping(&process.queue) };
         let is_first = process.written.is_none();
         if appends > 0 && (!is_first || self.overlap_rng.percent(50)) {
             self.disk.set_clock(self.clock.at(queue.now()).wall);
@@ -59,7 +62,12 @@ impl Server {
     pub(super) fn round_done(&mut self, around: &mut Around<'_>) {
         let Some(process) = &mut self.process else { return };
         self.disk.set_clock(self.clock.at(around.queue.now()).wall);
-        let result = if let Some(written) = process.written.take() {
+        let mut cost_us = 0;
+        let mut bytes = 0;
+
+        let result = if let Some(finished) = process.finished.take() {
+            finished.result
+        } else if let Some(written) = process.written.take() {
             process.written = process.written_next.take();
             written.and_then(|written| written.sync())
         } else if let Some(mut round) = process.round.take() {
@@ -70,7 +78,15 @@ impl Server {
                 Some((syncs, true)) => self.disk.crash_in_sync(syncs),
                 None => {}
             }
+
+            let (syncs, written) = (self.disk.syncs(), self.disk.written_bytes());
+            bytes = round.iter().map(|(_, op)| op.weight()).sum();
             let result = process.store.run(&mut round);
+            if let Some(costs) = &self.costs {
+                cost_us = (self.disk.syncs() - syncs) * costs.sync_us
+                    + transfer_us(self.disk.written_bytes() - written, costs.disk_bytes_per_s[self.id]);
+            }
+
             // An early sync may end before the next round, or any time later.
             process.early.take_if(|_| self.overlap_rng.percent(50)).into_iter().for_each(EarlySync::run);
             process.early = process.store.early_sync().or(process.early.take());
@@ -78,6 +94,12 @@ impl Server {
         } else {
             return;
         };
+
+        if cost_us > 0 {
+            process.finished = Some(FinishedRound { result, bytes });
+            return self.plan(around.queue, cost_us, ServerEvent::RoundDone);
+        }
+
         let more = process.written.is_some();
         self.look_for_betrayal(around.watch);
         if self.disk.is_down() {
@@ -88,6 +110,7 @@ impl Server {
             self.plan_round(around.queue);
         }
         self.step(around, [Input::Stored { lane: LaneId(0), result }]);
+        self.resume_clients(around);
     }
 
     /// Reports lost and misdirected writes to the claims, before the broker considers them done.
@@ -100,7 +123,7 @@ impl Server {
 
 impl Process {
     fn is_writing(&self) -> bool {
-        self.round.is_some() || self.written.is_some()
+        self.round.is_some() || self.written.is_some() || self.finished.is_some()
     }
 
     /// Writes the first operations of the queue, which are appends.

@@ -5,7 +5,7 @@ use quipu_core::broker::door::Input;
 use quipu_core::ids::BrokerId;
 use quipu_core::peer::frame;
 use quipu_core::peer::handshake::Speaker;
-use quipu_core::peer::message::PeerMessage;
+use quipu_core::peer::message::{Channel, PeerMessage};
 use quipu_core::quorum::messages::{Body, Message, QuorumAnswer};
 
 use super::{Around, Server};
@@ -28,15 +28,15 @@ impl Server {
         let frame = Bytes::from(pieces.concat()).slice(frame::PREFIX_BYTES..);
         let name = process.next_conn();
         let mut road = Road { queue: around.queue, network: around.network, from: self.id, to };
-        process.streams.say(&mut road, frame, name);
+        process.streams.say(&mut road, message.channel(), frame, name);
     }
 
     /// Dials another broker after the pause.
-    pub(super) fn dial(&mut self, around: &mut Around<'_>, to: usize) {
+    pub(super) fn dial(&mut self, around: &mut Around<'_>, to: usize, channel: Channel) {
         let Some(process) = &mut self.process else { return };
         let name = process.next_conn();
         let mut road = Road { queue: around.queue, network: around.network, from: self.id, to };
-        process.streams.dial(&mut road, name);
+        process.streams.dial(&mut road, channel, name);
     }
 
     /// Handles a packet from another broker.
@@ -104,7 +104,7 @@ impl Server {
     pub(super) fn stream_lost(&mut self, around: &mut Around<'_>, link: LinkId) {
         let Some(process) = &mut self.process else { return };
         let Some(fall) = process.streams.lost(link, self.id as u64) else { return };
-        self.plan(around.queue, fall.pause, ServerEvent::Dial(fall.to));
+        self.plan(around.queue, fall.pause, ServerEvent::Dial(fall.to, fall.channel));
         if !fall.refused {
             self.step(around, [Input::Unlinked { broker: BrokerId(fall.to as i32 + 1) }]);
         }

@@ -1,0 +1,49 @@
+//! Clients that wait because the broker's disk is behind. As in the shell, nothing more is read from their connections.
+
+use bytes::Bytes;
+use quipu_core::broker::door::Backpressure;
+use quipu_core::ids::ConnId;
+
+use super::{Around, Server};
+
+impl Server {
+    /// Returns the bytes that wait for the disk, in the round under way and behind it.
+    pub fn backlog_bytes(&self) -> usize {
+        let Some(process) = &self.process else { return 0 };
+        let waiting = process.queue.iter().chain(process.round.iter().flatten());
+
+        waiting.map(|(_, op)| op.weight()).sum::<usize>()
+            + process.finished.as_ref().map_or(0, |round| round.bytes)
+    }
+
+    /// Handles a client's frame, or leaves it unread while its connection waits.
+    pub(super) fn frame_arrived(&mut self, around: &mut Around<'_>, conn: ConnId, frame: Bytes) {
+        match self.process.as_mut().and_then(|process| process.unread.get_mut(&conn)) {
+            Some((_, unread)) => unread.push(frame),
+            None => self.frame(around, conn, &frame),
+        }
+    }
+
+    /// Stops reading a connection if the back-pressure has reached this level.
+    pub(super) fn pause_at(&mut self, level: Backpressure, conn: ConnId) {
+        if let Some(process) =
+            self.process.as_mut().filter(|process| process.broker.backpressure() >= Some(level))
+        {
+            process.unread.insert(conn, (level, Vec::new()));
+        }
+    }
+
+    /// Reads the connections that need not wait any longer.
+    pub(super) fn resume_clients(&mut self, around: &mut Around<'_>) {
+        let Some(process) = &mut self.process else { return };
+        let pressure = process.broker.backpressure();
+        let resumed: Vec<_> =
+            process.unread.extract_if(.., |_, (level, _)| pressure < Some(*level)).collect();
+
+        for (conn, (_, frames)) in resumed {
+            for frame in frames {
+                self.frame_arrived(around, conn, frame);
+            }
+        }
+    }
+}
