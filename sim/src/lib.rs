@@ -16,6 +16,7 @@ pub mod leader_epochs;
 pub mod log_model;
 pub mod mutants;
 mod panics;
+pub mod perf;
 pub mod plan;
 pub mod quorum_coverage;
 mod response_records;

@@ -127,6 +127,16 @@ pub enum Command {
     },
     /// Run the plans again that once found bugs.
     Regressions,
+    /// Print the simulated throughput and latency of fixed worlds with slow links and disks, and fail if they are worse
+    /// than recorded.
+    Perf {
+        /// The worlds to run [default: all].
+        #[arg(value_name = "WORLD")]
+        worlds: Vec<String>,
+        /// Write the figures of all worlds to this file, usually sim/perf.txt, instead of comparing them.
+        #[arg(long, value_name = "FILE", conflicts_with = "worlds")]
+        record: Option<PathBuf>,
+    },
     /// Run many seeds, and print what happened in them and what never did.
     Coverage {
         /// The seeds: from A up to, but not including, B.
@@ -197,6 +207,7 @@ impl Command {
                 shell::many(&seeds.ok_or("name a seed, or some")?.0, jobs, twice_every)
             }
             Command::Regressions => regressions::run_all(),
+            Command::Perf { worlds, record } => crate::perf::run(&worlds, record.as_deref()),
             Command::Coverage { seeds, brokers, jobs } => {
                 let options = sweep::Options { brokers, jobs, twice_every: u64::MAX, keep_going: true };
                 let swept = sweep::sweep(&seeds.0, &options);
