@@ -44,6 +44,8 @@ class Brokers:
         self.home, self.count, self.durable, self.processes = home, count, durable, []
         self.ports, self.peers = [free_port() for _ in range(count)], [free_port() for _ in range(count)]
         self.voters = ",".join(f"{n + 1}@127.0.0.1:{port}" for n, port in enumerate(self.peers))
+        # Further variables of all brokers, and further lines in the properties of Kafka's, by index.
+        self.environment, self.overrides = {}, {}
         self.address = ",".join(f"127.0.0.1:{port}" for port in self.ports)
 
     def __enter__(self):
@@ -76,7 +78,7 @@ class Brokers:
 
     def spawn(self, command):
         with open(self.home / "output", "ab") as log:
-            return subprocess.Popen(command, stdout=log, stderr=log)
+            return subprocess.Popen(command, stdout=log, stderr=log, env=os.environ | self.environment)
 
     def await_answer(self, n, begin):
         while not answers(self.ports[n]):
@@ -142,7 +144,7 @@ class Kafka(Brokers):
         properties = self.home / f"{n + 1}.properties"
         properties.write_text(PROPERTIES.format(
             id=n + 1, voters=self.voters, port=self.ports[n], peer=self.peers[n], data=self.home / str(n + 1), copies=self.count,
-            least=max(1, self.count - 1), more="log.flush.interval.messages=1" if self.durable else ""))
+            least=max(1, self.count - 1), more="log.flush.interval.messages=1" if self.durable else "") + self.overrides.get(n, ""))
         subprocess.run(java("kafka.tools.StorageTool", "format", "-g", "-t", "a2Fma2Eta2Fma2Eta2Fma2", "-c", str(properties)),
                        check=True, capture_output=True)
         return java("kafka.Kafka", str(properties))

@@ -3,6 +3,7 @@
  *   perf produce BROKER TOPIC PARTITION|-1 SIZE COUNT ACKS [events]  prints: seconds, messages, bytes, failed
  *   perf consume BROKER TOPIC PARTITIONS COUNT                  prints: seconds, messages, bytes
  *   perf latency BROKER TOPIC SIZE RATE SECONDS ACKS            prints: p50 p99 p99.9 of ack and of end to end, in us
+ *   perf paced BROKER TOPIC SIZE RATE SECONDS                   prints: p50 p99 p99.9 of acks=all on random partitions, in us
  *   perf transactions BROKER TOPIC PARTITIONS COUNT             prints: p50 p99 p99.9 from begin to commit, in us
  *
  * It prints numbers; judging them is up to whoever called. Partition -1 sends every record to a random partition. The broker
@@ -241,6 +242,44 @@ static int latency(char **a) {
     return 0;
 }
 
+/* Sends records at a fixed rate, each to a random partition. Those of the first second open the connections, and do not count. */
+static int paced(char **a) {
+    const char *brokers = a[0], *topic = a[1];
+    size_t size = strtoul(a[2], 0, 10);
+    long rate = atol(a[3]);
+    wanted = rate * (1 + atol(a[4]));
+    ack_us = malloc(wanted * sizeof *ack_us);
+
+    rd_kafka_conf_t *conf = rd_kafka_conf_new();
+    set(conf, "bootstrap.servers", brokers);
+    set(conf, "linger.ms", "0");
+    set(conf, "partitioner", "random");
+    set(conf, "sticky.partitioning.linger.ms", "0");
+    rd_kafka_conf_set_dr_msg_cb(conf, on_timed_delivery);
+    rd_kafka_t *rk = client(RD_KAFKA_PRODUCER, conf);
+    rd_kafka_topic_t *to = rd_kafka_topic_new(rk, topic, NULL);
+
+    char *value = calloc(1, size);
+    pthread_t poller;
+    pthread_create(&poller, NULL, poll_deliveries, rk);
+    double start = now_s();
+    for (long i = 0; i < wanted; i++) {
+        double due = start + (double)i / rate;
+        struct timespec until = {(time_t)due, (long)((due - (time_t)due) * 1e9)};
+        clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &until, NULL);
+        memcpy(value, &due, sizeof due);
+        if (rd_kafka_produce(to, RD_KAFKA_PARTITION_UA, RD_KAFKA_MSG_F_COPY, value, size, NULL, 0, NULL)) die("produce", topic);
+    }
+
+    for (int i = 0; i < 1200 && acks_seen < wanted; i++) usleep(100000);
+    polling = 0;
+    pthread_join(poller, NULL);
+    if (acks_seen != wanted) die("paced", "messages are missing");
+    percentiles(ack_us + rate, wanted - rate);
+    printf("\n");
+    return 0;
+}
+
 static void no_error(const char *what, rd_kafka_error_t *error) {
     if (error) die(what, rd_kafka_error_string(error));
 }
@@ -276,6 +315,7 @@ int main(int argc, char **argv) {
     if ((argc == 8 || argc == 9) && !strcmp(argv[1], "produce")) return produce(argv + 2);
     if (argc == 6 && !strcmp(argv[1], "consume")) return consume(argv + 2);
     if (argc == 8 && !strcmp(argv[1], "latency")) return latency(argv + 2);
+    if (argc == 7 && !strcmp(argv[1], "paced")) return paced(argv + 2);
     if (argc == 6 && !strcmp(argv[1], "transactions")) return transactions(argv + 2);
     fprintf(stderr, "see the head of perf.c\n");
     return 2;

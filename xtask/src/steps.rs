@@ -78,6 +78,7 @@ pub(crate) const STEPS: &[Step] = &[
     step(Turn::Build, "server", "an optimized build of the server", Work::Command(builds::server)),
     step(Turn::Build, "nodes", "a build of the shell on madsim", Work::Command(simulators::madsim_build)),
     step(Turn::Test, "clippy", "no warning in any target", Work::Command(clippy)),
+    step(Turn::Test, "ruff", "no warning in Python files", Work::Command(ruff)),
     step(Turn::Named, "warnings", "no warning outside of tests", Work::Command(warnings)),
     step(Turn::Named, "core", "core's unit tests", Work::Command(core)).counts(1),
     step(Turn::Named, "tidy", "the house rules", Work::Command(tidy)).counts(10),
@@ -99,6 +100,8 @@ pub(crate) const STEPS: &[Step] = &[
         .counts(80_000),
     step(Turn::Beside, "pinned", "plans that once broke a simulated cluster", Work::Command(pinned))
         .counts(5),
+    step(Turn::Beside, "perf", "simulated throughput and latency are as recorded", Work::Command(perf))
+        .counts(10),
     step(Turn::Beside, "determinism", "a seed has one history, in two processes", Work::Command(determinism))
         .counts(40),
     step(Turn::Beside, "lints", "no warning in what only madsim builds", Work::Command(lints)),
@@ -147,6 +150,15 @@ fn fmt() -> Command {
 
 fn clippy() -> Command {
     cargo(&["clippy", "--workspace", "--all-targets", "--locked", "--", "-D", "warnings"])
+}
+
+/// Installs the linter for Python beside the builds, and runs it as `ruff.toml` says.
+fn ruff() -> Command {
+    let script = "python3 -m venv --clear target/ruff \
+                  && target/ruff/bin/python -m pip install --quiet --disable-pip-version-check ruff==0.14.0 \
+                  && target/ruff/bin/python -m ruff check --no-cache";
+
+    command("bash", &["-c", script])
 }
 
 /// Runs half of the work of `clippy`, for changes that touch no test.
@@ -224,6 +236,10 @@ fn determinism() -> Command {
 
 fn pinned() -> Command {
     simulators::simulator(&["regressions"])
+}
+
+fn perf() -> Command {
+    simulators::simulator(&["perf"])
 }
 
 fn madsim() -> Command {

@@ -1,0 +1,126 @@
+"""Three brokers as in a cloud: their links have a round trip, and their syncs take time. Clients are near their brokers."""
+
+import contextlib
+import itertools
+import json
+import subprocess
+import sys
+import time
+
+from brokers import HERE, free_port
+from loads import Loads, partitions_of, sh
+
+ROUND_TRIPS_MS = (0, 2, 20, 100)
+SYNCS_MS = (0.1, 2, 10)
+PARTITIONS = (16, 1000)
+
+# Kafka takes minutes to warm up, so it is measured with one round trip and one sync.
+KAFKA_CONDITIONS = (20, 2)
+
+RECORD_BYTES = 1024
+PACED_RECORDS_A_SECOND = 1000
+MISSED_MEGABYTES = 50
+IN_SYNC_LIMIT_S = 120
+
+KAFKA_LISTENERS = """
+listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{peer},REPLICATION://127.0.0.1:{own}
+advertised.listeners=PLAINTEXT://127.0.0.1:{port},REPLICATION://127.0.0.1:{relayed}
+inter.broker.listener.name=REPLICATION
+listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,REPLICATION:PLAINTEXT
+"""
+
+
+def measure(args, work, create):
+    """Yields a title and its figures for each combination. `create` returns brokers for a directory and a count."""
+    sh("cc", "-O2", "-Wall", "-Werror", "-o", work / "relay", HERE / "relay.c", "-lpthread")
+    sh("cc", "-O2", "-Wall", "-Werror", "-shared", "-fPIC", "-o", work / "slow_sync.so", HERE / "slow_sync.c")
+
+    for round_trip_ms, sync_ms in itertools.product(ROUND_TRIPS_MS, SYNCS_MS):
+        brokers = create(work / "data", 3)
+        if brokers.is_jvm and (round_trip_ms, sync_ms) != KAFKA_CONDITIONS:
+            continue
+
+        brokers.environment = {"LD_PRELOAD": str(work / "slow_sync.so"), "SYNC_US": str(int(sync_ms * 1000))}
+        with delayed_links(work, brokers, round_trip_ms), brokers:
+            loads = Loads(args, work, brokers)
+            if brokers.is_jvm:
+                loads.warm_up()
+
+            for partitions in PARTITIONS:
+                title = f"round trip {round_trip_ms} ms, sync {sync_ms} ms, {partitions_of(partitions)}"
+                yield title, measure_topic(loads, partitions)
+
+
+@contextlib.contextmanager
+def delayed_links(work, brokers, round_trip_ms):
+    """Makes brokers that have not started yet reach each other through the relay."""
+    routes = {free_port(): peer for peer in brokers.peers}
+    brokers.voters = ",".join(f"{n + 1}@127.0.0.1:{port}" for n, port in enumerate(routes))
+
+    if brokers.is_jvm:
+        for n, (port, peer) in enumerate(zip(brokers.ports, brokers.peers, strict=True)):
+            own = free_port()
+            relayed = free_port()
+            routes[relayed] = own
+            brokers.overrides[n] = KAFKA_LISTENERS.format(port=port, peer=peer, own=own, relayed=relayed)
+
+    command = [work / "relay", str(round_trip_ms * 1000), *(f"{port}:{to}" for port, to in routes.items())]
+    with subprocess.Popen(command, stdout=subprocess.PIPE) as relay:
+        try:
+            if not relay.stdout.readline():
+                sys.exit("bench: the relay does not start")
+            yield
+        finally:
+            relay.kill()
+
+
+def measure_topic(loads, partitions):
+    with loads.topic(partitions) as topic:
+        # The first write to a partition creates its files.
+        await_in_sync(loads, topic)
+        loads.perf("produce", topic, -1, RECORD_BYTES, 10 * partitions, "all")
+
+        seconds = loads.args.seconds
+        (p50_us, p99_us, _), _ = loads.perf("paced", topic, RECORD_BYTES, PACED_RECORDS_A_SECOND, seconds)
+        flood = loads.write(topic, partitions, RECORD_BYTES, loads.args.megabytes)
+
+        return {
+            "MB/s": flood["MB/s"],
+            "p50 ms": p50_us / 1000,
+            "p99 ms": p99_us / 1000,
+            "catch-up s": catch_up(loads, topic),
+            "peak MiB": flood["peak MiB"],
+        }
+
+
+def catch_up(loads, topic):
+    """Returns the seconds from the start of a broker that has missed records until all its replicas are in sync."""
+    brokers = loads.brokers
+    absent = brokers.processes[-1]
+    absent.terminate()
+    absent.wait(timeout=60)
+
+    others = brokers.address.rsplit(",", 1)[0]
+    records = MISSED_MEGABYTES * 1_000_000 // RECORD_BYTES
+    sh(loads.work / "perf", "produce", others, topic, -1, RECORD_BYTES, records, "all")
+
+    begin = time.perf_counter()
+    brokers.processes[-1] = brokers.spawn(absent.args)
+    await_in_sync(loads, topic)
+    return time.perf_counter() - begin
+
+
+def await_in_sync(loads, topic):
+    first = loads.brokers.address.split(",")[0]
+    command = [loads.args.binary, "topic", "describe", topic, "--format", "json", "--bootstrap-server", first]
+    deadline = time.perf_counter() + IN_SYNC_LIMIT_S
+
+    while time.perf_counter() < deadline:
+        described = subprocess.run(command, capture_output=True, check=False)
+        partitions = json.loads(described.stdout)[0]["partitions"] if described.returncode == 0 else []
+
+        if partitions and all(len(partition["isr"]) == loads.brokers.count for partition in partitions):
+            return
+        time.sleep(0.1)
+
+    sys.exit(f"bench: not all replicas of {topic} are in sync after {IN_SYNC_LIMIT_S} s")
