@@ -2,6 +2,7 @@
 
 pub(super) mod access_failures;
 mod backlog;
+mod backpressure;
 pub(super) mod checkpoints;
 pub(super) mod commit;
 pub(super) mod compaction;

@@ -6,6 +6,7 @@ mod controller;
 mod deletions;
 mod following;
 mod gaps;
+mod history;
 mod links;
 mod nemesis;
 mod node;

@@ -4,9 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use bytes::Bytes;
-
 use super::controller::{Image, ModelController};
+use super::history::{Ghost, Seen};
 use super::node::{
     DiskLog, Node, Process, ReplicaNode, ReplicaRole, SHAPE, UnderWay, Write, log_id, recovered,
 };
@@ -52,21 +51,6 @@ pub(super) struct Flight {
     pub(super) talk: Talk,
 }
 
-/// The history of a partition.
-#[derive(Default)]
-pub(super) struct Ghost {
-    /// The epoch and the value of each committed record, by offset.
-    pub(super) committed: Vec<(i32, Bytes)>,
-    /// The acknowledged records, by offset.
-    pub(super) acked: BTreeMap<Offset, Bytes>,
-    /// All records that were ever written, by offset and epoch.
-    pub(super) written: BTreeMap<(Offset, i32), Bytes>,
-    /// The highest low watermark of any leader. No record below it comes back.
-    pub(super) deleted: Offset,
-    /// The leader of each epoch, with its run.
-    pub(super) leaders: BTreeMap<i32, (i32, Incarnation)>,
-}
-
 /// The simulated cluster.
 pub(super) struct World {
     pub(super) now: Instant,
@@ -86,19 +70,6 @@ pub(super) struct World {
     values: u64,
     pub(super) story: Vec<String>,
     pub(super) seen: Seen,
-}
-
-/// Counts of events, to detect a simulation in which nothing happens.
-#[derive(Debug, Default)]
-pub(super) struct Seen {
-    pub(super) acked: usize,
-    pub(super) elections: usize,
-    pub(super) cuts: usize,
-    pub(super) restarts: usize,
-    pub(super) shrinks: usize,
-    pub(super) expansions: usize,
-    /// How many times a low watermark has risen.
-    pub(super) deletions: usize,
 }
 
 impl World {
