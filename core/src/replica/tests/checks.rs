@@ -26,7 +26,7 @@ impl World {
         }
     }
 
-    fn ghost(&mut self, log: LogId) -> &mut super::world::Ghost {
+    fn ghost(&mut self, log: LogId) -> &mut super::history::Ghost {
         self.ghosts.get_mut(&log).expect("there is one")
     }
 
