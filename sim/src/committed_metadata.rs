@@ -96,7 +96,8 @@ impl CommittedMetadata {
             let trimmed = self.end()..log.batches.first().map_or(0, |first| first.base);
             let earlier = self.alleged.iter().copied().filter(|(batch, _)| trimmed.contains(&batch.base));
 
-            let there = self.beyond(log, high).take_while(|batch| self.was_on_majority(batch, log));
+            let voters = self.voters_of(log);
+            let there = self.beyond(log, high).take_while(|batch| self.majority_had(batch, &voters));
             self.alleged = earlier.chain(there.map(|batch| (*batch, epoch))).collect();
         }
     }
@@ -229,8 +230,16 @@ impl CommittedMetadata {
     /// too: it may have had the batch, or its broker may have believed so. The voters are those that the last voter
     /// change in the log names.
     pub fn was_on_majority(&self, batch: &Written, log: &LogModel) -> bool {
+        self.majority_had(batch, &self.voters_of(log))
+    }
+
+    fn voters_of(&self, log: &LogModel) -> BTreeMap<usize, [u8; 16]> {
         let named = log.batches.iter().rev().find_map(|b| self.voters_by(b));
-        let voters = named.as_ref().unwrap_or(&self.voters);
+
+        named.unwrap_or_else(|| self.voters.clone())
+    }
+
+    fn majority_had(&self, batch: &Written, voters: &BTreeMap<usize, [u8; 16]>) -> bool {
         let held = self.held.get(&key(batch));
         let had = |disk: &Disk| self.forgot[disk.0] || held.is_some_and(|held| held.ever.contains(disk));
         is_majority(had, voters)
