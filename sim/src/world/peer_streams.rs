@@ -25,6 +25,8 @@ pub(super) struct PeerStreams {
     own: BTreeMap<(usize, Channel), Stream>,
     /// The streams that other brokers have dialled, each with that broker.
     heard: BTreeMap<LinkId, usize>,
+    /// The run that has greeted on each of those.
+    runs: BTreeMap<LinkId, u64>,
 }
 
 /// A stream to another broker.
@@ -99,6 +101,15 @@ impl PeerStreams {
         self.heard.insert(link, from);
     }
 
+    /// Records the greeting on an accepted stream. If it comes late, from a run that has ended, this returns the streams
+    /// of the broker's later run. The shell closes those, so that the later run connects and greets again.
+    pub(super) fn greeted(&mut self, link: LinkId, run: u64) -> Vec<LinkId> {
+        self.runs.insert(link, run);
+
+        let later = self.runs.range(link..).filter(|(_, other)| **other != run).map(|(other, _)| *other);
+        later.filter(|other| self.speaker(*other) == self.speaker(link)).collect()
+    }
+
     /// Returns the connections of the streams to other brokers.
     pub(super) fn own_links(&self) -> impl Iterator<Item = LinkId> + '_ {
         self.own.values().filter_map(|stream| stream.link.map(|(link, _)| link))
@@ -117,6 +128,8 @@ impl PeerStreams {
     /// Removes a lost stream. Returns the details if it was a stream to another broker.
     pub(super) fn lost(&mut self, link: LinkId, seed: u64) -> Option<Fall> {
         self.heard.remove(&link);
+        self.runs.remove(&link);
+
         let ours = |(_, s): &(&(usize, Channel), &mut Stream)| s.link.is_some_and(|(own, _)| own == link);
         let ((to, channel), stream) = self.own.iter_mut().find(ours)?;
         let refused = !stream.open;

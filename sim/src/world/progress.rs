@@ -16,6 +16,7 @@ use quipu_core::ids::{BrokerId, LogId};
 
 use super::clock::Clock;
 use super::event_queue::Moment;
+use super::health::Uncommitted;
 use super::server::Server;
 use super::settling::PATIENCE;
 use super::shards::shard_of;
@@ -45,6 +46,7 @@ pub struct Progress {
     /// The index of the probe among the users, once it exists.
     probe: Option<usize>,
     trial: Option<Trial>,
+    pub(super) uncommitted: Option<Uncommitted>,
 }
 
 /// One round of the probe over all partitions.
@@ -84,6 +86,8 @@ impl World {
     /// Advances the trial under way, and checks the claims at its deadline.
     pub(super) fn look_at_progress(&mut self) {
         let Some(trial) = self.progress.trial else { return };
+        self.progress.uncommitted = self.uncommitted(self.progress.uncommitted);
+
         let now = self.queue.now();
         let is_over = match trial {
             _ if self.phase != Phase::Rest || self.history.lost_metadata => true,

@@ -59,6 +59,10 @@ impl Server {
                 if process.streams.speaker(link) == Some(from) {
                     let answer = Packet::Greeting(process.greeting.clone());
                     around.network.send(around.queue, link, Way::Down, answer);
+
+                    for replaced in process.streams.greeted(link, by.incarnation) {
+                        around.network.reset(around.queue, replaced, (true, true));
+                    }
                 }
                 // Both sides use the newest version that both support.
                 let protocol = by.protocol.min(process.greeting.protocol);
