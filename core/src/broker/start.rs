@@ -318,7 +318,8 @@ impl Broker {
                 Some(found) => self.logs.truncations.found(turn, &name, found, high),
                 None => self.logs.truncations.missing(turn, &name, log, high),
             };
-            self.logs.reports.recovered(log, is_truncated);
+            let tail = found.as_ref().and_then(|found| found.truncated.as_ref());
+            self.logs.reports.recovered(log, is_truncated, tail);
 
             match found {
                 Some(found) => self.open_found(turn, found, name, epoch),

@@ -14,6 +14,7 @@
 //! | 4 | 5 | leaders with a full or failing disk ask for a hand-over |
 //! | 5 | 6 | compaction watermarks, with snapshot format 6; outdated logs |
 //! | 6 | 7 | several answers to a follower are in flight, on a connection of their own |
+//! | 7 | 8 | reports say how far a damaged tail went; followers without room ask to leave the ISR |
 //!
 //! To add a level, add a row here, change [`FeatureLevel::NEWEST`], and add a peer protocol if brokers have new
 //! messages.
@@ -49,8 +50,12 @@ impl FeatureLevel {
     pub const COMPACTION_WATERMARKS: FeatureLevel = FeatureLevel(5);
     /// The level from which on followers offer their leaders a window.
     pub const WINDOWS: FeatureLevel = FeatureLevel(6);
+    /// The level from which on replicas report the end of a damaged tail.
+    pub const DAMAGED_TAILS: FeatureLevel = FeatureLevel(7);
+    /// The level from which on every controller takes followers without room out of the ISR.
+    pub const FULL_FOLLOWERS: FeatureLevel = FeatureLevel(7);
     /// The newest level that this release supports.
-    pub const NEWEST: FeatureLevel = FeatureLevel::WINDOWS;
+    pub const NEWEST: FeatureLevel = FeatureLevel::FULL_FOLLOWERS;
 
     /// Returns the oldest peer protocol that every broker of a cluster at this level supports.
     pub fn oldest_protocol(self) -> u16 {

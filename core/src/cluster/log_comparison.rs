@@ -51,6 +51,16 @@ pub enum Condition {
     Truncated,
     /// The log is damaged and cannot be served. The report describes the part that the recovery point names.
     Offline,
+    /// As `Truncated`, but no crash leaves such bytes, so they were synced. Their batches ended at this offset. Since
+    /// version 8.
+    Damaged(Offset),
+}
+
+impl Condition {
+    /// Returns whether recovery has truncated bytes that may have been acknowledged records.
+    pub fn is_truncated(self) -> bool {
+        matches!(self, Condition::Truncated | Condition::Damaged(_))
+    }
 }
 
 /// The result of a comparison.
@@ -59,7 +69,8 @@ pub enum Verdict {
     /// This replica has every committed record that any replica can have.
     Elect(BrokerId),
     /// This replica is the best of those that have reported, and the absent ones are unlikely to have more: two eligible
-    /// logs were compared, one shows no sign of a loss, and no high watermark is beyond it.
+    /// logs were compared, one shows no sign of a loss, and no high watermark is beyond it. If a damaged tail went
+    /// beyond it, two logs show no such sign.
     Likely(BrokerId, Vec<BrokerId>),
     /// This replica is the best of those that have reported, but the absent ones may have records that it has lost.
     Doubtful(BrokerId, Vec<BrokerId>),
@@ -158,8 +169,8 @@ impl<'a> Comparison<'a> {
     /// end offset: no checksum covers leader epochs, so a damaged one may be the reason for the truncation.
     fn best_candidate(&self) -> Option<Reported<'a>> {
         let usable = || self.candidates().filter(|(_, report)| report.condition != Condition::Offline);
-        let whole = usable().filter(|(_, report)| report.condition != Condition::Truncated);
-        let truncated = usable().filter(|(_, report)| report.condition == Condition::Truncated);
+        let whole = usable().filter(|(_, report)| !report.condition.is_truncated());
+        let truncated = usable().filter(|(_, report)| report.condition.is_truncated());
 
         let newest = first_of_greatest(whole, |report| (report.last_epoch(), report.end));
         first_of_greatest(newest.into_iter().chain(truncated), |report| report.end)
@@ -177,12 +188,17 @@ impl<'a> Comparison<'a> {
     /// confirms nothing: a disk that forgets everything since that replica has left makes their logs equal.
     fn is_confirmed(&self, best: BrokerId) -> bool {
         let eligible = || self.usable().filter(|(broker, _)| self.state.elr.contains(broker));
-        let has_whole_log = eligible().any(|(_, report)| report.condition == Condition::Crashed);
+        let whole_logs = eligible().filter(|(_, report)| report.condition == Condition::Crashed).count();
 
         let end = self.reports[&best].end;
         let lacks_committed = self.current().any(|(_, report)| report.high > end);
 
-        eligible().count() > 1 && has_whole_log && !lacks_committed
+        // The disk with a damaged tail has lost those records for certain, so it confirms nothing about them.
+        let lacks_damaged =
+            eligible().any(|(_, report)| matches!(report.condition, Condition::Damaged(to) if to > end));
+        let needed = if lacks_damaged { 2 } else { 1 };
+
+        eligible().count() > 1 && whole_logs >= needed && !lacks_committed
     }
 
     /// Returns the reports of the eligible leader replicas or, if the partition has none, of its last leader.

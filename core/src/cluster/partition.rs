@@ -134,6 +134,11 @@ impl PartitionState {
         self.replicas.iter().copied().filter(|b| !self.adding.contains(b)).collect()
     }
 
+    /// Returns whether a broker is in the ISR under another broker as the leader.
+    pub fn has_in_sync_follower(&self, broker: BrokerId) -> bool {
+        self.leader.is_some_and(|leader| leader != broker) && self.isr.contains(&broker)
+    }
+
     /// Returns whether the preferred leader, which is the first replica, leads.
     pub fn has_preferred_leader(&self) -> bool {
         self.leader.is_some() && self.leader == self.replicas.first().copied()

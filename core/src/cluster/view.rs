@@ -115,6 +115,18 @@ impl<'a> ControllerView<'a> {
         !silent.is_empty() && self.image.partitions().any(|(.., state)| is_left(state))
     }
 
+    /// Takes a follower out of the ISR, if the other replicas are enough to commit.
+    pub fn without_follower(&self, broker: BrokerId, log: LogId) -> Option<Fact> {
+        let topic = self.image.topic_by_id(log.topic)?;
+        let state = self.image.partition(log).filter(|state| state.has_in_sync_follower(broker))?;
+
+        let (min_isr, _) = self.rules_of(topic);
+        min_isr.check(state.isr.len() - 1, state.replicas.len()).ok()?;
+
+        let target = Target::of(state).without(broker);
+        self.change((topic, log.partition, state), target, None, Movement::default())
+    }
+
     /// Replaces a damaged replica: the other replicas continue without it, in a new leader epoch. Returns `None` if no
     /// other replica is in sync, or eligible to take over from a leader.
     pub fn replace(&self, broker: BrokerId, log: LogId, epoch: LeaderEpoch) -> Option<Fact> {

@@ -6,7 +6,7 @@ use crate::cluster::clock_check::ClockVerdict;
 use crate::cluster::compaction_watermarks::CompactedLog;
 use crate::cluster::features::FeatureLevel;
 use crate::cluster::heartbeats::{BrokerControlState, Heartbeat};
-use crate::cluster::log_comparison::LogReport;
+use crate::cluster::log_comparison::{Condition, LogReport};
 use crate::cluster::membership::RegistrationRequest;
 use crate::cluster::registration::DirectoryId;
 use crate::ids::{BrokerId, LeaderEpoch, LogId};
@@ -167,6 +167,8 @@ pub enum ToController {
     HandOver(Incarnation, HandOver),
     /// The broker has compacted these logs beyond their compaction watermarks. Since version 6.
     Compacted(Incarnation, Vec<CompactedLog>),
+    /// The broker finds no room to append to these logs, which it follows, and asks to leave their ISRs. Since version 8.
+    NoRoom(Incarnation, Vec<LogId>),
 }
 
 /// Why a broker asks that other replicas lead.
@@ -259,11 +261,15 @@ impl PeerMessage {
                 ToController::Report(..) | ToController::ShapedTopics(..) | ToController::Lease(..),
             )
             | PeerMessage::FromController(FromController::Clock(..)) => 3,
-            PeerMessage::ToController(ToController::Logs(..)) => 4,
+            PeerMessage::ToController(ToController::Logs(_, reports)) => {
+                let has_tail = reports.iter().any(|report| matches!(report.condition, Condition::Damaged(_)));
+                if has_tail { 8 } else { 4 }
+            }
             PeerMessage::ToController(ToController::HandOver(..)) => 5,
             PeerMessage::ToController(ToController::Compacted(..)) => 6,
             PeerMessage::ReplicaFetch(ReplicaFetch { window: Some(_), .. })
             | PeerMessage::ReplicaAnswer(ReplicaAnswer { number: Some(_), .. }) => 7,
+            PeerMessage::ToController(ToController::NoRoom(..)) => 8,
             _ => 2,
         }
     }

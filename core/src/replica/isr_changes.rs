@@ -104,7 +104,16 @@ impl Leading {
     /// not. A decision that is not newer changes nothing. Returns whether anything changed: then the high watermark
     /// may rise (KAFKA-13091).
     pub fn decided(&mut self, isr: &[BrokerId], partition_epoch: i32) -> bool {
-        self.isr.decided(isr, partition_epoch)
+        let removed: Vec<BrokerId> =
+            self.isr.committed.iter().copied().filter(|id| !isr.contains(id)).collect();
+        if !self.isr.decided(isr, partition_epoch) {
+            return false;
+        }
+
+        for id in removed {
+            self.progress.entry(id).and_modify(Progress::left_isr);
+        }
+        true
     }
 
     /// Sets the replicas in this leader epoch. Returns whether they have changed: then brokers that were no replicas

@@ -121,6 +121,12 @@ impl Progress {
         self.disk.appended(now, before);
     }
 
+    /// Notes that the follower was taken out of the ISR. Its disk must catch up anew: until then, the high watermark does
+    /// not wait for it, and it is not proposed again.
+    pub(super) fn left_isr(&mut self) {
+        self.disk.caught_up = None;
+    }
+
     /// Returns the run of the follower that this progress belongs to.
     pub fn incarnation(&self) -> Incarnation {
         self.incarnation

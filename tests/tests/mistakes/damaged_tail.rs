@@ -72,7 +72,7 @@ pub(crate) fn write_one_by_one(bootstrap: &str, count: usize) {
 }
 
 /// Flips a bit in the value of the second record, and returns the path of its segment.
-fn damage_second_record(home: &Path) -> PathBuf {
+pub(crate) fn damage_second_record(home: &Path) -> PathBuf {
     let segment = first_segment(home);
 
     let mut bytes = fs::read(&segment).expect("the first segment");

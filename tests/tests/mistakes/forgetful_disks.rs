@@ -7,8 +7,8 @@ use quipu_tests::fleet::{Fleet, PATIENCE};
 use quipu_tests::kafka::{Admin, until};
 
 use crate::damaged_tail::{
-    TOPIC, assert_names_the_lost_records, first_segment, first_segment_of, in_one_line, position_of,
-    write_one_by_one,
+    TOPIC, assert_names_the_lost_records, damage_second_record, first_segment, first_segment_of, in_one_line,
+    position_of, write_one_by_one,
 };
 use crate::{THREE, has, three, write, writes_nothing};
 
@@ -65,6 +65,24 @@ fn stored_high_watermark_shows_the_loss_after_further_restarts() {
     fleet.stop(2);
     fleet.start(2, &flags);
     writes_nothing(&fleet.bootstrap(&[1, 2]), TOPIC);
+
+    fleet.start(3, &flags);
+    fleet.in_sync(&THREE);
+    has(&fleet.bootstrap(&THREE), TOPIC, 0..5);
+}
+
+#[test]
+fn damaged_tail_shows_that_the_other_log_has_lost_records() {
+    let (mut fleet, voters) = crashed_with_two_short_logs("quipu.voter.crash.wait.ms=0");
+    let flags = ["--voters", voters.as_str()];
+    THREE.iter().for_each(|id| forget_high_watermarks(&fleet.home(*id)));
+    fs::copy(first_segment(&fleet.home(3)), first_segment(&fleet.home(2))).expect("the log can be copied");
+    damage_second_record(&fleet.home(2));
+
+    [1, 2].iter().for_each(|id| fleet.start(*id, &flags));
+    until("the controller names the broker that it waits for", PATIENCE, || {
+        [1, 2].iter().any(|id| fleet.log(*id).contains("records that are still on broker 3"))
+    });
 
     fleet.start(3, &flags);
     fleet.in_sync(&THREE);

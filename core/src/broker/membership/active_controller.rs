@@ -301,6 +301,9 @@ impl Broker {
             ToController::HandOver(run, request) => {
                 self.cluster.hand_over(&mut self.logs, turn, from, run, request)
             }
+            ToController::NoRoom(run, full) => {
+                self.cluster.remove_full_follower(&mut self.logs, turn, from, run, full)
+            }
             ToController::Compacted(run, reports) => {
                 self.cluster.compactions_reported(&mut self.logs, turn, from, run, reports)
             }

@@ -251,6 +251,7 @@ impl Broker {
         self.cluster.ask_to_be_replaced(&self.logs, turn);
         self.cluster.report_logs(&self.logs, turn);
         self.cluster.ask_for_hand_over(&self.logs, turn);
+        self.cluster.report_no_room(&self.logs, turn);
         if self.coordinators.producer_ids.is_asked() {
             self.cluster.tell_controller(turn, ToController::ProducerIds(self.cluster.member.run));
         }

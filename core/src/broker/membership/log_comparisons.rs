@@ -8,7 +8,7 @@ use crate::broker::logs::Logs;
 use crate::broker::turn::Turn;
 use crate::cluster::elections::{Choice, elect_chosen};
 use crate::cluster::facts::Fact;
-use crate::cluster::log_comparison::{Comparison, Condition, LogReport, MetadataPosition, Verdict};
+use crate::cluster::log_comparison::{Comparison, LogReport, MetadataPosition, Verdict};
 use crate::ids::{BrokerId, LeaderEpoch, LogId};
 use crate::replica::messages::Incarnation;
 use crate::time::Instant;
@@ -179,7 +179,7 @@ impl Cluster {
         let Some(end) = reports.get(&leader).map(|report| report.end) else { return };
 
         for (broker, report) in reports {
-            if report.condition == Condition::Truncated && report.end < end {
+            if report.condition.is_truncated() && report.end < end {
                 turn.warn(format!(
                     "{}: the log of broker {broker} was truncated to offset {} after a crash. Broker {leader} has the \
                      records up to offset {end}: it becomes the leader, and broker {broker} copies them",

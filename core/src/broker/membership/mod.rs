@@ -8,6 +8,7 @@ pub(super) mod cluster_id;
 pub(super) mod endpoints;
 pub(super) mod fence_requests;
 pub(super) mod forwarding;
+mod full_followers;
 pub(super) mod greetings;
 pub(super) mod hand_over;
 pub(super) mod incarnations;

@@ -55,6 +55,11 @@ impl FailingLogs {
         self.failures.iter().filter(|(_, failure)| failure.lasts).map(|((log, _), _)| *log).collect()
     }
 
+    /// Returns the logs whose last append has failed.
+    pub(crate) fn without_room(&self) -> impl Iterator<Item = LogId> {
+        self.failures.keys().filter(|(_, access)| *access == Access::Write).map(|(log, _)| *log)
+    }
+
     /// Returns whether appends to the metadata log keep failing.
     pub(crate) fn refuses_metadata(&self) -> bool {
         self.failures.get(&(LogId::METADATA, Access::Write)).is_some_and(|failure| failure.lasts)

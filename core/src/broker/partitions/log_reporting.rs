@@ -58,9 +58,12 @@ impl Logs {
 
     fn report(&self, cluster: &Cluster, log: LogId) -> Option<LogReport> {
         let partition = self.partitions.get(&log)?;
-        let condition = match partition.offline {
-            Some(_) => Condition::Offline,
-            None => self.reports.unverified.get(&log).copied().unwrap_or(Condition::Intact),
+        let tells_tails = cluster.image().level() >= FeatureLevel::DAMAGED_TAILS;
+        let condition = match self.reports.unverified.get(&log) {
+            _ if partition.offline.is_some() => Condition::Offline,
+            Some(Condition::Damaged(_)) if !tells_tails => Condition::Truncated,
+            Some(condition) => *condition,
+            None => Condition::Intact,
         };
 
         // A replica that compaction has left behind reports no records, so that only an unclean election chooses it.

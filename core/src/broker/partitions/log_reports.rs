@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::cluster::log_comparison::Condition;
-use crate::ids::LogId;
-use crate::storage::ops::Crash;
+use crate::ids::{LogId, Offset};
+use crate::storage::ops::{Crash, TailKind, TruncatedTail};
 
 /// The logs to report, and what a crash may have done to them.
 #[derive(Debug)]
@@ -38,11 +38,18 @@ impl LogReports {
     }
 
     /// Notes a partition that this broker has at its start, with or without files.
-    pub(crate) fn recovered(&mut self, log: LogId, is_truncated: bool) {
+    pub(crate) fn recovered(&mut self, log: LogId, is_truncated: bool, tail: Option<&TruncatedTail>) {
         let Some(crash) = &self.crash else { return };
-        let may_lack = is_truncated || crash.is_journal_damaged;
 
-        self.unverified.insert(log, if may_lack { Condition::Truncated } else { Condition::Crashed });
+        let condition = match tail {
+            // A batch whose header cannot be read had at least one record.
+            Some(tail) if tail.kind == TailKind::Damaged => {
+                Condition::Damaged(tail.to.max(Offset(tail.from.0 + 1)))
+            }
+            _ if is_truncated || crash.is_journal_damaged => Condition::Truncated,
+            _ => Condition::Crashed,
+        };
+        self.unverified.insert(log, condition);
     }
 
     /// Forgets a removed log.

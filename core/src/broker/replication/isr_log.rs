@@ -37,7 +37,7 @@ fn of(now: Instant, progress: Option<&Progress>) -> String {
     let ago = |then: Instant| format!("{} ms ago", now.since(then).as_millis());
     let (records, disk) = (progress.records(), progress.disk());
     let all = disk.caught_up().map(|then| format!("it was caught up {}", ago(then)));
-    let all = all.unwrap_or("it was never caught up in this leader epoch".to_owned());
+    let all = all.unwrap_or("it has not caught up since its last removal or the election".to_owned());
     format!(
         "its log end is {}, flushed {}, {all}, it fetched {}",
         records.at(),

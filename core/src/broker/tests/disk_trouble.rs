@@ -257,11 +257,11 @@ fn broker_that_stalls_while_it_starts_holds_no_requests() {
     assert!(trio.rigs[sick].broker.is_ready());
 }
 
-/// Returns three brokers at a feature level that has hand-overs.
+/// Returns three brokers at a feature level that has hand-overs, and reports of full followers.
 fn upgraded(settings: &[(&'static str, &'static str)]) -> Trio {
     let mut trio = Trio::with(settings);
     trio.act(trio.leader(), |broker, turn| {
-        let raised = Fact::FeatureLevelRaised { level: FeatureLevel::HAND_OVER };
+        let raised = Fact::FeatureLevelRaised { level: FeatureLevel::FULL_FOLLOWERS };
         broker.cluster.decide(&mut broker.logs, turn, vec![raised]);
     });
     trio.run(1_000);
@@ -284,6 +284,24 @@ fn full_leader_hands_over_while_another_disk_has_room() {
     trio.rigs[0].free_bytes = 1 << 40;
     trio.run(6_000);
     assert_eq!(write(&mut trio, 0), ErrorCode::NONE);
+}
+
+#[test]
+fn followers_without_room_leave_the_isr_while_enough_others_remain() {
+    let mut trio = upgraded(&[("min.insync.replicas", "2")]);
+    let log = led_by(&mut trio, 0);
+
+    for full in 1..=2 {
+        trio.rigs[full].prompt = false;
+        trio.rigs[0].produce("t", 1, batch(&["a"]));
+
+        for _ in 0..200 {
+            trio.run(10);
+            (1..=full).for_each(|at| trio.rigs[at].complete(&[log]));
+        }
+        assert_eq!(in_sync(&trio, 0, log), 2, "with {full} full followers");
+        assert_eq!(trio.rigs[0].broker.log(log).unwrap().high(), Offset(1));
+    }
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Which replica a comparison of logs chooses, and when it waits.
 
-use super::Condition::{Crashed, Intact, Offline, Truncated};
+use super::Condition::{Crashed, Damaged, Intact, Offline, Truncated};
 use super::*;
 
 /// The place in the metadata log at which all logs were last checkpointed.
@@ -80,6 +80,24 @@ fn replicas_that_left_before_the_checkpoint_are_not_awaited() {
     let reports = [(1, plain(Truncated, 5))];
 
     assert_eq!(comparison(&state, &reports).verdict(|_, since| since != Some(CHECKPOINT)), elect(1));
+}
+
+#[test]
+fn damaged_tail_beyond_the_only_whole_log_waits_for_the_absent_replica() {
+    let whole_to = |end| verdict(&[1, 2, 3], &[(1, plain(Damaged(Offset(9)), 5)), (2, plain(Crashed, end))]);
+
+    assert_eq!(whole_to(5), Verdict::Doubtful(BrokerId(2), ids(&[3])));
+    assert_eq!(whole_to(8), Verdict::Doubtful(BrokerId(2), ids(&[3])));
+    assert_eq!(whole_to(9), Verdict::Likely(BrokerId(2), ids(&[3])));
+}
+
+#[test]
+fn two_whole_logs_outweigh_a_damaged_tail() {
+    let four = ids(&[1, 2, 3, 4]);
+    let state = PartitionState { elr: four.clone(), ..PartitionState::new(&four, |_| false) };
+    let reports = [(1, plain(Damaged(Offset(9)), 5)), (2, plain(Crashed, 7)), (3, plain(Crashed, 7))];
+
+    assert_eq!(comparison(&state, &reports).verdict(|_, _| true), Verdict::Likely(BrokerId(2), ids(&[4])));
 }
 
 #[test]

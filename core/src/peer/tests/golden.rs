@@ -40,9 +40,8 @@ fn every_kind_of_message_has_the_bytes_of_version_1() {
     assert_eq!(now, pinned);
 }
 
-#[test]
-fn log_reports_have_the_bytes_of_version_4() {
-    let report = LogReport {
+fn log_report() -> LogReport {
+    LogReport {
         log: LogId { topic: TopicId([7; 16]), partition: 1 },
         leader_epoch: LeaderEpoch(3),
         start: Offset(4),
@@ -51,8 +50,12 @@ fn log_reports_have_the_bytes_of_version_4() {
         epochs: vec![(LeaderEpoch(2), Offset(4))],
         condition: Condition::Truncated,
         checkpoint: Some((LeaderEpoch(1), Offset(9))),
-    };
-    let message = PeerMessage::ToController(ToController::Logs(Incarnation(8), vec![report]));
+    }
+}
+
+#[test]
+fn log_reports_have_the_bytes_of_version_4() {
+    let message = PeerMessage::ToController(ToController::Logs(Incarnation(8), vec![log_report()]));
 
     let bytes: String = joined(&message).iter().map(|byte| format!("{byte:02x}")).collect();
     assert_eq!(bytes, "00000025000000210001090801070707070707070707070707070707070206080a0c01040802010212");
@@ -120,5 +123,26 @@ fn windows_have_the_bytes_of_version_7() {
 
         let decoded = decode(rest(&message)).expect("it was encoded");
         assert_eq!(format!("{decoded:?}"), format!("{message:?}"));
+    }
+}
+
+#[test]
+fn damaged_tails_and_full_followers_have_the_bytes_of_version_8() {
+    let log = LogId { topic: TopicId([7; 16]), partition: 1 };
+    let report = LogReport { condition: Condition::Damaged(Offset(10)), ..log_report() };
+
+    for (message, pinned) in [
+        (
+            ToController::Logs(Incarnation(8), vec![report]),
+            "00000026000000220001090801070707070707070707070707070707070206080a0c0104080414010212",
+        ),
+        (
+            ToController::NoRoom(Incarnation(5), vec![log]),
+            "0000001a0000001600010c05010707070707070707070707070707070702",
+        ),
+    ] {
+        let message = PeerMessage::ToController(message);
+        let bytes: String = joined(&message).iter().map(|byte| format!("{byte:02x}")).collect();
+        assert_eq!((bytes.as_str(), message.protocol()), (pinned, 8));
     }
 }

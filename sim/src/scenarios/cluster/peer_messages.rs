@@ -36,6 +36,7 @@ pub(super) fn kind(message: &PeerMessage) -> &'static str {
             ToController::Damaged(..) => "damaged",
             ToController::Logs(..) => "logs",
             ToController::HandOver(..) => "hand-over",
+            ToController::NoRoom(..) => "no-room",
             ToController::Compacted(..) => "compacted",
         },
         PeerMessage::FromController(message) => kind_of_answer(message),
