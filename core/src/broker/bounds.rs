@@ -36,7 +36,7 @@ pub struct Bounds {
     /// The most partitions of internal topics that get more replicas at once. The others follow when the new replicas
     /// of these are in sync.
     pub extensions_at_once: usize,
-    /// The most damaged partitions in one message to the controller. The others follow with the next one.
+    /// The most damaged partitions in one message to the controller.
     pub damaged_at_once: usize,
     /// The most partitions in one report of logs to the controller.
     pub reports_at_once: usize,

@@ -38,16 +38,17 @@ impl Cluster {
                 .partition(*log)
                 .is_some_and(|state| state.leader == Some(self.me) && state.isr.len() > 1)
         };
-        let failing: Vec<LogId> =
-            logs.failing.lasting().into_iter().filter(can_move).take(self.bounds.reports_at_once).collect();
-        let request = match logs.disk_is_low(self) {
-            true => HandOver::DiskFull,
-            false if failing.is_empty() => return,
-            false => HandOver::Failing(failing),
+        let failing: Vec<LogId> = logs.failing.lasting().into_iter().filter(can_move).collect();
+        let requests = if logs.disk_is_low(self) {
+            vec![HandOver::DiskFull]
+        } else {
+            failing.chunks(self.bounds.reports_at_once).map(|some| HandOver::Failing(some.to_vec())).collect()
         };
 
-        self.member.next_hand_over = now.after_ms(REPEAT_MS);
-        self.tell_controller(turn, ToController::HandOver(self.member.run, request));
+        for request in requests {
+            self.member.next_hand_over = now.after_ms(REPEAT_MS);
+            self.tell_controller(turn, ToController::HandOver(self.member.run, request));
+        }
     }
 
     /// Handles a request for a hand-over, as the active controller.

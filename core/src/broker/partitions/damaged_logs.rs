@@ -129,10 +129,10 @@ impl Cluster {
             (is_offline || state.isr != [self.me]).then_some((*log, state.leader_epoch))
         };
 
-        let needed: Vec<_> =
-            logs.damaged.heard_in.keys().filter_map(request).take(self.bounds.damaged_at_once).collect();
-        if !needed.is_empty() {
-            self.tell_controller(turn, ToController::Damaged(self.member.run, needed));
+        // All of them are sent: a log that nobody can replace stays here for good, and must not hide the others.
+        let needed: Vec<_> = logs.damaged.heard_in.keys().filter_map(request).collect();
+        for some in needed.chunks(self.bounds.damaged_at_once) {
+            self.tell_controller(turn, ToController::Damaged(self.member.run, some.to_vec()));
         }
     }
 }
