@@ -175,8 +175,9 @@ impl Survey {
             let next = (at + 1).next_multiple_of(SECTOR);
             let sector = disk.read_at(&file, at, (next - at) as usize)?;
 
-            // The first bytes of a base offset are zeros anyway.
-            if are_zeros(&sector) && (sector.is_empty() || next - at >= 8) {
+            // The sector may end within the base offset, whose first bytes are often zeros anyway.
+            let is_as_written = at == first.from && self.from.0.to_be_bytes().starts_with(&sector);
+            if are_zeros(&sector) && (sector.is_empty() || !is_as_written) {
                 return Ok(TailKind::Holed);
             }
             at = next;

@@ -1,6 +1,7 @@
 //! The files and directories of a simulated disk: the durable state of each, and all changes since then, in order.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -125,23 +126,25 @@ impl FileNode {
         // happen.
         let chance = [0, 50, 90, 100][rng.below(4) as usize];
         let mut image = self.durable.to_vec();
+        let mut cached = image.clone();
         let mut lengths = vec![image.len() as u64];
-        let mut len = image.len() as u64;
+
         for change in &self.unsynced {
             match change {
                 Change::Write(at, bytes) => {
-                    keep_sectors(&mut image, *at, bytes, chance, rng);
-                    len = len.max(at + bytes.len() as u64);
+                    put(&mut cached, *at, bytes);
+                    keep_sectors(&mut image, &cached, *at..at + bytes.len() as u64, chance, rng);
                 }
                 Change::Length(to) => {
                     if *to < image.len() as u64 && rng.percent(chance) {
                         image[*to as usize..].fill(0);
                     }
-                    len = *to;
+                    cached.resize(*to as usize, 0);
                 }
             }
-            lengths.push(len);
+            lengths.push(cached.len() as u64);
         }
+
         let pick =
             if rng.percent(chance) { lengths.len() - 1 } else { rng.below(lengths.len() as u64) as usize };
         image.resize(lengths[pick] as usize, 0);
@@ -149,14 +152,18 @@ impl FileNode {
     }
 }
 
-fn keep_sectors(image: &mut Vec<u8>, at: u64, bytes: &Bytes, chance: u64, rng: &mut Rng) {
-    let (mut from, end) = (at, at + bytes.len() as u64);
-    while from < end {
-        let to = ((from / SECTOR + 1) * SECTOR).min(end);
+/// Copies some of the sectors that a write has touched. Each is copied whole, so with what earlier writes put there.
+fn keep_sectors(image: &mut Vec<u8>, cached: &[u8], written: Range<u64>, chance: u64, rng: &mut Rng) {
+    let mut from = written.start;
+
+    while from < written.end {
+        let start = from / SECTOR * SECTOR;
+        let end = (start + SECTOR).min(cached.len() as u64);
+
         if rng.percent(chance) {
-            put(image, from, &bytes[(from - at) as usize..(to - at) as usize]);
+            put(image, start, &cached[start as usize..end as usize]);
         }
-        from = to;
+        from = end;
     }
 }
 

@@ -75,6 +75,29 @@ fn only_an_unfinished_last_batch_counts_as_torn() {
 }
 
 #[test]
+fn missing_sector_that_ends_within_a_base_offset_is_a_hole() {
+    let disk = SimDisk::new(1);
+    let (mut store, _) = open(&disk);
+    run(&mut store, vec![create(LOG)]);
+
+    // The batch at offset 256 begins seven bytes before the end of a sector. The last of them is 1.
+    let mut end = 0;
+    for at in 0..255 {
+        run(&mut store, vec![append(at, BATCH_BYTES)]);
+        end += batch(at, &[0], BATCH_BYTES).size() as u64;
+    }
+    let end_with = |bytes: usize| end + batch(255, &[0], bytes).size() as u64;
+    let bytes = (BATCH_BYTES..).find(|bytes| end_with(*bytes) % 512 == 505).expect("a size that fits");
+    for (at, bytes) in [(255, bytes), (256, BATCH_BYTES), (257, BATCH_BYTES)] {
+        run(&mut store, vec![append(at, bytes)]);
+    }
+
+    zero(&disk, end_with(bytes), end_with(bytes) + 7);
+
+    assert_eq!(summary(&disk), Some((256, 258, TailKind::Holed)));
+}
+
+#[test]
 fn torn_tail_is_removed_once_the_log_has_grown() {
     let disk = crashed();
     zero(&disk, position(4) + 200, position(5));
