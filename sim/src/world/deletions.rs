@@ -27,6 +27,7 @@ impl World {
         }
         self.history.compacted_while_read =
             self.servers.iter().any(|server| server.compacted_at >= self.since);
+        self.history.has_several_brokers = self.servers.len() > 1;
 
         let kept_us = self.deletions_kept_ms().unwrap_or(0) as Moment * 1000;
         for (topic, partition) in self.plan.partitions().into_iter().filter(|(topic, _)| topic == COMPACTED) {

@@ -30,6 +30,7 @@ pub fn check(history: &History) -> Verdict {
         let Some(log) = history.logs.get(of).filter(|log| log.unreadable.is_none()) else { continue };
         let there = newest(log.records.iter().map(|(offset, number, _)| (*offset, *number)));
         let deletions = deletions(history, of, log);
+        let tombstones = tombstones(history, log);
         if is_consistent(history, log, *kept_us) {
             stay_deleted(&there, &deletions).map_err(|why| format!("{of}: {why}"))?;
         }
@@ -43,7 +44,13 @@ pub fn check(history: &History) -> Verdict {
             let timely = deletions.iter().filter(|(_, deletion)| {
                 deletion.is_last && passed(deletion.offset).is_some_and(|at| at < deletion.sent_at + kept_us)
             });
-            let must_see = there.iter().filter(|(_, offset)| passed(**offset).is_some());
+            // Each replica removes tombstones by itself, so a late consumer may have read from one that was earlier.
+            let may_miss = |offset: &i64, at: u64| {
+                history.has_several_brokers
+                    && tombstones.get(offset).is_some_and(|sent_at| at >= sent_at + kept_us)
+            };
+            let must_see =
+                there.iter().filter(|(_, offset)| passed(**offset).is_some_and(|at| !may_miss(offset, at)));
             let must_see = must_see.map(|(key, offset)| (*key, *offset));
             agrees(&read, must_see.chain(timely.map(|(key, deletion)| (*key, deletion.offset))))
                 .map_err(|why| format!("{of}: user {user} {why}"))?;
@@ -81,6 +88,15 @@ fn deletions(history: &History, of: &TopicPartition, log: &FinalLog) -> BTreeMap
     deletions.iter_mut().for_each(|(key, deletion)| deletion.is_last = last[key] == deletion.offset);
     deletions.retain(|_, deletion| deletion.offset >= log.start);
     deletions
+}
+
+/// Returns when each tombstone in the log was sent, by its offset.
+fn tombstones(history: &History, log: &FinalLog) -> BTreeMap<i64, u64> {
+    let deleting = log.records.iter().filter(|(_, number, _)| change(*number).1);
+
+    deleting
+        .filter_map(|(offset, number, _)| Some((*offset, history.sends.get(*number as usize)?.at)))
+        .collect()
 }
 
 /// Returns the offset of the record that was read last of each key.
@@ -178,5 +194,21 @@ mod tests {
         assert!(reads(&[], &[], 99).is_ok(), "it has seen nothing of the key");
         assert!(reads(&[], &[(0, value), (1, deletion)], 99).is_ok());
         assert!(reads(&[(1, deletion)], &[(0, value)], 100).is_err(), "the deletion is still there");
+    }
+
+    #[test]
+    fn only_a_late_consumer_may_miss_a_tombstone_that_another_replica_has() {
+        let (value, deletion) = value_and_deletion();
+        let passes = |left: u64, at| {
+            let partition = TopicPartition::new(COMPACTED, 0);
+            let records = vec![(0, value)];
+            let poll = Poll { by: (2, 0), group: None, run: 0, partition, at, records, next: 2, end: 2 };
+
+            check(&History { polls: vec![poll], has_several_brokers: true, ..history(&[(1, left)]) })
+        };
+
+        assert!(passes(deletion, 100).is_ok());
+        assert!(passes(deletion, 99).is_err());
+        assert!(passes(value, 100).is_err(), "no replica removes the newest value");
     }
 }
