@@ -121,8 +121,8 @@ impl Progress {
         self.disk.appended(now, before);
     }
 
-    /// Notes that the follower was taken out of the ISR. Its disk must catch up anew: until then, the high watermark does
-    /// not wait for it, and it is not proposed again.
+    /// Notes that the follower was taken out of the ISR. The high watermark does not wait for it before its disk has
+    /// caught up anew.
     pub(super) fn left_isr(&mut self) {
         self.disk.caught_up = None;
     }

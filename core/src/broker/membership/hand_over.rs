@@ -65,25 +65,26 @@ impl Cluster {
         }
 
         let now = turn.now.mono;
+        let image = self.controller.draft();
         let (wanted, relieved_ms, why) = match request {
-            HandOver::DiskFull => (None, REPEAT_MS + self.config.cluster.session_ms, "its disk is full"),
-            HandOver::Failing(logs) => {
-                (Some(BTreeSet::from_iter(logs)), UNREADABLE_MS, "it cannot read them")
+            HandOver::DiskFull => {
+                let led = image.partitions().filter(|(.., state)| state.leader == Some(from));
+                let logs = led.map(|(topic, partition, _)| LogId { topic: topic.id, partition }).collect();
+
+                (logs, REPEAT_MS + self.config.cluster.session_ms, "its disk is full")
             }
+            HandOver::Failing(logs) => (BTreeSet::from_iter(logs), UNREADABLE_MS, "it cannot read them"),
         };
         if let Some(active) = &mut self.active {
             active.relieved.insert(from, now.after_ms(relieved_ms));
         }
 
         let late = self.late_brokers(now);
-        let led = self.controller.draft().partitions().filter(|(topic, partition, state)| {
-            let log = LogId { topic: topic.id, partition: *partition };
-            state.leader == Some(from) && wanted.as_ref().is_none_or(|wanted| wanted.contains(&log))
-        });
-        let moved = led.filter_map(|(topic, partition, state)| {
+        let moved = wanted.into_iter().filter_map(|log| {
+            let state = image.partition(log).filter(|state| state.leader == Some(from))?;
             let leader = Some(Some(self.successor(state, &late, now)?));
             let change = PartitionChange { leader, ..PartitionChange::default() };
-            Some(Fact::PartitionChanged { topic: topic.id, partition, change })
+            Some(Fact::PartitionChanged { topic: log.topic, partition: log.partition, change })
         });
         let moved: Vec<Fact> = moved.take(self.bounds.elections_at_once).collect();
 
