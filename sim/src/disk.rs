@@ -46,7 +46,7 @@ use quipu_core::time::Timestamp;
 use crate::rng::Rng;
 use files::{DirNode, FileNode, NodeId};
 pub use loss::Loss;
-pub use silent_faults::SilentFault;
+pub use silent_faults::{SYNCED_ENDS, SilentFault};
 use state::{DiskState, ROOT, error};
 
 /// The capacity that an unlimited disk reports, in bytes.

@@ -84,7 +84,7 @@ impl Logs {
             tasks: PeriodicTasks::default(),
             damaged: DamagedLogs::default(),
             reports: LogReports::new(found.crash),
-            truncations: Truncations::new(found.damaged_journal.take()),
+            truncations: Truncations::new(found.damaged_journal.take(), std::mem::take(&mut found.lost_ends)),
             compactions: Compactions::default(),
             truncate_retries: TruncateRetries::default(),
             moved: BTreeSet::new(),

@@ -319,7 +319,7 @@ impl Broker {
                 None => self.logs.truncations.missing(turn, &name, log, high),
             };
             let tail = found.as_ref().and_then(|found| found.truncated.as_ref());
-            self.logs.reports.recovered(log, is_truncated, tail);
+            self.logs.reports.recovered(log, is_truncated, self.logs.truncations.synced_to(log, tail));
 
             match found {
                 Some(found) => self.open_found(turn, found, name, epoch),

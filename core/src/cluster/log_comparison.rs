@@ -51,8 +51,7 @@ pub enum Condition {
     Truncated,
     /// The log is damaged and cannot be served. The report describes the part that the recovery point names.
     Offline,
-    /// As `Truncated`, but no crash leaves such bytes, so they were synced. Their batches ended at this offset. Since
-    /// version 8.
+    /// The broker has crashed, and the log has lost records that were synced, up to this offset. Since version 8.
     Damaged(Offset),
 }
 

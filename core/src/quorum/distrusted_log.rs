@@ -18,7 +18,7 @@ pub(super) struct DistrustedLog {
     patience: Option<Duration>,
     /// When another voter was last heard.
     heard: Option<Instant>,
-    /// A committed log end that the node's own log is known not to reach.
+    /// A log end that may be committed, and that the node's own log is known not to reach.
     committed: Option<Tip>,
 }
 
@@ -29,7 +29,7 @@ impl DistrustedLog {
 
     /// Notes a committed log end that the node's own log does not reach.
     pub(super) fn lacks(&mut self, committed: Tip) {
-        self.committed = Some(committed);
+        self.committed = self.committed.max(Some(committed));
     }
 
     /// Notes the log end of another voter. A voter without a leader is heard at least once per `interval`.

@@ -1,6 +1,6 @@
 //! Executes the operations of a round in order, each by the module that knows it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::iter::Peekable;
 use std::vec::Drain;
 
@@ -9,11 +9,13 @@ use super::ops::StoreOp;
 use super::shared_state::write;
 use super::store::{Store, Trouble};
 use super::{crash_file, election, high_watermark_file, identity};
-use crate::disk::Disk;
+use crate::disk::{Disk, DiskResult};
 use crate::ids::{LogId, Mark};
 
 impl<D: Disk> Store<D> {
     pub(crate) fn run_ops(&mut self, round: &mut Vec<(Mark, StoreOp)>) -> Result<(), String> {
+        self.clear_synced_ends(round).map_err(|error| error.message)?;
+
         let mut ops = round.drain(..).peekable();
 
         while let Some((_, op)) = ops.next() {
@@ -25,6 +27,31 @@ impl<D: Disk> Store<D> {
 
             let done = self.execute(op, &mut ops);
             self.settle(done)?;
+        }
+        Ok(())
+    }
+
+    /// Clears the synced ends that these operations make wrong or unnecessary. The end of the round writes the new ones.
+    fn clear_synced_ends(&mut self, round: &[(Mark, StoreOp)]) -> DiskResult<()> {
+        let mut logs = BTreeSet::new();
+
+        for (_, op) in round {
+            match op {
+                StoreOp::Truncate { log, .. }
+                | StoreOp::Restart { log, .. }
+                | StoreOp::BeginCopy { log }
+                | StoreOp::Remove { log }
+                | StoreOp::SetAside { log } => {
+                    logs.insert(*log);
+                }
+                StoreOp::ForgetCrash => logs.extend(self.synced_ends.lost().keys()),
+                _ => {}
+            }
+        }
+
+        if !logs.is_empty() {
+            self.synced_ends.clear(&logs)?;
+            self.round.moved.extend(logs);
         }
         Ok(())
     }

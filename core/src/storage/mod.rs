@@ -44,6 +44,7 @@ mod scan;
 mod shared_state;
 pub mod store;
 mod sync;
+mod synced_ends;
 mod time_lookup;
 mod trim;
 mod truncate;

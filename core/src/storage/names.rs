@@ -13,6 +13,8 @@ pub(crate) const RECOVERY_POINT: &str = "recovery-point";
 pub(crate) const JOURNAL: [&str; 2] = ["append-journal-1", "append-journal-2"];
 /// The journal of the last start that has found it damaged.
 pub(crate) const DAMAGED_JOURNAL: &str = "append-journal.damaged";
+/// Up to where each log was synced.
+pub(crate) const SYNCED_ENDS: &str = "synced-ends";
 /// What elections must know about the last crash.
 pub(crate) const CRASH: &str = "last-crash";
 /// The start offsets of a log's leader epochs, in Kafka's text format.

@@ -274,6 +274,8 @@ pub struct Recovered {
     pub crash: Option<Crash>,
     /// The file that keeps the append journal, if this start has found it damaged.
     pub damaged_journal: Option<String>,
+    /// The logs that have lost synced records in that crash, each with the end that it had. Some may have no files.
+    pub lost_ends: BTreeMap<LogId, SyncedEnd>,
     /// The logs, by id.
     pub logs: Vec<RecoveredLog>,
     /// The election state of the metadata quorum that was written last, `None` if there is none, or the reason why it
@@ -294,6 +296,15 @@ pub struct Crash {
     pub is_journal_damaged: bool,
     /// Whether the metadata log was set aside, so that the new one may lack committed records.
     pub has_lost_metadata: bool,
+}
+
+/// The end of a log after a sync.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct SyncedEnd {
+    /// The leader epoch of the last record.
+    pub epoch: LeaderEpoch,
+    /// The log end offset.
+    pub end: Offset,
 }
 
 /// Bytes that recovery has truncated from the end of a log.

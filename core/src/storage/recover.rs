@@ -14,6 +14,7 @@ use super::recovery_point::{self, Ending, LogPoint, RecoveryPoint};
 use super::shared_state::Shelf;
 use super::store::{Reclaim, Round, Store, StoreOptions, Trouble};
 use super::sync::remove_dir_if_there;
+use super::synced_ends::SyncedEnds;
 use super::{checksummed_file, crash_file, election, high_watermark_file, names};
 use crate::disk::{Disk, DiskResult};
 use crate::ids::LogId;
@@ -72,6 +73,9 @@ pub(crate) fn open<D: Disk>(
         let Some(recovered) = recover_log(&mut store, found, now, &mut leftovers)? else { continue };
         logs.push(recovered);
     }
+
+    store.round.others.extend(store.synced_ends.recover(&logs, crash.is_some())?);
+    let lost_ends = store.synced_ends.lost().clone();
     store.sync_other_files()?;
 
     if !keep(&mut store)? {
@@ -83,7 +87,19 @@ pub(crate) fn open<D: Disk>(
     let space = store.space;
     Ok((
         store,
-        Recovered { identity, run, clean, lost_tail, crash, damaged_journal, logs, election, marks, space },
+        Recovered {
+            identity,
+            run,
+            clean,
+            lost_tail,
+            crash,
+            damaged_journal,
+            lost_ends,
+            logs,
+            election,
+            marks,
+            space,
+        },
     ))
 }
 
@@ -168,6 +184,7 @@ fn pair(root: &Root, point: RecoveryPoint) -> Vec<(LogId, Option<String>, Option
 
 fn empty_store<D: Disk>(shelf: Shelf<D>, options: StoreOptions) -> Store<D> {
     Store {
+        synced_ends: SyncedEnds::empty(shelf.disk.clone()),
         shelf,
         options,
         logs: BTreeMap::new(),

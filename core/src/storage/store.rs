@@ -18,6 +18,7 @@ use super::reader::Reader;
 use super::recover;
 use super::recovery_point::{ProducersKept, Witness};
 use super::shared_state::{LogState, Shelf, View, read};
+use super::synced_ends::{self, SyncedEnds};
 use crate::disk::{Disk, DiskError, DiskErrorKind};
 use crate::ids::{LeaderEpoch, LogId, Mark, Offset};
 use crate::time::Timestamp;
@@ -84,6 +85,7 @@ pub struct Store<D: Disk> {
     pub(crate) unsynced_dirs: BTreeSet<String>,
     pub(crate) journal: AppendJournal<D::File>,
     pub(crate) early: Early,
+    pub(crate) synced_ends: SyncedEnds<D>,
     /// Files that are no longer needed once everything written so far is synced.
     pub(crate) superseded: Vec<String>,
     /// Files and directories that were renamed for removal and are not empty yet.
@@ -177,6 +179,8 @@ pub(crate) struct Round<D: Disk> {
     pub(crate) touched: BTreeMap<SegmentKey, (D::File, Arc<str>)>,
     /// The appends to these segments.
     pub(crate) writes: Vec<Write>,
+    /// The logs whose ends may have moved.
+    pub(crate) moved: BTreeSet<LogId>,
     pub(crate) others: Vec<D::File>,
     pub(crate) dirs: BTreeSet<String>,
     pub(crate) failed: BTreeMap<LogId, LogFailure>,
@@ -198,6 +202,7 @@ impl<D: Disk> Round<D> {
             pending: BTreeMap::new(),
             touched: BTreeMap::new(),
             writes: Vec::new(),
+            moved: BTreeSet::new(),
             others: Vec::new(),
             dirs: BTreeSet::new(),
             failed: BTreeMap::new(),
@@ -315,6 +320,9 @@ impl<D: Disk> Store<D> {
         self.flush_all()?;
         self.remove_trimmed()?;
         self.sync_round()?;
+
+        let ends = self.advance_synced_ends()?;
+        synced_ends::write(&self.shelf.disk, ends)?;
         self.reclaim_some()?;
 
         Ok(crash_file::keep(&self.shelf.disk, &mut self.unsaved_crash)?)

@@ -9,10 +9,12 @@ use super::crash_file;
 use super::file_cache::SegmentKey;
 use super::log_restart::{Rebirth, bare_point};
 use super::names::{self, FileKind};
+use super::ops::SyncedEnd;
 use super::producer_file;
 use super::recovery_point::{self, CompactionPoint, Ending, LogPoint, RecoveryPoint, SegmentPoint};
 use super::shared_state::read;
 use super::store::{Lane, Reclaim, Store, Trouble};
+use super::synced_ends::SlotWrite;
 use crate::disk::{Disk, DiskErrorKind, DiskResult};
 use crate::ids::{LeaderEpoch, LogId, Offset};
 use crate::producer_state::ProducerTable;
@@ -83,6 +85,22 @@ impl<D: Disk> Store<D> {
         self.shelf.disk.sync(&files, &dirs.iter().map(String::as_str).collect::<Vec<_>>())
     }
 
+    /// Returns what to write to `synced-ends` after the sync of this round. An unfinished copy or restart gets no entry,
+    /// because a start removes its records.
+    pub(crate) fn advance_synced_ends(&mut self) -> DiskResult<Vec<SlotWrite<D>>> {
+        let is_durable = |log: &&LogId| {
+            (self.options.synced || **log == LogId::METADATA) && !self.outdated.contains_key(log)
+        };
+
+        let ends = self.round.moved.iter().filter(is_durable).filter_map(|log| {
+            let lane = self.logs.get(log).filter(|lane| lane.rebirth.is_none() && !is_from_before(lane))?;
+            let state = read(&lane.state);
+
+            Some((*log, SyncedEnd { epoch: state.epochs.last()?.epoch, end: state.end }))
+        });
+        self.synced_ends.advance(ends.collect())
+    }
+
     /// Returns whether so many of those files are open and wait for a sync that it is time for one.
     pub(crate) fn holds_many_files(&self) -> bool {
         self.round.others.len() >= self.options.max_open_files.div_ceil(2)
@@ -135,6 +153,8 @@ impl<D: Disk> Store<D> {
             self.sync_round()?;
         }
         if clean {
+            self.round.moved.clear();
+            self.synced_ends.remove_unless_needed()?;
             self.remove_journal()?;
         }
         let left = if clean { self.reclaim.len() } else { 0 };

@@ -11,6 +11,7 @@ use std::sync::{Arc, OnceLock};
 use super::file_cache::SegmentKey;
 use super::ops::{StoreOp, Stored};
 use super::store::{Round, Store};
+use super::synced_ends::{self, SlotWrite};
 use crate::disk::Disk;
 use crate::ids::Mark;
 
@@ -20,6 +21,8 @@ pub struct WrittenRound<D: Disk> {
     files: BTreeMap<SegmentKey, D::File>,
     others: Vec<D::File>,
     dirs: BTreeSet<String>,
+    /// What to write to `synced-ends` after the sync.
+    ends: Vec<SlotWrite<D>>,
     stored: Stored,
     dead: Arc<OnceLock<String>>,
 }
@@ -51,16 +54,22 @@ impl<D: Disk> Store<D> {
     pub fn write(&mut self, round: &mut Vec<(Mark, StoreOp)>) -> Written<D> {
         assert_eq!(self.overlapping(round), round.len(), "only appends overlap with a sync");
         let done = round.last().expect("a round has an operation").0;
+        let mut ends = Vec::new();
+
         self.attempt(round, |store, round| {
             store.run_ops(round)?;
             let written = store.flush_all();
-            store.settle(written)
+            store.settle(written)?;
+
+            ends = store.advance_synced_ends().map_err(|error| error.message)?;
+            Ok(())
         })?;
+
         let Round { touched, others, dirs, .. } = &mut self.round;
         let files = mem::take(touched).into_iter().map(|(key, (file, _))| (key, file)).collect();
         let (others, dirs) = (mem::take(others), mem::take(dirs));
         let (disk, dead) = (self.shelf.disk.clone(), Arc::clone(&self.dead));
-        Ok(WrittenRound { disk, files, others, dirs, stored: self.stored(done), dead })
+        Ok(WrittenRound { disk, files, others, dirs, ends, stored: self.stored(done), dead })
     }
 }
 
@@ -70,6 +79,7 @@ impl<D: Disk> WrittenRound<D> {
         self.files.extend(next.files);
         self.others.extend(next.others);
         self.dirs.extend(next.dirs);
+        self.ends.extend(next.ends);
         let mut failed = mem::replace(&mut self.stored, next.stored).failed;
         // One failure is reported for each log, as if this had been one round from the start.
         self.stored.failed.retain(|later| failed.iter().all(|failure| failure.log != later.log));
@@ -86,7 +96,7 @@ impl<D: Disk> WrittenRound<D> {
         }
         let files: Vec<D::File> = self.files.into_values().chain(self.others).collect();
         let dirs: Vec<&str> = self.dirs.iter().map(String::as_str).collect();
-        match self.disk.sync(&files, &dirs) {
+        match self.disk.sync(&files, &dirs).and_then(|()| synced_ends::write(&self.disk, self.ends)) {
             Ok(()) => Ok(self.stored),
             Err(e) => Err(self.dead.get_or_init(|| e.message).clone()),
         }

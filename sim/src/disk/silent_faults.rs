@@ -7,6 +7,9 @@ use super::state::{DiskState, ROOT};
 use super::{DirNode, FileNode, SimDisk};
 use std::collections::BTreeMap;
 
+/// The file in which a broker notes how far its logs are synced.
+pub const SYNCED_ENDS: &str = "synced-ends";
+
 /// What really happens to a write that the disk reports as done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SilentFault {
@@ -46,6 +49,32 @@ impl SimDisk {
         let mut world = self.lock();
         let hit = std::mem::take(&mut world.betrayed);
         hit.into_iter().filter_map(|(node, at)| Some((world.path_of(ROOT, "", node)?, at))).collect()
+    }
+
+    /// Loses the end of a file durably, from a byte on. The file becomes shorter, or has zeros there.
+    ///
+    /// # Panics
+    /// Panics if there is no such file.
+    pub fn lose_from(&self, path: &str, from: u64, is_zeroed: bool) {
+        let mut world = self.lock();
+        let node = world.find(path).expect("the file to damage");
+        let file = world.files.get_mut(&node).expect("a file");
+        let length = file.now.len() as u64;
+
+        file.set_len(from);
+        if is_zeroed {
+            file.set_len(length);
+        }
+        file.sync();
+    }
+
+    /// Makes a file in the root durable, as the operating system does by itself after a while.
+    pub fn write_back(&self, name: &str) {
+        let mut world = self.lock();
+        let Ok(node) = world.find(name) else { return };
+
+        world.files.get_mut(&node).expect("a file").sync();
+        world.dirs.get_mut(&ROOT).expect("the root").sync();
     }
 
     /// Makes one in so many reads fail; 0 ends that.
@@ -102,6 +131,11 @@ impl SimDisk {
 impl DiskState {
     /// Loses or misdirects this write if that is due, and returns whether it did.
     pub(super) fn betray(&mut self, node: NodeId, at: u64, bytes: &bytes::Bytes) -> bool {
+        // Every other write goes to this file, and any power loss may lose it. The fault would be wasted there.
+        if self.betray_at.is_some() && self.find(SYNCED_ENDS).is_ok_and(|found| found == node) {
+            return false;
+        }
+
         let Some((_, how)) = self.betray_at.take_if(|(when, _)| *when <= self.changes) else { return false };
         self.files.get_mut(&node).expect("the file that is written to").write_nowhere(at, bytes);
         self.betrayed.push((node, at));
@@ -175,6 +209,23 @@ mod tests {
         let at = found.iter().position(|byte| *byte == b'b').expect("it is somewhere");
         assert!(hit.contains(&("f".to_string(), at as u64)), "{hit:?} {at}");
         assert_eq!(found.len(), 2000);
+    }
+
+    #[test]
+    fn power_loss_keeps_a_write_only_with_earlier_ones_in_its_sector() {
+        let survivors = (0..200).map(|seed| {
+            let disk = SimDisk::new(seed);
+            let file = disk.create("f").unwrap();
+            disk.write_at(&file, 0, &[Bytes::from_static(b"..")]).unwrap();
+            disk.sync(std::slice::from_ref(&file), &[""]).unwrap();
+
+            disk.write_at(&file, 0, &[Bytes::from_static(b"a")]).unwrap();
+            disk.write_at(&file, 1, &[Bytes::from_static(b"b")]).unwrap();
+            disk.lose_power();
+            String::from_utf8(disk.contents("f").unwrap()).unwrap()
+        });
+
+        assert_eq!(Vec::from_iter(std::collections::BTreeSet::from_iter(survivors)), ["..", "a.", "ab"]);
     }
 
     #[test]

@@ -244,8 +244,8 @@ fn many_logs_share_few_open_files() {
         store.reader().read(LogRange { log: *log, ..all(0, 1) }).expect("good");
     }
     let (open_now, most) = disk.open_files();
-    // One of them is the file that keeps the state of elections.
-    assert!(open_now <= 8 + 1 && most <= 12 + 1, "{open_now} {most}");
+    // Two files are always open: the state of elections, and the synced ends.
+    assert!(open_now <= 8 + 2 && most <= 12 + 1, "{open_now} {most}");
     run(&mut store, vec![StoreOp::Checkpoint { clean: true }]);
     drop(store);
     let (_store, found) = open(&disk);

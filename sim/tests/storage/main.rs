@@ -14,6 +14,7 @@ mod power_loss;
 mod removed;
 mod restart;
 mod sealed;
+mod synced_ends;
 mod transactions;
 mod truncated_tails;
 mod written;

@@ -127,7 +127,8 @@ fn open(disk: &SimDisk, synced: bool) -> Result<(Store<SimDisk>, Recovered), Str
     let mut options =
         StoreOptions { synced, max_open_files: 3, ahead_bytes: 4096, ..StoreOptions::default() };
     (options.journal_bytes, options.journal_from_segments) = (8_000, 1);
-    Store::open(disk.clone(), options, &fresh, NOW).map_err(|e| e.to_string())
+    let opened = Store::open(disk.clone(), options, &fresh, NOW).map_err(|e| e.to_string());
+    opened.inspect(|(_, found)| assert!(found.lost_ends.is_empty(), "a power loss keeps synced records"))
 }
 
 /// Draws an operation, and applies it to the model.

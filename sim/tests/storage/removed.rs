@@ -83,7 +83,8 @@ impl Disk for Interrupted {
 fn files_of_a_removed_log_are_closed() {
     let disk = SimDisk::new(1);
     let (mut store, _) = open(&disk);
-    let before = disk.open_files().0;
+    // The first append opens the synced ends, which all logs share.
+    let before = disk.open_files().0 + 1;
     run(&mut store, vec![create(LOG), append(0, 100)]);
     run(&mut store, vec![StoreOp::Append { log: LOG, batches: vec![batch(1, &[1], 100)], roll: true }]);
     store.reader().batches(all(0, 2)).expect("both are there");

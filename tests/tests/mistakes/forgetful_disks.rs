@@ -14,6 +14,30 @@ use crate::{THREE, has, three, write, writes_nothing};
 
 const METADATA: &str = "__cluster_metadata";
 const HIGH_WATERMARKS: &str = "replication-offset-checkpoint";
+const SYNCED_ENDS: &str = "synced-ends";
+
+#[test]
+fn synced_end_on_one_disk_shows_that_two_logs_have_lost_records() {
+    let (mut fleet, voters) = killed_with_two_short_logs("quipu.voter.crash.wait.ms=0");
+    THREE.iter().for_each(|id| forget_high_watermarks(&fleet.home(*id)));
+    forget_synced_ends(&fleet.home(1));
+
+    assert_waits_for_the_intact_broker(&mut fleet, &voters);
+    assert!(fleet.log(2).contains("orders-0 ends at offset 1, but its records up to offset 4 were synced"));
+}
+
+#[test]
+fn voter_that_has_lost_synced_metadata_waits_for_the_intact_one() {
+    let (mut fleet, voters) = killed_with_a_forgotten_topic(0);
+    let flags = ["--voters", voters.as_str()];
+
+    [1, 2].iter().for_each(|id| fleet.start(*id, &flags));
+    health_says(&fleet, &[1, 2], "these voters: 3. Start them");
+
+    fleet.start(3, &flags);
+    fleet.in_sync(&THREE);
+    assert!(fleet.quipu(&THREE, &["topic", "list"]).text.contains(TOPIC));
+}
 
 #[test]
 fn late_broker_keeps_the_records_that_two_disks_have_lost() {
@@ -74,10 +98,16 @@ fn stored_high_watermark_shows_the_loss_after_further_restarts() {
 #[test]
 fn damaged_tail_shows_that_the_other_log_has_lost_records() {
     let (mut fleet, voters) = crashed_with_two_short_logs("quipu.voter.crash.wait.ms=0");
-    let flags = ["--voters", voters.as_str()];
     THREE.iter().for_each(|id| forget_high_watermarks(&fleet.home(*id)));
     fs::copy(first_segment(&fleet.home(3)), first_segment(&fleet.home(2))).expect("the log can be copied");
     damage_second_record(&fleet.home(2));
+
+    assert_waits_for_the_intact_broker(&mut fleet, &voters);
+}
+
+/// Starts brokers 1 and 2, and broker 3 only once they wait for it. No record may be lost.
+fn assert_waits_for_the_intact_broker(fleet: &mut Fleet, voters: &str) {
+    let flags = ["--voters", voters];
 
     [1, 2].iter().for_each(|id| fleet.start(*id, &flags));
     until("the controller names the broker that it waits for", PATIENCE, || {
@@ -104,17 +134,9 @@ fn crashed_voters_say_whom_they_wait_for() {
 
 #[test]
 fn voter_with_a_topic_that_its_metadata_lacks_waits_for_the_intact_one() {
-    let (mut fleet, voters) = three(&["broker.session.timeout.ms=3000", "quipu.voter.crash.wait.ms=0"]);
+    let (mut fleet, voters) = killed_with_a_forgotten_topic(5);
     let flags = ["--voters", voters.as_str()];
-    fleet.stop(2);
-
-    let running = fleet.bootstrap(&[1, 3]);
-    Admin::new(&running).create_placed(TOPIC, &[&[1, 3]], &[]).expect("a new topic is created");
-    write_one_by_one(&running, 5);
-
-    [1, 3].iter().for_each(|id| fleet.process(*id).pause());
-    [1, 3].iter().for_each(|id| fleet.process(*id).kill());
-    forget_the_topic(&fleet.home(1));
+    forget_synced_ends(&fleet.home(1));
 
     [1, 2].iter().for_each(|id| fleet.start(*id, &flags));
     health_says(&fleet, &[1, 2], "these voters: 3. Start them");
@@ -136,9 +158,34 @@ fn voter_without_metadata_names_the_broker_to_recover_from() {
     health_says(&fleet, &[1, 2], "start broker 2 once with --recover-quorum");
 }
 
+/// Returns three brokers that are down, and their voters. Brokers 1 and 3 have created a topic with so many records, and
+/// the metadata log of broker 1 has lost it.
+fn killed_with_a_forgotten_topic(records: usize) -> (Fleet, String) {
+    let (mut fleet, voters) = three(&["broker.session.timeout.ms=3000", "quipu.voter.crash.wait.ms=0"]);
+    fleet.stop(2);
+
+    let running = fleet.bootstrap(&[1, 3]);
+    Admin::new(&running).create_placed(TOPIC, &[&[1, 3]], &[]).expect("a new topic is created");
+    write_one_by_one(&running, records);
+
+    [1, 3].iter().for_each(|id| fleet.process(*id).pause());
+    [1, 3].iter().for_each(|id| fleet.process(*id).kill());
+    forget_the_topic(&fleet.home(1));
+
+    (fleet, voters)
+}
+
+/// As [`killed_with_two_short_logs`], but both disks have also forgotten how far they were synced.
+fn crashed_with_two_short_logs(config: &str) -> (Fleet, String) {
+    let (fleet, voters) = killed_with_two_short_logs(config);
+    [1, 2].iter().for_each(|id| forget_synced_ends(&fleet.home(*id)));
+
+    (fleet, voters)
+}
+
 /// Returns three killed brokers and their voters. All have stored that five records are committed, but the logs of
 /// brokers 1 and 2 have only the first one.
-fn crashed_with_two_short_logs(config: &str) -> (Fleet, String) {
+fn killed_with_two_short_logs(config: &str) -> (Fleet, String) {
     let (mut fleet, voters) = three(&["broker.session.timeout.ms=3000", config]);
     let all = fleet.bootstrap(&THREE);
     Admin::new(&all).create_placed(TOPIC, &[&THREE], &[]).expect("a new topic is created");
@@ -167,6 +214,11 @@ fn health_says(fleet: &Fleet, ids: &[i32], text: &str) {
 /// Removes the high watermarks, as a power loss may.
 fn forget_high_watermarks(home: &Path) {
     fs::remove_file(home.join(HIGH_WATERMARKS)).expect("the file can be removed");
+}
+
+/// Removes the synced ends, as a power loss may.
+fn forget_synced_ends(home: &Path) {
+    fs::remove_file(home.join(SYNCED_ENDS)).expect("the file can be removed");
 }
 
 /// Shortens the log to its first batch, so that it looks as if nothing else was ever written.

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use crate::broker::Broker;
 use crate::broker::start::Phase;
 use crate::broker::turn::Turn;
+use crate::ids::LogId;
 use crate::quorum::Quorum;
 use crate::replica::divergence::Tip;
 use crate::storage::ops::TailKind;
@@ -34,6 +35,11 @@ impl Broker {
                 quorum.distrust_log(Some(patience), gone);
             }
             None => return,
+        }
+
+        // Whatever this broker has synced may have been committed with its help.
+        if let Some(synced) = self.logs.truncations.lost_end(LogId::METADATA) {
+            quorum.lacks_committed(Tip { epoch: synced.epoch, end: synced.end });
         }
 
         if let Some(committed) = self.lost_committed_metadata() {

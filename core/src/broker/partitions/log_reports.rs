@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::cluster::log_comparison::Condition;
 use crate::ids::{LogId, Offset};
-use crate::storage::ops::{Crash, TailKind, TruncatedTail};
+use crate::storage::ops::Crash;
 
 /// The logs to report, and what a crash may have done to them.
 #[derive(Debug)]
@@ -37,17 +37,15 @@ impl LogReports {
         self.crash.is_some_and(|crash| crash.has_lost_metadata)
     }
 
-    /// Notes a partition that this broker has at its start, with or without files.
-    pub(crate) fn recovered(&mut self, log: LogId, is_truncated: bool, tail: Option<&TruncatedTail>) {
+    /// Notes a partition that this broker has at its start, with or without files. `synced_to` is the end of the
+    /// synced records that it has lost for certain.
+    pub(crate) fn recovered(&mut self, log: LogId, is_truncated: bool, synced_to: Option<Offset>) {
         let Some(crash) = &self.crash else { return };
 
-        let condition = match tail {
-            // A batch whose header cannot be read had at least one record.
-            Some(tail) if tail.kind == TailKind::Damaged => {
-                Condition::Damaged(tail.to.max(Offset(tail.from.0 + 1)))
-            }
-            _ if is_truncated || crash.is_journal_damaged => Condition::Truncated,
-            _ => Condition::Crashed,
+        let condition = match synced_to {
+            Some(end) => Condition::Damaged(end),
+            None if is_truncated || crash.is_journal_damaged => Condition::Truncated,
+            None => Condition::Crashed,
         };
         self.unverified.insert(log, condition);
     }

@@ -7,7 +7,7 @@ use crate::broker::turn::Turn;
 use crate::cluster::image::MetadataImage;
 use crate::cluster::topic_names::CLUSTER_METADATA;
 use crate::ids::{LogId, Offset};
-use crate::storage::ops::{RecoveredLog, TailKind, TruncatedTail};
+use crate::storage::ops::{RecoveredLog, SyncedEnd, TailKind, TruncatedTail};
 
 /// The most losses that the health check names.
 const SHOWN: usize = 20;
@@ -30,6 +30,8 @@ pub(crate) struct Truncations {
     journal: Option<String>,
     /// The bytes that were truncated at the end of the metadata log.
     metadata: Option<TruncatedTail>,
+    /// The synced ends that logs did not reach at the start.
+    lost_ends: BTreeMap<LogId, SyncedEnd>,
 }
 
 /// Records that a log may have lost.
@@ -41,7 +43,7 @@ struct Loss {
 }
 
 impl Truncations {
-    pub(crate) fn new(damaged_journal: Option<String>) -> Truncations {
+    pub(crate) fn new(damaged_journal: Option<String>, lost_ends: BTreeMap<LogId, SyncedEnd>) -> Truncations {
         Truncations {
             open: BTreeMap::new(),
             lost: BTreeMap::new(),
@@ -49,29 +51,36 @@ impl Truncations {
             ahead: BTreeMap::new(),
             journal: damaged_journal,
             metadata: None,
+            lost_ends,
         }
     }
 
-    /// Logs what recovery has truncated from a log, or what the log lacks below its stored high watermark. Returns
-    /// whether there is any such sign of a loss.
+    /// Logs what recovery has truncated from a log, or what the log lacks below its stored high watermark or its
+    /// synced end. Returns whether there is any such sign of a loss.
     pub(crate) fn found(&mut self, turn: &mut Turn, topic: &str, log: &RecoveredLog, high: Offset) -> bool {
         let name = format!("{topic}-{}", log.log.partition);
-        let lacks_committed = high > log.end && log.damage.is_none();
+        let had = self.known_end(log.log, high).filter(|(end, _)| *end > log.end && log.damage.is_none());
 
-        let description = match &log.truncated {
-            Some(tail) if tail.kind != TailKind::Torn || lacks_committed => {
+        let description = match (&log.truncated, had) {
+            (Some(tail), Some((end, state))) if end > tail.to => format!(
+                "{name} is damaged at offset {}, and its records up to offset {} were {state}: {}",
+                tail.from,
+                end.0 - 1,
+                truncated(tail)
+            ),
+            (Some(tail), _) if tail.kind != TailKind::Torn || had.is_some() => {
                 format!("{name} is damaged at offset {}: {}", tail.from, truncated(tail))
             }
-            Some(tail) => {
+            (Some(tail), _) => {
                 turn.info(format!("{name} ends with an unfinished write: {}", truncated(tail)));
                 return true;
             }
-            None if lacks_committed => format!(
-                "{name} ends at offset {}, but its records up to offset {} were committed: the disk has lost them",
+            (None, Some((end, state))) => format!(
+                "{name} ends at offset {}, but its records up to offset {} were {state}: the disk has lost them",
                 log.end,
-                high.0 - 1
+                end.0 - 1
             ),
-            None => return false,
+            (None, None) => return false,
         };
 
         turn.warn(format!("{description}. {REMEDY}"));
@@ -80,21 +89,41 @@ impl Truncations {
         true
     }
 
-    /// Logs a partition that has no files, if its stored high watermark shows records. Returns whether it shows any.
+    /// Logs a partition that has no files, if it is known to have had records. Returns whether it is.
     pub(crate) fn missing(&mut self, turn: &mut Turn, topic: &str, log: LogId, high: Offset) -> bool {
-        if high <= Offset(0) {
-            return false;
-        }
+        let Some((end, state)) = self.known_end(log, high) else { return false };
 
         let description = format!(
-            "{topic}-{} has no files, but its records up to offset {} were committed",
+            "{topic}-{} has no files, but its records up to offset {} were {state}",
             log.partition,
-            high.0 - 1
+            end.0 - 1
         );
         turn.warn(format!("{description}. {REMEDY}"));
         self.open.insert(log, Loss { from: Offset(0), description });
 
         true
+    }
+
+    /// Returns the greatest end offset that a log is known to have had, and a word for the state of its records.
+    fn known_end(&self, log: LogId, high: Offset) -> Option<(Offset, &'static str)> {
+        match self.lost_end(log) {
+            Some(synced) if synced.end > high => Some((synced.end, "synced")),
+            _ => (high > Offset(0)).then_some((high, "committed")),
+        }
+    }
+
+    /// Returns the synced end that a log did not reach at the start.
+    pub(crate) fn lost_end(&self, log: LogId) -> Option<SyncedEnd> {
+        self.lost_ends.get(&log).copied()
+    }
+
+    /// Returns the end of the synced records that a log has lost for certain, given what recovery has truncated.
+    pub(crate) fn synced_to(&self, log: LogId, tail: Option<&TruncatedTail>) -> Option<Offset> {
+        // A batch whose header cannot be read had at least one record.
+        let damaged = tail.filter(|tail| tail.kind == TailKind::Damaged);
+        let damaged_to = damaged.map(|tail| tail.to.max(Offset(tail.from.0 + 1)));
+
+        damaged_to.max(self.lost_end(log).map(|synced| synced.end))
     }
 
     /// Logs what recovery has found in the append journal and at the end of the metadata log.

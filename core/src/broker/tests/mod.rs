@@ -166,6 +166,7 @@ impl Rig {
             lost_tail: false,
             crash: None,
             damaged_journal: None,
+            lost_ends: BTreeMap::new(),
             logs,
             election,
             marks: BTreeMap::new(),

@@ -114,7 +114,8 @@ fn of_losses(id: i32, settings: &Settings) -> impl Iterator<Item = Finding> {
     settings.losses.iter().map(move |loss| {
         let text = format!(
             "broker {id} may have lost acknowledged records, and no other replica had them. {loss}. Check its disk, and \
-             produce the records again. To clear this, move that file out of the data directory and restart the broker"
+             produce the records again. To clear this, move any file that is named here out of the data directory, and \
+             restart the broker"
         );
 
         bad("records_lost", vec![id], text)

@@ -1,0 +1,246 @@
+//! The file `synced-ends`: up to where each log was synced. A log that a start finds shorter has lost synced records,
+//! even if it looks complete or merely torn.
+//!
+//! An entry is written after the sync of its records and before their acknowledgement. It is not synced itself, so a
+//! power loss may leave an older entry, which hides a loss but never invents one. For the same reason, an entry is
+//! cleared durably before its log becomes shorter on purpose.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use bytes::Bytes;
+
+use super::checksummed_file::{self, FRAME_BYTES};
+use super::names;
+use super::ops::{RecoveredLog, SyncedEnd};
+use crate::disk::{Disk, DiskResult};
+use crate::ids::{LogId, Offset};
+
+/// The version of an entry.
+const VERSION: u32 = 1;
+/// The size of an entry. It divides a sector, so a power loss tears none.
+const SLOT_BYTES: usize = 64;
+/// Changed entries that are at most so many slots apart share one write.
+const NEARBY_SLOTS: usize = 64;
+
+/// The file and its contents.
+pub(crate) struct SyncedEnds<D: Disk> {
+    disk: D,
+    /// `None` while there is no such file.
+    file: Option<D::File>,
+    contents: Vec<u8>,
+    /// The slot of each log that has an entry.
+    slots: BTreeMap<LogId, usize>,
+    free_slots: Vec<usize>,
+    /// The entries that the start has found beyond their logs. They stay until the logs have made up for the loss.
+    lost: BTreeMap<LogId, SyncedEnd>,
+}
+
+/// New entries for neighbouring slots.
+pub(crate) struct SlotWrite<D: Disk> {
+    file: D::File,
+    position: u64,
+    bytes: Bytes,
+}
+
+impl<D: Disk> SlotWrite<D> {
+    fn run(self, disk: &D) -> DiskResult<()> {
+        disk.write_at(&self.file, self.position, &[self.bytes])
+    }
+}
+
+/// Writes entries whose records are synced by now. A full disk keeps the older ones.
+pub(crate) fn write<D: Disk>(disk: &D, writes: Vec<SlotWrite<D>>) -> DiskResult<()> {
+    match writes.into_iter().try_for_each(|write| write.run(disk)) {
+        Err(error) if error.is_shortage() => Ok(()),
+        written => written,
+    }
+}
+
+impl<D: Disk> SyncedEnds<D> {
+    pub(crate) fn empty(disk: D) -> SyncedEnds<D> {
+        SyncedEnds {
+            disk,
+            file: None,
+            contents: Vec::new(),
+            slots: BTreeMap::new(),
+            free_slots: Vec::new(),
+            lost: BTreeMap::new(),
+        }
+    }
+
+    /// Reads the file and compares it with the recovered logs. Returns the file, which the caller must sync: the last
+    /// run may have ended between clearing an entry and syncing that.
+    pub(crate) fn recover(
+        &mut self,
+        logs: &[RecoveredLog],
+        has_crashed: bool,
+    ) -> DiskResult<Option<D::File>> {
+        let Some(stored) = checksummed_file::read_whole(&self.disk, names::SYNCED_ENDS)? else {
+            return Ok(None);
+        };
+        self.file = Some(self.disk.open(names::SYNCED_ENDS)?);
+
+        let logs: BTreeMap<LogId, &RecoveredLog> = logs.iter().map(|found| (found.log, found)).collect();
+        let count = stored.len().div_ceil(SLOT_BYTES);
+        self.contents = vec![0; count * SLOT_BYTES];
+
+        for slot in 0..count {
+            // Without a crash, the file belongs to another run than the logs, as after restoring a backup over it.
+            let entry = decode(&stored, slot).filter(|(log, _)| has_crashed && !self.slots.contains_key(log));
+            let Some((log, synced)) = entry else {
+                self.free_slots.push(slot);
+                continue;
+            };
+
+            self.put(slot, log, synced);
+            if logs.get(&log).map_or(Offset(0), |found| found.end) < synced.end {
+                self.lost.insert(log, synced);
+            }
+        }
+
+        // An offline log was not read to its end, and is reported as damaged anyway.
+        self.lost.retain(|log, _| logs.get(log).is_none_or(|found| found.damage.is_none()));
+
+        self.overwrite((0..count).collect())?;
+        Ok(self.file.clone())
+    }
+
+    /// Returns the synced ends that the logs no longer reach.
+    pub(crate) fn lost(&self) -> &BTreeMap<LogId, SyncedEnd> {
+        &self.lost
+    }
+
+    /// Moves the entries of logs to these ends. Returns what to [`write()`] once the logs are synced, in the order of
+    /// these calls.
+    pub(crate) fn advance(&mut self, ends: Vec<(LogId, SyncedEnd)>) -> DiskResult<Vec<SlotWrite<D>>> {
+        let mut changed = Vec::new();
+
+        for (log, synced) in ends {
+            if self.lost.get(&log).is_some_and(|lost| synced.end < lost.end && synced.epoch <= lost.epoch) {
+                continue;
+            }
+            self.lost.remove(&log);
+
+            let slot = self.slot_for(log);
+            self.put(slot, log, synced);
+            changed.push(slot);
+        }
+
+        if self.file.is_none() && !changed.is_empty() {
+            match self.disk.create(names::SYNCED_ENDS) {
+                Err(error) if error.is_shortage() => {}
+                created => self.file = Some(created?),
+            }
+        }
+        Ok(self.writes(changed))
+    }
+
+    /// Removes the entries of these logs durably, with one sync at most.
+    pub(crate) fn clear(&mut self, logs: &BTreeSet<LogId>) -> DiskResult<()> {
+        let cleared: Vec<usize> = logs.iter().filter_map(|log| self.slots.remove(log)).collect();
+        for slot in &cleared {
+            self.contents[bytes_of(*slot)].fill(0);
+        }
+        self.free_slots.extend(&cleared);
+        self.lost.retain(|log, _| !logs.contains(log));
+
+        if cleared.is_empty() || self.file.is_none() {
+            return Ok(());
+        }
+        self.overwrite(cleared)?;
+        self.disk.sync(self.file.as_slice(), &[])
+    }
+
+    /// Removes the file before an orderly stop, unless it shows a loss: older releases would not keep it up to date. The
+    /// caller syncs the directory.
+    pub(crate) fn remove_unless_needed(&mut self) -> DiskResult<()> {
+        if self.lost.is_empty() { self.remove() } else { Ok(()) }
+    }
+
+    fn remove(&mut self) -> DiskResult<()> {
+        *self = SyncedEnds { lost: std::mem::take(&mut self.lost), ..SyncedEnds::empty(self.disk.clone()) };
+
+        checksummed_file::remove_if_there(&self.disk, names::SYNCED_ENDS)
+    }
+
+    fn slot_for(&mut self, log: LogId) -> usize {
+        let known = self.slots.get(&log).copied().or_else(|| self.free_slots.pop());
+
+        known.unwrap_or_else(|| {
+            self.contents.extend([0; SLOT_BYTES]);
+            self.contents.len() / SLOT_BYTES - 1
+        })
+    }
+
+    fn put(&mut self, slot: usize, log: LogId, synced: SyncedEnd) {
+        self.contents[bytes_of(slot)].copy_from_slice(&encode(log, synced));
+        self.slots.insert(log, slot);
+    }
+
+    /// Writes slots whose old contents must not stay. If the disk has no room for that, the file is removed durably.
+    fn overwrite(&mut self, slots: Vec<usize>) -> DiskResult<()> {
+        match self.writes(slots).into_iter().try_for_each(|write| write.run(&self.disk)) {
+            Err(error) if error.is_shortage() => {
+                self.remove()?;
+                self.disk.sync(&[], &[""])
+            }
+            written => written,
+        }
+    }
+
+    fn writes(&self, mut slots: Vec<usize>) -> Vec<SlotWrite<D>> {
+        let Some(file) = &self.file else { return Vec::new() };
+        slots.sort_unstable();
+
+        let write = |nearby: &[usize]| {
+            let from = bytes_of(nearby[0]).start;
+            let to = bytes_of(nearby[nearby.len() - 1]).end;
+            let bytes = Bytes::copy_from_slice(&self.contents[from..to]);
+
+            SlotWrite { file: file.clone(), position: from as u64, bytes }
+        };
+        slots.chunk_by(|slot, next| next - slot <= NEARBY_SLOTS).map(write).collect()
+    }
+}
+
+fn bytes_of(slot: usize) -> Range<usize> {
+    slot * SLOT_BYTES..(slot + 1) * SLOT_BYTES
+}
+
+fn encode(log: LogId, synced: SyncedEnd) -> Bytes {
+    let mut padded = [0; SLOT_BYTES - FRAME_BYTES];
+    postcard::to_slice(&(log, synced), &mut padded).expect("an entry fits into its slot");
+
+    checksummed_file::seal(VERSION, &padded)
+}
+
+/// Returns the entry in a slot, unless it is empty or damaged.
+fn decode(file: &Bytes, slot: usize) -> Option<(LogId, SyncedEnd)> {
+    let frame = file.slice_ref(file.get(bytes_of(slot))?);
+
+    postcard::from_bytes(&checksummed_file::unseal(VERSION, &frame).ok()?).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ids::{LeaderEpoch, TopicId};
+
+    #[test]
+    fn largest_entry_fits_into_a_slot() {
+        let log = LogId { topic: TopicId([255; 16]), partition: i32::MAX };
+        let synced = SyncedEnd { epoch: LeaderEpoch(i32::MAX), end: Offset(i64::MAX) };
+
+        assert_eq!(decode(&encode(log, synced), 0), Some((log, synced)));
+    }
+
+    #[test]
+    fn version_1_has_these_bytes() {
+        let log = LogId { topic: TopicId([7; 16]), partition: 3 };
+        let synced = SyncedEnd { epoch: LeaderEpoch(2), end: Offset(100) };
+        let contents = [&[7; 16][..], &[6, 4, 200, 1], &[0; 24]].concat();
+
+        assert_eq!(encode(log, synced), checksummed_file::seal(1, &contents));
+    }
+}
