@@ -265,7 +265,7 @@ impl<D: Disk> Store<D> {
             state.end = header.next_offset();
         }
         lane.written = true;
-        self.round.moved.insert(log);
+        self.round.moved.push(log);
     }
 }
 

@@ -50,9 +50,13 @@ impl<D: Disk> Store<D> {
     /// changes, or if syncing its segments costs less.
     pub(crate) fn journal_round(&mut self) -> Result<bool, Trouble> {
         let mut writes = std::mem::take(&mut self.round.writes);
+        if !self.options.synced || writes.len() < self.options.journal_from_segments {
+            return Ok(false);
+        }
+
         writes.retain(|write| write.key.log != LogId::METADATA);
         let segments: BTreeSet<SegmentKey> = writes.iter().map(|write| write.key).collect();
-        if !self.options.synced || segments.len() < self.options.journal_from_segments.max(1) {
+        if segments.len() < self.options.journal_from_segments.max(1) {
             return Ok(false);
         }
         let bytes: usize = writes.iter().flat_map(|write| &write.parts).map(Bytes::len).sum();

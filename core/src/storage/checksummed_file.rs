@@ -16,14 +16,23 @@ const MAGIC: &[u8; 4] = b"QPFR";
 /// Returns the contents with a header before them.
 pub(crate) fn seal(version: u32, contents: &[u8]) -> Bytes {
     let mut out = Vec::with_capacity(FRAME_BYTES + contents.len());
-    out.extend_from_slice(MAGIC);
-    out.extend_from_slice(&version.to_be_bytes());
-    out.extend_from_slice(&(contents.len() as u64).to_be_bytes());
-    out.extend_from_slice(&[0; 4]);
+    out.extend_from_slice(&[0; FRAME_BYTES]);
     out.extend_from_slice(contents);
-    let crc = crc32c(&out);
-    out[16..20].copy_from_slice(&crc.to_be_bytes());
+
+    seal_in_place(version, &mut out);
     Bytes::from(out)
+}
+
+/// Writes the header of a frame whose contents are in place already.
+pub(crate) fn seal_in_place(version: u32, frame: &mut [u8]) {
+    let length = (frame.len() - FRAME_BYTES) as u64;
+    frame[..4].copy_from_slice(MAGIC);
+    frame[4..8].copy_from_slice(&version.to_be_bytes());
+    frame[8..16].copy_from_slice(&length.to_be_bytes());
+    frame[16..20].fill(0);
+
+    let crc = crc32c(frame);
+    frame[16..20].copy_from_slice(&crc.to_be_bytes());
 }
 
 /// Returns the length of the contents, according to the header that `bytes` begin with.

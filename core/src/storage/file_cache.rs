@@ -53,10 +53,16 @@ impl<V: Clone> Cache<V> {
 
     /// Returns the value of this key and marks it as the most recently used.
     pub(crate) fn get(&self, key: &SegmentKey) -> Option<V> {
-        let mut held = self.lock();
-        let (value, _, cost) = held.by_key.get(key)?.clone();
-        held.put(*key, value.clone(), cost);
-        Some(value)
+        let held = &mut *self.lock();
+        let (value, used_at, _) = held.by_key.get_mut(key)?;
+
+        if *used_at != held.tick {
+            held.by_age.remove(used_at);
+            held.tick += 1;
+            held.by_age.insert(held.tick, *key);
+            *used_at = held.tick;
+        }
+        Some(value.clone())
     }
 
     /// Adds a value, and drops the least recently used ones while the total cost is too high.

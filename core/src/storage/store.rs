@@ -180,7 +180,7 @@ pub(crate) struct Round<D: Disk> {
     /// The appends to these segments.
     pub(crate) writes: Vec<Write>,
     /// The logs whose ends may have moved.
-    pub(crate) moved: BTreeSet<LogId>,
+    pub(crate) moved: Vec<LogId>,
     pub(crate) others: Vec<D::File>,
     pub(crate) dirs: BTreeSet<String>,
     pub(crate) failed: BTreeMap<LogId, LogFailure>,
@@ -202,7 +202,7 @@ impl<D: Disk> Round<D> {
             pending: BTreeMap::new(),
             touched: BTreeMap::new(),
             writes: Vec::new(),
-            moved: BTreeSet::new(),
+            moved: Vec::new(),
             others: Vec::new(),
             dirs: BTreeSet::new(),
             failed: BTreeMap::new(),

@@ -98,7 +98,7 @@ impl<D: Disk> Store<D> {
 
             Some((*log, SyncedEnd { epoch: state.epochs.last()?.epoch, end: state.end }))
         });
-        self.synced_ends.advance(ends.collect())
+        self.synced_ends.advance(ends)
     }
 
     /// Returns whether so many of those files are open and wait for a sync that it is time for one.

@@ -93,6 +93,7 @@ impl<D: Disk> SyncedEnds<D> {
                 continue;
             };
 
+            self.slots.insert(log, slot);
             self.put(slot, log, synced);
             if logs.get(&log).map_or(Offset(0), |found| found.end) < synced.end {
                 self.lost.insert(log, synced);
@@ -113,7 +114,10 @@ impl<D: Disk> SyncedEnds<D> {
 
     /// Moves the entries of logs to these ends. Returns what to [`write()`] once the logs are synced, in the order of
     /// these calls.
-    pub(crate) fn advance(&mut self, ends: Vec<(LogId, SyncedEnd)>) -> DiskResult<Vec<SlotWrite<D>>> {
+    pub(crate) fn advance(
+        &mut self,
+        ends: impl Iterator<Item = (LogId, SyncedEnd)>,
+    ) -> DiskResult<Vec<SlotWrite<D>>> {
         let mut changed = Vec::new();
 
         for (log, synced) in ends {
@@ -165,17 +169,16 @@ impl<D: Disk> SyncedEnds<D> {
     }
 
     fn slot_for(&mut self, log: LogId) -> usize {
-        let known = self.slots.get(&log).copied().or_else(|| self.free_slots.pop());
-
-        known.unwrap_or_else(|| {
+        let new_slot = || {
             self.contents.extend([0; SLOT_BYTES]);
             self.contents.len() / SLOT_BYTES - 1
-        })
+        };
+
+        *self.slots.entry(log).or_insert_with(|| self.free_slots.pop().unwrap_or_else(new_slot))
     }
 
     fn put(&mut self, slot: usize, log: LogId, synced: SyncedEnd) {
         self.contents[bytes_of(slot)].copy_from_slice(&encode(log, synced));
-        self.slots.insert(log, slot);
     }
 
     /// Writes slots whose old contents must not stay. If the disk has no room for that, the file is removed durably.
@@ -208,11 +211,12 @@ fn bytes_of(slot: usize) -> Range<usize> {
     slot * SLOT_BYTES..(slot + 1) * SLOT_BYTES
 }
 
-fn encode(log: LogId, synced: SyncedEnd) -> Bytes {
-    let mut padded = [0; SLOT_BYTES - FRAME_BYTES];
-    postcard::to_slice(&(log, synced), &mut padded).expect("an entry fits into its slot");
+fn encode(log: LogId, synced: SyncedEnd) -> [u8; SLOT_BYTES] {
+    let mut frame = [0; SLOT_BYTES];
+    postcard::to_slice(&(log, synced), &mut frame[FRAME_BYTES..]).expect("an entry fits into its slot");
 
-    checksummed_file::seal(VERSION, &padded)
+    checksummed_file::seal_in_place(VERSION, &mut frame);
+    frame
 }
 
 /// Returns the entry in a slot, unless it is empty or damaged.
@@ -232,7 +236,7 @@ mod tests {
         let log = LogId { topic: TopicId([255; 16]), partition: i32::MAX };
         let synced = SyncedEnd { epoch: LeaderEpoch(i32::MAX), end: Offset(i64::MAX) };
 
-        assert_eq!(decode(&encode(log, synced), 0), Some((log, synced)));
+        assert_eq!(decode(&Bytes::from_owner(encode(log, synced)), 0), Some((log, synced)));
     }
 
     #[test]
@@ -241,6 +245,6 @@ mod tests {
         let synced = SyncedEnd { epoch: LeaderEpoch(2), end: Offset(100) };
         let contents = [&[7; 16][..], &[6, 4, 200, 1], &[0; 24]].concat();
 
-        assert_eq!(encode(log, synced), checksummed_file::seal(1, &contents));
+        assert_eq!(encode(log, synced)[..], checksummed_file::seal(1, &contents));
     }
 }
