@@ -98,8 +98,8 @@ pub struct History {
     pub deletions_kept_us: BTreeMap<TopicPartition, Moment>,
     /// Whether a cleaner completed a segment while the final reader was reading.
     pub compacted_while_read: bool,
-    /// Whether consumers and the final reader may have read from different replicas.
-    pub has_several_brokers: bool,
+    /// When the cleaner of any replica first left out a record of the compacted topic, by partition and offset.
+    pub cleaned_at: BTreeMap<(i32, i64), Moment>,
     /// Whether a disk misdirects writes.
     pub misdirects: bool,
     /// The contents of each partition as the final reader found them, from the first record on.

@@ -27,7 +27,10 @@ impl World {
         }
         self.history.compacted_while_read =
             self.servers.iter().any(|server| server.compacted_at >= self.since);
-        self.history.has_several_brokers = self.servers.len() > 1;
+        for (record, at) in self.servers.iter().flat_map(|server| &server.cleaned_at) {
+            let first = self.history.cleaned_at.entry(*record).or_insert(*at);
+            *first = (*first).min(*at);
+        }
 
         let kept_us = self.deletions_kept_ms().unwrap_or(0) as Moment * 1000;
         for (topic, partition) in self.plan.partitions().into_iter().filter(|(topic, _)| topic == COMPACTED) {

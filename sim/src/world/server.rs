@@ -7,6 +7,7 @@ mod disk_rounds;
 mod peers;
 mod start;
 
+use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::sync::Arc;
 
@@ -77,6 +78,8 @@ pub struct Server {
     pub stalled_until: Moment,
     /// The moment at which its cleaner last completed a segment.
     pub compacted_at: Moment,
+    /// When its cleaner first left out a record of the compacted topic, by partition and offset.
+    pub(super) cleaned_at: BTreeMap<(i32, i64), Moment>,
     /// The number of operations in the next checkpoint after which the machine stops. If the flag is set, it counts
     /// syncs.
     pub crash_in_checkpoint: Option<(u64, bool)>,
@@ -138,6 +141,7 @@ impl Server {
             paused_until: 0,
             stalled_until: 0,
             compacted_at: 0,
+            cleaned_at: BTreeMap::new(),
             crash_in_checkpoint: None,
             refused: None,
             wipes: 0,

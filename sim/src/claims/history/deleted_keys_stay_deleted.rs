@@ -46,7 +46,8 @@ pub fn check(history: &History) -> Verdict {
             });
             // Each replica removes tombstones by itself, so a late consumer may have read from one that was earlier.
             let may_miss = |offset: &i64, at: u64| {
-                history.has_several_brokers
+                history.several
+                    && history.cleaned_at.get(&(of.partition, *offset)).is_some_and(|removed| *removed <= at)
                     && tombstones.get(offset).is_some_and(|sent_at| at >= sent_at + kept_us)
             };
             let must_see =
@@ -199,16 +200,18 @@ mod tests {
     #[test]
     fn only_a_late_consumer_may_miss_a_tombstone_that_another_replica_has() {
         let (value, deletion) = value_and_deletion();
-        let passes = |left: u64, at| {
+        let passes = |left: u64, at, removed_at| {
             let partition = TopicPartition::new(COMPACTED, 0);
             let records = vec![(0, value)];
             let poll = Poll { by: (2, 0), group: None, run: 0, partition, at, records, next: 2, end: 2 };
+            let cleaned_at = [((0, 1), removed_at)].into();
 
-            check(&History { polls: vec![poll], has_several_brokers: true, ..history(&[(1, left)]) })
+            check(&History { polls: vec![poll], several: true, cleaned_at, ..history(&[(1, left)]) })
         };
 
-        assert!(passes(deletion, 100).is_ok());
-        assert!(passes(deletion, 99).is_err());
-        assert!(passes(value, 100).is_err(), "no replica removes the newest value");
+        assert!(passes(deletion, 100, 100).is_ok());
+        assert!(passes(deletion, 100, 101).is_err(), "every replica still had it");
+        assert!(passes(deletion, 99, 99).is_err());
+        assert!(passes(value, 100, 100).is_err(), "no replica removes the newest value");
     }
 }

@@ -1,11 +1,19 @@
 //! The log cleaner of a broker: it works beside the rounds of writes, and its steps take as long as reads.
 
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
 use quipu_core::broker::door::Input;
+use quipu_core::record::{Batch, Records};
 use quipu_core::storage::compaction::progress::{CleanerOrder, Progress};
+use quipu_core::storage::ops::CleanedSegment;
 
 use super::{Around, Server};
+use crate::disk::SimDisk;
+use crate::history::COMPACTED;
 use crate::world::event::{Event, ServerEvent};
 use crate::world::event_queue::EventQueue;
+use crate::world::log_directory::log_of;
 
 /// The additional time that a slow cleaner takes.
 #[derive(Clone, Copy, Debug, Default)]
@@ -34,8 +42,12 @@ impl Server {
         let Some(order) = process.cleaning.take() else { return };
         self.disk.set_clock(self.clock.at(around.queue.now()).wall);
         let result = process.cleaner.run(order);
-        if matches!(result, Ok(Progress::Cleaned { .. })) {
+        if let Ok(Progress::Cleaned { segment, .. }) = &result {
             self.compacted_at = around.queue.now();
+
+            for record in left_out(&self.disk, segment).unwrap_or_default() {
+                self.cleaned_at.entry(record).or_insert(self.compacted_at);
+            }
         }
         if self.disk.is_down() {
             return;
@@ -49,4 +61,23 @@ impl Server {
             self.step(around, [Input::Cleaned { result }]);
         }
     }
+}
+
+/// Returns the partition and the offset of each record that a new segment lacks, if it is of the compacted topic.
+fn left_out(disk: &SimDisk, segment: &CleanedSegment) -> Option<Vec<(i32, i64)>> {
+    let name = format!("/{:020}.{}.cleaned", segment.span.base.0, segment.birth);
+    let path = disk.paths().into_keys().find(|path| path.ends_with(&name))?;
+    let log = log_of(path.strip_suffix(&name)?)?;
+    if !path.starts_with(&format!("{COMPACTED}-{}-", log.partition)) {
+        return None;
+    }
+
+    let mut bytes = Bytes::from(disk.contents(&path)?);
+    let mut kept = BTreeSet::new();
+    while let Ok(batch) = Batch::take(&mut bytes) {
+        kept.extend(Records::read_all(&batch, usize::MAX).ok()?.iter().map(|record| record.offset.0));
+    }
+
+    let offsets = (segment.span.base.0..segment.end.0).filter(|offset| !kept.contains(offset));
+    Some(offsets.map(|offset| (log.partition, offset)).collect())
 }
