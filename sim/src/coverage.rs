@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 /// The names of the rare situations. If no run ever reaches one, the plans have a gap.
-pub const NAMES: [&str; 90] = [
+pub const NAMES: [&str; 91] = [
     "answer: a duplicate",
     "answer: a duplicate of an earlier life",
     "answer: a fenced producer epoch",
@@ -43,6 +43,7 @@ pub const NAMES: [&str; 90] = [
     "crash: with an election state under way",
     "crash: with answers waiting",
     "damage: a log copied anew",
+    "damage: a start misses synced records",
     "damage: met by a fetch",
     "directory: an older copy gets another id",
     "disk: a checkpoint in several steps",

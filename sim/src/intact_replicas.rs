@@ -26,6 +26,8 @@ struct Holdings {
     damaged: BTreeSet<usize>,
     /// The brokers that have begun to copy their logs anew in this run, and have had no damage since.
     copying: BTreeSet<usize>,
+    /// The brokers whose only damage is a lost end, which catching up repairs.
+    shortened: BTreeSet<usize>,
 }
 
 impl Holdings {
@@ -54,6 +56,10 @@ impl IntactReplicas {
         for server in in_sync {
             let held = holdings.held.entry(server).or_default();
             *held = high.max(*held);
+
+            if high == holdings.committed && holdings.shortened.remove(&server) {
+                holdings.damaged.remove(&server);
+            }
         }
         holdings.check_if_damaged(log, &mut self.exposed_from);
     }
@@ -92,7 +98,16 @@ impl IntactReplicas {
 
         holdings.damaged.insert(server);
         holdings.copying.remove(&server);
+        holdings.shortened.remove(&server);
         holdings.check(log, &mut self.exposed_from);
+    }
+
+    /// Records that a replica's log has lost its end. It counts as damaged until a leader commits with it in sync.
+    pub fn shortened(&mut self, log: LogId, server: usize) {
+        let was_intact = !self.is_damaged(log, server);
+
+        self.damaged(log, server);
+        self.by_log.entry(log).or_default().shortened.extend(was_intact.then_some(server));
     }
 
     /// Records that a broker has removed a log, to copy it again or because the partition has moved.

@@ -130,6 +130,7 @@ pub fn state_claims(servers: usize, silent_ms: i64) -> Vec<Box<dyn Claim>> {
         Box::new(state::keys_have_newest_values::KeysHaveNewestValues::new(servers)),
         Box::new(state::compaction_needs_two_segments::CompactionNeedsTwoSegments::new(servers)),
         Box::new(state::recovery_is_idempotent::RecoveryIsIdempotent::default()),
+        Box::new(state::no_false_losses::NoFalseLosses),
         Box::new(state::failed_disk_acknowledges_nothing::FailedDiskAcknowledgesNothing::new(servers)),
         Box::new(state::fetch_max_wait::FetchMaxWait::new(servers)),
         Box::new(state::one_response_per_request::OneResponsePerRequest::new(servers)),

@@ -86,7 +86,7 @@ fn of_state(world: &World) -> Vec<Row> {
         (&["S27"], has_user(world, |does| matches!(does, Deeds::Share(_))) && !history.has_losses()),
         (&["S28"], world.has_compacted_undamaged() && !history.has_losses()),
         (&["S29"], world.has_compacted()),
-        (&["P3"], restarts),
+        (&["P3", "P14"], restarts),
         (&["P5"], has_struck(&["failed sync", "failed write"])),
         (&["P12"], has_struck(&["shorter list of voters"])),
         (&["P13"], has_struck(&["orderly stop"])),

@@ -76,6 +76,9 @@ pub enum Fault {
         #[serde(default)]
         all_down_ms: Option<u64>,
     },
+    /// All brokers are killed, and all replicas of a partition but one lose its last committed records. The broker with
+    /// the intact one returns after `late_ms`.
+    LoseTails { draw: u64, late_ms: u64 },
     /// A write, after `operations` more operations, reports success but is lost, or is written over something else.
     /// One disk cannot survive that. Records at and beyond it may be lost where the recovery point does not guarantee
     /// them, and everything else may be refused. But nothing wrong is ever served, and what is refused is refused for
@@ -166,7 +169,7 @@ impl Fault {
             Fault::FailReads { .. } => "failing reads",
             Fault::FailOpens { .. } => "failing opens",
             Fault::Flip { .. } | Fault::FlipRecord { .. } => "bit flip",
-            Fault::BetrayWrite { elsewhere: false, .. } => "lost write",
+            Fault::BetrayWrite { elsewhere: false, .. } | Fault::LoseTails { .. } => "lost write",
             Fault::BetrayWrite { elsewhere: true, .. } => "misdirected write",
             Fault::RollBack { .. } => "older disk",
             Fault::Wipe { .. } => "wiped disk",
@@ -221,6 +224,7 @@ impl Fault {
             | Fault::ResetPeers { .. }
             | Fault::SlowPath { .. }
             | Fault::AllDown { .. }
+            | Fault::LoseTails { .. }
             | Fault::StrikeLeader { .. }
             | Fault::Mistake(_) => {}
         }
@@ -232,6 +236,7 @@ impl Fault {
             self,
             Fault::Flip { .. }
                 | Fault::FlipRecord { .. }
+                | Fault::LoseTails { .. }
                 | Fault::BetrayWrite { .. }
                 | Fault::RollBack { .. }
                 | Fault::Wipe { .. }

@@ -30,6 +30,12 @@ impl Watch {
         self.partitions.replicas.damaged(log, server);
     }
 
+    /// Records that a broker's log of this partition has lost its end, while all brokers are down.
+    pub fn shorten_log(&mut self, server: usize, log: LogId) {
+        self.damage_within(server, log);
+        self.partitions.replicas.shortened(log, server);
+    }
+
     /// Returns whether a broker's log of this partition is damaged, and was not copied again since.
     pub fn is_log_damaged(&self, server: usize, log: LogId) -> bool {
         self.partitions.replicas.is_damaged(log, server)

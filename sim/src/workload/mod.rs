@@ -24,6 +24,7 @@ pub(crate) mod streams_requests;
 pub mod topic_operator;
 pub(crate) mod transaction_requests;
 pub mod transactional_processor;
+pub(crate) mod unclean_elector;
 pub mod wraparound_producer;
 
 use bytes::Bytes;

@@ -4,15 +4,14 @@
 use std::ops::Range;
 
 use quipu_client::TopicPartition;
-use quipu_core::broker::Broker;
 use quipu_core::cluster::topic_names::{CLUSTER_METADATA, TRANSACTION_STATE};
-use quipu_core::ids::{BrokerId, LogId};
+use quipu_core::ids::LogId;
 
 use super::World;
 use super::log_directory::log_of;
 use super::shards::shard_of;
 use crate::batch;
-use crate::committed_partitions::place;
+use crate::disk::SYNCED_ENDS;
 use crate::log_model::LogModel;
 use crate::plan::fault::{Fault, FaultPlan};
 use crate::rng::Rng;
@@ -22,7 +21,7 @@ use crate::rng::Rng;
 const KNOWN_BY_BYTES: u64 = 21;
 
 /// The endings of the files that a broker rebuilds, or can do without. Damage to them excuses nothing.
-const REBUILT: [&str; 10] = [
+const REBUILT: [&str; 11] = [
     ".index",
     ".timeindex",
     ".txnindex",
@@ -33,6 +32,7 @@ const REBUILT: [&str; 10] = [
     "leader-epoch-checkpoint",
     "offset-checkpoint",
     "last-crash",
+    SYNCED_ENDS,
 ];
 
 impl World {
@@ -268,38 +268,16 @@ impl World {
         let state = self.newest().and_then(|broker| broker.image().topic(TRANSACTION_STATE));
         let Some(shards) = state.map(|topic| topic.partitions.len()) else { return };
 
+        // Any damage impairs a single broker's log, but only some costs it records.
         let is_lost = |id: &&String| {
-            self.history.impaired.contains(&TopicPartition::new(TRANSACTION_STATE, shard_of(id, shards)))
+            let shard = TopicPartition::new(TRANSACTION_STATE, shard_of(id, shards));
+
+            self.history.excused.contains_key(&shard)
+                || self.history.several && self.history.impaired.contains(&shard)
         };
         let ids = self.history.transactions.iter().map(|transaction| &transaction.id);
 
         self.history.lost_coordinators.extend(ids.filter(is_lost).cloned());
-    }
-
-    /// Marks the partitions that wait for an unclean election because their only eligible replica is damaged, and has
-    /// records that no other one has. No broker can know that these were never acknowledged. No simulated operator
-    /// holds that election, so such a partition stays unreadable, and the run does not check its records.
-    pub(super) fn give_up_on_offline_replicas(&mut self) {
-        let Some(newest) = self.newest() else { return };
-        let mut waiting = Vec::new();
-
-        for (topic, index, state) in newest.image().partitions() {
-            let log = LogId { topic: topic.id, partition: index };
-            let (None, [only]) = (state.leader, &state.elr[..]) else { continue };
-
-            let end_at = |id: &BrokerId| Some(self.servers.get(place(*id))?.broker()?.log(log)?.end());
-            let is_shorter = |id: &BrokerId| end_at(id).is_some_and(|end| Some(end) < end_at(only));
-            let is_longest = state.replicas.iter().all(|id| id == only || is_shorter(id));
-
-            let mut logs = self.servers[place(*only)].broker().into_iter().flat_map(Broker::logs);
-            let is_offline = logs.any(|(kept, _, is_offline)| is_offline && kept.id() == log);
-
-            if is_longest && is_offline && self.watch.is_log_damaged(place(*only), log) {
-                waiting.push(TopicPartition::new(topic.name.as_str(), index));
-            }
-        }
-
-        self.history.impaired.extend(waiting);
     }
 
     /// Excuses the loss of a single broker's records at and beyond a damaged byte of a log, if it is above the recovery

@@ -71,9 +71,12 @@ impl World {
         }
     }
 
-    /// Returns whether a flip has to wait for a recent record, or for the end of an upgrade. Before that, logs are not
+    /// Returns whether damage has to wait for a recent record, or for the end of an upgrade. Before that, logs are not
     /// compared, and damage with a crash does lose records.
     fn must_wait(&self, fault: &Fault) -> bool {
+        if let Fault::LoseTails { .. } = fault {
+            return self.committed_tails().is_empty();
+        }
         let Fault::FlipRecord { server, all_down_ms, .. } = *fault else { return false };
 
         let is_upgraded = self.plan.servers.iter().any(|server| server.upgraded_at_ms > 0);
@@ -107,6 +110,7 @@ impl World {
                     self.strike_peers(index, &Fault::AllDown { power: true, down_ms });
                 }
             }
+            Fault::LoseTails { draw, late_ms } => self.lose_tails(draw, late_ms),
             Fault::BetrayWrite { server, operations, elsewhere } => {
                 let how = if elsewhere { SilentFault::Misdirected } else { SilentFault::Lost };
                 self.history.misdirects |= elsewhere;

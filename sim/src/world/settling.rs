@@ -21,7 +21,7 @@ impl World {
     pub(super) fn look(&mut self) {
         self.excuse_what_is_lost();
         self.give_up_on_retired_replicas();
-        self.give_up_on_offline_replicas();
+        self.elect_instead_of_offline_replicas();
         self.look_at_progress();
         if self.faults_last() {
             return self.queue.plan_in(LOOK, Event::Look);

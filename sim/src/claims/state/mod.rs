@@ -21,6 +21,7 @@ pub mod metadata_committed_by_majority;
 pub mod metadata_image_matches_log;
 pub mod min_insync_replicas;
 pub mod no_endless_repetition;
+pub mod no_false_losses;
 pub mod no_false_sequence_gaps;
 pub mod offset_commit_needs_generation;
 pub mod offsets_are_dense;

@@ -3,7 +3,7 @@
 
 use super::administrators::draw_administrator;
 use super::compaction::draw_compaction;
-use super::damage::{draw_damage, draw_damaged_record};
+use super::damage::{draw_damage, draw_damaged_record, draw_lost_tails};
 use super::faults::{company, draw_fault, draw_times};
 use super::guests::draw_guests;
 use super::heartbeat_members::draw_heartbeat_members;
@@ -64,6 +64,7 @@ impl Plan {
         make_one_producer_patient(&mut users);
         draw_damage(seed, &servers, &mut users, &mut faults);
         draw_damaged_record(seed, course.load_ms, &servers, &mut faults);
+        draw_lost_tails(seed, course.load_ms, &servers, &mut faults);
         draw_lasting_faults(seed, course.load_ms, &mut servers, &mut faults);
         let last_start_ms = servers.iter().map(|server| server.starts_at_ms).max().unwrap_or(0);
 

@@ -10,6 +10,8 @@ use crate::rng::Rng;
 const SURVIVES_PERCENT: u64 = 90;
 /// The percentage of the other plans in which a committed record is damaged.
 const DAMAGED_RECORD_PERCENT: u64 = 15;
+/// The percentage of the remaining plans in which several replicas lose their last records.
+const LOST_TAILS_PERCENT: u64 = 25;
 
 /// Adds replicas and crashes to a plan in which a disk is damaged or not synced.
 pub(super) fn draw_damage(
@@ -50,8 +52,7 @@ pub(super) fn draw_damaged_record(
     faults: &mut Vec<FaultPlan>,
 ) {
     let mut rng = Rng::new(seed ^ 0x7265_636f_7264);
-    let loses = |fault: &FaultPlan| fault.what.damages() || matches!(fault.what, Fault::Mistake(_));
-    if !rng.percent(DAMAGED_RECORD_PERCENT) || faults.iter().any(loses) || servers.iter().any(is_unsynced) {
+    if !rng.percent(DAMAGED_RECORD_PERCENT) || loses_data(servers, faults) {
         return;
     }
 
@@ -64,6 +65,25 @@ pub(super) fn draw_damaged_record(
     let at_ms = if all_down_ms.is_some() { late_ms / 3 } else { late_ms };
     faults.push(FaultPlan { at_ms, what: Fault::FlipRecord { server, draw, all_down_ms } });
     faults.sort_by_key(|fault| fault.at_ms);
+}
+
+/// Leaves only one replica of a partition with its last records, in some plans whose disks lose nothing else. That
+/// replica often returns after the others have stopped waiting for a crashed broker.
+pub(super) fn draw_lost_tails(seed: u64, load_ms: u64, servers: &[ServerPlan], faults: &mut Vec<FaultPlan>) {
+    let mut rng = Rng::new(seed ^ 0x0074_6169_6c73);
+    if !rng.percent(LOST_TAILS_PERCENT) || loses_data(servers, faults) {
+        return;
+    }
+
+    let what = Fault::LoseTails { draw: rng.bits(), late_ms: 5_000 + rng.below(20_000) };
+    faults.push(FaultPlan { at_ms: rng.below(load_ms * 2 / 3), what });
+    faults.sort_by_key(|fault| fault.at_ms);
+}
+
+fn loses_data(servers: &[ServerPlan], faults: &[FaultPlan]) -> bool {
+    let loses = |fault: &FaultPlan| fault.what.damages() || matches!(fault.what, Fault::Mistake(_));
+
+    faults.iter().any(loses) || servers.iter().any(is_unsynced)
 }
 
 fn is_unsynced(server: &ServerPlan) -> bool {

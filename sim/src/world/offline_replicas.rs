@@ -1,0 +1,62 @@
+//! Partitions whose only eligible replica is offline, and has records that no other one has. No broker can know that
+//! these were never acknowledged, so an operator holds an unclean election. It must lose no acknowledged record.
+
+use quipu_client::TopicPartition;
+use quipu_core::broker::Broker;
+use quipu_core::cluster::partition::PartitionState;
+use quipu_core::ids::{BrokerId, LogId};
+
+use super::clock::Clock;
+use super::user::User;
+use super::{Phase, World};
+use crate::committed_partitions::place;
+use crate::workload::unclean_elector::UncleanElector;
+
+impl World {
+    /// Starts an operator for each such partition, once all faults are healed.
+    pub(super) fn elect_instead_of_offline_replicas(&mut self) {
+        let Some(newest) = self.newest() else { return };
+        let mut waiting = Vec::new();
+
+        for (topic, index, state) in newest.image().partitions() {
+            let log = LogId { topic: topic.id, partition: index };
+
+            if self.waits_for_offline_replica(log, state) {
+                waiting.push((log, TopicPartition::new(topic.name.as_str(), index), state.replicas.len()));
+            }
+        }
+
+        let is_healed = self.phase == Phase::Rest && !self.faults_last();
+        for (log, partition, replicas) in waiting {
+            if replicas == 1 {
+                self.history.impaired.insert(partition);
+            } else if is_healed && !self.history.is_impaired(&partition) && !self.watch.is_let_go(log) {
+                // This concerns only the claims about steps: followers discard their logs after such an election.
+                self.watch.let_go(log);
+                self.start_elector(partition);
+            }
+        }
+    }
+
+    fn waits_for_offline_replica(&self, log: LogId, state: &PartitionState) -> bool {
+        let (None, [only]) = (state.leader, &state.elr[..]) else { return false };
+
+        let end_at = |id: &BrokerId| Some(self.servers.get(place(*id))?.broker()?.log(log)?.end());
+        let is_shorter = |id: &BrokerId| end_at(id).is_some_and(|end| Some(end) < end_at(only));
+        let is_longest = state.replicas.iter().all(|id| id == only || is_shorter(id));
+
+        let mut logs = self.servers[place(*only)].broker().into_iter().flat_map(Broker::logs);
+        let is_offline = logs.any(|(kept, _, is_offline)| is_offline && kept.id() == log);
+
+        is_longest && is_offline && self.watch.is_log_damaged(place(*only), log)
+    }
+
+    fn start_elector(&mut self, partition: TopicPartition) {
+        let user = self.users.len();
+        let clock = Clock { started_at: 0, drift_ppm: 0, off_ms: 0 };
+        let elector = Box::new(UncleanElector::new(partition));
+
+        self.users.push(User::new(user, self.rng.bits(), clock, elector, self.plan.metadata_max_age_ms));
+        self.with_user(user, |user, outside| user.start(outside));
+    }
+}
