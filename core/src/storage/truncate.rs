@@ -12,7 +12,7 @@ use super::shared_state::{LogState, Shelf, View, read, stumbled, write};
 use super::store::{Lane, Store, Trouble};
 use super::truncated_tails::{self, Stretch};
 use super::{checksummed_file, index::Indexes};
-use crate::disk::Disk;
+use crate::disk::{Disk, DiskErrorKind};
 use crate::ids::{LeaderEpoch, LogId, Offset};
 use crate::record::Batch;
 use crate::time::Timestamp;
@@ -78,26 +78,28 @@ impl<D: Disk> Store<D> {
             return Ok(());
         }
 
-        let cut = match find(&self.shelf, log, &state, from) {
-            Ok(cut) => cut,
+        let (first, position) = match find(&self.shelf, log, &state, from) {
+            Ok(cut) => (cut.segment, cut.position),
             Err(ReadError::Io(error)) => return Err(error.into()),
-            // The truncation meets the same damage, and takes the log offline instead.
-            Err(_) => return Ok(()),
+            // The offset is inside a batch, or behind damage. The whole segment is kept.
+            Err(_) => (state.segment_of(from), 0),
         };
 
         let stretch = |segment: usize| {
             let view = state.view(log, segment);
-            let from = if segment == cut.segment { cut.position } else { 0 };
+            let from = if segment == first { position } else { 0 };
 
             Stretch { path: view.path(FileKind::Log), from, to: Some(view.span.bytes) }
         };
-        let stretches = (cut.segment..state.segments.len()).map(stretch);
+        let stretches = (first..state.segments.len()).map(stretch);
         let stretches: Vec<Stretch> = stretches.filter(|stretch| stretch.to > Some(stretch.from)).collect();
 
         let path = names::tail(&state.dir, from, to, TailKind::Diverged);
-        truncated_tails::save(&self.shelf.disk, &state.dir, &path, &stretches)?;
-
-        Ok(())
+        match truncated_tails::save(&self.shelf.disk, &state.dir, &path, &stretches) {
+            // A missing segment is damage to one log, and no failure of the disk.
+            Err(error) if error.kind != DiskErrorKind::NotFound => Err(error.into()),
+            _ => Ok(()),
+        }
     }
 
     /// Ends a log at `to` with an empty batch, after a truncation inside a gap: a log without a batch that ends there

@@ -2,7 +2,7 @@
 //!
 //! A diverging tail was never committed, unless the other disks have lost it without a trace and elected a leader while
 //! this broker was away. Only a restart can bring such a loss to light. So the tail is kept in a file and reported if the
-//! leader has restarted since it was written.
+//! leader has restarted since it was written, or if an unclean election has given it up.
 
 use crate::broker::cluster::Cluster;
 use crate::broker::logs::Logs;
@@ -24,21 +24,40 @@ impl Logs {
         from: Offset,
     ) -> bool {
         let Some(partition) = self.partitions.get(&log) else { return false };
-        let to = partition.log.end();
 
         let may_be_acknowledged = if log == LogId::METADATA {
             cluster.has_restarted_voter() && cluster.controller.facts_beyond(from).any(is_made_by_user)
         } else {
             partition.copy.is_none() && cluster.has_restarted_leader(log, partition.appended_at)
         };
-        if !may_be_acknowledged || from >= to {
+        let meaning = "They were never acknowledged with acks=all, unless the disks of other brokers have lost synced data";
+
+        may_be_acknowledged && self.keep_tail(turn, log, from, meaning)
+    }
+
+    /// Keeps the committed records from an offset on, which an unclean election has given up.
+    pub(crate) fn keep_abandoned_tail(&mut self, turn: &mut Turn, log: LogId, from: Offset) {
+        let Some(partition) = self.partitions.get(&log) else { return };
+        let from = from.max(partition.log.start());
+
+        self.keep_tail(
+            turn,
+            log,
+            from,
+            "An unclean election has given them up, although they were committed",
+        );
+    }
+
+    fn keep_tail(&mut self, turn: &mut Turn, log: LogId, from: Offset, meaning: &str) -> bool {
+        let Some(partition) = self.partitions.get(&log).filter(|partition| from < partition.log.end()) else {
             return false;
-        }
+        };
+        let to = partition.log.end();
 
         let file = names::tail(&names::log_dir(log, &partition.topic), from, to, TailKind::Diverged);
         let description = format!(
             "{}-{} had records that its leader lacks: {} truncated, and the bytes are kept in {file} if the disk has \
-             room. They were never acknowledged with acks=all, unless the disks of other brokers have lost synced data",
+             room. {meaning}",
             partition.topic,
             log.partition,
             offsets_were(from, to)

@@ -153,7 +153,9 @@ impl Broker {
                 }
                 self.logs.follow_marks(turn, log);
             }
-            FollowerStep::Lost { anew, .. } if self.logs.is_lost_by_election(&self.cluster, log) => {
+            FollowerStep::Lost { anew, to, .. } if self.logs.is_lost_by_election(&self.cluster, log) => {
+                self.logs.keep_abandoned_tail(turn, log, to);
+
                 let why = "its leader was elected without all committed records (unclean leader election)";
                 self.logs.restart_follower(turn, log, anew, why);
                 self.logs.begin_as_compacted(&self.cluster, turn, log);
