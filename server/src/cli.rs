@@ -121,6 +121,11 @@ pub(crate) struct ServeArgs {
     #[arg(long)]
     pub(crate) rescan: bool,
 
+    /// Truncate the logs of these partitions at their first damage, and keep the rest in a .damaged file; only for one
+    /// start, where no replica is intact
+    #[arg(long, value_name = "TOPIC-PARTITION,...", value_delimiter = ',')]
+    pub(crate) salvage: Vec<String>,
+
     /// Form a new cluster even if other brokers already belong to one; only for one start, with an empty data directory
     #[arg(long)]
     pub(crate) new_cluster: bool,

@@ -115,7 +115,7 @@ fn start(
     })?;
     Home::check_broker(&plan.data_dir, plan.config.node_id.0).map_err(one)?;
     let held = Home::hold(&plan.data_dir).map_err(one)?;
-    let (store, found) = open(plan, &held, args.rescan, descriptors).map_err(one)?;
+    let (store, found) = open(plan, &held, args, descriptors).map_err(one)?;
     tell_what_was_found(&found);
     let (voters, signals) = searched.unzip();
     if let Some(voters) = voters {
@@ -137,13 +137,14 @@ fn start(
 fn open(
     plan: &Plan,
     held: &Home,
-    rescan: bool,
+    args: &ServeArgs,
     descriptors: Descriptors,
 ) -> Result<(Store<GuardedDisk<RealDisk>>, Recovered), String> {
     let options = StoreOptions {
         synced: plan.config.durability == Durability::Synced,
         max_open_files: descriptors.files,
-        rescan,
+        rescan: args.rescan,
+        salvage: args.salvage.clone(),
         ..StoreOptions::default()
     };
     let fresh = FreshIdentity {

@@ -82,7 +82,7 @@ impl Logs {
             lane: Lane::default(),
             marks: found.marks.clone(),
             tasks: PeriodicTasks::default(),
-            damaged: DamagedLogs::default(),
+            damaged: DamagedLogs::new(std::mem::take(&mut found.unreadable)),
             reports: LogReports::new(found.crash),
             truncations: Truncations::new(found.damaged_journal.take(), std::mem::take(&mut found.lost_ends)),
             compactions: Compactions::default(),

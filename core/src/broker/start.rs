@@ -349,21 +349,7 @@ impl Broker {
         }
         let appended_at = self.cluster.metadata_found;
         self.open(turn, Replica { appended_at, ..Replica::new(log, name, NO_ROLE, damage) });
-        // The partition is not offline if it can be copied from another replica.
-        if let Some((damage, name)) =
-            self.logs.partitions.get(&id).and_then(|p| Some((p.offline.as_ref()?, &p.topic)))
-        {
-            let remedy = match self.cluster.image().partition(id) {
-                Some(state) if state.replicas.len() > 1 => {
-                    "It is copied again as soon as another replica leads"
-                }
-                _ => "Restore the file from a copy, or delete the topic",
-            };
-            turn.warn(format!(
-                "{name}-{} is offline: {damage}. The log was not truncated. {remedy}",
-                id.partition
-            ));
-        }
+        self.logs.report_damage_at_start(&self.cluster, turn, id);
     }
 
     /// Shuts down in order: what was appended becomes durable, then the clean checkpoint is written.

@@ -28,6 +28,7 @@ pub struct LogReport {
     /// The log start offset.
     pub start: Offset,
     /// The high watermark, as far as the replica knows it. It is beyond `end` if the disk has lost committed records.
+    /// An offline log counts all that it has synced.
     pub high: Offset,
     /// The log end offset.
     pub end: Offset,
@@ -186,10 +187,16 @@ impl<'a> Comparison<'a> {
     /// Returns whether the best log lacks no committed record, unless two disks have lost it. An out-of-sync replica
     /// confirms nothing: a disk that forgets everything since that replica has left makes their logs equal.
     fn is_confirmed(&self, best: BrokerId) -> bool {
-        let eligible = || self.usable().filter(|(broker, _)| self.state.elr.contains(broker));
+        let end = self.reports[&best].end;
+
+        // An offline log cannot be served, but it still shows how far it went.
+        let confirms = |report: &LogReport| {
+            report.condition != Condition::Offline || self.reports[&best].contains(report)
+        };
+        let eligible =
+            || self.current().filter(|(broker, report)| self.state.elr.contains(broker) && confirms(report));
         let whole_logs = eligible().filter(|(_, report)| report.condition == Condition::Crashed).count();
 
-        let end = self.reports[&best].end;
         let lacks_committed = self.current().any(|(_, report)| report.high > end);
 
         // The disk with a damaged tail has lost those records for certain, so it confirms nothing about them.

@@ -57,6 +57,7 @@ impl Holes {
                 &dirs[&log],
                 hole.next,
                 &[Stretch { path, from: hole.to, to: None }],
+                false,
             )?;
             disk.set_len(&file, hole.from)?;
             disk.sync(&[file], &[])?;

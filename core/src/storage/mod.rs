@@ -5,7 +5,8 @@
 //! Invariants:
 //! - Everything that a round reports as done is durable.
 //! - Nothing below the recovery point is truncated before a new recovery point has been written.
-//! - Damage below the recovery point is reported, and the files are left as they are.
+//! - Damage below the recovery point is reported, and the files are left as they are, unless an operator asks
+//!   to salvage that log.
 //! - Every batch is checked before it is served.
 
 mod aborted;
@@ -40,6 +41,7 @@ mod recover;
 mod recover_log;
 mod recover_producers;
 mod recovery_point;
+mod salvage;
 mod scan;
 mod shared_state;
 pub mod store;
@@ -49,6 +51,7 @@ mod time_lookup;
 mod trim;
 mod truncate;
 mod truncated_tails;
+mod unreadable_records;
 mod unsynced_segments;
 mod write_times;
 pub mod written_round;

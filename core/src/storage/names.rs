@@ -15,6 +15,8 @@ pub(crate) const JOURNAL: [&str; 2] = ["append-journal-1", "append-journal-2"];
 pub(crate) const DAMAGED_JOURNAL: &str = "append-journal.damaged";
 /// Up to where each log was synced.
 pub(crate) const SYNCED_ENDS: &str = "synced-ends";
+/// Where reads have met damage.
+pub(crate) const UNREADABLE: &str = "unreadable-records";
 /// What elections must know about the last crash.
 pub(crate) const CRASH: &str = "last-crash";
 /// The start offsets of a log's leader epochs, in Kafka's text format.

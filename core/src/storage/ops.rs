@@ -276,6 +276,8 @@ pub struct Recovered {
     pub damaged_journal: Option<String>,
     /// The logs that have lost synced records in that crash, each with the end that it had. Some may have no files.
     pub lost_ends: BTreeMap<LogId, SyncedEnd>,
+    /// The damage that reads of an earlier run have met, and that is still there.
+    pub unreadable: BTreeMap<LogId, String>,
     /// The logs, by id.
     pub logs: Vec<RecoveredLog>,
     /// The election state of the metadata quorum that was written last, `None` if there is none, or the reason why it

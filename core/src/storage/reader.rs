@@ -8,7 +8,7 @@ use super::batch_walk::{Step, Stumble, Walk};
 use super::error::ReadError;
 use super::file_cache::SegmentKey;
 use super::index::{Indexes, Place};
-use super::shared_state::{LogState, Segment, Shelf, View, read, stumbled};
+use super::shared_state::{LogState, Segment, Shelf, View, read, stumbled, write};
 use crate::disk::Disk;
 use crate::ids::LogRange;
 use crate::ids::{LogId, Offset};
@@ -138,7 +138,12 @@ impl<D: Disk> Reader<D> {
                 Ok(None) => break,
                 // The batches before the error are valid. The next read begins at the error.
                 Err(_) if !gathered.batches.is_empty() => break,
-                Err(e) => return Err(e),
+                Err(error) => {
+                    if let ReadError::Damaged(_) = error {
+                        write(&self.shelf.unreadable).insert(range.log, next);
+                    }
+                    return Err(error);
+                }
             }
         }
         Ok(gathered)

@@ -15,7 +15,9 @@ use super::shared_state::Shelf;
 use super::store::{Reclaim, Round, Store, StoreOptions, Trouble};
 use super::sync::remove_dir_if_there;
 use super::synced_ends::SyncedEnds;
-use super::{checksummed_file, crash_file, election, high_watermark_file, names};
+use super::{
+    checksummed_file, crash_file, election, high_watermark_file, names, salvage, unreadable_records,
+};
 use crate::disk::{Disk, DiskResult};
 use crate::ids::LogId;
 use crate::time::Timestamp;
@@ -41,7 +43,14 @@ pub(crate) fn open<D: Disk>(
 ) -> Result<(Store<D>, Recovered), StorageError> {
     let mut root = look_around(&disk)?;
     let identity = identify(&disk, &root, fresh)?;
-    let (point, rescan) = load_point(&disk, options.rescan)?;
+    let (mut point, rescan) = load_point(&disk, options.rescan)?;
+
+    // Elections must compare a salvaged log with the other replicas, as after a crash.
+    let salvaged = salvage::named_logs(&options.salvage, &root.logs, &point)?;
+    if !salvaged.is_empty() && point.ending == Ending::InOrder {
+        point.ending = Ending::Killed;
+    }
+
     let journal = journal_frames::replay(&disk, &root.logs, &point, options.max_open_files)?;
     let crash = crash_file::find(&disk, &point, journal.damaged.is_some())?;
     let mut unsaved_crash = crash;
@@ -69,12 +78,12 @@ pub(crate) fn open<D: Disk>(
     };
     let (mut logs, mut leftovers) = (Vec::new(), Vec::new());
     for (log, dir, point) in pair(&root, point) {
-        let found = Found { log, dir, point, clean, rescan };
+        let found = Found { log, dir, point, clean, rescan, is_salvaged: salvaged.contains_key(&log) };
         let Some(recovered) = recover_log(&mut store, found, now, &mut leftovers)? else { continue };
         logs.push(recovered);
     }
 
-    store.round.others.extend(store.synced_ends.recover(&logs, crash.is_some())?);
+    store.round.others.extend(store.synced_ends.recover(&logs, crash.is_some(), salvaged)?);
     let lost_ends = store.synced_ends.lost().clone();
     store.sync_other_files()?;
 
@@ -83,6 +92,7 @@ pub(crate) fn open<D: Disk>(
     }
     clear(&store.shelf.disk, root, &leftovers)?;
     let marks = high_watermark_file::load(&store.shelf.disk)?;
+    let unreadable = unreadable_records::check(&store.shelf)?;
     store.space = store.shelf.disk.space()?;
     let space = store.space;
     Ok((
@@ -95,6 +105,7 @@ pub(crate) fn open<D: Disk>(
             crash,
             damaged_journal,
             lost_ends,
+            unreadable,
             logs,
             election,
             marks,

@@ -33,6 +33,15 @@ pub(crate) struct Found {
     pub(crate) clean: bool,
     /// Whether there is no usable recovery point, so that the whole log must be read.
     pub(crate) rescan: bool,
+    /// Whether an operator wants the log truncated at its first damage, wherever that is.
+    pub(crate) is_salvaged: bool,
+}
+
+impl Found {
+    /// Returns the recovery point's entry, if the segments must be as it describes them.
+    pub(crate) fn trusted_point(&self) -> Option<&LogPoint> {
+        self.point.as_ref().filter(|_| !self.is_salvaged)
+    }
 }
 
 /// The files of a log.
@@ -68,7 +77,7 @@ pub(crate) fn recover_log<D: Disk>(
 ) -> Result<Option<RecoveredLog>, StorageError> {
     let Some(dir) = found.dir.clone() else {
         let why = "its directory is missing".to_string();
-        return Ok(Some(offline(store, found, why)));
+        return Ok((!found.is_salvaged).then(|| offline(store, found, why)));
     };
     let mut own = Vec::new();
     let mut files = look_inside(&store.shelf.disk, &dir, &mut own)?;
@@ -77,7 +86,7 @@ pub(crate) fn recover_log<D: Disk>(
         return Ok(Some(RecoveredLog { known_at: files.known_at, ..log }));
     }
     drop_trimmed(&mut files, &found, &dir, &mut own);
-    if files.segments.is_empty() && found.point.is_none() {
+    if files.segments.is_empty() && found.trusted_point().is_none() {
         if !files.are_all_foreign {
             leftovers.push(dir);
         }
@@ -106,7 +115,7 @@ fn recover_files<D: Disk>(
     (now, leftovers): (Timestamp, &mut Vec<String>),
 ) -> Result<Result<RecoveredLog, String>, StorageError> {
     let point = found.point.as_ref();
-    let wrong = point.map(|p| check(&store.shelf.disk, dir, p, files, found.clean));
+    let wrong = found.trusted_point().map(|p| check(&store.shelf.disk, dir, p, files, found.clean));
     if let Some(why) = wrong.transpose()?.flatten() {
         return Ok(Err(why));
     }
@@ -119,7 +128,7 @@ fn recover_files<D: Disk>(
         Err(why) => return Ok(Err(why)),
     };
     leftovers.extend(unused_aborted(dir, files, &scanned));
-    let start = point.map_or(Offset(0), |p| p.start).max(scanned.segments[0].span.base);
+    let start = point.map_or(Offset(0), |p| p.start.min(scanned.end)).max(scanned.segments[0].span.base);
     LogState::trim_epochs(&mut scanned.epochs, start);
     store.shelf.put(found.log, shared(store, found, dir, (start, &scanned)));
     let (table, kept, producer_files) = match producers(store, found, files, now, leftovers)? {

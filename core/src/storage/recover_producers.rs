@@ -59,7 +59,7 @@ pub(crate) fn producers<D: Disk>(
 /// Returns the offset from which batches must be replayed. The recovery point says which batches have no producer and
 /// can be skipped.
 fn replay_from(found: &Found, kept: Option<Offset>, start: Offset) -> Offset {
-    let Some(point) = &found.point else { return kept.unwrap_or(start) };
+    let Some(point) = found.trusted_point() else { return kept.unwrap_or(start) };
     match kept {
         Some(at) if at > point.end => at,
         kept if kept == point.producers.at => point.producers.replay_from.unwrap_or(point.end),

@@ -63,10 +63,16 @@ pub(crate) fn scan<D: Disk>(
             touched.push(Touched { file, from: scanned.bytes(), to: scanned.bytes() });
         }
         let Some((from, why)) = torn else { continue };
-        if found.rescan && next.is_some() {
+        if found.rescan && !found.is_salvaged && next.is_some() {
             return Ok(Err(why));
         }
-        scanned.truncated = scanned.keep_tail(&store.shelf.disk, dir, files, from)?;
+        scanned.truncated = scanned.keep_tail(&store.shelf.disk, dir, files, from, found.is_salvaged)?;
+        if found.is_salvaged && scanned.truncated.as_ref().is_some_and(|tail| tail.file.is_none()) {
+            return Err(StorageError::Refused(format!(
+                "--salvage: {why}. The disk has no room for a copy of everything from there on, so the log was not \
+                 truncated. Free some space, or move its later segments to another disk"
+            )));
+        }
         // Later segments go before the torn end is truncated: they would seem to follow the truncated segment.
         drop_later(&store.shelf.disk, dir, files, from)?;
         break;
@@ -96,7 +102,7 @@ struct ReadOn<F> {
 }
 
 fn begin<D: Disk>(store: &mut Store<D>, found: &Found, files: &Files) -> Scanned {
-    let Some(point) = &found.point else {
+    let Some(point) = found.trusted_point() else {
         let end = files.segments.keys().next().copied().unwrap_or_default();
         return Scanned { compacted: files.compacted, ..Scanned::empty(end) };
     };
@@ -155,13 +161,15 @@ impl Scanned {
         dir: &str,
         files: &Files,
         later: Offset,
+        were_synced: bool,
     ) -> DiskResult<Option<TruncatedTail>> {
         let stretch =
             |base: Offset, from: u64| Stretch { path: names::file(dir, base, FileKind::Log), from, to: None };
         let active = self.segments.last().map(|segment| stretch(segment.span.base, segment.span.bytes));
         let whole = files.segments.range(later..).map(|(base, _)| stretch(*base, 0));
+        let stretches: Vec<Stretch> = active.into_iter().chain(whole).collect();
 
-        truncated_tails::keep(disk, dir, self.end, &active.into_iter().chain(whole).collect::<Vec<_>>())
+        truncated_tails::keep(disk, dir, self.end, &stretches, were_synced)
     }
 
     fn active_base(&self) -> Offset {
@@ -310,7 +318,7 @@ fn index_left<D: Disk>(
     dir: &str,
     mut scanned: Scanned,
 ) -> Result<Result<Scanned, String>, StorageError> {
-    let Some(point) = &found.point else { return Ok(Ok(scanned)) };
+    let Some(point) = found.trusted_point() else { return Ok(Ok(scanned)) };
     let old = point.segments.last().map(|s| s.span.base);
     let count = scanned.segments.len();
     let Some(i) = scanned.segments[..count - 1].iter().position(|s| Some(s.span.base) == old) else {

@@ -177,6 +177,8 @@ pub(crate) struct Shelf<D: Disk> {
     logs: Arc<RwLock<BTreeMap<LogId, Arc<RwLock<LogState>>>>>,
     pub(crate) files: Cache<D::File>,
     pub(crate) indexes: Cache<Arc<Indexes>>,
+    /// The offset at which a read has last met damage in each log.
+    pub(crate) unreadable: Arc<RwLock<BTreeMap<LogId, Offset>>>,
 }
 
 impl<D: Disk> Clone for Shelf<D> {
@@ -186,6 +188,7 @@ impl<D: Disk> Clone for Shelf<D> {
             logs: Arc::clone(&self.logs),
             files: self.files.clone(),
             indexes: self.indexes.clone(),
+            unreadable: Arc::clone(&self.unreadable),
         }
     }
 }
@@ -194,7 +197,7 @@ impl<D: Disk> Shelf<D> {
     /// Creates an empty shelf that caches up to `open_files` files and `index_bytes` bytes of indexes.
     pub(crate) fn new(disk: D, open_files: usize, index_bytes: usize) -> Shelf<D> {
         let (files, indexes) = (Cache::new(open_files), Cache::new(index_bytes));
-        Shelf { disk, logs: Arc::default(), files, indexes }
+        Shelf { disk, logs: Arc::default(), files, indexes, unreadable: Arc::default() }
     }
 
     /// Adds a log.
@@ -207,6 +210,7 @@ impl<D: Disk> Shelf<D> {
     /// Removes a log, with its cached files and indexes: an open file would keep its disk space allocated.
     pub(crate) fn take(&self, log: LogId) {
         write(&self.logs).remove(&log);
+        write(&self.unreadable).remove(&log);
         self.files.forget_log(log);
         self.indexes.forget_log(log);
     }

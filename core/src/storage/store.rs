@@ -49,6 +49,8 @@ pub struct StoreOptions {
     pub early_bytes: usize,
     /// Whether to start without a usable recovery point. Every log is then read completely (see [`Store::open`]).
     pub rescan: bool,
+    /// The partitions, as `topic-partition`, whose logs are read completely and truncated at their first damage.
+    pub salvage: Vec<String>,
 }
 
 impl Default for StoreOptions {
@@ -64,6 +66,7 @@ impl Default for StoreOptions {
             journal_from_segments: 3,
             early_bytes: 4 << 20,
             rescan: false,
+            salvage: Vec::new(),
         }
     }
 }

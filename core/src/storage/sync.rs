@@ -15,6 +15,7 @@ use super::recovery_point::{self, CompactionPoint, Ending, LogPoint, RecoveryPoi
 use super::shared_state::read;
 use super::store::{Lane, Reclaim, Store, Trouble};
 use super::synced_ends::SlotWrite;
+use super::unreadable_records;
 use crate::disk::{Disk, DiskErrorKind, DiskResult};
 use crate::ids::{LeaderEpoch, LogId, Offset};
 use crate::producer_state::ProducerTable;
@@ -161,6 +162,7 @@ impl<D: Disk> Store<D> {
         for _ in 0..left.div_ceil(RECLAIMED_A_ROUND) {
             self.reclaim_some()?;
         }
+        unreadable_records::save(&self.shelf)?;
 
         // A clean recovery point would hide a crash that is not stored yet.
         crash_file::keep(&self.shelf.disk, &mut self.unsaved_crash)?;

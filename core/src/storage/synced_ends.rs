@@ -69,42 +69,49 @@ impl<D: Disk> SyncedEnds<D> {
         }
     }
 
-    /// Reads the file and compares it with the recovered logs. Returns the file, which the caller must sync: the last
-    /// run may have ended between clearing an entry and syncing that.
+    /// Compares the recovered logs with their entries, and the salvaged ones also with their former ends. Returns the
+    /// file, which the caller must sync: the last run may have ended between clearing an entry and syncing that.
     pub(crate) fn recover(
         &mut self,
         logs: &[RecoveredLog],
         has_crashed: bool,
+        salvaged: BTreeMap<LogId, SyncedEnd>,
     ) -> DiskResult<Option<D::File>> {
+        let stored = self.load(has_crashed)?;
+        let mut entries: Vec<_> = stored.into_iter().chain(salvaged).collect();
+
+        // Of two entries for one log, the later one counts. Their writes are covered by that of all slots.
+        entries.sort_by_key(|(_, synced)| synced.end);
+        self.advance(entries.iter().copied())?;
+        self.overwrite((0..self.contents.len() / SLOT_BYTES).collect())?;
+
+        let ends: BTreeMap<LogId, Offset> = logs.iter().map(|found| (found.log, found.end)).collect();
+        entries.retain(|(log, synced)| ends.get(log).copied().unwrap_or_default() < synced.end);
+        self.lost.extend(entries);
+
+        Ok(self.file.clone())
+    }
+
+    /// Opens the file if there is one, and returns its entries. Each log keeps its slot.
+    fn load(&mut self, has_crashed: bool) -> DiskResult<Vec<(LogId, SyncedEnd)>> {
+        let mut entries = Vec::new();
         let Some(stored) = checksummed_file::read_whole(&self.disk, names::SYNCED_ENDS)? else {
-            return Ok(None);
+            return Ok(entries);
         };
         self.file = Some(self.disk.open(names::SYNCED_ENDS)?);
+        self.contents = vec![0; stored.len().next_multiple_of(SLOT_BYTES)];
 
-        let logs: BTreeMap<LogId, &RecoveredLog> = logs.iter().map(|found| (found.log, found)).collect();
-        let count = stored.len().div_ceil(SLOT_BYTES);
-        self.contents = vec![0; count * SLOT_BYTES];
-
-        for slot in 0..count {
+        for slot in 0..self.contents.len() / SLOT_BYTES {
             // Without a crash, the file belongs to another run than the logs, as after restoring a backup over it.
-            let entry = decode(&stored, slot).filter(|(log, _)| has_crashed && !self.slots.contains_key(log));
-            let Some((log, synced)) = entry else {
-                self.free_slots.push(slot);
-                continue;
-            };
-
-            self.slots.insert(log, slot);
-            self.put(slot, log, synced);
-            if logs.get(&log).map_or(Offset(0), |found| found.end) < synced.end {
-                self.lost.insert(log, synced);
+            match decode(&stored, slot).filter(|(log, _)| has_crashed && !self.slots.contains_key(log)) {
+                Some((log, synced)) => {
+                    self.slots.insert(log, slot);
+                    entries.push((log, synced));
+                }
+                None => self.free_slots.push(slot),
             }
         }
-
-        // An offline log was not read to its end, and is reported as damaged anyway.
-        self.lost.retain(|log, _| logs.get(log).is_none_or(|found| found.damage.is_none()));
-
-        self.overwrite((0..count).collect())?;
-        Ok(self.file.clone())
+        Ok(entries)
     }
 
     /// Returns the synced ends that the logs no longer reach.
@@ -127,7 +134,7 @@ impl<D: Disk> SyncedEnds<D> {
             self.lost.remove(&log);
 
             let slot = self.slot_for(log);
-            self.put(slot, log, synced);
+            self.contents[bytes_of(slot)].copy_from_slice(&encode(log, synced));
             changed.push(slot);
         }
 
@@ -175,10 +182,6 @@ impl<D: Disk> SyncedEnds<D> {
         };
 
         *self.slots.entry(log).or_insert_with(|| self.free_slots.pop().unwrap_or_else(new_slot))
-    }
-
-    fn put(&mut self, slot: usize, log: LogId, synced: SyncedEnd) {
-        self.contents[bytes_of(slot)].copy_from_slice(&encode(log, synced));
     }
 
     /// Writes slots whose old contents must not stay. If the disk has no room for that, the file is removed durably.

@@ -45,19 +45,21 @@ struct Survey {
 }
 
 /// Copies what recovery is about to truncate from a log that ends at `end`, durably. Returns `None` if there are only
-/// zeros, as preallocation leaves them. On a full disk, the bytes are not kept.
+/// zeros, as preallocation leaves them. On a full disk, the bytes are not kept. Bytes that were synced count as
+/// damaged, whatever they look like.
 pub(crate) fn keep<D: Disk>(
     disk: &D,
     dir: &str,
     end: Offset,
     stretches: &[Stretch],
+    were_synced: bool,
 ) -> DiskResult<Option<TruncatedTail>> {
     let survey = Survey::of(disk, end, stretches)?;
     if survey.written_to.iter().all(Option::is_none) {
         return Ok(None);
     }
 
-    let kind = survey.kind(disk, stretches)?;
+    let kind = if were_synced { TailKind::Damaged } else { survey.kind(disk, stretches)? };
     let path = names::tail(dir, survey.from, survey.to, kind);
     let file = save(disk, dir, &path, stretches)?.then_some(path);
 

@@ -1,5 +1,6 @@
 //! Finds the problems of a cluster: of its partitions, its brokers, and the voters of its metadata quorum.
 
+mod damage;
 mod members;
 mod partitions;
 mod settings;
@@ -101,8 +102,8 @@ impl Health {
         let dead: BTreeSet<i32> = view.silent.keys().copied().filter(|_| is_frozen).collect();
         findings.extend(members::of_brokers(view, metadata));
         findings.extend(settings::of_settings(view));
-        findings.extend(settings::of_damage(view, metadata));
-        findings.extend(metadata.topics.iter().flat_map(|t| partitions::of_topic(t, required, &dead)));
+        findings.extend(damage::of_damage(view, metadata));
+        findings.extend(metadata.topics.iter().flat_map(|t| partitions::of_topic(view, t, required, &dead)));
         findings.extend(partitions::unled(metadata));
         let problems = findings.iter().filter(|f| f.bad).count();
         let partitions: usize = metadata.topics.iter().map(|t| t.partitions.len()).sum();

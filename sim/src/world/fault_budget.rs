@@ -21,7 +21,7 @@ use crate::rng::Rng;
 const KNOWN_BY_BYTES: u64 = 21;
 
 /// The endings of the files that a broker rebuilds, or can do without. Damage to them excuses nothing.
-const REBUILT: [&str; 11] = [
+const REBUILT: [&str; 12] = [
     ".index",
     ".timeindex",
     ".txnindex",
@@ -32,6 +32,7 @@ const REBUILT: [&str; 11] = [
     "leader-epoch-checkpoint",
     "offset-checkpoint",
     "last-crash",
+    "unreadable-records",
     SYNCED_ENDS,
 ];
 

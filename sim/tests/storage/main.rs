@@ -13,6 +13,7 @@ mod outdated;
 mod power_loss;
 mod removed;
 mod restart;
+mod salvage;
 mod sealed;
 mod synced_ends;
 mod transactions;

@@ -23,7 +23,7 @@ fn synced_end_on_one_disk_shows_that_two_logs_have_lost_records() {
     forget_synced_ends(&fleet.home(1));
 
     assert_waits_for_the_intact_broker(&mut fleet, &voters);
-    assert!(fleet.log(2).contains("orders-0 ends at offset 1, but its records up to offset 4 were synced"));
+    assert!(fleet.log(2).contains("orders-0 is too short: offsets 1 to 4 were synced"));
 }
 
 #[test]
@@ -204,7 +204,7 @@ fn killed_with_two_short_logs(config: &str) -> (Fleet, String) {
     (fleet, voters)
 }
 
-fn health_says(fleet: &Fleet, ids: &[i32], text: &str) {
+pub(crate) fn health_says(fleet: &Fleet, ids: &[i32], text: &str) {
     until(&format!("health says: {text}"), PATIENCE, || {
         let told = fleet.quipu(ids, &["cluster", "health"]);
         told.code != 0 && in_one_line(&told.text).contains(text)
@@ -222,7 +222,7 @@ fn forget_synced_ends(home: &Path) {
 }
 
 /// Shortens the log to its first batch, so that it looks as if nothing else was ever written.
-fn forget_all_but_the_first_record(home: &Path) {
+pub(crate) fn forget_all_but_the_first_record(home: &Path) {
     let segment = first_segment(home);
     let bytes = fs::read(&segment).expect("the first segment");
 

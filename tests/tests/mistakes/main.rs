@@ -9,6 +9,7 @@ mod forgetful_disks;
 mod forgotten_voters;
 mod missing_volume;
 mod missing_vote;
+mod offline_logs;
 mod old_backup;
 mod old_copy;
 mod paused_majority;

@@ -38,12 +38,32 @@ pub(crate) struct DamagedLogs {
     /// The damage that no other replica can repair: a description, and an offset that it lies below.
     beyond_repair: BTreeMap<LogId, (String, Offset)>,
     pub(super) unreadable_tails: BTreeMap<LogId, UnreadableTail>,
+    /// The damage that reads of an earlier run have met, until the logs are opened.
+    met_before: BTreeMap<LogId, String>,
 }
 
 impl DamagedLogs {
+    pub(crate) fn new(met_before: BTreeMap<LogId, String>) -> DamagedLogs {
+        DamagedLogs { met_before, ..DamagedLogs::default() }
+    }
+
     /// Adds a damaged log. Leaders up to the epoch `heard_in` may know how far it goes.
     pub(crate) fn note(&mut self, log: LogId, heard_in: LeaderEpoch) {
         self.heard_in.insert(log, heard_in);
+    }
+
+    /// Adds damage in the only replica of a partition, and logs it unless an earlier read has met the same.
+    fn note_beyond_repair(&mut self, turn: &mut Turn, partition: &Replica, why: &str) {
+        let log = partition.log.id();
+        let known = self.beyond_repair.insert(log, (why.to_string(), partition.log.end()));
+
+        if known.is_none_or(|(known, _)| known != why) {
+            turn.warn(format!(
+                "{}-{} is damaged: {why}. The damaged records cannot be read, and no other replica has them. All \
+                 other records are served",
+                partition.topic, log.partition
+            ));
+        }
     }
 
     /// Notes that this broker follows the partition in this epoch, so that the leader may learn what the log contains.
@@ -83,6 +103,28 @@ impl Logs {
         damaged.map(|(log, partition)| format!("{}-{}", partition.topic, log.partition))
     }
 
+    /// Reports a log that the start has found offline, or the only replica's damage that an earlier run has met.
+    pub(crate) fn report_damage_at_start(&mut self, cluster: &Cluster, turn: &mut Turn, log: LogId) {
+        let met_before = self.damaged.met_before.remove(&log);
+        let Some(partition) = self.partitions.get(&log) else { return };
+        let is_shared = cluster.image().partition(log).is_some_and(|state| state.replicas.len() > 1);
+
+        // The partition is no longer offline if it is being copied from another replica already.
+        if let Some(damage) = &partition.offline {
+            let name = format!("{}-{}", partition.topic, log.partition);
+            let remedy = if is_shared {
+                "It is copied again as soon as another replica leads".to_string()
+            } else {
+                format!(
+                    "Restore the file from a copy, or start once with --salvage {name} to keep what precedes the damage"
+                )
+            };
+            turn.warn(format!("{name} is offline: {damage}. The log was not truncated. {remedy}"));
+        } else if let Some(why) = met_before.filter(|_| !is_shared) {
+            self.damaged.note_beyond_repair(turn, partition, &why);
+        }
+    }
+
     /// Handles damage in a log that is in use. Reads of the damaged records fail; the rest is served until the log is
     /// replaced.
     pub(crate) fn log_damaged(&mut self, cluster: &mut Cluster, turn: &mut Turn, log: LogId, why: &str) {
@@ -93,16 +135,7 @@ impl Logs {
             Role::Idle => return,
         };
         if !is_shared {
-            let known = self.damaged.beyond_repair.insert(log, (why.to_string(), partition.log.end()));
-            if known.is_some_and(|(known, _)| known == why) {
-                // Every read finds the same damage again.
-                return;
-            }
-            return turn.warn(format!(
-                "{}-{} is damaged: {why}. The damaged records cannot be read, and no other replica has them. All \
-                 other records are served",
-                partition.topic, log.partition
-            ));
+            return self.damaged.note_beyond_repair(turn, partition, why);
         }
         if self.damaged.heard_in.contains_key(&log) {
             return;

@@ -71,11 +71,15 @@ impl Logs {
         let described = if self.is_left_behind(cluster, log) { &empty } else { &partition.log };
         let epochs = described.epochs().newest(REPORTED_EPOCHS);
 
+        // An offline log is described up to its recovery point, but whatever it has synced may be committed.
+        let synced = self.truncations.lost_end(log).filter(|_| condition == Condition::Offline);
+        let stored = self.marks.get(&log).copied().max(synced.map(|synced| synced.end));
+
         Some(LogReport {
             log,
             leader_epoch: partition.epoch,
             start: described.start(),
-            high: described.high().max(self.marks.get(&log).copied().unwrap_or_default()),
+            high: described.high().max(stored.unwrap_or_default()),
             end: described.end(),
             epochs: epochs.iter().map(|epoch| (epoch.epoch, epoch.start)).collect(),
             condition,

@@ -75,11 +75,9 @@ impl Truncations {
                 turn.info(format!("{name} ends with an unfinished write: {}", truncated(tail)));
                 return true;
             }
-            (None, Some((end, state))) => format!(
-                "{name} ends at offset {}, but its records up to offset {} were {state}: the disk has lost them",
-                log.end,
-                end.0 - 1
-            ),
+            (None, Some((end, state))) => {
+                format!("{name} is too short: {} {state}, and lost by the disk", offsets_were(log.end, end))
+            }
             (None, None) => return false,
         };
 

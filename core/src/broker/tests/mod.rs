@@ -167,6 +167,7 @@ impl Rig {
             crash: None,
             damaged_journal: None,
             lost_ends: BTreeMap::new(),
+            unreadable: BTreeMap::new(),
             logs,
             election,
             marks: BTreeMap::new(),

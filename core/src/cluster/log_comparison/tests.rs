@@ -138,6 +138,18 @@ fn high_watermark_of_an_offline_log_shows_the_loss_too() {
 }
 
 #[test]
+fn offline_log_confirms_one_that_has_all_its_records() {
+    let beside = |high, end| {
+        let offline = LogReport { high: Offset(high), ..plain(Offline, end) };
+        verdict(&[1, 2, 3], &[(1, offline), (2, plain(Crashed, 7))])
+    };
+
+    assert_eq!(beside(7, 5), Verdict::Likely(BrokerId(2), ids(&[3])));
+    assert_eq!(beside(8, 5), Verdict::Doubtful(BrokerId(2), ids(&[3])));
+    assert_eq!(beside(0, 8), Verdict::Doubtful(BrokerId(2), ids(&[3])));
+}
+
+#[test]
 fn empty_log_is_confirmed_only_by_an_eligible_replica() {
     let empty = |elr| verdict(elr, &[(1, log(Crashed, &[], 0)), (2, log(Crashed, &[], 0))]);
 

@@ -86,6 +86,10 @@ fn told(view: &ClusterView, id: i32, known: Option<&BrokerView>) -> (&'static st
         Some(why) if broker.fenced => {
             ("broker_missing", format!("broker {id} ({at}) is down: {why}. Start it. {for_good}"))
         }
+        None if view.settings.get(&id).is_some_and(|settings| settings.is_stalled) => (
+            "broker_missing",
+            format!("broker {id} ({at}) is running but fenced, until its disk works again"),
+        ),
         None => {
             let text = format!(
                 "broker {id} ({at}) is running but fenced: it is starting, or cannot reach the active controller. \

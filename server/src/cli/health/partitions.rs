@@ -7,11 +7,13 @@ use quipu_core::wire::messages::metadata::{
 };
 
 use super::{Finding, MIN_INSYNC, Required, bad, note, partitions};
+use crate::cli::cluster_view::ClusterView;
 use crate::cli::remote::told;
 use crate::cli::table::{list, named};
 
 /// Finds the problems of a topic's partitions. Partitions with the same problem share a finding.
 pub(super) fn of_topic(
+    view: &ClusterView,
     topic: &MetadataResponseTopic,
     required: &Required,
     dead: &BTreeSet<i32>,
@@ -25,7 +27,7 @@ pub(super) fn of_topic(
     partitions.sort_by_key(|p| p.partition_index);
     let needed = required.get(name).copied();
     let mut findings: Vec<Finding> = Vec::new();
-    for found in partitions.into_iter().filter_map(|p| of_partition(name, p, needed, dead)) {
+    for found in partitions.into_iter().filter_map(|p| of_partition(view, name, p, needed, dead)) {
         match findings.iter_mut().find(|other| other.text == found.text) {
             Some(other) => other.partitions.extend(found.partitions),
             None => findings.push(found),
@@ -37,6 +39,7 @@ pub(super) fn of_topic(
 
 /// Returns the worst problem of a partition. Its text is the same for all partitions with the same problem.
 fn of_partition(
+    view: &ClusterView,
     topic: &str,
     p: &MetadataResponsePartition,
     needed: Option<i32>,
@@ -54,7 +57,7 @@ fn of_partition(
         let partitions = vec![(topic.to_string(), p.partition_index)];
         Some(Finding { partitions, ..bad(kind, missing.clone(), text) })
     };
-    if let Some(text) = without_leader(topic, p, dead, (&all, &isr)) {
+    if let Some(text) = without_leader(view, topic, p, dead, (&all, &isr)) {
         return finding("no_leader", format!("it cannot be read or written: {text}"));
     }
     if let Some(needed) = needed.filter(|needed| in_sync < *needed) {
@@ -62,7 +65,8 @@ fn of_partition(
             // A broker waits only for the replicas that exist.
             true => format!(
                 "it has {in_sync} replicas, and {MIN_INSYNC} is {needed}: records are acknowledged with fewer copies than that. Give it \
-                 more replicas, with `quipu cluster reassign --topic {topic} --replication-factor {needed}`, or lower {MIN_INSYNC}"
+                 more replicas, with `quipu cluster reassign --topic {topic} --replication-factor {needed}`, or lower {MIN_INSYNC} \
+                 of that topic"
             ),
             false => format!(
                 "under {MIN_INSYNC}, {in_sync} of {needed}: writes with acks=all are refused; {lacks}"
@@ -79,20 +83,33 @@ fn of_partition(
 /// Describes why a partition has no leader, and what to do. Returns `None` if it has one. `all` and `isr` are its
 /// replicas and its in-sync replicas.
 fn without_leader(
+    view: &ClusterView,
     topic: &str,
     p: &MetadataResponsePartition,
     dead: &BTreeSet<i32>,
     (all, isr): (&str, &str),
 ) -> Option<String> {
+    let partition = (topic.to_string(), p.partition_index);
+    let is_damaged =
+        |id: &i32| view.settings.get(id).is_some_and(|broker| broker.damaged.contains(&partition));
+
+    let mut absent: Vec<i32> =
+        p.replica_nodes.iter().copied().filter(|id| !view.settings.contains_key(id)).collect();
+    absent.sort_unstable();
+    let to_start = if absent.is_empty() { format!("{all} if any is down") } else { list(&absent) };
+
     match p.leader_id {
         leader @ 0.. if dead.contains(&leader) => Some(format!(
             "its leader, broker {leader}, does not answer, and without a quorum no other can be elected"
         )),
         0.. => None,
+        _ if p.replica_nodes.iter().all(is_damaged) => {
+            Some(format!("no leader, since the logs of all replicas are damaged: {all}"))
+        }
         _ if isr.is_empty() => Some(format!(
-            "no leader. Start its brokers {all} if any is down: one that has all records leads it. If those are lost \
+            "no leader. Start its brokers {to_start}: one that has all records leads it. If those are lost \
              for good, `quipu cluster elect --unclean -t {topic}` or `kafka-leader-election --election-type unclean` \
-             lets another lead without them"
+             lets the undamaged replica with the most records lead without them"
         )),
         _ => Some(format!(
             "no leader. Start its brokers {isr}: the first that is back leads it; replicas: {all}"

@@ -1,11 +1,9 @@
 //! Finds the problems that brokers report about themselves: different lists of voters, voters without a vote, wrong
-//! clocks, full, stalled and failing disks, and damaged logs.
+//! clocks, full, stalled and failing disks, and lost records.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quipu_core::wire::messages::metadata::MetadataResponse;
-
-use super::{Finding, bad, note, partitions};
+use super::{Finding, bad, note};
 use crate::cli::cluster_view::ClusterView;
 use crate::cli::reports::Settings;
 use crate::cli::table::{list, named};
@@ -113,9 +111,9 @@ fn of_failures(id: i32, settings: &Settings) -> Option<Finding> {
 fn of_losses(id: i32, settings: &Settings) -> impl Iterator<Item = Finding> {
     settings.losses.iter().map(move |loss| {
         let text = format!(
-            "broker {id} may have lost acknowledged records, and no other replica had them. {loss}. Check its disk, and \
-             produce the records again. To clear this, move any file that is named here out of the data directory, and \
-             restart the broker"
+            "broker {id} may have lost acknowledged records, and no running replica had them. {loss}. Check its disk, and \
+             repeat the lost writes or changes. To clear this, move any file that is named here out of the data \
+             directory, and restart the broker"
         );
 
         bad("records_lost", vec![id], text)
@@ -141,36 +139,6 @@ fn of_diverged(id: i32, settings: &Settings) -> impl Iterator<Item = Finding> {
     });
 
     committed.chain(unknown)
-}
-
-/// Finds logs with unreadable records, by broker.
-pub(super) fn of_damage(view: &ClusterView, metadata: &MetadataResponse) -> Vec<Finding> {
-    let replicas: BTreeMap<(&str, i32), usize> =
-        partitions(metadata).map(|(topic, p)| ((topic, p.partition_index), p.replica_nodes.len())).collect();
-    let mut findings = Vec::new();
-    for (id, settings) in &view.settings {
-        let is_shared = |of: &&(String, i32)| replicas.get(&(of.0.as_str(), of.1)).is_some_and(|n| *n > 1);
-        let (shared, alone): (Vec<_>, Vec<_>) = settings.damaged.iter().partition(is_shared);
-        let mended = "Another replica leads them as soon as one is in sync, and the damaged log is replaced by a \
-                      copy automatically. If this lasts, start the brokers that are missing, or unregister those \
-                      that are gone for good. The broker's log names the file and the offset. If no replica has \
-                      these records, none can catch up: save the earlier ones, and delete all up to the next \
-                      intact batch with kafka-delete-records";
-        let lost = "There is no other replica. The broker's log names the file and the position. All other records \
-                    are served. The damaged ones can only be restored from a backup of the data directory; \
-                    otherwise retention deletes them";
-        for (some, remedy) in [(shared, mended), (alone, lost)] {
-            let partitions: Vec<(String, i32)> = some.into_iter().cloned().collect();
-            if !partitions.is_empty() {
-                let text = format!(
-                    "the disk of broker {id} has damaged records in {}. {remedy}",
-                    named(&partitions)
-                );
-                findings.push(Finding { partitions, ..bad("log_damaged", vec![*id], text) });
-            }
-        }
-    }
-    findings
 }
 
 fn shown(ids: &BTreeSet<i32>) -> String {

@@ -110,7 +110,7 @@ fn partitions_with_the_same_problem_are_grouped() {
     let faults: [(i32, &[i32]); 5] = [(4, &[1, 3]), (0, &[1, 3]), (1, &[3, 1]), (2, &[1, 3, 2]), (3, &[1])];
     let partitions = faults.into_iter().map(partition).collect();
     let topic = MetadataResponseTopic { name: Some("t".into()), partitions, ..Default::default() };
-    let found = partitions::of_topic(&topic, &Required::new(), &BTreeSet::new());
+    let found = partitions::of_topic(&well(), &topic, &Required::new(), &BTreeSet::new());
     let lacks = |who, isr| format!("under-replicated; not in sync: {who}; in sync: {isr}; replicas: 1,2,3");
     let texts: Vec<&str> = found.iter().map(|f| f.text.as_str()).collect();
     assert_eq!(

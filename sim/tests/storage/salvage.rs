@@ -1,0 +1,121 @@
+//! Damage below the recovery point: a restart remembers it, and `--salvage` truncates the log there.
+
+use quipu_core::disk::Disk;
+use quipu_core::storage::ops::TailKind;
+
+use super::*;
+
+fn batch_bytes() -> u64 {
+    batch(0, &[0], 100).size() as u64
+}
+
+fn segment(base: i64) -> String {
+    FIRST.replace("00000000000000000000", &format!("{base:020}"))
+}
+
+/// Returns the disk of a stopped broker. Its log has three segments of three batches, and starts at offset 1.
+fn stopped(seed: u64) -> SimDisk {
+    let disk = SimDisk::new(seed);
+    let mut store = filled(&disk, 0);
+
+    for at in 0..9 {
+        let batches = vec![batch(at, &[at], 100)];
+        run(&mut store, vec![StoreOp::Append { log: LOG, batches, roll: at % 3 == 0 }]);
+    }
+    run(&mut store, vec![StoreOp::Trim { log: LOG, start: Offset(1) }, StoreOp::Checkpoint { clean: true }]);
+    disk
+}
+
+fn salvage(disk: &SimDisk, name: &str) -> Result<(Store<SimDisk>, Recovered), String> {
+    try_open(disk, |options| options.salvage = vec![name.to_string()])
+}
+
+/// Salvages the log, checks that it takes appends and opens again, and returns the offsets that it has kept.
+fn salvaged_offsets(disk: &SimDisk) -> std::ops::Range<i64> {
+    let (mut store, found) = salvage(disk, "orders-3").expect("starts");
+    let kept = found.logs[0].start.0..found.logs[0].end.0;
+    assert!(found.crash.is_some());
+    assert_eq!(found.lost_ends.get(&LOG).map(|synced| synced.end.0), (kept.end < 9).then_some(9));
+
+    run(&mut store, vec![append(kept.end, 100), StoreOp::Checkpoint { clean: true }]);
+    let batches = open(disk).0.reader().batches(all(kept.start, kept.end + 1)).expect("no damage is left");
+    assert_eq!(batches.len(), kept.clone().count() + 1);
+
+    kept
+}
+
+#[test]
+fn log_ends_at_its_first_damage() {
+    let after = |damage: &dyn Fn(&SimDisk)| {
+        let disk = stopped(1);
+        damage(&disk);
+        salvaged_offsets(&disk)
+    };
+
+    assert_eq!(after(&|_| {}), 1..9);
+    assert_eq!(after(&|disk| disk.lose_from(&segment(6), batch_bytes(), false)), 1..7);
+    assert_eq!(after(&|disk| disk.flip(&segment(3), batch_bytes() + 80, 0)), 1..4);
+    assert_eq!(after(&|disk| disk.flip(&segment(0), 80, 0)), 0..0);
+    assert_eq!(after(&|disk| disk.remove(&segment(3)).expect("the segment")), 1..3);
+    assert_eq!(after(&|disk| disk.remove(&segment(0)).expect("the segment")), 3..9);
+}
+
+#[test]
+fn log_without_a_directory_begins_anew() {
+    let disk = stopped(1);
+    disk.remove_dir(FIRST.split_once('/').expect("a directory").0).expect("the directory");
+
+    let (_, found) = salvage(&disk, "orders-3").expect("starts");
+    assert_eq!((found.logs.len(), found.lost_ends[&LOG].end), (0, Offset(9)));
+}
+
+#[test]
+fn later_records_stay_in_a_file_whenever_the_power_fails() {
+    for seed in 0..200 {
+        let disk = stopped(seed);
+        disk.lose_from(&segment(3), batch_bytes() + 10, false);
+        let later = disk.contents(&segment(6)).expect("the segment");
+
+        disk.crash_after(seed % 50);
+        drop(salvage(&disk, "orders-3"));
+        disk.calm();
+        disk.lose_power();
+
+        let tail = salvage(&disk, "orders-3").expect("starts").1.logs.remove(0).truncated.expect("a tail");
+        let kept = disk.contents(&tail.file.expect("there is room")).expect("the file");
+        assert!(tail.kind == TailKind::Damaged && kept.ends_with(&later), "seed {seed}");
+        assert_eq!(salvaged_offsets(&disk), 1..4, "seed {seed}");
+    }
+}
+
+#[test]
+fn wrong_name_and_full_disk_are_refused() {
+    let disk = stopped(1);
+    disk.flip(&segment(3), 80, 0);
+    let segments = || [0, 3, 6].map(|base| disk.contents(&segment(base)));
+    let before = segments();
+
+    for name in ["orders", "orders-4", "order-3", "__cluster_metadata-0", ""] {
+        assert!(salvage(&disk, name).is_err_and(|why| why.contains("TOPIC-PARTITION")), "{name}");
+    }
+    disk.set_room(Some(disk.used() + batch_bytes()));
+    assert!(salvage(&disk, "orders-3").is_err_and(|why| why.contains("no room")));
+    assert_eq!(segments(), before);
+}
+
+#[test]
+fn damage_that_a_read_has_met_is_known_until_it_is_repaired() {
+    let disk = stopped(1);
+    let flip = || disk.flip(&segment(3), batch_bytes() + 80, 0);
+    flip();
+
+    let (mut store, found) = open(&disk);
+    assert!(found.unreadable.is_empty() && store.reader().batches(all(4, 9)).is_err());
+    run(&mut store, vec![StoreOp::Checkpoint { clean: true }]);
+
+    for _ in 0..2 {
+        assert!(open(&disk).1.unreadable[&LOG].contains("offset 4"));
+    }
+    flip();
+    assert!(open(&disk).1.unreadable.is_empty());
+}
