@@ -122,7 +122,7 @@ pub(crate) struct ServeArgs {
     pub(crate) rescan: bool,
 
     /// Truncate the logs of these partitions at their first damage, and keep the rest in a .damaged file; only for one
-    /// start, where no replica is intact
+    /// start, where no replica is intact. TOPIC-PARTITION:OFFSET also gives up missing segments below that offset
     #[arg(long, value_name = "TOPIC-PARTITION,...", value_delimiter = ',')]
     pub(crate) salvage: Vec<String>,
 

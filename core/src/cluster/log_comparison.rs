@@ -72,7 +72,7 @@ pub enum Verdict {
     /// logs were compared, one shows no sign of a loss, and no high watermark is beyond it. If a damaged tail went
     /// beyond it, two logs show no such sign.
     Likely(BrokerId, Vec<BrokerId>),
-    /// This replica is the best of those that have reported, but the absent ones may have records that it has lost.
+    /// This replica is the best of those that have reported, but absent or offline ones may have records that it has lost.
     Doubtful(BrokerId, Vec<BrokerId>),
     /// No replica that has reported can lead.
     Nobody,
@@ -132,8 +132,11 @@ impl<'a> Comparison<'a> {
         let is_awaited =
             |broker: &BrokerId| !self.reports.contains_key(broker) && may_have(*broker, checkpoint);
         let absent: Vec<BrokerId> = self.state.replicas.iter().copied().filter(is_awaited).collect();
+        let salvageable = self.salvageable(best);
 
-        if absent.is_empty() {
+        if !salvageable.is_empty() {
+            Verdict::Doubtful(best, [absent, salvageable].concat())
+        } else if absent.is_empty() {
             Verdict::Elect(best)
         } else if self.is_confirmed(best) {
             Verdict::Likely(best, absent)
@@ -182,6 +185,20 @@ impl<'a> Comparison<'a> {
         let heirs = self.usable().filter(|(_, report)| report.contains(offline));
 
         first_of_greatest(heirs, |report| (report.end, report.last_epoch())).map(|(broker, _)| broker)
+    }
+
+    /// Returns the offline logs that went further than the best one, if all others have lost records too. An operator
+    /// may salvage more from them.
+    fn salvageable(&self, best: BrokerId) -> Vec<BrokerId> {
+        if !self.usable().all(|(_, report)| matches!(report.condition, Condition::Damaged(_))) {
+            return Vec::new();
+        }
+
+        let end = self.reports[&best].end;
+        let longer =
+            self.current().filter(|(_, report)| report.condition == Condition::Offline && report.end > end);
+
+        longer.map(|(broker, _)| broker).collect()
     }
 
     /// Returns whether the best log lacks no committed record, unless two disks have lost it. An out-of-sync replica

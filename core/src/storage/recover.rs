@@ -78,7 +78,7 @@ pub(crate) fn open<D: Disk>(
     };
     let (mut logs, mut leftovers) = (Vec::new(), Vec::new());
     for (log, dir, point) in pair(&root, point) {
-        let found = Found { log, dir, point, clean, rescan, is_salvaged: salvaged.contains_key(&log) };
+        let found = Found { log, dir, point, clean, rescan, salvage: salvaged.get(&log).cloned() };
         let Some(recovered) = recover_log(&mut store, found, now, &mut leftovers)? else { continue };
         logs.push(recovered);
     }

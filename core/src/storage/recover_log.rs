@@ -11,6 +11,7 @@ use super::ops::{RecoveredLog, TruncatedTail};
 use super::preallocation::cut_left_over;
 use super::recover_producers::producers;
 use super::recovery_point::{LogPoint, ProducersKept, Witness};
+use super::salvage::Salvage;
 use super::scan::{Scanned, scan};
 use super::shared_state::{LogState, Segment};
 use super::store::{Lane, Store};
@@ -33,14 +34,14 @@ pub(crate) struct Found {
     pub(crate) clean: bool,
     /// Whether there is no usable recovery point, so that the whole log must be read.
     pub(crate) rescan: bool,
-    /// Whether an operator wants the log truncated at its first damage, wherever that is.
-    pub(crate) is_salvaged: bool,
+    /// Set if an operator wants the log truncated at its first damage, wherever that is.
+    pub(crate) salvage: Option<Salvage>,
 }
 
 impl Found {
     /// Returns the recovery point's entry, if the segments must be as it describes them.
     pub(crate) fn trusted_point(&self) -> Option<&LogPoint> {
-        self.point.as_ref().filter(|_| !self.is_salvaged)
+        self.point.as_ref().filter(|_| self.salvage.is_none())
     }
 }
 
@@ -77,7 +78,7 @@ pub(crate) fn recover_log<D: Disk>(
 ) -> Result<Option<RecoveredLog>, StorageError> {
     let Some(dir) = found.dir.clone() else {
         let why = "its directory is missing".to_string();
-        return Ok((!found.is_salvaged).then(|| offline(store, found, why)));
+        return Ok(found.salvage.is_none().then(|| offline(store, found, why)));
     };
     let mut own = Vec::new();
     let mut files = look_inside(&store.shelf.disk, &dir, &mut own)?;
@@ -97,6 +98,12 @@ pub(crate) fn recover_log<D: Disk>(
     if let Some(point) = &found.point {
         cut_left_over(&store.shelf.disk, &dir, point, &mut files)?;
     }
+    if let Some((salvage, first)) = found.salvage.as_ref().zip(files.segments.keys().next()) {
+        let expected =
+            found.point.as_ref().and_then(|point| standing(point, &files).first().map(|span| span.base));
+        salvage.check_start(expected.unwrap_or(*first), *first)?;
+    }
+
     match recover_files(store, &found, &dir, &files, (now, &mut own))? {
         Ok(recovered) => {
             leftovers.extend(own);

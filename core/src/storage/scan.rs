@@ -63,16 +63,22 @@ pub(crate) fn scan<D: Disk>(
             touched.push(Touched { file, from: scanned.bytes(), to: scanned.bytes() });
         }
         let Some((from, why)) = torn else { continue };
-        if found.rescan && !found.is_salvaged && next.is_some() {
+        if let Some(salvage) = &found.salvage {
+            salvage.check_end(scanned.end, &why)?;
+        } else if found.rescan && next.is_some() {
             return Ok(Err(why));
         }
-        scanned.truncated = scanned.keep_tail(&store.shelf.disk, dir, files, from, found.is_salvaged)?;
-        if found.is_salvaged && scanned.truncated.as_ref().is_some_and(|tail| tail.file.is_none()) {
-            return Err(StorageError::Refused(format!(
-                "--salvage: {why}. The disk has no room for a copy of everything from there on, so the log was not \
-                 truncated. Free some space, or move its later segments to another disk"
+
+        scanned.truncated =
+            scanned.keep_tail(&store.shelf.disk, dir, files, from, found.salvage.is_some())?;
+        if let (Some(salvage), Some(TruncatedTail { file: None, .. })) = (&found.salvage, &scanned.truncated)
+        {
+            return Err(salvage.refusal(&format!(
+                "{why}. The disk has no room for a copy of everything from there on. Free some space, or move the \
+                 later segments to another disk"
             )));
         }
+
         // Later segments go before the torn end is truncated: they would seem to follow the truncated segment.
         drop_later(&store.shelf.disk, dir, files, from)?;
         break;

@@ -49,7 +49,7 @@ pub struct StoreOptions {
     pub early_bytes: usize,
     /// Whether to start without a usable recovery point. Every log is then read completely (see [`Store::open`]).
     pub rescan: bool,
-    /// The partitions, as `topic-partition`, whose logs are read completely and truncated at their first damage.
+    /// The partitions, as `--salvage` names them, whose logs are read completely and truncated at their first damage.
     pub salvage: Vec<String>,
 }
 

@@ -13,6 +13,7 @@ use bytes::Bytes;
 use super::checksummed_file::{self, FRAME_BYTES};
 use super::names;
 use super::ops::{RecoveredLog, SyncedEnd};
+use super::salvage::Salvage;
 use crate::disk::{Disk, DiskResult};
 use crate::ids::{LogId, Offset};
 
@@ -75,10 +76,10 @@ impl<D: Disk> SyncedEnds<D> {
         &mut self,
         logs: &[RecoveredLog],
         has_crashed: bool,
-        salvaged: BTreeMap<LogId, SyncedEnd>,
+        salvaged: BTreeMap<LogId, Salvage>,
     ) -> DiskResult<Option<D::File>> {
-        let stored = self.load(has_crashed)?;
-        let mut entries: Vec<_> = stored.into_iter().chain(salvaged).collect();
+        let mut entries = self.load(has_crashed)?;
+        entries.extend(salvaged.into_iter().map(|(log, salvage)| (log, salvage.end)));
 
         // Of two entries for one log, the later one counts. Their writes are covered by that of all slots.
         entries.sort_by_key(|(_, synced)| synced.end);

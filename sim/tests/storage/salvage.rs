@@ -55,9 +55,24 @@ fn log_ends_at_its_first_damage() {
     assert_eq!(after(&|_| {}), 1..9);
     assert_eq!(after(&|disk| disk.lose_from(&segment(6), batch_bytes(), false)), 1..7);
     assert_eq!(after(&|disk| disk.flip(&segment(3), batch_bytes() + 80, 0)), 1..4);
-    assert_eq!(after(&|disk| disk.flip(&segment(0), 80, 0)), 0..0);
     assert_eq!(after(&|disk| disk.remove(&segment(3)).expect("the segment")), 1..3);
-    assert_eq!(after(&|disk| disk.remove(&segment(0)).expect("the segment")), 3..9);
+}
+
+#[test]
+fn first_segment_is_given_up_only_by_its_offset() {
+    let disk = stopped(1);
+    let is_refused = |name, text| salvage(&disk, name).is_err_and(|why| why.contains(text));
+
+    disk.flip(&segment(0), 80, 0);
+    assert!(is_refused("orders-3", "no record would remain"));
+
+    disk.remove(&segment(0)).expect("the segment");
+    assert!(is_refused("orders-3", "`--salvage orders-3:3` deletes those records"));
+    assert!(is_refused("orders-3:6", "begins at offset 3"));
+    assert!(open(&disk).1.logs[0].damage.is_some());
+
+    salvage(&disk, "orders-3:3").expect("starts");
+    assert_eq!(salvaged_offsets(&disk), 3..9);
 }
 
 #[test]
@@ -95,7 +110,7 @@ fn wrong_name_and_full_disk_are_refused() {
     let segments = || [0, 3, 6].map(|base| disk.contents(&segment(base)));
     let before = segments();
 
-    for name in ["orders", "orders-4", "order-3", "__cluster_metadata-0", ""] {
+    for name in ["orders", "orders-4", "order-3", "orders-3:x", "__cluster_metadata-0", ""] {
         assert!(salvage(&disk, name).is_err_and(|why| why.contains("TOPIC-PARTITION")), "{name}");
     }
     disk.set_room(Some(disk.used() + batch_bytes()));

@@ -82,6 +82,8 @@ impl Truncations {
         };
 
         turn.warn(format!("{description}. {REMEDY}"));
+
+        let description = description + &open_transactions(topic, log);
         self.open.insert(log.log, Loss { from: log.end, description });
 
         true
@@ -211,6 +213,19 @@ impl Truncations {
 
         journal.into_iter().chain(self.lost.values().cloned()).take(SHOWN).collect()
     }
+}
+
+/// Returns a further sentence about a loss if it may include markers, or nothing.
+fn open_transactions(topic: &str, log: &RecoveredLog) -> String {
+    if log.producers.transactions().open().next().is_none() {
+        return String::new();
+    }
+
+    format!(
+        ". Transactions were open there, and their markers may be lost. Before their producers run again, end them with \
+         `quipu txn abort --topic {topic} --partition {}`, or their next commit includes aborted records",
+        log.log.partition
+    )
 }
 
 /// Describes which offsets were truncated, and where their bytes are.

@@ -150,6 +150,16 @@ fn offline_log_confirms_one_that_has_all_its_records() {
 }
 
 #[test]
+fn salvaged_log_waits_for_longer_offline_ones_unless_one_is_whole() {
+    let salvaged = |end| plain(Damaged(Offset(9)), end);
+    let with = |second, third| verdict(&[1, 2, 3], &[(1, salvaged(2)), (2, second), (3, third)]);
+
+    assert_eq!(with(salvaged(4), plain(Offline, 9)), Verdict::Doubtful(BrokerId(2), ids(&[3])));
+    assert_eq!(with(salvaged(4), salvaged(6)), elect(3));
+    assert_eq!(with(plain(Crashed, 8), plain(Offline, 9)), elect(2));
+}
+
+#[test]
 fn empty_log_is_confirmed_only_by_an_eligible_replica() {
     let empty = |elr| verdict(elr, &[(1, log(Crashed, &[], 0)), (2, log(Crashed, &[], 0))]);
 
