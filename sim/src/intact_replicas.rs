@@ -110,6 +110,14 @@ impl IntactReplicas {
         self.by_log.entry(log).or_default().shortened.extend(was_intact.then_some(server));
     }
 
+    /// Records that a start has left damage in a log, as it does with zeros below the recovery point. Only a copy
+    /// repairs that.
+    pub fn damage_remains(&mut self, log: LogId, server: usize) {
+        if let Some(holdings) = self.by_log.get_mut(&log) {
+            holdings.shortened.remove(&server);
+        }
+    }
+
     /// Records that a broker has removed a log, to copy it again or because the partition has moved.
     pub fn removed(&mut self, log: LogId, server: usize) {
         let Some(holdings) = self.by_log.get_mut(&log) else { return };
@@ -180,6 +188,16 @@ mod tests {
         replicas.committed(LOG, 20, [0].into_iter());
 
         assert_eq!((replicas.exposed_from(LOG), replicas.exposed_from(OTHER)), (Some(10), None));
+    }
+
+    #[test]
+    fn catching_up_repairs_only_a_lost_end() {
+        let mut replicas = replicated();
+        [0, 1].into_iter().for_each(|server| replicas.shortened(LOG, server));
+        replicas.damage_remains(LOG, 1);
+        replicas.committed(LOG, 20, [0, 1].into_iter());
+
+        assert_eq!([0, 1].map(|server| replicas.is_damaged(LOG, server)), [false, true]);
     }
 
     #[test]

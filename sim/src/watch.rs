@@ -176,6 +176,10 @@ impl Watch {
         if !alone {
             self.metadata.started(server, found.identity.directory_id);
             self.metadata.look(server, &self.models[server], disk);
+
+            for (log, _) in self.models[server].logs.iter().filter(|(_, model)| model.has_hole) {
+                self.partitions.replicas.damage_remains(*log, server);
+            }
         }
         self.judge(verdicts);
     }
