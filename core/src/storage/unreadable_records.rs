@@ -41,9 +41,9 @@ pub(crate) fn check<D: Disk>(shelf: &Shelf<D>) -> DiskResult<BTreeMap<LogId, Str
         let below = Offset(from.0.saturating_add(1));
 
         match reader.batches(LogRange { log, from, below, max_bytes: 1, at_least_one: true }) {
-            Err(ReadError::Damaged(why)) => drop(damage.insert(log, why)),
-            Err(ReadError::Io(error)) => return Err(error),
             Ok(_) | Err(ReadError::Gone(_)) => {}
+            // A damaged sector may have become unreadable. That must not end every start.
+            Err(error) => drop(damage.insert(log, error.to_string())),
         }
     }
 

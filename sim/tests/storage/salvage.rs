@@ -134,3 +134,20 @@ fn damage_that_a_read_has_met_is_known_until_it_is_repaired() {
     flip();
     assert!(open(&disk).1.unreadable.is_empty());
 }
+
+#[test]
+fn read_error_at_known_damage_does_not_end_the_start() {
+    let starts_despite_it = |seed| {
+        let disk = stopped(seed);
+        disk.flip(&segment(3), batch_bytes() + 80, 0);
+        let (mut store, _) = open(&disk);
+        assert!(store.reader().batches(all(4, 9)).is_err());
+        run(&mut store, vec![StoreOp::Checkpoint { clean: true }]);
+
+        // In some seeds, only the read of the damaged batch fails.
+        disk.fail_reads(8);
+        try_open(&disk, |_| {}).is_ok_and(|(_, found)| found.unreadable[&LOG].contains("the disk failed"))
+    };
+
+    assert!((0..200).any(starts_despite_it));
+}
