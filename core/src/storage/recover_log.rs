@@ -88,6 +88,11 @@ pub(crate) fn recover_log<D: Disk>(
     }
     drop_trimmed(&mut files, &found, &dir, &mut own);
     if files.segments.is_empty() && found.trusted_point().is_none() {
+        if let Some(salvage) = found.salvage.as_ref().filter(|_| !files.tails.is_empty()) {
+            return Err(salvage.refusal(&format!(
+                "it has no segments, but files with truncated records. Move {dir} out of the data directory first"
+            )));
+        }
         if !files.are_all_foreign {
             leftovers.push(dir);
         }

@@ -85,6 +85,17 @@ fn log_without_a_directory_begins_anew() {
 }
 
 #[test]
+fn log_without_segments_keeps_its_truncated_records() {
+    let disk = stopped(1);
+    disk.flip(&segment(0), 2 * batch_bytes() + 80, 0);
+    let tail = salvage(&disk, "orders-3").expect("starts").1.logs.remove(0).truncated.expect("a tail");
+    disk.remove(&segment(0)).expect("the segment");
+
+    assert!(salvage(&disk, "orders-3").is_err_and(|why| why.contains("truncated records")));
+    assert!(disk.contents(&tail.file.expect("there is room")).is_some());
+}
+
+#[test]
 fn later_records_stay_in_a_file_whenever_the_power_fails() {
     for seed in 0..200 {
         let disk = stopped(seed);
