@@ -15,8 +15,10 @@ pub(super) fn of_damage(view: &ClusterView, metadata: &MetadataResponse) -> Vec<
 
     let mut damaged: BTreeMap<(i32, &str), Vec<(String, i32)>> = BTreeMap::new();
     for (id, settings) in &view.settings {
+        let is_fenced = view.brokers.iter().any(|broker| broker.id == *id && broker.fenced);
+
         for (topic, index) in &settings.damaged {
-            let remedy = remedy(states.get(&(topic.as_str(), *index)).copied());
+            let remedy = remedy(states.get(&(topic.as_str(), *index)).copied(), is_fenced);
             damaged.entry((*id, remedy)).or_default().push((topic.clone(), *index));
         }
     }
@@ -28,11 +30,13 @@ pub(super) fn of_damage(view: &ClusterView, metadata: &MetadataResponse) -> Vec<
     findings.collect()
 }
 
-fn remedy(state: Option<&MetadataResponsePartition>) -> &'static str {
+fn remedy(state: Option<&MetadataResponsePartition>, is_fenced: bool) -> &'static str {
     let is_shared = state.is_some_and(|state| state.replica_nodes.len() > 1);
-    let has_leader = state.is_none_or(|state| state.leader_id >= 0);
 
-    match (is_shared, has_leader) {
+    // A fenced broker leads nothing, whatever its log is like. Salvaging could then truncate readable records.
+    let may_be_online = is_fenced || state.is_none_or(|state| state.leader_id >= 0);
+
+    match (is_shared, may_be_online) {
         (true, true) => {
             "Another replica leads them as soon as one is in sync, and the damaged log is replaced by a copy \
              automatically. If this lasts, start the brokers that are missing, or unregister those that are gone for \
@@ -55,4 +59,13 @@ fn remedy(state: Option<&MetadataResponsePartition>) -> &'static str {
              the damage, and moves the later ones to a file"
         }
     }
+}
+
+#[test]
+fn fenced_broker_is_not_advised_to_salvage() {
+    let leaderless =
+        MetadataResponsePartition { leader_id: -1, replica_nodes: vec![1], ..Default::default() };
+    let advises_it = |is_fenced| remedy(Some(&leaderless), is_fenced).contains("--salvage");
+
+    assert_eq!([false, true].map(advises_it), [true, false]);
 }
