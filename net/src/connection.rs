@@ -136,7 +136,7 @@ impl Connection {
                 let taken = self.charge(frame.len()).await?;
                 waits_at = self.take_frame(&frame, taken).await?;
             }
-            if !self.conn.has_room() || waits_at.is_some_and(|level| self.driver.lane().is_full(level)) {
+            if !self.conn.has_room() || waits_at.is_some_and(|level| self.driver.disk_gate.is_full(level)) {
                 self.wait_for_room(waits_at).await?;
             }
         }
@@ -308,7 +308,7 @@ impl Connection {
         self.hand_in();
         until_end(&self.conn, self.conn.room()).await?;
         if let Some(level) = waits_at {
-            until_end(&self.conn, self.driver.lane().room(level)).await?;
+            until_end(&self.conn, self.driver.disk_gate.room(level)).await?;
         }
         Ok(())
     }

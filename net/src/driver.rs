@@ -2,17 +2,19 @@
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, RwLock};
 
 use quipu_core::broker::Broker;
 use quipu_core::broker::door::{Effect, Input};
 use quipu_core::exchange::sasl::{Context, Session, Step};
-use quipu_core::ids::{BrokerId, ConnId, LaneId, Mark};
+use quipu_core::ids::{BrokerId, ConnId, Mark};
 use quipu_core::peer::message::PeerMessage;
 use quipu_core::record::check::Rules;
 use quipu_core::storage::ops::StoreOp;
 use quipu_core::time::Instant;
 
+use crate::backpressure::DiskGate;
 use crate::conn::Conn;
 use crate::lane::Lane;
 use crate::peer::Peers;
@@ -22,9 +24,6 @@ use crate::sends::Sends;
 use crate::shell::Shell;
 use crate::stats::{Stats, add};
 
-/// The only lane: a broker has one log directory.
-const LANE: LaneId = LaneId(0);
-
 /// The machine, and everything that its effects need.
 pub(crate) struct Driver {
     pub(crate) shell: Arc<Shell>,
@@ -32,7 +31,11 @@ pub(crate) struct Driver {
     /// The links to other brokers. Unset on a single broker, which is one without `quipu.voters`.
     pub(crate) peers: OnceLock<Peers>,
     locked: Mutex<Locked>,
-    lane: Arc<Lane>,
+    /// The lanes of the disk, by id.
+    pub(crate) lanes: Vec<Arc<Lane>>,
+    pub(crate) disk_gate: DiskGate,
+    /// The bytes that the machine allows in one round of writes.
+    pub(crate) round_bytes: AtomicUsize,
     sends: Sends,
     conns: RwLock<BTreeMap<ConnId, Arc<Conn>>>,
     rules: RwLock<Arc<Rules>>,
@@ -43,7 +46,8 @@ pub(crate) struct Driver {
 struct Locked {
     broker: Broker,
     out: Vec<Effect>,
-    ops: Vec<(Mark, StoreOp)>,
+    /// The new operations of each lane.
+    ops: Vec<Vec<(Mark, StoreOp)>>,
     messages: Vec<(BrokerId, PeerMessage)>,
     /// The time at which the timer task will wake.
     armed: Option<Instant>,
@@ -51,8 +55,8 @@ struct Locked {
 
 /// Work left for after the lock is released, besides the effects.
 struct After {
-    /// Wake the lane's worker.
-    ring: bool,
+    /// The lanes whose workers must be woken, one bit for each.
+    ring: u64,
     /// Wake the timer task.
     rearm: bool,
     /// Send messages to other brokers.
@@ -66,15 +70,17 @@ thread_local! {
 
 impl Driver {
     pub(crate) fn new(shell: Arc<Shell>, broker: Broker) -> Driver {
-        let lane = Arc::new(Lane::new(LANE));
+        let lanes = broker.lanes().lanes().map(Lane::new).map(Arc::new).collect();
         let broker = broker.with_disk_backlog(shell.limits.lane_bytes);
 
         Driver {
             shell,
             phases: Phases::default(),
             peers: OnceLock::new(),
+            round_bytes: AtomicUsize::new(broker.round_bytes()),
             locked: Mutex::new(Locked::new(broker)),
-            lane,
+            lanes,
+            disk_gate: DiskGate::default(),
             sends: Sends::default(),
             conns: RwLock::default(),
             rules: RwLock::default(),
@@ -82,8 +88,10 @@ impl Driver {
         }
     }
 
-    pub(crate) fn lane(&self) -> &Arc<Lane> {
-        &self.lane
+    /// Ends the workers of all lanes after their current rounds. Operations still queued are dropped.
+    pub(crate) fn close_lanes(&self) {
+        self.lanes.iter().for_each(|lane| lane.close());
+        self.disk_gate.lift();
     }
 
     /// Returns the links to other brokers. Panics on a broker that has none.
@@ -122,8 +130,10 @@ impl Driver {
         let mut effects = EFFECTS.take();
         let after = self.step_all(inputs, &mut effects);
         add(&self.stats().drives, 1);
-        if after.ring {
-            self.lane.ring();
+        for (index, lane) in self.lanes.iter().enumerate() {
+            if after.ring & (1 << index) != 0 {
+                lane.ring();
+            }
         }
         if after.rearm {
             self.rearm.notify_one();
@@ -145,10 +155,7 @@ impl Driver {
         for effect in locked.out.drain(..) {
             match effect {
                 // These effects must be applied in the order of the steps, so they are applied under the lock.
-                Effect::Store { lane, mark, op } => {
-                    assert_eq!(lane, LANE, "the state machine has one log directory");
-                    locked.ops.push((mark, op));
-                }
+                Effect::Store { lane, mark, op } => locked.ops[lane.0 as usize].push((mark, op)),
                 Effect::Rules(rules) => *self.rules.write().expect("no panic under this lock") = rules,
                 Effect::Quotas(quotas, window) => self.shell.quotas.set(quotas, window),
                 Effect::Peers(addresses) => self.peers().set_addresses(addresses),
@@ -156,9 +163,16 @@ impl Driver {
                 other => effects.push(other),
             }
         }
-        self.lane.set_backpressure(locked.broker.backpressure());
+        self.disk_gate.set(locked.broker.backpressure());
+        self.round_bytes.store(locked.broker.round_bytes(), Relaxed);
 
-        let ring = !locked.ops.is_empty() && self.lane.push(&mut locked.ops);
+        let mut ring = 0;
+        for (index, ops) in locked.ops.iter_mut().enumerate() {
+            if !ops.is_empty() && self.lanes[index].push(ops) {
+                ring |= 1 << index;
+            }
+        }
+
         let send = !locked.messages.is_empty();
         if send {
             self.sends.push(&mut locked.messages);
@@ -226,7 +240,9 @@ impl Driver {
 
 impl Locked {
     fn new(broker: Broker) -> Locked {
-        Locked { broker, out: Vec::new(), ops: Vec::new(), messages: Vec::new(), armed: None }
+        let ops = broker.lanes().lanes().map(|_| Vec::new()).collect();
+
+        Locked { broker, out: Vec::new(), ops, messages: Vec::new(), armed: None }
     }
 
     /// Returns whether the timer must wake earlier than planned, and plans that.

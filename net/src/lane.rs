@@ -1,21 +1,22 @@
-//! The lane of a log directory: one worker that runs the machine's disk operations in order, all that are queued in one
-//! round. Another one syncs large rounds meanwhile.
+//! A lane of the disk: one worker that runs the machine's disk operations in order, as many in one round as the machine
+//! allows. Another one syncs large rounds meanwhile.
 
 use std::io;
 use std::mem;
 use std::ops::ControlFlow;
-use std::sync::atomic::{AtomicU8, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use quipu_core::broker::door::{Backpressure, Input};
+use quipu_core::broker::door::Input;
 use quipu_core::disk::Disk;
 use quipu_core::ids::{LaneId, Mark};
+use quipu_core::storage::lanes::round_length;
 use quipu_core::storage::ops::{StoreOp, Stored};
 use quipu_core::storage::store::Store;
 
 use crate::driver::Driver;
 use crate::round_syncs::RoundSyncs;
-use crate::rt::{self, Bell, Notify};
+use crate::rt::{self, Bell};
 use crate::stats::add;
 use crate::sync_delay::Pace;
 
@@ -25,7 +26,7 @@ const LARGE_BYTES: usize = 512 * 1024;
 /// So many small appends wait for the other worker, to be synced through the append journal.
 const MANY_APPENDS: usize = 32;
 
-/// The queue between the machine and the worker of a log directory.
+/// The queue between the machine and the worker of a lane.
 #[derive(Debug)]
 pub(crate) struct Lane {
     id: LaneId,
@@ -33,9 +34,6 @@ pub(crate) struct Lane {
     bell: Arc<Bell>,
     /// The bytes queued and in the current round.
     bytes: AtomicUsize,
-    /// The level at which the machine wants clients to wait for the disk, or 0.
-    backpressure: AtomicU8,
-    room: Notify,
 }
 
 #[derive(Debug, Default)]
@@ -47,14 +45,7 @@ struct Queue {
 
 impl Lane {
     pub(crate) fn new(id: LaneId) -> Lane {
-        Lane {
-            id,
-            queue: Mutex::default(),
-            bell: Arc::new(Bell::default()),
-            bytes: AtomicUsize::new(0),
-            backpressure: AtomicU8::new(0),
-            room: Notify::new(),
-        }
+        Lane { id, queue: Mutex::default(), bell: Arc::new(Bell::default()), bytes: AtomicUsize::new(0) }
     }
 
     /// Queues operations, in order. Returns whether the worker must be woken with [`Lane::ring`]. That may be done
@@ -77,39 +68,10 @@ impl Lane {
         self.bell.ring();
     }
 
-    /// Returns whether a connection that waits at this level must stop reading.
-    pub(crate) fn is_full(&self, level: Backpressure) -> bool {
-        self.backpressure.load(Relaxed) >= level as u8
-    }
-
-    /// Makes connections wait, or lets them go on. Nothing waits for a closed lane.
-    pub(crate) fn set_backpressure(&self, level: Option<Backpressure>) {
-        let level = level.map_or(0, |level| level as u8);
-
-        if level != self.backpressure.load(Relaxed) {
-            let queue = self.lock();
-            self.backpressure.store(if queue.closed { 0 } else { level }, Relaxed);
-            self.room.notify_waiters();
-        }
-    }
-
-    /// Waits until the back-pressure is below this level.
-    pub(crate) async fn room(&self, level: Backpressure) {
-        while self.is_full(level) {
-            let freed = self.room.notified();
-            if !self.is_full(level) {
-                return;
-            }
-            freed.await;
-        }
-    }
-
     /// Ends the worker after its current round. Operations still queued are dropped.
     pub(crate) fn close(&self) {
         self.lock().closed = true;
         self.bytes.store(0, Relaxed);
-        self.backpressure.store(0, Relaxed);
-        self.room.notify_waiters();
         self.ring();
     }
 
@@ -122,14 +84,18 @@ impl Lane {
         self.queue.lock().expect("no panic under this lock")
     }
 
-    /// Swaps the queued operations with the empty `ops`.
-    fn swap(&self, ops: &mut Vec<(Mark, StoreOp)>) -> ControlFlow<()> {
-        assert!(ops.is_empty(), "a round is run to its end");
+    /// Moves the queued operations to the end of `ops`.
+    fn take(&self, ops: &mut Vec<(Mark, StoreOp)>) -> ControlFlow<()> {
         let mut queue = self.lock();
         if queue.closed {
             return ControlFlow::Break(());
         }
-        mem::swap(&mut queue.ops, ops);
+
+        if ops.is_empty() {
+            mem::swap(&mut queue.ops, ops);
+        } else {
+            ops.append(&mut queue.ops);
+        }
         ControlFlow::Continue(())
     }
 
@@ -144,7 +110,7 @@ impl Lane {
         let dead = result.is_err();
         if dead {
             // Nothing can be trusted after a failed sync, so this is the directory's last result.
-            self.close();
+            driver.close_lanes();
         }
         driver.drive([Input::Stored { lane: self.id, result }]);
         if dead { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
@@ -156,10 +122,10 @@ impl Lane {
 }
 
 /// Starts the workers. They run rounds and pass their results to the machine, until an error or [`Lane::close`].
-pub(crate) fn start(driver: &Arc<Driver>, store: Store<impl Disk>) -> io::Result<()> {
-    let lane = Arc::clone(driver.lane());
+pub(crate) fn start(driver: &Arc<Driver>, lane: &Arc<Lane>, store: Store<impl Disk>) -> io::Result<()> {
+    let lane = Arc::clone(lane);
     let bell = Arc::clone(&lane.bell);
-    let syncs = RoundSyncs::start(driver)?;
+    let syncs = RoundSyncs::start(driver, &lane)?;
     let mut worker =
         Worker { driver: Arc::clone(driver), lane, store, ops: Vec::new(), pace: Pace::default(), syncs };
     rt::start_worker("quipu-lane", bell, move || worker.work())
@@ -180,29 +146,38 @@ impl<D: Disk> Worker<D> {
     /// Runs rounds until the queue is empty, or until an operation has to wait for a sync. Its end rings the bell.
     fn work(&mut self) -> ControlFlow<()> {
         loop {
-            if self.ops.is_empty() {
-                if let Some(pause) = self.pace.pause(self.lane.bytes.load(Relaxed)) {
-                    rt::pause(pause);
-                }
-                self.lane.swap(&mut self.ops)?;
-            } else if self.lane.is_closed() {
-                return ControlFlow::Break(());
+            if self.ops.is_empty()
+                && let Some(pause) = self.pace.pause(self.lane.bytes.load(Relaxed))
+            {
+                rt::pause(pause);
             }
+            self.lane.take(&mut self.ops)?;
             if self.ops.is_empty() {
                 return ControlFlow::Continue(());
             }
-            let (is_busy, appends) = (self.syncs.is_busy(), self.store.overlapping(&self.ops));
+
+            let round_bytes = self.driver.round_bytes.load(Relaxed);
+            self.store.set_round_bytes(round_bytes);
+
+            // What is written during a sync shares the next one, so it counts as one round.
+            let is_busy = self.syncs.is_busy();
+            let written = if is_busy { self.syncs.waiting_bytes() } else { 0 };
+            let room = round_bytes.saturating_sub(written);
+
+            let length = round_length(&self.ops, room);
+            let appends = self.store.overlapping(&self.ops[..length]);
             let bytes = self.ops[..appends].iter().map(|(_, op)| op.weight()).sum();
 
             // One sync of the journal is worth more than the overlap, if it stands for many.
             let overlaps = appends > 0
+                && room > 0
                 && (is_busy || bytes >= LARGE_BYTES)
                 && !(appends >= MANY_APPENDS && self.store.suits_journal(&self.ops[..appends]));
 
             if overlaps {
                 self.write_ahead(appends, bytes);
             } else if !is_busy {
-                self.round()?;
+                self.round(length)?;
             } else if self.syncs.will_ring() {
                 return ControlFlow::Continue(());
             }
@@ -218,13 +193,17 @@ impl<D: Disk> Worker<D> {
         self.syncs.push(written, bytes);
     }
 
-    fn round(&mut self) -> ControlFlow<()> {
+    /// Executes the first operations, and syncs them.
+    fn round(&mut self, length: usize) -> ControlFlow<()> {
+        let rest = self.ops.split_off(length);
         let bytes = self.ops.iter().map(|(_, op)| op.weight()).sum();
         add(&self.driver.stats().rounds, 1);
         add(&self.driver.stats().stored_ops, self.ops.len());
         let clock = &self.driver.shell.clock;
         let begun = clock.mono();
         let result = self.store.run(&mut self.ops);
+        self.ops.extend(rest);
+
         let took = clock.mono().since(begun);
         self.driver.stats().syncs.add(took);
         self.pace.done(bytes, took);

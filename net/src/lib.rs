@@ -3,6 +3,7 @@
 //! It runs on tokio, and unchanged on madsim's simulated tokio: only `rt.rs` imports either.
 
 mod admission;
+mod backpressure;
 mod budget;
 #[cfg(madsim)]
 pub mod chaos;

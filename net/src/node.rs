@@ -15,6 +15,7 @@ use quipu_core::cluster::registration::Endpoint;
 use quipu_core::config::BrokerConfig;
 use quipu_core::disk::Disk;
 use quipu_core::ids::BrokerId;
+use quipu_core::storage::lanes::LaneLayout;
 use quipu_core::storage::ops::Recovered;
 use quipu_core::storage::store::Store;
 
@@ -208,7 +209,8 @@ impl Node {
         // The several addresses of a host name are bound one after the other and have the same endpoint.
         endpoints.dedup();
         let broker = Broker::new(options.config, options.seed, found).with_memory(shell.limits.memory_bytes);
-        let broker = broker.reached_at(endpoints).started_with(options.start);
+        let layout = LaneLayout::of_broker(is_alone);
+        let broker = broker.with_lanes(layout).reached_at(endpoints).started_with(options.start);
         let me = broker.me();
         let driver = Arc::new(Driver::new(shell, broker));
         let mut node = Node { driver: Arc::clone(&driver), local: Vec::new() };
@@ -220,7 +222,9 @@ impl Node {
             let (seed, limits, security) = (me.incarnation, PeerLimits::default(), options.peer_security);
             node.link(peers, PeerOptions { me, listen, addresses: voters, seed, limits, security }).await?;
         }
-        lane::start(&driver, store)?;
+        for (lane, store) in driver.lanes.iter().zip(store.into_lanes(layout)) {
+            lane::start(&driver, lane, store)?;
+        }
         node.start_tasks(entrances);
         if is_alone && node.ready().await > Phase::Ready {
             let refused = node.status().dead.filter(|_| node.phase() == Phase::Refused);
@@ -374,7 +378,7 @@ impl Drop for Node {
         if let Some(peers) = self.driver.peers.get() {
             peers.stop();
         }
-        self.driver.lane().close();
+        self.driver.close_lanes();
         for conn in self.driver.conns() {
             conn.end(&End::Stopping);
         }

@@ -1,4 +1,4 @@
-//! The second worker of a log directory: it syncs large rounds of appends while the lane writes the next ones.
+//! The second worker of a lane: it syncs large rounds of appends while the lane writes the next ones.
 
 use std::io;
 use std::mem;
@@ -9,6 +9,7 @@ use quipu_core::disk::Disk;
 use quipu_core::storage::written_round::{Written, WrittenRound, joined};
 
 use crate::driver::Driver;
+use crate::lane::Lane;
 use crate::rt::{self, Bell};
 use crate::stats::add;
 
@@ -23,17 +24,18 @@ struct Waiting<D: Disk> {
     next: Option<(Written<D>, usize)>,
     /// Whether a sync is under way, or its result is not reported yet.
     busy: bool,
-    /// Whether the lane waits for the end of all syncs.
+    /// Whether the lane waits for the next sync to begin, or for the last one to end.
     lane_waits: bool,
 }
 
 impl<D: Disk> RoundSyncs<D> {
     /// Starts the worker. It reports each result to the machine and then wakes the lane, until an error.
-    pub(crate) fn start(driver: &Arc<Driver>) -> io::Result<Arc<RoundSyncs<D>>> {
+    pub(crate) fn start(driver: &Arc<Driver>, lane: &Arc<Lane>) -> io::Result<Arc<RoundSyncs<D>>> {
         let waiting = Mutex::new(Waiting { next: None, busy: false, lane_waits: false });
         let syncs = Arc::new(RoundSyncs { waiting, bell: Arc::default() });
         let (driver, worker, bell) = (Arc::clone(driver), Arc::clone(&syncs), Arc::clone(&syncs.bell));
-        rt::start_worker("quipu-sync", bell, move || worker.work(&driver))?;
+        let lane = Arc::clone(lane);
+        rt::start_worker("quipu-sync", bell, move || worker.work(&driver, &lane))?;
         Ok(syncs)
     }
 
@@ -43,11 +45,17 @@ impl<D: Disk> RoundSyncs<D> {
         waiting.busy || waiting.next.is_some()
     }
 
-    /// Returns whether the results of some rounds are still missing. The lane's bell then rings once they are there.
+    /// Returns whether the results of some rounds are still missing. The lane's bell then rings when the worker
+    /// looks for its next sync.
     pub(crate) fn will_ring(&self) -> bool {
         let mut waiting = self.lock();
         waiting.lane_waits = waiting.busy || waiting.next.is_some();
         waiting.lane_waits
+    }
+
+    /// Returns the bytes that are written, and whose sync has not begun.
+    pub(crate) fn waiting_bytes(&self) -> usize {
+        self.lock().next.as_ref().map_or(0, |(_, bytes)| *bytes)
     }
 
     /// Syncs a round after the earlier ones. `written` is an error if the round could not be written.
@@ -65,15 +73,15 @@ impl<D: Disk> RoundSyncs<D> {
         self.bell.ring();
     }
 
-    fn work(&self, driver: &Arc<Driver>) -> ControlFlow<()> {
+    fn work(&self, driver: &Arc<Driver>, lane: &Lane) -> ControlFlow<()> {
         loop {
-            let lane = driver.lane();
             let mut waiting = self.lock();
             waiting.busy = waiting.next.is_some();
+            if mem::take(&mut waiting.lane_waits) {
+                lane.ring();
+            }
+
             let Some((written, bytes)) = waiting.next.take() else {
-                if mem::take(&mut waiting.lane_waits) {
-                    lane.ring();
-                }
                 return if lane.is_closed() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) };
             };
             drop(waiting);

@@ -56,7 +56,7 @@ pub struct Counts {
     pub reads: u64,
     /// Writes to sockets.
     pub writes: u64,
-    /// Rounds of the log directory's lane. Each round syncs everything that was queued.
+    /// Rounds of writes, in all lanes.
     pub rounds: u64,
     /// Disk operations in those rounds.
     pub stored_ops: u64,

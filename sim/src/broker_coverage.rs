@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use quipu_core::broker::door::{Caller, Effect, Input, Note, Request};
 use quipu_core::cluster::topic_names::GROUP_OFFSETS;
-use quipu_core::ids::{LogId, LookupId, Mark, Offset};
+use quipu_core::ids::{LaneId, LogId, LookupId, Mark, Offset};
 use quipu_core::storage::compaction::progress::CleanerOrder;
 use quipu_core::storage::ops::{Recovered, StoreOp, Stored, TIDIED_AT_ONCE};
 use quipu_core::wire::messages::fetch::FetchResponse;
@@ -23,7 +23,7 @@ const EVERY: u64 = 32;
 struct UnderWay {
     ready: bool,
     requests: BTreeMap<Caller, ApiKey>,
-    orders: VecDeque<(Mark, &'static str)>,
+    orders: VecDeque<(LaneId, Mark, &'static str)>,
     replays: usize,
     lookups: BTreeSet<LookupId>,
     rebalances: bool,
@@ -85,7 +85,7 @@ impl BrokerCoverage {
         if in_order {
             return;
         }
-        let ordered = |name| was.orders.iter().any(|(_, kind)| *kind == name);
+        let ordered = |name| was.orders.iter().any(|(.., kind)| *kind == name);
         let crashed = [
             (!was.ready, "crash: before it was ready"),
             (ordered("append"), "crash: between append and sync"),
@@ -107,7 +107,7 @@ impl BrokerCoverage {
         let now = &mut self.brokers[server];
         match input {
             Input::Request { to, request, .. } => now.request(*to, request),
-            Input::Stored { result, .. } => now.stored(result),
+            Input::Stored { lane, result } => now.stored(*lane, result),
             Input::Loaded { .. } => now.replays = now.replays.saturating_sub(1),
             Input::Read { .. } => {}
             Input::Looked { lookup, .. } => drop(now.lookups.remove(lookup)),
@@ -157,7 +157,7 @@ impl BrokerCoverage {
 
 impl UnderWay {
     fn names(&self) -> BTreeSet<&'static str> {
-        let mut all: BTreeSet<&'static str> = self.orders.iter().map(|(_, kind)| *kind).collect();
+        let mut all: BTreeSet<&'static str> = self.orders.iter().map(|(.., kind)| *kind).collect();
         all.extend(self.requests.values().map(|key| key.name()));
         let others = [
             (!self.ready, "start"),
@@ -187,9 +187,9 @@ impl UnderWay {
         }
     }
 
-    fn stored(&mut self, result: &Result<Stored, String>) {
+    fn stored(&mut self, lane: LaneId, result: &Result<Stored, String>) {
         let Ok(stored) = result else { return sometimes("disk: a round failed") };
-        self.orders.retain(|(mark, _)| *mark > stored.done);
+        self.orders.retain(|(of, mark, _)| *of != lane || *mark > stored.done);
         if !stored.kept {
             sometimes("disk: a checkpoint without room");
         }
@@ -208,9 +208,9 @@ impl UnderWay {
                 self.requests.remove(to);
                 self.answer(scene, response);
             }
-            Effect::Store { mark, op, .. } => {
+            Effect::Store { lane, mark, op } => {
                 let kind = self.order(scene, model, op);
-                self.orders.push_back((*mark, kind));
+                self.orders.push_back((*lane, *mark, kind));
             }
             Effect::Load { .. } => self.replays += 1,
             Effect::Read { .. } => {}

@@ -7,7 +7,8 @@ use std::sync::Arc;
 
 use memchr::memmem::Finder;
 use quipu_core::broker::door::{Effect, Note};
-use quipu_core::ids::{LogId, Mark};
+use quipu_core::ids::{LaneId, LogId, Mark};
+use quipu_core::storage::lanes::LaneLayout;
 use quipu_core::storage::ops::{Recovered, StoreOp};
 
 use crate::batch::{self, Written};
@@ -24,7 +25,7 @@ pub struct BrokerModel {
     /// The logs whose files were ever damaged, where the damage was confined to one log.
     pub damaged: BTreeSet<LogId>,
     /// The checkpoints in progress, each with the offsets that it guarantees once it is done.
-    checkpoints: VecDeque<(Mark, BTreeMap<LogId, i64>)>,
+    checkpoints: Vec<(LaneId, Mark, BTreeMap<LogId, i64>)>,
     /// The outdated logs, while `logs` has their copies. A crash brings them back.
     outdated: BTreeMap<LogId, LogModel>,
     /// The copies that are being finished.
@@ -166,9 +167,9 @@ impl BrokerModel {
     /// have to keep them.
     pub fn effect(&mut self, effect: &Effect, written: &[Written], flushed: impl Fn(LogId) -> Option<i64>) {
         match effect {
-            Effect::Store { op: StoreOp::Checkpoint { .. }, mark, .. } => {
+            Effect::Store { op: StoreOp::Checkpoint { .. }, mark, lane } => {
                 let ends = self.logs.iter().map(|(id, log)| (*id, log.end())).collect();
-                self.checkpoints.push_back((*mark, ends));
+                self.checkpoints.push((*lane, *mark, ends));
             }
             Effect::Store { op: StoreOp::FinishCopy { log }, mark, .. } => {
                 self.finishing.push_back((*mark, *log))
@@ -182,14 +183,16 @@ impl BrokerModel {
         }
     }
 
-    /// Records that the disk has completed all operations up to `done`. `kept` tells whether it had room for the
+    /// Records that a lane has completed all operations up to `done`. `kept` tells whether it had room for the
     /// recovery points.
-    pub fn stored(&mut self, done: Mark, kept: bool) {
-        while let Some((_, log)) = self.finishing.pop_front_if(|(mark, _)| *mark <= done) {
+    pub fn stored(&mut self, layout: LaneLayout, lane: LaneId, done: Mark, kept: bool) {
+        while let Some((_, log)) =
+            self.finishing.pop_front_if(|(mark, log)| layout.of_log(*log) == lane && *mark <= done)
+        {
             self.outdated.retain(|of, _| *of != log || !kept);
         }
-        while let Some((_, ends)) = self.checkpoints.pop_front_if(|(mark, _)| *mark <= done) {
-            for (id, end) in ends.into_iter().filter(|_| kept) {
+        for (.., ends) in self.checkpoints.extract_if(.., |(of, mark, _)| *of == lane && *mark <= done) {
+            for (id, end) in ends.into_iter().filter(|(log, _)| kept && layout.of_log(*log) == lane) {
                 if let Some(log) = self.logs.get_mut(&id) {
                     log.vouched = log.vouched.max(end);
                 }

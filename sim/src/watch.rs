@@ -16,6 +16,7 @@ use quipu_core::wire::Response;
 
 use crate::batch::{self, Written};
 use crate::broker_coverage::BrokerCoverage;
+use crate::claims::load::Named;
 use crate::claims::{self, Claim, Cluster, Verdict};
 use crate::committed_metadata::CommittedMetadata;
 use crate::committed_partitions::CommittedPartitions;
@@ -150,6 +151,18 @@ impl Watch {
         self.broken.get_or_insert(Broken { claim, says, story });
     }
 
+    /// Records the verdict on a claim that is checked elsewhere.
+    pub(crate) fn check(&mut self, (claim, says): Named, verdict: Verdict) {
+        if let Err(story) = verdict {
+            self.breaks(claim, says, story);
+        }
+    }
+
+    /// Adds a claim that only some plans have.
+    pub(crate) fn add_claim(&mut self, claim: Box<dyn Claim>) {
+        self.claims.push(claim);
+    }
+
     /// Records that a fault strikes.
     pub fn struck(&mut self, fault: &'static str) {
         self.broker_coverage.struck(fault);
@@ -194,8 +207,8 @@ impl Watch {
 
     /// Records an input just before a broker takes it.
     pub fn asking(&mut self, server: usize, broker: &Broker, input: &Input) {
-        if let Input::Stored { result: Ok(stored), .. } = input {
-            self.models[server].stored(stored.done, stored.kept);
+        if let Input::Stored { result: Ok(stored), lane } = input {
+            self.models[server].stored(broker.lanes(), *lane, stored.done, stored.kept);
             if self.models.len() > 1 {
                 self.metadata.look(server, &self.models[server], &self.disks[server]);
             }

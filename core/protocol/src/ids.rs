@@ -40,7 +40,7 @@ id! {
     ConnId(u64)
 }
 id! {
-    /// The id of a lane: an ordered queue of disk operations. Each log directory has one lane.
+    /// The id of a lane: an ordered queue of disk operations.
     LaneId(u32)
 }
 id! {

@@ -23,6 +23,8 @@ pub struct Bounds {
     pub disk_backlog_bytes: usize,
     /// The bytes from leaders that may wait for the disk. Beyond that, this broker fetches no more until it has synced some.
     pub follower_backlog_bytes: usize,
+    /// The most bytes in one round of writes. On a slow disk, rounds and both backlogs shrink in proportion.
+    pub round_bytes: usize,
     /// The size in bytes of a read from disk for a share group.
     pub share_read_bytes: usize,
     /// The most partitions in all fetch sessions together. They take about 30 MiB.
@@ -60,6 +62,7 @@ impl Default for Bounds {
             fetch_from_disk_bytes: 1 << 20,
             disk_backlog_bytes: 64 << 20,
             follower_backlog_bytes: 16 << 20,
+            round_bytes: 16 << 20,
             share_read_bytes: 512 << 10,
             session_partitions: 200_000,
             facts_in_a_batch: 1_000,

@@ -9,8 +9,9 @@ use crate::broker::partitions::damaged_logs::DamagedLogs;
 use crate::broker::partitions::disk_space::DiskSpace;
 use crate::broker::partitions::disk_stall::DiskStall;
 use crate::broker::partitions::failing_logs::FailingLogs;
-use crate::broker::partitions::lane::Lane;
+use crate::broker::partitions::lanes::Lanes;
 use crate::broker::partitions::log_reports::LogReports;
+use crate::broker::partitions::replica_map::ReplicaMap;
 use crate::broker::partitions::truncate_retry::TruncateRetries;
 use crate::broker::partitions::truncation_reports::Truncations;
 use crate::broker::periodic_tasks::PeriodicTasks;
@@ -23,6 +24,7 @@ use crate::log::tail::TailSpace;
 use crate::replica::Partition;
 use crate::replica::overload::FollowerLags;
 use crate::replica::refused_batches::Gaps;
+use crate::storage::lanes::LaneLayout;
 use crate::storage::ops::Recovered;
 use crate::wire::Response;
 
@@ -32,11 +34,11 @@ pub(crate) type Replica = Partition<Part, FetchId>;
 /// The partitions on this broker, and their disk.
 pub(crate) struct Logs {
     pub(crate) phase: Phase,
-    pub(crate) partitions: BTreeMap<LogId, Replica>,
+    pub(crate) partitions: ReplicaMap<Replica>,
     /// The batches that this broker has refused with a retriable error.
     pub(crate) gaps: Gaps,
     pub(crate) tails: TailSpace,
-    pub(crate) lane: Lane,
+    pub(crate) lanes: Lanes,
     /// The high watermarks that an earlier run stored: of logs that are not open yet, and of those that have lost records
     /// below them and may still be elected.
     pub(crate) marks: BTreeMap<LogId, Offset>,
@@ -76,10 +78,10 @@ impl Logs {
     pub(crate) fn new(config: &BrokerConfig, found: &mut Recovered) -> Logs {
         Logs {
             phase: Phase::Found { logs: std::mem::take(&mut found.logs) },
-            partitions: BTreeMap::new(),
+            partitions: ReplicaMap::new(),
             gaps: Gaps::default(),
             tails: TailSpace::new(usize::try_from(config.hot_tail_bytes).unwrap_or(usize::MAX)),
-            lane: Lane::default(),
+            lanes: Lanes::new(LaneLayout::Single),
             marks: found.marks.clone(),
             tasks: PeriodicTasks::default(),
             damaged: DamagedLogs::new(std::mem::take(&mut found.unreadable)),

@@ -38,6 +38,7 @@ use crate::broker::coordinators::Coordinators;
 use crate::broker::door::{Caller, Effect, Input};
 use crate::broker::log_limits::Lines;
 use crate::broker::logs::{Logs, Replica};
+use crate::broker::partitions::lanes::Lanes;
 use crate::broker::replication::state::Replication;
 use crate::broker::shares::state::Shares;
 use crate::broker::start::Phase;
@@ -46,6 +47,7 @@ use crate::broker::waiting::{DelayedRequests, HeldRequest};
 use crate::config::BrokerConfig;
 use crate::ids::{BrokerId, LeaderEpoch, LogId};
 use crate::security::throttles::Throttles;
+use crate::storage::lanes::LaneLayout;
 use crate::storage::ops::Recovered;
 use crate::time::{Instant, Now};
 
@@ -117,6 +119,18 @@ impl Broker {
         self
     }
 
+    /// Sets the lanes of the disk, before the first step. There is one by default.
+    #[must_use]
+    pub fn with_lanes(mut self, layout: LaneLayout) -> Broker {
+        self.logs.lanes = Lanes::new(layout);
+        self
+    }
+
+    /// Returns the lanes of the disk.
+    pub fn lanes(&self) -> LaneLayout {
+        self.logs.lanes.layout
+    }
+
     /// Sets the most memory that the process may use, before the first step. New partitions must fit into it.
     #[must_use]
     pub fn with_memory(mut self, limit_bytes: Option<u64>) -> Broker {
@@ -138,12 +152,7 @@ impl Broker {
             Input::Peer { from, message } => self.peer_message(turn, from, message),
             Input::Absent { broker } => self.absent(turn, broker),
             Input::Unlinked { broker } => self.peer_link_broken(turn, broker),
-            Input::Stored { lane: _, result } => {
-                if let Ok(stored) = &result {
-                    self.round_ended(turn, stored.done);
-                }
-                self.stored(turn, result);
-            }
+            Input::Stored { lane, result } => self.stored(turn, lane, result),
             Input::Loaded { load, result } => self.loaded(turn, load, result),
             Input::Read { load, result } => self.share_read(turn, load, result),
             Input::Looked { lookup, result } => self.looked(turn, lookup, result),
@@ -161,7 +170,6 @@ impl Broker {
             self.cluster.return_responses(turn, first);
         }
         self.test_stalled_disk(turn);
-        self.logs.stall.time_writes(now.mono, &turn.out[first..]);
         self.amend_replies(turn, first);
         self.cluster.return_forwarded(turn, first);
         self.hint_leaders(turn, first);

@@ -138,7 +138,7 @@ impl Logs {
             *mark = log.high().max(*mark);
         }
 
-        self.lane.store(turn, StoreOp::HighWatermarks { marks: marks.into_iter().collect() });
+        self.lanes.store(turn, StoreOp::HighWatermarks { marks: marks.into_iter().collect() });
     }
 
     fn expire_producers(&mut self, cluster: &Cluster, now: Timestamp, log: LogId) {
@@ -158,10 +158,10 @@ impl Logs {
             return;
         }
         let bytes = cluster.image().encode().into();
-        self.lane.store(turn, StoreOp::Snapshot { log: LogId::METADATA, at, epoch, bytes });
+        self.lanes.store(turn, StoreOp::Snapshot { log: LogId::METADATA, at, epoch, bytes });
         metadata.log.raise_start(at);
         metadata.log.trim_tail(&mut self.tails);
-        self.lane.store(turn, StoreOp::Trim { log: LogId::METADATA, start: at });
+        self.lanes.store(turn, StoreOp::Trim { log: LogId::METADATA, start: at });
         self.tasks.snapshot_made();
     }
 

@@ -159,12 +159,12 @@ impl Broker {
         log.restart(*at, Some(*epoch), tails);
         let cuts = log.cuts();
         let op = StoreOp::Restart { log: LogId::METADATA, at: *at, epoch: Some(*epoch) };
-        self.logs.lane.append(turn, op, *at, cuts);
+        self.logs.lanes.append(turn, op, *at, cuts);
     }
 
     pub(super) fn make_metadata_log(&mut self, turn: &mut Turn) {
         let name = topic_names::CLUSTER_METADATA.to_string();
-        self.logs.lane.store(
+        self.logs.lanes.store(
             turn,
             StoreOp::Create {
                 log: LogId::METADATA,
@@ -383,7 +383,7 @@ impl Broker {
         self.logs.phase = Phase::Stopping;
         // The cluster must learn that records were lost before a clean checkpoint hides it.
         let clean = !self.cluster.lost_tail || self.cluster.is_alone() || self.cluster.is_registered();
-        self.logs.lane.close(turn, clean);
+        self.logs.lanes.close(turn, clean);
     }
 
     /// Ends all service because the log directory cannot be used.

@@ -49,6 +49,11 @@ impl Broker {
         self.logs.partitions.values().map(|p| (&p.log, p.topic.as_str(), p.offline.is_some()))
     }
 
+    /// Returns how often a replica was looked up or passed so far. Its growth during a step measures the step's work.
+    pub fn replica_visits(&self) -> u64 {
+        self.logs.partitions.visits()
+    }
+
     /// Returns a log, if it is on this broker.
     pub fn log(&self, id: LogId) -> Option<&Log> {
         self.logs.partitions.get(&id).map(|p| &p.log)

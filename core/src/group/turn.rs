@@ -98,11 +98,7 @@ pub(crate) struct Place {
 impl Parks {
     /// Removes and returns all requests of a connection.
     pub(crate) fn gone(&mut self, conn: ConnId) -> Vec<(Caller, Place)> {
-        let mut own = self.0.split_off(&Caller { conn, seq: 0 });
-        if let Some(next) = conn.0.checked_add(1) {
-            self.0.append(&mut own.split_off(&Caller { conn: ConnId(next), seq: 0 }));
-        }
-        own.into_iter().collect()
+        self.0.extract_if(Caller { conn, seq: 0 }..=Caller { conn, seq: u64::MAX }, |_, _| true).collect()
     }
 
     /// Removes and returns all requests of a shard.

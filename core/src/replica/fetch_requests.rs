@@ -26,6 +26,8 @@ pub struct Asking {
     /// The partitions that are followed there, each with the position that was last sent to the leader.
     followed: BTreeMap<LogId, Option<Position>>,
     changed: BTreeSet<LogId>,
+    /// Those among them that [`Asking::tell`] has not looked at since they changed.
+    untold: Vec<LogId>,
     gone: BTreeSet<LogId>,
     last: u64,
     /// The last answered fetch, if the leader may still rely on its positions.
@@ -70,6 +72,7 @@ impl Asking {
             limits,
             followed: BTreeMap::new(),
             changed: BTreeSet::new(),
+            untold: Vec::new(),
             gone: BTreeSet::new(),
             last: NONE,
             amends: None,
@@ -100,6 +103,7 @@ impl Asking {
     pub fn changed(&mut self, log: LogId) {
         if self.followed.contains_key(&log) {
             self.changed.insert(log);
+            self.untold.push(log);
         }
     }
 
@@ -166,6 +170,7 @@ impl Asking {
             None => self.followed.keys().copied().collect(),
         };
         self.changed.clear();
+        self.untold.clear();
         let mut partitions = Vec::new();
         for log in asked {
             let told = self.followed.get_mut(&log).expect("what changes is followed");
@@ -219,6 +224,7 @@ impl Asking {
         let ours = answer.partitions.into_iter().filter(|(log, _)| self.followed.contains_key(log));
         let ours: Vec<_> = ours.collect();
         self.changed.extend(ours.iter().map(|(log, _)| *log));
+        self.untold.extend(ours.iter().map(|(log, _)| *log));
         ours
     }
 
@@ -238,12 +244,13 @@ impl Asking {
     ///
     /// The message may get lost, since the next fetch repeats its content. `flushed` returns the news about a
     /// partition, if there is any ([`crate::replica::follower::Following::flushed`]).
-    pub fn tell(&self, mut flushed: impl FnMut(LogId) -> Option<OnDisk>) -> Option<ReplicaFlushed> {
+    pub fn tell(&mut self, flushed: impl FnMut(LogId) -> Option<OnDisk>) -> Option<ReplicaFlushed> {
         if self.under_way.is_none() && !self.is_paused {
             return None;
         }
 
-        let logs: Vec<OnDisk> = self.changed.iter().filter_map(|log| flushed(*log)).collect();
+        let untold = self.untold.drain(..).filter(|log| self.changed.contains(log));
+        let logs: Vec<OnDisk> = untold.filter_map(flushed).collect();
         (!logs.is_empty()).then_some(ReplicaFlushed { incarnation: self.incarnation, logs })
     }
 

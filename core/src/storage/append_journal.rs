@@ -17,7 +17,7 @@ use bytes::Bytes;
 
 use super::checksummed_file::remove_if_there;
 use super::file_cache::SegmentKey;
-use super::journal_frames::{AppendJournal, Write, encode};
+use super::journal_frames::{AppendJournal, BYTES_A_SEGMENT, Write, encode};
 use super::names;
 use super::ops::StoreOp;
 use super::store::{Store, Trouble};
@@ -25,10 +25,17 @@ use crate::disk::Disk;
 use crate::ids::{LogId, Mark};
 use crate::record::Batch;
 
-/// The most bytes for each segment. Writing more of them a second time costs more than a sync.
-const BYTES_A_SEGMENT: usize = 16 << 10;
+/// The most journaled bytes for each segment on the slowest disk. A sync of the segment writes a whole page, too.
+const PAGE_BYTES: usize = 4 << 10;
+/// A disk takes about as long for so many syncs as for the bytes of a full round.
+const SYNCS_A_ROUND: usize = 512;
 
 impl<D: Disk> Store<D> {
+    /// Sets the bytes that the disk stores in a full round. The less bandwidth it has, the less is written twice.
+    pub fn set_round_bytes(&mut self, round_bytes: usize) {
+        self.journaled_bytes = (round_bytes / SYNCS_A_ROUND).clamp(PAGE_BYTES, BYTES_A_SEGMENT);
+    }
+
     /// Returns whether these operations are small appends to many logs. [`Store::run`] may then sync them through the
     /// journal, which [`Store::write`] never does.
     pub fn suits_journal(&self, round: &[(Mark, StoreOp)]) -> bool {
@@ -42,7 +49,7 @@ impl<D: Disk> Store<D> {
         }
 
         logs.len() >= self.options.journal_from_segments.max(1)
-            && bytes <= logs.len() * BYTES_A_SEGMENT
+            && bytes <= logs.len() * self.journaled_bytes
             && bytes as u64 <= self.options.journal_bytes / 4
     }
 
@@ -64,7 +71,7 @@ impl<D: Disk> Store<D> {
         let only_appends = self.round.dirs.is_empty()
             && self.round.others.is_empty()
             && self.round.touched.keys().all(is_journaled);
-        if !only_appends || bytes > segments.len() * BYTES_A_SEGMENT {
+        if !only_appends || bytes > segments.len() * self.journaled_bytes {
             return Ok(false);
         }
         self.write_frame(&writes)
@@ -169,11 +176,11 @@ impl<D: Disk> Store<D> {
         Ok(())
     }
 
-    /// Removes the journal before an orderly stop, so that older releases can open the directory.
+    /// Removes the journal before an orderly stop, so that older releases can open the directory. The caller syncs that.
     pub(crate) fn remove_journal(&mut self) -> Result<(), Trouble> {
         assert!(self.journal.is_empty(), "its appends are synced");
         self.journal = AppendJournal::default();
         names::JOURNAL.iter().try_for_each(|name| remove_if_there(&self.shelf.disk, name))?;
-        Ok(self.shelf.disk.sync(&[], &[""])?)
+        Ok(())
     }
 }

@@ -1,5 +1,6 @@
 //! Removing logs, and setting logs aside.
 
+use super::lanes::RECORDS_LANE;
 use super::shared_state::read;
 use super::store::{Reclaim, Store, Trouble};
 use super::{crash_file, names};
@@ -25,7 +26,15 @@ impl<D: Disk> Store<D> {
             }
         }
 
-        self.take_out(log, names::aside_dir).map(|_| ())
+        self.take_out(log, names::aside_dir)?;
+
+        // A recovery point with a later removal by the records' lane must not name this log. That lane is still idle:
+        // only a start sets the metadata aside.
+        if self.id != RECORDS_LANE {
+            self.sync_everything()?;
+            self.share_point();
+        }
+        Ok(())
     }
 
     /// Removes a log from the store and renames its directory. Returns the new name, or `None` if there was no
@@ -54,8 +63,7 @@ impl<D: Disk> Store<D> {
         self.unsynced_dirs.remove(&dir);
         let inside = format!("{dir}/");
         self.superseded.retain(|path| !path.starts_with(&inside));
-        self.removals += 1;
-        let gone = renamed(&dir, self.removals);
+        let gone = renamed(&dir, self.next_removal());
         match self.shelf.disk.rename(&dir, &gone) {
             Ok(()) => {}
             Err(e) if e.kind == DiskErrorKind::NotFound => return Ok(None),

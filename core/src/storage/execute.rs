@@ -6,9 +6,9 @@ use std::vec::Drain;
 
 use super::log_restart::Beginning;
 use super::ops::StoreOp;
-use super::shared_state::write;
+use super::shared_state::{read, write};
 use super::store::{Store, Trouble};
-use super::{crash_file, election, high_watermark_file, identity};
+use super::{crash_file, election, high_watermark_file, identity, round_order};
 use crate::disk::{Disk, DiskResult};
 use crate::ids::{LogId, Mark};
 
@@ -16,6 +16,7 @@ impl<D: Disk> Store<D> {
     pub(crate) fn run_ops(&mut self, round: &mut Vec<(Mark, StoreOp)>) -> Result<(), String> {
         self.clear_synced_ends(round).map_err(|error| error.message)?;
 
+        round_order::group_by_kind(round);
         let mut ops = round.drain(..).peekable();
 
         while let Some((_, op)) = ops.next() {
@@ -44,13 +45,13 @@ impl<D: Disk> Store<D> {
                 | StoreOp::SetAside { log } => {
                     logs.insert(*log);
                 }
-                StoreOp::ForgetCrash => logs.extend(self.synced_ends.lost().keys()),
+                StoreOp::ForgetCrash => logs.extend(read(&self.synced_ends).lost().keys()),
                 _ => {}
             }
         }
 
         if !logs.is_empty() {
-            self.synced_ends.clear(&logs)?;
+            write(&self.synced_ends).clear(&logs)?;
             self.round.moved.extend(logs);
         }
         Ok(())
@@ -69,17 +70,18 @@ impl<D: Disk> Store<D> {
                 Ok(())
             }
             StoreOp::Append { log, batches, roll } => self.append(log, batches, roll),
-            StoreOp::Truncate { log, to } => self.truncate(log, to),
-            StoreOp::KeepTail { log, from, to } => self.keep_tail(log, from, to),
-            StoreOp::Restart { log, at, epoch } => {
-                let mut logs = BTreeMap::from([(log, Beginning { at, epoch })]);
-                while let Some((_, StoreOp::Restart { log, at, epoch })) =
-                    later.next_if(|(_, op)| restarts_another(op, &logs))
-                {
-                    logs.insert(log, Beginning { at, epoch });
-                }
-                self.restart_all(logs)
-            }
+            StoreOp::Truncate { .. } => self.truncate_all(together(&op, later, |op| match op {
+                StoreOp::Truncate { to, .. } => Some(*to),
+                _ => None,
+            })),
+            StoreOp::KeepTail { .. } => self.keep_tails(together(&op, later, |op| match op {
+                StoreOp::KeepTail { from, to, .. } => Some(*from..*to),
+                _ => None,
+            })),
+            StoreOp::Restart { .. } => self.restart_all(together(&op, later, |op| match op {
+                StoreOp::Restart { at, epoch, .. } => Some(Beginning { at: *at, epoch: *epoch }),
+                _ => None,
+            })),
             StoreOp::Trim { log, start } => self.trim(log, start),
             StoreOp::Replace { log, with } => self.replace(log, with),
             StoreOp::Compacted { log, to } => {
@@ -126,6 +128,20 @@ impl<D: Disk> Store<D> {
     }
 }
 
-fn restarts_another(op: &StoreOp, logs: &BTreeMap<LogId, Beginning>) -> bool {
-    matches!(op, StoreOp::Restart { log, .. } if !logs.contains_key(log))
+/// Takes the operations of the same kind that follow `first` and concern other logs. Returns the argument for each log.
+fn together<T>(
+    first: &StoreOp,
+    later: &mut Peekable<Drain<'_, (Mark, StoreOp)>>,
+    argument: impl Fn(&StoreOp) -> Option<T>,
+) -> BTreeMap<LogId, T> {
+    let entry = |op: &StoreOp| op.log().zip(argument(op));
+    let mut logs = BTreeMap::from_iter(entry(first));
+
+    while let Some((log, argument)) = later.peek().and_then(|(_, op)| entry(op))
+        && !logs.contains_key(&log)
+    {
+        logs.insert(log, argument);
+        later.next();
+    }
+    logs
 }

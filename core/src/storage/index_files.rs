@@ -36,7 +36,7 @@ impl<D: Disk> Store<D> {
         let logs: Vec<LogId> = self.logs.keys().copied().collect();
         for some in logs.chunks(TIDIED_AT_ONCE) {
             self.tidy(some, true)?;
-            if self.round.others.len() + self.round.touched.len() >= TIDIED_AT_ONCE {
+            if self.round.others.len() + self.round.touched.len() >= self.options.max_open_files.div_ceil(2) {
                 self.sync_round()?;
             }
         }

@@ -13,6 +13,8 @@ use super::recovery_point::RecoveryPoint;
 use crate::disk::{Disk, DiskError, DiskErrorKind, DiskResult};
 use crate::ids::{LogId, Offset};
 
+/// The most bytes for each segment in a frame. Writing more of them a second time costs more than a sync.
+pub(super) const BYTES_A_SEGMENT: usize = 16 << 10;
 /// The version of the journal's frames.
 const VERSION: u32 = 1;
 /// The most frames that are checked after an invalid one.

@@ -1,6 +1,6 @@
 //! Logs on disk: segment files with their indexes, recovery and retention, over any [`Disk`](crate::disk::Disk).
 //!
-//! A log directory has one writer, the [`Store`] of its lane, and any number of [`Reader`]s.
+//! A log has one writer, the [`Store`] of its lane, and any number of [`Reader`]s.
 //!
 //! Invariants:
 //! - Everything that a round reports as done is durable.
@@ -18,6 +18,7 @@ mod checksummed_file;
 pub mod compaction;
 mod crash_file;
 mod delete_logs;
+mod diverged_tails;
 pub mod early_sync;
 mod election;
 mod epoch_file;
@@ -30,6 +31,8 @@ mod index;
 mod index_files;
 mod journal_frames;
 mod journal_holes;
+mod lane_stores;
+pub mod lanes;
 mod log_restart;
 pub(crate) mod names;
 pub mod ops;
@@ -41,6 +44,7 @@ mod recover;
 mod recover_log;
 mod recover_producers;
 mod recovery_point;
+mod round_order;
 mod salvage;
 mod scan;
 mod shared_state;

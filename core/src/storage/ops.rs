@@ -12,7 +12,7 @@ use crate::time::Timestamp;
 /// The largest number of logs in one [`StoreOp::Tidy`]. It is small so that appends do not wait long behind it.
 pub const TIDIED_AT_ONCE: usize = 16;
 
-/// One operation on the log directory. The lane executes operations in the order in which they were sent.
+/// One operation on the log directory. Those of one log are executed in the order in which they were sent.
 #[derive(Clone, Debug)]
 pub enum StoreOp {
     /// Creates an empty log.
@@ -166,8 +166,8 @@ pub enum StoreOp {
         /// The logs, at most [`TIDIED_AT_ONCE`].
         logs: Vec<LogId>,
     },
-    /// Makes all earlier operations durable and then moves the recovery point to the end of each log. On a full disk
-    /// the recovery point stays where it was; the only effect is a longer recovery.
+    /// Makes all earlier operations durable and then moves the recovery point to the end of each log of its lane. On
+    /// a full disk the recovery point stays where it was; the only effect is a longer recovery.
     Checkpoint {
         /// Set at an orderly shutdown, when no operation follows. The next start then need not read any file's
         /// contents.
@@ -176,6 +176,33 @@ pub enum StoreOp {
 }
 
 impl StoreOp {
+    /// Returns the log of an operation that concerns exactly one.
+    pub fn log(&self) -> Option<LogId> {
+        match self {
+            StoreOp::Create { log, .. }
+            | StoreOp::Append { log, .. }
+            | StoreOp::Truncate { log, .. }
+            | StoreOp::KeepTail { log, .. }
+            | StoreOp::Restart { log, .. }
+            | StoreOp::Trim { log, .. }
+            | StoreOp::Replace { log, .. }
+            | StoreOp::Compacted { log, .. }
+            | StoreOp::BeginCopy { log }
+            | StoreOp::FinishCopy { log }
+            | StoreOp::AbandonCopy { log }
+            | StoreOp::Remove { log }
+            | StoreOp::SetAside { log }
+            | StoreOp::Producers { log, .. }
+            | StoreOp::Snapshot { log, .. } => Some(*log),
+            StoreOp::HighWatermarks { .. }
+            | StoreOp::Election { .. }
+            | StoreOp::Directory { .. }
+            | StoreOp::ForgetCrash
+            | StoreOp::Tidy { .. }
+            | StoreOp::Checkpoint { .. } => None,
+        }
+    }
+
     /// Returns about the memory that the operation holds while it waits for the disk, in bytes.
     pub fn weight(&self) -> usize {
         /// What an operation counts besides the bytes of its batches.
@@ -184,33 +211,15 @@ impl StoreOp {
         let batches = match self {
             StoreOp::Append { batches, .. } => batches.iter().map(Batch::size).sum(),
             StoreOp::Snapshot { bytes, .. } => bytes.len(),
-            StoreOp::Create { .. }
-            | StoreOp::Truncate { .. }
-            | StoreOp::KeepTail { .. }
-            | StoreOp::Restart { .. }
-            | StoreOp::Trim { .. }
-            | StoreOp::Replace { .. }
-            | StoreOp::Compacted { .. }
-            | StoreOp::BeginCopy { .. }
-            | StoreOp::FinishCopy { .. }
-            | StoreOp::AbandonCopy { .. }
-            | StoreOp::Remove { .. }
-            | StoreOp::Producers { .. }
-            | StoreOp::Election { .. }
-            | StoreOp::Directory { .. }
-            | StoreOp::ForgetCrash
-            | StoreOp::SetAside { .. }
-            | StoreOp::HighWatermarks { .. }
-            | StoreOp::Tidy { .. }
-            | StoreOp::Checkpoint { .. } => 0,
+            _ => 0,
         };
         OPERATION_BYTES + batches
     }
 }
 
-/// The result of a round of operations. Every operation with a mark up to `done` is durable, except for the logs in
+/// The result of a round of operations. Every operation of its lane with a mark up to `done` is durable, except for the logs in
 /// `failed`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Stored {
     /// The last operation of the round.
     pub done: Mark,

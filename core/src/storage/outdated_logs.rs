@@ -52,8 +52,7 @@ impl<D: Disk> Store<D> {
         let replaced = self.replaced.extract_if(.., |replaced| replaced.log == log).collect();
         let trimmed = self.take_trimmed(&dir);
         let known_at = lane.known_at;
-        self.removals += 1;
-        let old = OutdatedLog { lane, number: self.removals, replaced, trimmed, is_superseded: false };
+        let old = OutdatedLog { lane, number: self.next_removal(), replaced, trimmed, is_superseded: false };
 
         self.shelf.disk.rename(&dir, &old.outdated_dir())?;
         self.shelf.disk.sync(&[], &[""])?;
@@ -115,8 +114,8 @@ impl<D: Disk> Store<D> {
     /// Removes the outdated log of a log that is being removed. The new number voids its entry in the recovery point.
     pub(crate) fn remove_outdated(&mut self, log: LogId) -> Result<(), Trouble> {
         let Some(old) = self.outdated.remove(&log) else { return Ok(()) };
-        self.removals += 1;
-        self.send_outdated_away(log, &old, self.removals)
+        let number = self.next_removal();
+        self.send_outdated_away(log, &old, number)
     }
 
     /// Removes the outdated logs whose copies the recovery point on disk describes.

@@ -1,17 +1,18 @@
 //! Opening a log directory: reads its identity and its recovery point, and recovers each log.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, RwLock};
 
 use super::early_sync::Early;
 use super::error::StorageError;
 use super::identity::{self, FreshIdentity};
-use super::journal_frames::{self, AppendJournal};
+use super::journal_frames::{self, AppendJournal, BYTES_A_SEGMENT};
+use super::lanes::{LaneLayout, RECORDS_LANE};
 use super::ops::{Identity, Recovered};
 use super::outdated_logs::OutdatedDir;
 use super::recover_log::{Found, recover_log};
 use super::recovery_point::{self, Ending, LogPoint, RecoveryPoint};
-use super::shared_state::Shelf;
+use super::shared_state::{Shelf, read, write};
 use super::store::{Reclaim, Round, Store, StoreOptions, Trouble};
 use super::sync::remove_dir_if_there;
 use super::synced_ends::SyncedEnds;
@@ -83,8 +84,8 @@ pub(crate) fn open<D: Disk>(
         logs.push(recovered);
     }
 
-    store.round.others.extend(store.synced_ends.recover(&logs, crash.is_some(), salvaged)?);
-    let lost_ends = store.synced_ends.lost().clone();
+    store.round.others.extend(write(&store.synced_ends).recover(&logs, crash.is_some(), salvaged)?);
+    let lost_ends = read(&store.synced_ends).lost().clone();
     store.sync_other_files()?;
 
     if !keep(&mut store)? {
@@ -151,7 +152,7 @@ fn identify<D: Disk>(disk: &D, root: &Root, fresh: &FreshIdentity) -> Result<Ide
     // Create these files before the identity: a directory with an identity must have a recovery point, and disk space
     // for election state.
     election::make(disk)?;
-    recovery_point::save(disk, &RecoveryPoint { ending: Ending::InOrder, ..RecoveryPoint::default() })?;
+    recovery_point::save(disk, &[&RecoveryPoint { ending: Ending::InOrder, ..RecoveryPoint::default() }])?;
     let identity = fresh.make();
     identity::save(disk, &identity)?;
     Ok(identity)
@@ -193,9 +194,13 @@ fn pair(root: &Root, point: RecoveryPoint) -> Vec<(LogId, Option<String>, Option
     all
 }
 
-fn empty_store<D: Disk>(shelf: Shelf<D>, options: StoreOptions) -> Store<D> {
+pub(super) fn empty_store<D: Disk>(shelf: Shelf<D>, options: StoreOptions) -> Store<D> {
     Store {
-        synced_ends: SyncedEnds::empty(shelf.disk.clone()),
+        id: RECORDS_LANE,
+        layout: LaneLayout::Single,
+        points: Arc::default(),
+        last_removal: Arc::default(),
+        synced_ends: Arc::new(RwLock::new(SyncedEnds::empty(shelf.disk.clone()))),
         shelf,
         options,
         logs: BTreeMap::new(),
@@ -205,6 +210,7 @@ fn empty_store<D: Disk>(shelf: Shelf<D>, options: StoreOptions) -> Store<D> {
         unsynced: BTreeMap::new(),
         unsynced_dirs: BTreeSet::new(),
         journal: AppendJournal::default(),
+        journaled_bytes: BYTES_A_SEGMENT,
         early: Early::default(),
         superseded: Vec::new(),
         reclaim: Vec::new(),

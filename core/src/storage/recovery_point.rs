@@ -113,9 +113,9 @@ pub(crate) struct Witness {
 }
 
 /// Writes the recovery point in place of the previous one: the file is synced and renamed, then the directory is
-/// synced. If the disk is full, the previous recovery point stays.
-pub(crate) fn save<D: Disk>(disk: &D, point: &RecoveryPoint) -> DiskResult<()> {
-    checksummed_file::replace(disk, names::RECOVERY_POINT, encode(point), true)?;
+/// synced. If the disk is full, the previous recovery point stays. Each lane contributes one of the `parts`.
+pub(crate) fn save<D: Disk>(disk: &D, parts: &[&RecoveryPoint]) -> DiskResult<()> {
+    checksummed_file::replace(disk, names::RECOVERY_POINT, encode(parts), true)?;
     disk.sync(&[], &[""])
 }
 
@@ -124,7 +124,7 @@ pub(crate) fn save<D: Disk>(disk: &D, point: &RecoveryPoint) -> DiskResult<()> {
 pub(crate) fn reopen_in_place<D: Disk>(disk: &D, ending: Ending) -> Result<(), StorageError> {
     let Some(mut point) = load(disk)? else { return Ok(()) };
     point.ending = ending;
-    let first = encode(&point);
+    let first = encode(&[&point]);
     let file = disk.open(names::RECOVERY_POINT)?;
     disk.write_at(&file, 0, &[first.slice(..first.len().min(512))])?;
     Ok(disk.sync(&[file], &[])?)
@@ -146,11 +146,19 @@ pub(crate) fn unusable(why: &str) -> String {
     )
 }
 
-fn encode(point: &RecoveryPoint) -> Bytes {
-    let mut contents = postcard::to_stdvec(point).expect("plain values always encode");
-    let logs = point.logs.iter().filter(|log| !log.aborted.is_empty());
+fn encode(parts: &[&RecoveryPoint]) -> Bytes {
+    let is_of_a_part = |ending: &Ending| parts.iter().any(|part| part.ending == *ending);
+    let ending = [Ending::Unsynced, Ending::Killed].into_iter().find(is_of_a_part).unwrap_or(Ending::InOrder);
+    let removals = parts.iter().map(|part| part.removals).max().unwrap_or_default();
+
+    let mut all: Vec<&LogPoint> = parts.iter().flat_map(|part| &part.logs).collect();
+    all.sort_by_key(|point| point.log);
+
+    // These are the fields of a `RecoveryPoint`.
+    let mut contents = postcard::to_stdvec(&(ending, removals, &all)).expect("plain values always encode");
+    let logs = all.iter().filter(|log| !log.aborted.is_empty());
     let aborted: BTreeMap<LogId, &BTreeSet<Offset>> = logs.map(|log| (log.log, &log.aborted)).collect();
-    let logs = point.logs.iter().filter(|log| log.compaction != CompactionPoint::default());
+    let logs = all.iter().filter(|log| log.compaction != CompactionPoint::default());
     let compactions: BTreeMap<LogId, &CompactionPoint> = logs.map(|log| (log.log, &log.compaction)).collect();
     if !aborted.is_empty() || !compactions.is_empty() {
         contents.extend(postcard::to_stdvec(&aborted).expect("plain values always encode"));
@@ -158,7 +166,7 @@ fn encode(point: &RecoveryPoint) -> Bytes {
     if !compactions.is_empty() {
         contents.extend(postcard::to_stdvec(&compactions).expect("plain values always encode"));
     }
-    let version = if point.ending == Ending::InOrder { STOPPED } else { RUNNING };
+    let version = if ending == Ending::InOrder { STOPPED } else { RUNNING };
     checksummed_file::seal(version, &contents)
 }
 

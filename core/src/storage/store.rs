@@ -1,4 +1,4 @@
-//! One log directory, written by its lane: `Store::run` executes a round of operations and makes them durable.
+//! The logs of one lane: `Store::run` executes a round of operations and makes them durable.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock, RwLock};
@@ -12,15 +12,16 @@ use super::error::StorageError;
 use super::file_cache::SegmentKey;
 use super::identity::FreshIdentity;
 use super::journal_frames::{AppendJournal, Write};
+use super::lanes::LaneLayout;
 use super::log_restart::Rebirth;
 use super::ops::{CleanedSegment, Crash, LogFailure, Recovered, StoreOp, Stored};
 use super::reader::Reader;
 use super::recover;
-use super::recovery_point::{ProducersKept, Witness};
+use super::recovery_point::{ProducersKept, RecoveryPoint, Witness};
 use super::shared_state::{LogState, Shelf, View, read};
 use super::synced_ends::{self, SyncedEnds};
 use crate::disk::{Disk, DiskError, DiskErrorKind};
-use crate::ids::{LeaderEpoch, LogId, Mark, Offset};
+use crate::ids::{LaneId, LeaderEpoch, LogId, Mark, Offset};
 use crate::time::Timestamp;
 
 /// The options of a log directory.
@@ -71,8 +72,12 @@ impl Default for StoreOptions {
     }
 }
 
-/// A log directory, owned by the lane that writes it.
+/// A log directory, or the part of it that one lane writes.
 pub struct Store<D: Disk> {
+    pub(crate) id: LaneId,
+    pub(crate) layout: LaneLayout,
+    /// What each of several lanes has put into the recovery point. It is locked while that file is written.
+    pub(crate) points: Arc<RwLock<BTreeMap<LaneId, RecoveryPoint>>>,
     pub(crate) shelf: Shelf<D>,
     pub(crate) options: StoreOptions,
     pub(crate) logs: BTreeMap<LogId, Lane>,
@@ -87,8 +92,10 @@ pub struct Store<D: Disk> {
     pub(crate) unsynced: BTreeMap<SegmentKey, Arc<str>>,
     pub(crate) unsynced_dirs: BTreeSet<String>,
     pub(crate) journal: AppendJournal<D::File>,
+    /// The most bytes for each segment with which a round uses the journal.
+    pub(crate) journaled_bytes: usize,
     pub(crate) early: Early,
-    pub(crate) synced_ends: SyncedEnds<D>,
+    pub(crate) synced_ends: Arc<RwLock<SyncedEnds<D>>>,
     /// Files that are no longer needed once everything written so far is synced.
     pub(crate) superseded: Vec<String>,
     /// Files and directories that were renamed for removal and are not empty yet.
@@ -106,7 +113,10 @@ pub struct Store<D: Disk> {
     pub(crate) births: u64,
     /// The first number for files of compacted segments. The recovery point on disk names no such file.
     pub(crate) first_cleaned: u64,
+    /// The number of the last removal of a log by this lane or an earlier run.
     pub(crate) removals: u64,
+    /// The number of the last removal by any lane.
+    pub(crate) last_removal: Arc<RwLock<u64>>,
     /// `None` if the directory was created by an older version, and the disk has been too full for this file since.
     pub(crate) election: Option<ElectionFile<D::File>>,
     pub(crate) space: (u64, u64),

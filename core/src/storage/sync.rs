@@ -7,12 +7,13 @@ use bytes::Bytes;
 use super::checksummed_file;
 use super::crash_file;
 use super::file_cache::SegmentKey;
+use super::lanes::RECORDS_LANE;
 use super::log_restart::{Rebirth, bare_point};
 use super::names::{self, FileKind};
 use super::ops::SyncedEnd;
 use super::producer_file;
 use super::recovery_point::{self, CompactionPoint, Ending, LogPoint, RecoveryPoint, SegmentPoint};
-use super::shared_state::read;
+use super::shared_state::{read, write};
 use super::store::{Lane, Reclaim, Store, Trouble};
 use super::synced_ends::SlotWrite;
 use super::unreadable_records;
@@ -99,7 +100,7 @@ impl<D: Disk> Store<D> {
 
             Some((*log, SyncedEnd { epoch: state.epochs.last()?.epoch, end: state.end }))
         });
-        self.synced_ends.advance(ends)
+        write(&self.synced_ends).advance(ends)
     }
 
     /// Returns whether so many of those files are open and wait for a sync that it is time for one.
@@ -154,19 +155,32 @@ impl<D: Disk> Store<D> {
             self.sync_round()?;
         }
         if clean {
-            self.round.moved.clear();
-            self.synced_ends.remove_unless_needed()?;
-            self.remove_journal()?;
+            self.remove_files_of_run()?;
         }
         let left = if clean { self.reclaim.len() } else { 0 };
         for _ in 0..left.div_ceil(RECLAIMED_A_ROUND) {
             self.reclaim_some()?;
         }
-        unreadable_records::save(&self.shelf)?;
+        if self.id == RECORDS_LANE {
+            unreadable_records::save(&self.shelf)?;
+        }
 
         // A clean recovery point would hide a crash that is not stored yet.
         crash_file::keep(&self.shelf.disk, &mut self.unsaved_crash)?;
         self.save_point(clean && self.unsaved_crash.is_none())
+    }
+
+    /// Removes the files that only a running broker has. The metadata's lane is the last one to stop.
+    fn remove_files_of_run(&mut self) -> Result<(), Trouble> {
+        self.round.moved.clear();
+
+        if self.id == self.layout.metadata() {
+            write(&self.synced_ends).remove_unless_needed()?;
+        }
+        if self.id == RECORDS_LANE {
+            self.remove_journal()?;
+        }
+        Ok(self.shelf.disk.sync(&[], &[""])?)
     }
 
     /// Returns whether a compacted segment is to take the place of one with appends in the journal.
@@ -190,16 +204,33 @@ impl<D: Disk> Store<D> {
         if self.options.synced && !self.lost_tail { Ending::Killed } else { Ending::Unsynced }
     }
 
-    /// Writes a recovery point with the current state of every log. Returns false if the disk is full.
-    pub(crate) fn save_point(&mut self, clean: bool) -> Result<bool, Trouble> {
+    /// Returns a recovery point with the current state of this lane's logs.
+    pub(crate) fn own_point(&self, clean: bool) -> RecoveryPoint {
         let logs = self.logs.iter().filter_map(|(log, lane)| self.point_of(*log, lane)).collect();
         let ending = match clean {
             true if self.logs.values().any(may_have_more) => Ending::Killed,
             true => Ending::InOrder,
             false => self.ending(),
         };
-        match recovery_point::save(&self.shelf.disk, &RecoveryPoint { ending, removals: self.removals, logs })
-        {
+
+        RecoveryPoint { ending, removals: self.removals, logs }
+    }
+
+    /// Writes the recovery point. The logs of other lanes keep their entries.
+    fn write_point(&self, own: RecoveryPoint) -> DiskResult<()> {
+        let mut points = write(&self.points);
+        let others = points.iter().filter(|(lane, _)| **lane != self.id).map(|(_, point)| point);
+        recovery_point::save(&self.shelf.disk, &others.chain([&own]).collect::<Vec<_>>())?;
+
+        if let Some(shared) = points.get_mut(&self.id) {
+            *shared = own;
+        }
+        Ok(())
+    }
+
+    /// Writes a recovery point with the current state of this lane's logs. Returns false if the disk is full.
+    pub(crate) fn save_point(&mut self, clean: bool) -> Result<bool, Trouble> {
+        match self.write_point(self.own_point(clean)) {
             Ok(()) => {}
             Err(e) if e.is_shortage() => return Ok(false),
             Err(e) => return Err(e.into()),

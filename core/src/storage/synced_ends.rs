@@ -207,7 +207,14 @@ impl<D: Disk> SyncedEnds<D> {
 
             SlotWrite { file: file.clone(), position: from as u64, bytes }
         };
-        slots.chunk_by(|slot, next| next - slot <= NEARBY_SLOTS).map(write).collect()
+
+        // Another lane may change the metadata's entry before these writes run, so they must not repeat it.
+        let metadata = if slots.len() > 1 { self.slots.get(&LogId::METADATA) } else { None };
+        let share_a_write = |slot: &usize, next: &usize| {
+            next - slot <= NEARBY_SLOTS && !metadata.is_some_and(|between| slot < between && between < next)
+        };
+
+        slots.chunk_by(share_a_write).map(write).collect()
     }
 }
 

@@ -1,27 +1,27 @@
 //! Truncating a log. A truncation is durable before anything else is written to the log, so that truncated batches can
-//! never reappear between batches written later.
+//! never reappear between batches written later. The truncations of a round share their syncs.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::error::ReadError;
 use super::index_files::remove_indexes;
 use super::names::{self, FileKind};
-use super::ops::{LogFailure, TailKind};
-use super::recovery_point::Witness;
+use super::ops::LogFailure;
+use super::recovery_point::{ProducersKept, Witness};
 use super::shared_state::{LogState, Shelf, View, read, stumbled, write};
 use super::store::{Lane, Store, Trouble};
-use super::truncated_tails::{self, Stretch};
 use super::{checksummed_file, index::Indexes};
-use crate::disk::{Disk, DiskErrorKind};
+use crate::disk::Disk;
 use crate::ids::{LeaderEpoch, LogId, Offset};
 use crate::record::Batch;
 use crate::time::Timestamp;
 
 /// The position at which a log is truncated, and the state of its last segment after that.
-struct Cut {
+pub(super) struct Cut {
     /// The segment that will be the last one.
-    segment: usize,
-    position: u64,
+    pub(super) segment: usize,
+    pub(super) position: u64,
     indexes: Indexes,
     last: Option<Witness>,
     /// The end of the last batch that stays. It is below the new log end offset if that lies in a gap, which is then of
@@ -30,15 +30,47 @@ struct Cut {
     gap: Option<LeaderEpoch>,
 }
 
+/// A truncation that has to change files, with the log as it is before.
+struct Truncation {
+    log: LogId,
+    to: Offset,
+    cut: Cut,
+    before: LogState,
+    last: Option<Witness>,
+    producers: ProducersKept,
+    producer_files: Vec<Offset>,
+}
+
 impl<D: Disk> Store<D> {
-    pub(crate) fn truncate(&mut self, log: LogId, to: Offset) -> Result<(), Trouble> {
+    /// Truncates logs to these offsets. A log that fails is noted in the round.
+    pub(crate) fn truncate_all(&mut self, logs: BTreeMap<LogId, Offset>) -> Result<(), Trouble> {
+        let mut truncations = Vec::new();
+        for (log, to) in logs {
+            let planned = self.plan_truncation(log, to).map(|planned| truncations.extend(planned));
+            self.settle(planned).map_err(Trouble::Dead)?;
+        }
+        if truncations.is_empty() {
+            return Ok(());
+        }
+
+        self.lower(&mut truncations)?;
+
+        for Truncation { log, to, cut, .. } in truncations {
+            let filled = cut.gap.map_or(Ok(()), |epoch| self.fill_gap(log, to, epoch));
+            self.settle(filled).map_err(Trouble::Dead)?;
+        }
+        Ok(())
+    }
+
+    /// Finds where a log is truncated. Returns `None` if no batch has to be removed.
+    fn plan_truncation(&mut self, log: LogId, to: Offset) -> Result<Option<Truncation>, Trouble> {
         let offline = read(&self.lane(log).state).offline.clone();
         if let Some(why) = offline {
             return Err(self.take_offline(log, why));
         }
         self.finish_copy_again(log)?;
         if let Some(rebirth) = self.lane(log).rebirth.clone() {
-            return self.restart_again(log, rebirth, to);
+            return self.restart_again(log, rebirth, to).map(|()| None);
         }
         let refused = match self.flush(log) {
             Ok(()) => None,
@@ -49,7 +81,7 @@ impl<D: Disk> Store<D> {
         let before = read(&state).clone();
         if let Some((_, epoch)) = self.lane(log).fills_to.take().filter(|(end, _)| *end == to) {
             self.full.remove(&log);
-            return self.fill_gap(log, to, epoch);
+            return self.fill_gap(log, to, epoch).map(|()| None);
         }
         if to > before.end {
             return Err(self.lacks(log, to, refused));
@@ -57,7 +89,7 @@ impl<D: Disk> Store<D> {
         self.full.remove(&log);
         assert!(to >= before.start, "{log:?} is cut to {to}, it begins at {}", before.start);
         if to == before.end {
-            return Ok(());
+            return Ok(None);
         }
         let before = self.with_segments_in_place(log, before)?;
         let cut = match find(&self.shelf, log, &before, to) {
@@ -65,41 +97,17 @@ impl<D: Disk> Store<D> {
             Err(ReadError::Io(e)) => return Err(e.into()),
             Err(damage) => return Err(self.take_offline(log, damage.to_string())),
         };
-        let gap = cut.gap;
-        self.lower(log, cut.end, cut, before)?;
-        gap.map_or(Ok(()), |epoch| self.fill_gap(log, to, epoch))
-    }
 
-    /// Keeps the batches from an offset on in a file. Those that are not written yet were never reported as stored.
-    pub(crate) fn keep_tail(&mut self, log: LogId, from: Offset, to: Offset) -> Result<(), Trouble> {
         let lane = self.lane(log);
-        let state = read(&lane.state).clone();
-        if state.offline.is_some() || lane.rebirth.is_some() || !(state.start..state.end).contains(&from) {
-            return Ok(());
-        }
-
-        let (first, position) = match find(&self.shelf, log, &state, from) {
-            Ok(cut) => (cut.segment, cut.position),
-            Err(ReadError::Io(error)) => return Err(error.into()),
-            // The offset is inside a batch, or behind damage. The whole segment is kept.
-            Err(_) => (state.segment_of(from), 0),
-        };
-
-        let stretch = |segment: usize| {
-            let view = state.view(log, segment);
-            let from = if segment == first { position } else { 0 };
-
-            Stretch { path: view.path(FileKind::Log), from, to: Some(view.span.bytes) }
-        };
-        let stretches = (first..state.segments.len()).map(stretch);
-        let stretches: Vec<Stretch> = stretches.filter(|stretch| stretch.to > Some(stretch.from)).collect();
-
-        let path = names::tail(&state.dir, from, to, TailKind::Diverged);
-        match truncated_tails::save(&self.shelf.disk, &state.dir, &path, &stretches) {
-            // A missing segment is damage to one log, and no failure of the disk.
-            Err(error) if error.kind != DiskErrorKind::NotFound => Err(error.into()),
-            _ => Ok(()),
-        }
+        Ok(Some(Truncation {
+            log,
+            to,
+            cut,
+            before,
+            last: lane.last,
+            producers: lane.producers.clone(),
+            producer_files: lane.producer_files.clone(),
+        }))
     }
 
     /// Ends a log at `to` with an empty batch, after a truncation inside a gap: a log without a batch that ends there
@@ -123,41 +131,60 @@ impl<D: Disk> Store<D> {
         Trouble::Log(refused.unwrap_or(LogFailure { log, full: true, message }))
     }
 
-    /// Changes the state first, then the recovery point if it is beyond `to`, and the files last.
-    fn lower(&mut self, log: LogId, to: Offset, cut: Cut, before: LogState) -> Result<(), Trouble> {
+    /// Changes the states first, then the recovery point if it is beyond a new end, and the files last. Takes out the
+    /// truncations for which the disk is too full.
+    fn lower(&mut self, truncations: &mut Vec<Truncation>) -> Result<(), Trouble> {
         // Unsynced batches may be among the truncated ones, so everything is synced first, as one state.
         self.sync_everything()?;
-        let birth = self.next_birth();
-        let gone: Vec<View> = (cut.segment..before.segments.len()).map(|i| before.view(log, i)).collect();
-        let lane = self.lane(log);
-        let was = (lane.last, lane.producers.clone(), lane.producer_files.clone());
-        apply(lane, &cut, to, birth);
-        if to < lane.point_end && !self.save_point(false)? {
-            let lane = self.lane(log);
-            (lane.last, lane.producers, lane.producer_files) = was;
-            *write(&lane.state) = before;
-            self.full.insert(log);
-            let message =
-                "the disk is too full to cut the log: there is no room for a new recovery point".to_string();
-            return Err(Trouble::Log(LogFailure { log, full: true, message }));
+        for Truncation { log, cut, .. } in truncations.iter() {
+            let birth = self.next_birth();
+            apply(self.lane(*log), cut, cut.end, birth);
         }
-        self.cut_files(log, &cut, &gone, was.2)
+
+        let is_below_point = |it: &mut Truncation| it.cut.end < self.logs[&it.log].point_end;
+        let below_point: Vec<Truncation> = truncations.extract_if(.., is_below_point).collect();
+        if below_point.is_empty() || self.save_point(false)? {
+            truncations.extend(below_point);
+        } else {
+            below_point.into_iter().for_each(|truncation| self.take_back(truncation));
+        }
+
+        for truncation in truncations {
+            self.cut_files(truncation)?;
+            if self.holds_many_files() {
+                self.sync_other_files()?;
+            }
+        }
+        Ok(self.sync_other_files()?)
     }
 
-    fn cut_files(
-        &mut self,
-        log: LogId,
-        cut: &Cut,
-        gone: &[View],
-        producers: Vec<Offset>,
-    ) -> Result<(), Trouble> {
+    /// Restores the state of a log whose truncation has found no room for a recovery point.
+    fn take_back(&mut self, truncation: Truncation) {
+        let log = truncation.log;
+        let lane = self.lane(log);
+        lane.last = truncation.last;
+        lane.producers = truncation.producers;
+        lane.producer_files = truncation.producer_files;
+        *write(&lane.state) = truncation.before;
+
+        let message = "the disk is too full to cut the log: there is no room for a new recovery point";
+        self.full.insert(log);
+        self.round.failed.entry(log).or_insert(LogFailure { log, full: true, message: message.into() });
+    }
+
+    /// Removes what a truncation has taken out of a log. The caller syncs that.
+    fn cut_files(&mut self, truncation: &Truncation) -> Result<(), Trouble> {
+        let Truncation { cut, before, producer_files, .. } = truncation;
+        let log = truncation.log;
+        let gone: Vec<View> = (cut.segment..before.segments.len()).map(|i| before.view(log, i)).collect();
+
         let state = Arc::clone(&self.lane(log).state);
         let view = {
             let state = read(&state);
             state.view(log, state.segments.len() - 1)
         };
         let kept = self.lane(log).producer_files.clone();
-        for old in gone {
+        for old in &gone {
             self.shelf.files.forget(&old.key);
             self.shelf.indexes.forget(&old.key);
         }
@@ -165,23 +192,31 @@ impl<D: Disk> Store<D> {
         for old in gone.iter().skip(1).rev() {
             disk.remove(&old.path(FileKind::Log))?;
         }
-        for old in gone {
+        for old in &gone {
             remove_indexes(&disk, old)?;
         }
-        for at in producers.into_iter().filter(|at| !kept.contains(at)) {
+        for at in producer_files.iter().copied().filter(|at| !kept.contains(at)) {
             checksummed_file::remove_if_there(&disk, &names::file(&view.dir, at, FileKind::Producers))?;
         }
         let file = self.shelf.file(&view)?;
         disk.set_len(&file, cut.position)?;
         self.lane(log).reach = 0;
-        Ok(disk.sync(&[file], &[&view.dir])?)
+
+        self.round.others.push(file);
+        self.round.dirs.insert(view.dir.to_string());
+        Ok(())
     }
 }
 
 /// Finds the position of an offset.
 ///
 /// Returns an error if no batch ends at this offset, or if the segment cannot be read.
-fn find<D: Disk>(shelf: &Shelf<D>, log: LogId, state: &LogState, to: Offset) -> Result<Cut, ReadError> {
+pub(super) fn find<D: Disk>(
+    shelf: &Shelf<D>,
+    log: LogId,
+    state: &LogState,
+    to: Offset,
+) -> Result<Cut, ReadError> {
     // A segment that begins at `to` stays, empty: the recovery point may name it.
     let segment = state.segment_of(to);
     let view = state.view(log, segment);

@@ -70,7 +70,7 @@ pub(crate) fn keep<D: Disk>(
 pub(crate) fn save<D: Disk>(disk: &D, dir: &str, path: &str, stretches: &[Stretch]) -> DiskResult<bool> {
     let tmp = format!("{path}{}", names::TMP);
 
-    match copy(disk, stretches, &tmp) {
+    match copy(disk, stretches, &tmp).and_then(|file| disk.sync(&[file], &[])) {
         Ok(()) => {
             disk.rename(&tmp, path)?;
             disk.sync(&[], &[dir])?;
@@ -198,7 +198,8 @@ impl Survey {
 }
 
 /// Writes the stretches to one file, and syncs it.
-fn copy<D: Disk>(disk: &D, stretches: &[Stretch], path: &str) -> DiskResult<()> {
+/// Writes the stretches to a new file, which the caller must sync.
+pub(crate) fn copy<D: Disk>(disk: &D, stretches: &[Stretch], path: &str) -> DiskResult<D::File> {
     let copy = disk.create(path)?;
     let mut length = 0;
 
@@ -215,5 +216,5 @@ fn copy<D: Disk>(disk: &D, stretches: &[Stretch], path: &str) -> DiskResult<()> 
         }
     }
 
-    disk.sync(&[copy], &[])
+    Ok(copy)
 }

@@ -94,7 +94,11 @@ impl SyncPool {
         let was_slow = self.is_slow.load(Relaxed);
 
         let mut queue = locked(&self.shared.queue);
-        queue.jobs.extend(rest.into_iter().map(|target| Job { target, round: round.clone() }));
+
+        // The few files of the metadata must not wait for a thousand of another lane. Each caller works on its own, too.
+        for target in rest {
+            queue.jobs.push_front(Job { target, round: round.clone() });
+        }
         self.wake_threads(queue);
 
         // The caller starts at once, while the threads wake up. Without any threads, it does all the work.
@@ -103,7 +107,7 @@ impl SyncPool {
             self.wake_threads(locked(&self.shared.queue));
         }
 
-        while let Some(job) = self.shared.next() {
+        while let Some(job) = self.shared.next_of(&round) {
             job.run();
         }
         round.wait()
@@ -148,8 +152,10 @@ impl Drop for SyncPool {
 }
 
 impl Shared {
-    fn next(&self) -> Option<Job> {
-        locked(&self.queue).jobs.pop_front()
+    fn next_of(&self, round: &Arc<Round>) -> Option<Job> {
+        let jobs = &mut locked(&self.queue).jobs;
+
+        jobs.remove(jobs.iter().position(|job| Arc::ptr_eq(&job.round, round))?)
     }
 
     fn serve(&self) {

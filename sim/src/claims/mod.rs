@@ -2,6 +2,7 @@
 //! with the id that a failure prints: `S4`, `H12`.
 
 pub mod history;
+pub(crate) mod load;
 pub mod shares;
 pub mod state;
 
@@ -106,10 +107,19 @@ pub trait Claim {
 /// (L7), or health reports a problem (L8).
 const ELSEWHERE: [&str; 11] = ["H12", "L", "L3", "L4", "L5", "L6", "L7", "L8", "P1", "P10", "P12"];
 
+/// The claims about heavy load.
+const OF_LOAD: [&str; 7] = ["B1", "B2", "B3", "B4", "B5", "B6", "B7"];
+
 /// Returns the ids of all claims.
 pub fn names() -> BTreeSet<&'static str> {
     let state = state_claims(3, 0);
-    state.iter().map(|c| c.id()).chain(history::ALL.iter().map(|c| c.id)).chain(ELSEWHERE).collect()
+    state
+        .iter()
+        .map(|c| c.id())
+        .chain(history::ALL.iter().map(|c| c.id))
+        .chain(ELSEWHERE)
+        .chain(OF_LOAD)
+        .collect()
 }
 
 /// Returns all claims about state for `servers` brokers, which may forget producers that are silent for `silent_ms`.

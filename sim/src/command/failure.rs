@@ -30,8 +30,11 @@ pub(super) fn print(plan: &Plan, broken: &Broken, small: bool) {
 
 /// Returns the command that runs the seed of a plan again and prints its story.
 pub(super) fn again(plan: &Plan) -> String {
-    let brokers = plan.servers.len();
-    let among = if brokers > 1 { format!(" --brokers {brokers}") } else { String::new() };
+    let among = match plan.servers.len() {
+        1 => String::new(),
+        _ if plan.expectations.is_some() => " --brokers loaded".to_owned(),
+        brokers => format!(" --brokers {brokers}"),
+    };
     format!("quipu-sim run --seed {}{among} --trace", plan.seed)
 }
 

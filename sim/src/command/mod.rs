@@ -28,7 +28,7 @@ pub enum Command {
         /// The seed that the plan is drawn from.
         #[arg(long, required_unless_present = "plan")]
         seed: Option<u64>,
-        /// How many brokers the plan has: 1, 3, 5 or mixed.
+        /// How many brokers the plan has: 1, 3, 5, mixed, or loaded for three under heavy load.
         #[arg(long, value_name = "N", default_value = "1")]
         brokers: Brokers,
         /// A plan in a file, as `shrink` writes it.
@@ -46,7 +46,7 @@ pub enum Command {
         /// The seeds: from A up to, but not including, B.
         #[arg(long, value_name = "A..B")]
         seeds: Seeds,
-        /// How many brokers the plans have: 1, 3, 5 or mixed.
+        /// How many brokers the plans have: 1, 3, 5, mixed, or loaded for three under heavy load.
         #[arg(long, value_name = "N", default_value = "1")]
         brokers: Brokers,
         /// How many seeds to run at once [default: as many as there are processors].
@@ -67,7 +67,7 @@ pub enum Command {
         /// The failing seed.
         #[arg(long, required_unless_present = "plan")]
         seed: Option<u64>,
-        /// How many brokers the plan has: 1, 3, 5 or mixed.
+        /// How many brokers the plan has: 1, 3, 5, mixed, or loaded for three under heavy load.
         #[arg(long, value_name = "N", default_value = "1")]
         brokers: Brokers,
         /// A plan in a file, instead of a seed.
@@ -82,7 +82,7 @@ pub enum Command {
         /// The seeds: from A up to, but not including, B.
         #[arg(long, value_name = "A..B")]
         seeds: Seeds,
-        /// How many brokers the plans have: 1, 3, 5 or mixed.
+        /// How many brokers the plans have: 1, 3, 5, mixed, or loaded for three under heavy load.
         #[arg(long, value_name = "N", default_value = "1")]
         brokers: Brokers,
     },
@@ -92,7 +92,7 @@ pub enum Command {
         /// The seeds: from A up to, but not including, B.
         #[arg(long, value_name = "A..B")]
         seeds: Seeds,
-        /// How many brokers the plans have: 1, 3, 5 or mixed.
+        /// How many brokers the plans have: 1, 3, 5, mixed, or loaded for three under heavy load.
         #[arg(long, value_name = "N", default_value = "1")]
         brokers: Brokers,
     },
@@ -142,7 +142,7 @@ pub enum Command {
         /// The seeds: from A up to, but not including, B.
         #[arg(long, value_name = "A..B")]
         seeds: Seeds,
-        /// How many brokers the plans have: 1, 3, 5 or mixed.
+        /// How many brokers the plans have: 1, 3, 5, mixed, or loaded for three under heavy load.
         #[arg(long, value_name = "N", default_value = "1")]
         brokers: Brokers,
         /// How many seeds to run at once [default: as many as there are processors].

@@ -33,6 +33,11 @@ pub(super) fn command(plan: Plan, out: Option<&Path>) -> Result<bool, String> {
 
 /// Returns the smallest plan found for which the claim breaks.
 pub(super) fn shrink(plan: Plan, claim: &str) -> Plan {
+    // Expectations hold only for the whole load.
+    if plan.expectations.is_some() {
+        return plan;
+    }
+
     let mut search = Search { claim, runs: 0 };
     let mut best = plan;
     loop {

@@ -1,11 +1,12 @@
 //! Runs one world with costs, and measures it in simulated time. All claims hold there as in any other run.
 
 use super::figures::Figures;
-use super::worlds::{BROKERS, Conditions, STARTS_AT_MS, TOPIC};
 use crate::history::{Fate, History};
+use crate::plan::heavy_load::{Conditions, STARTS_AT_MS};
 use crate::run::check_history;
 use crate::watch::Broken;
 use crate::world::World;
+use crate::world::load_checks::ReplicaSums;
 
 /// The interval at which queues and in-sync replicas are sampled, in milliseconds.
 const SAMPLE_MS: usize = 5;
@@ -17,11 +18,11 @@ pub(super) fn measure(conditions: &Conditions) -> Result<Figures, Broken> {
     let ends_at_ms = world.plan().load_ms;
 
     world.run_until(STARTS_AT_MS * 1_000);
-    let first_epochs = replicas(&world).epochs;
+    let first_epochs = world.replica_sums().epochs;
 
     for now_ms in (STARTS_AT_MS..ends_at_ms).step_by(SAMPLE_MS) {
         world.run_until(now_ms * 1_000);
-        let Replicas { outside_isr, epochs } = replicas(&world);
+        let ReplicaSums { outside_isr, epochs } = world.replica_sums();
 
         figures.backlog_kb = figures.backlog_kb.max(world.largest_backlog_bytes() as u64 / 1_000);
         figures.left_isr = figures.left_isr.max(outside_isr);
@@ -36,24 +37,6 @@ pub(super) fn measure(conditions: &Conditions) -> Result<Figures, Broken> {
     }
     add_producer(&mut figures, &world.history, conditions.seconds);
     Ok(figures)
-}
-
-/// Sums over all partitions of the topic.
-#[derive(Default)]
-struct Replicas {
-    outside_isr: u64,
-    epochs: u64,
-}
-
-fn replicas(world: &World) -> Replicas {
-    let topic = world.newest().and_then(|broker| broker.image().topic(TOPIC));
-    let mut sums = Replicas::default();
-
-    for partition in topic.iter().flat_map(|topic| topic.partitions.iter()) {
-        sums.outside_isr += (BROKERS - partition.isr.len()) as u64;
-        sums.epochs += partition.leader_epoch.0 as u64;
-    }
-    sums
 }
 
 /// Adds the throughput and the latencies of the records that were sent during the load.

@@ -7,7 +7,8 @@ mod worlds;
 
 use std::path::Path;
 
-use worlds::{Conditions, WORLDS};
+use crate::plan::heavy_load::Conditions;
+use worlds::WORLDS;
 
 const RECORDED: &str = include_str!("../../perf.txt");
 

@@ -17,6 +17,8 @@ pub enum Brokers {
     Five,
     /// One, three or five, depending on the seed; three most often.
     Mixed,
+    /// Three under heavy load, as in every tenth plan of `Three`.
+    Loaded,
 }
 
 impl Brokers {
@@ -24,6 +26,7 @@ impl Brokers {
     pub fn plan(self, seed: u64) -> Plan {
         match self.count(seed) {
             1 => Plan::draw(seed),
+            3 if self == Brokers::Loaded || seed % 10 == 9 => Plan::draw_heavy_load(seed),
             count => Plan::draw_cluster(seed, count),
         }
     }
@@ -31,7 +34,7 @@ impl Brokers {
     fn count(self, seed: u64) -> usize {
         match self {
             Brokers::One => 1,
-            Brokers::Three => 3,
+            Brokers::Three | Brokers::Loaded => 3,
             Brokers::Five => 5,
             Brokers::Mixed => [1, 3, 3, 5][Rng::new(seed ^ 0x006d_6978_6564).below(4) as usize],
         }
@@ -44,6 +47,7 @@ impl Brokers {
             Brokers::Three => "3",
             Brokers::Five => "5",
             Brokers::Mixed => "mixed",
+            Brokers::Loaded => "loaded",
         }
     }
 }
@@ -52,10 +56,10 @@ impl FromStr for Brokers {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Brokers, String> {
-        [Brokers::One, Brokers::Three, Brokers::Five, Brokers::Mixed]
+        [Brokers::One, Brokers::Three, Brokers::Five, Brokers::Mixed, Brokers::Loaded]
             .into_iter()
             .find(|brokers| brokers.word() == text)
-            .ok_or_else(|| format!("{text} brokers: there are plans for 1, 3, 5 and mixed"))
+            .ok_or_else(|| format!("{text} brokers: there are plans for 1, 3, 5, mixed and loaded"))
     }
 }
 

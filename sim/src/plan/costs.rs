@@ -16,6 +16,17 @@ pub struct Costs {
     pub disk_bytes_per_s: Vec<u64>,
 }
 
+/// What a cluster must achieve under the heavy load of a plan.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct Expectations {
+    /// Whether leaders and in-sync replicas must stay as they are.
+    pub is_stable: bool,
+    /// The time from which all replicas must be in sync, in milliseconds.
+    pub in_sync_at_ms: Option<u64>,
+    /// The fewest records that must be acknowledged during the load.
+    pub least_records: Option<u64>,
+}
+
 /// Returns the microseconds that so many bytes take at a bandwidth.
 pub fn transfer_us(bytes: u64, bytes_per_s: u64) -> u64 {
     bytes * 1_000_000 / bytes_per_s.max(1)

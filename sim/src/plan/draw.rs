@@ -4,6 +4,7 @@ mod administrators;
 mod cluster;
 mod compaction;
 mod compaction_races;
+mod costs;
 mod damage;
 mod faults;
 mod guests;
@@ -65,6 +66,7 @@ impl Plan {
             echoes_per_mille: 0,
             first_record_due_ms: None,
             costs: None,
+            expectations: None,
         }
         .tuned()
         .with_strict_limits()

@@ -5,6 +5,7 @@ pub mod brokers;
 pub mod costs;
 pub mod draw;
 pub mod fault;
+pub(crate) mod heavy_load;
 pub mod limits;
 pub mod mistake;
 pub mod tide;
@@ -31,7 +32,7 @@ use crate::workload::topic_operator::{TopicOperator, TopicOperatorPlan};
 use crate::workload::transactional_processor::{TransactionalProcessor, TransactionalProcessorPlan};
 use crate::workload::wraparound_producer::{WraparoundProducer, WraparoundProducerPlan};
 use crate::world::network::Weather;
-use costs::Costs;
+use costs::{Costs, Expectations};
 use fault::FaultPlan;
 use limits::Limits;
 use tide::Tide;
@@ -70,6 +71,9 @@ pub struct Plan {
     /// What bytes and syncs cost. Without costs, only the weather and faults take time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub costs: Option<Costs>,
+    /// Set if the plan is about a heavy load. The claims B1 to B7 apply then.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expectations: Option<Expectations>,
 }
 
 fn is_none(number: &u64) -> bool {

@@ -9,6 +9,9 @@ use crate::history::{Fate, Sent};
 /// The interval at which a producer with a rate sends, in microseconds.
 const TICK_US: u64 = 5_000;
 
+/// The most bytes in one request.
+pub(crate) const REQUEST_BYTES: usize = 128 << 10;
+
 /// The plan of a bulk producer.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct BulkProducerPlan {
@@ -78,7 +81,7 @@ impl Workload for BulkProducer {
             idempotent: self.is_idempotent(),
             linger_ms: self.plan.linger_ms,
             batch_bytes: 64 << 10,
-            request_max_bytes: 128 << 10,
+            request_max_bytes: REQUEST_BYTES,
             ..ProducerSettings::default()
         }));
         env.tick_in = Some((self.plan.starts_at_ms * 1_000).saturating_sub(env.now));

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use quipu_core::ids::LogRange;
-use quipu_core::ids::{ConnId, LoadId, LogId, LookupId, Offset};
+use quipu_core::ids::{ConnId, LaneId, LoadId, LogId, LookupId, Offset};
 use quipu_core::peer::message::Channel;
 use quipu_core::storage::ops::Lookup;
 
@@ -105,7 +105,7 @@ pub enum ServerEvent {
     /// The broker's alarm is due.
     Wake,
     /// The disk has finished a round of writes.
-    RoundDone,
+    RoundDone(LaneId),
     /// The disk has finished a read.
     Read(Read),
     /// The cleaner has done a step.

@@ -10,8 +10,10 @@ pub mod event_queue;
 mod fault_budget;
 mod faults;
 mod health;
+mod lane;
 mod lasting_faults;
 mod link_costs;
+pub(crate) mod load_checks;
 pub(crate) mod log_directory;
 mod lost_tails;
 pub mod network;
@@ -47,7 +49,7 @@ use user::{Outside, User};
 /// The interval at which the world checks whether the cluster has settled.
 const LOOK: Moment = 250_000;
 
-/// The number of events after which a load without costs ends. A seed thus takes seconds, not minutes.
+/// The number of events after which a load ends, unless it is a heavy one. A seed thus takes seconds, not minutes.
 const PLENTY: u64 = 60_000;
 
 /// The phase of a run.
@@ -80,6 +82,7 @@ pub struct World {
     pub lost_power: bool,
     /// The claims about progress and health.
     pub progress: progress::Progress,
+    samples: load_checks::LoadSamples,
     phase: Phase,
     since: Moment,
     /// If a machine stops during an operation: whether it loses power, and how many milliseconds it is down.
@@ -137,6 +140,7 @@ impl World {
             struck: BTreeMap::new(),
             lost_power: false,
             progress: progress::Progress::default(),
+            samples: load_checks::LoadSamples::default(),
             phase: Phase::Load,
             since: 0,
             rng,
@@ -166,7 +170,10 @@ impl World {
             let event = self.queue.pop().expect("somebody always looks again");
             self.events += 1;
             self.happen(event);
-            if self.events == PLENTY && self.phase == Phase::Load && self.plan.costs.is_none() {
+            if self.phase == Phase::Load {
+                self.sample_load();
+            }
+            if self.events == PLENTY && self.phase == Phase::Load && self.plan.expectations.is_none() {
                 self.heal();
             }
         }
@@ -198,6 +205,7 @@ impl World {
     }
 
     fn begin(&mut self) {
+        self.begin_load_checks();
         for server in 0..self.servers.len() {
             let at_ms = self.plan.servers[server].starts_at_ms;
             self.queue.plan(at_ms * 1000, Event::ServerStarts { server, after: 0 });
@@ -342,6 +350,7 @@ impl World {
     fn heal(&mut self) {
         let now = self.queue.now();
         self.watch.trace.say(now, || "all faults are healed".to_string());
+        self.end_load_checks();
         self.phase = Phase::Rest;
         self.since = now;
         self.flow(1);

@@ -10,19 +10,19 @@ use quipu_core::broker::door::{Backpressure, Client, Effect};
 use quipu_core::cluster::features::FeatureLevel;
 use quipu_core::config::BrokerConfig;
 use quipu_core::exchange::replies::Replies;
-use quipu_core::ids::{BrokerId, ConnId, Mark};
+use quipu_core::ids::{BrokerId, ConnId};
 use quipu_core::peer::handshake::{Me, Speaker};
 use quipu_core::record::check::Rules;
 use quipu_core::storage::Store;
 use quipu_core::storage::compaction::cleaner::Cleaner;
 use quipu_core::storage::compaction::progress::{CleanerOrder, Progress};
-use quipu_core::storage::early_sync::EarlySync;
-use quipu_core::storage::ops::{Recovered, StoreOp, Stored};
+use quipu_core::storage::lanes::LaneLayout;
+use quipu_core::storage::ops::Recovered;
 use quipu_core::storage::reader::Reader;
-use quipu_core::storage::written_round::Written;
 use quipu_core::wire;
 
 use super::event_queue::Moment;
+use super::lane::Lane;
 use super::network::LinkId;
 use super::peer_streams::PeerStreams;
 use super::server::{PORT, peer_address};
@@ -33,7 +33,8 @@ pub(super) struct Process {
     pub(super) broker: Broker,
     /// Its greeting for other brokers.
     pub(super) greeting: Speaker,
-    pub(super) store: Store<SimDisk>,
+    /// The lanes of its disk, by id.
+    pub(super) lanes: Vec<Lane>,
     pub(super) reader: Reader<SimDisk>,
     pub(super) cleaner: Cleaner<SimDisk>,
     /// The order that the cleaner is carrying out.
@@ -47,19 +48,8 @@ pub(super) struct Process {
     /// The addresses of the other brokers that it knows.
     pub(super) addresses: BTreeMap<BrokerId, String>,
     pub(super) accepted: u64,
-    pub(super) queue: Vec<(Mark, StoreOp)>,
-    /// The round of writes in progress.
-    pub(super) round: Option<Vec<(Mark, StoreOp)>>,
-    /// The round that is executed, and whose costs have not passed yet.
-    pub(super) finished: Option<FinishedRound>,
     /// The connections that wait for the disk, each with the level at which it does and its frames.
     pub(super) unread: BTreeMap<ConnId, (Backpressure, Vec<Bytes>)>,
-    /// The appends that are being synced.
-    pub(super) written: Option<Written<SimDisk>>,
-    /// The appends that were written meanwhile.
-    pub(super) written_next: Option<Written<SimDisk>>,
-    /// The early sync that is under way.
-    pub(super) early: Option<EarlySync<SimDisk>>,
     pub(super) wakes_at: Option<Moment>,
     pub(super) effects: Vec<Effect>,
     pub(super) out: wire::Out,
@@ -68,12 +58,6 @@ pub(super) struct Process {
     pub(super) stopped: bool,
     /// Whether its list of voters lacks one.
     pub(super) runs_apart: bool,
-}
-
-/// The result of a round of writes, and the weight of its operations.
-pub(super) struct FinishedRound {
-    pub(super) result: Result<Stored, String>,
-    pub(super) bytes: usize,
 }
 
 /// A client's connection to the broker.
@@ -93,7 +77,8 @@ impl Process {
         (store, found): (Store<SimDisk>, Recovered),
     ) -> Process {
         let addresses = config.voters.clone();
-        let broker = Broker::new(config, seed, found).supporting(supports);
+        let layout = LaneLayout::of_broker(config.is_alone());
+        let broker = Broker::new(config, seed, found).with_lanes(layout).supporting(supports);
         let Me { cluster, id, directory, incarnation, runs, .. } = broker.me();
         let protocol = supports.oldest_protocol();
         Process {
@@ -104,18 +89,12 @@ impl Process {
             cleaner: store.cleaner(),
             cleaning: None,
             merged: None,
-            store,
+            lanes: store.into_lanes(layout).into_iter().map(Lane::new).collect(),
             rules: Arc::default(),
             sessions: BTreeMap::new(),
             streams: PeerStreams::default(),
             accepted: 0,
-            queue: Vec::new(),
-            round: None,
-            finished: None,
             unread: BTreeMap::new(),
-            written: None,
-            written_next: None,
-            early: None,
             wakes_at: None,
             effects: Vec::new(),
             out: wire::Out::new(),

@@ -25,6 +25,7 @@ use super::event::{Event, Read, ServerEvent};
 use super::event_queue::{EventQueue, Moment};
 use super::network::{LinkId, Network, Packet, Place};
 use super::process::Process;
+use crate::claims::load::work_per_step::{self, WorkAccount};
 use crate::disk::SimDisk;
 use crate::plan::costs::Costs;
 use crate::plan::limits::Limits;
@@ -70,6 +71,8 @@ pub struct Server {
     pub disk_speed: DiskSpeed,
     /// What the bytes and syncs of its disk cost, besides that.
     pub(super) costs: Option<Costs>,
+    /// The work of its steps, during a heavy load.
+    pub(super) work: Option<WorkAccount>,
     /// The additional time that its log cleaner takes.
     pub(super) cleaner_delays: CleanerDelays,
     /// The moment until which the process is paused.
@@ -137,6 +140,7 @@ impl Server {
             is_retired: false,
             disk_speed: DiskSpeed::FAIR,
             costs: None,
+            work: None,
             cleaner_delays: CleanerDelays::default(),
             paused_until: 0,
             stalled_until: 0,
@@ -163,7 +167,7 @@ impl Server {
     pub fn waits_until(&self, what: &ServerEvent) -> Moment {
         match what {
             ServerEvent::Wake | ServerEvent::Dial(..) => self.paused_until,
-            ServerEvent::RoundDone | ServerEvent::Read(_) | ServerEvent::Cleaned => {
+            ServerEvent::RoundDone(_) | ServerEvent::Read(_) | ServerEvent::Cleaned => {
                 self.paused_until.max(self.stalled_until)
             }
         }
@@ -205,7 +209,7 @@ impl Server {
     pub fn happen(&mut self, around: &mut Around<'_>, what: ServerEvent) {
         match what {
             ServerEvent::Wake => self.wake(around),
-            ServerEvent::RoundDone => self.round_done(around),
+            ServerEvent::RoundDone(lane) => self.round_done(around, lane),
             ServerEvent::Read(read) => self.read(around, read),
             ServerEvent::Cleaned => self.cleaned(around),
             ServerEvent::Dial(to, channel) => self.dial(around, to, channel),
@@ -315,7 +319,16 @@ impl Server {
         for input in inputs {
             around.watch.asking(self.id, &process.broker, &input);
             let told = effects.len();
+            let size = work_per_step::size_of_input(&input);
+            let visits = process.broker.replica_visits();
             process.broker.step(now, input, &mut effects);
+
+            if let Some(work) = &mut self.work {
+                let visits = process.broker.replica_visits() - visits;
+                let verdict = work.charge(around.queue.now(), visits, size, &effects[told..]);
+                around.watch.check(work_per_step::CLAIM, verdict);
+            }
+
             self.turn += 1;
             let scene = Scene {
                 server: self.id,
@@ -337,7 +350,7 @@ impl Server {
         }
         touched.into_iter().for_each(|conn| self.flush(around, conn));
         cut.into_iter().for_each(|conn| self.cut(around, conn));
-        self.begin_round(around.queue);
+        self.begin_rounds(around.queue);
         self.set_alarm(around.queue);
     }
 
@@ -358,7 +371,7 @@ impl Server {
                 }
             }
             Effect::Close { conn, .. } => cut.push(conn),
-            Effect::Store { mark, op, .. } => process.queue.push((mark, op)),
+            Effect::Store { lane, mark, op } => process.lanes[lane.0 as usize].queue.push((mark, op)),
             Effect::Load { load, range } => self.plan_read(around.queue, Read::Load(load, range)),
             Effect::Read { load, range } => self.plan_read(around.queue, Read::Share(load, range)),
             Effect::Look { lookup, log, what, below } => {

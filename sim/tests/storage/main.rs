@@ -7,6 +7,7 @@ mod faults;
 mod full;
 mod gaps;
 mod kept;
+mod lanes;
 mod lookups;
 mod many_logs;
 mod outdated;

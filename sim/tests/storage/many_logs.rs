@@ -113,3 +113,62 @@ fn each_restarted_log_is_the_old_or_the_new_one_after_a_power_loss() {
         }
     }
 }
+
+/// Keeps and truncates the record of each log, and appends two others. Returns whether that was completed.
+fn diverge_all(store: &mut Store<SimDisk>) -> bool {
+    let ops = |log| {
+        [
+            StoreOp::KeepTail { log, from: Offset(0), to: Offset(1) },
+            StoreOp::Truncate { log, to: Offset(0) },
+            StoreOp::Append { log, batches: vec![batch(0, &[5, 6], 20)], roll: false },
+        ]
+    };
+
+    store
+        .run(&mut logs().flat_map(ops).map(|op| (Mark(2), op)).collect())
+        .is_ok_and(|stored| stored.failed.is_empty())
+}
+
+#[test]
+fn logs_are_truncated_with_shared_syncs() {
+    let disk = SimDisk::new(0);
+    let mut store = one_record_each(&disk);
+    run(&mut store, vec![StoreOp::Checkpoint { clean: false }]);
+
+    let before = disk.syncs();
+    assert!(diverge_all(&mut store));
+    assert_eq!(disk.syncs() - before, 7);
+}
+
+#[test]
+fn record_is_kept_before_a_shared_truncation_removes_it() {
+    for changes in 0.. {
+        let disk = SimDisk::new(changes);
+        let mut store = one_record_each(&disk);
+        run(&mut store, vec![StoreOp::Checkpoint { clean: false }]);
+
+        disk.crash_after(changes);
+        let is_complete = diverge_all(&mut store);
+        drop(store);
+        disk.lose_power();
+        disk.calm();
+
+        let (_, found) = open(&disk);
+        let kept = disk.paths().keys().filter(|path| path.ends_with(".diverged")).count();
+        assert_eq!((found.logs.len(), found.lost_ends.len()), (LOGS as usize, 0));
+        for log in &found.logs {
+            assert!(
+                log.damage.is_none() && (log.end == Offset(2) || !is_complete),
+                "after {changes} changes: {log:?}"
+            );
+            assert!(
+                log.end == Offset(1) || kept == LOGS as usize,
+                "after {changes} changes, {kept} tails are kept"
+            );
+        }
+
+        if is_complete {
+            break;
+        }
+    }
+}

@@ -158,6 +158,6 @@ impl Broker {
         let [a, b] = [self.cluster.draw(), self.cluster.draw()].map(u64::to_be_bytes);
         let directory_id: DirectoryId = [a, b].concat().try_into().expect("sixteen bytes");
         self.cluster.member.next_directory = Some(directory_id);
-        self.logs.lane.store_and_wait(turn, StoreOp::Directory { directory_id }, Waiting::Directory);
+        self.logs.lanes.store_and_wait(turn, StoreOp::Directory { directory_id }, Waiting::Directory);
     }
 }

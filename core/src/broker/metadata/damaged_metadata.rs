@@ -26,8 +26,8 @@ impl Broker {
         ));
 
         self.logs.reports.metadata_lost();
-        self.logs.lane.forget(LogId::METADATA);
-        self.logs.lane.store(turn, StoreOp::SetAside { log: LogId::METADATA });
+        self.logs.lanes.forget(LogId::METADATA);
+        self.logs.lanes.store(turn, StoreOp::SetAside { log: LogId::METADATA });
 
         self.cluster.controller = Controller::default();
         self.cluster.snapshots = Snapshots::default();

@@ -227,7 +227,7 @@ impl Broker {
             Output::Keep(write, election) => {
                 let state = incarnations::encode(&election, &self.cluster.member.runs);
                 self.cluster.member.writes = self.cluster.member.writes.saturating_add(1);
-                self.logs.lane.store_and_wait(turn, StoreOp::Election { state }, Waiting::Election(write));
+                self.logs.lanes.store_and_wait(turn, StoreOp::Election { state }, Waiting::Election(write));
             }
             Output::Send(to, message) => say(turn, to, message),
             Output::Serve(serving) => self.answer_metadata_fetch(turn, serving),
@@ -316,7 +316,7 @@ impl Broker {
         let end = metadata.log.end();
         metadata.log.truncate(to, tails);
         let undecided = metadata.waiters.take_beyond(to);
-        self.logs.lane.store(turn, StoreOp::Truncate { log: LogId::METADATA, to });
+        self.logs.lanes.store(turn, StoreOp::Truncate { log: LogId::METADATA, to });
         self.cluster.controller.cut(to);
         self.cluster.voters_changed();
         if !is_reported {

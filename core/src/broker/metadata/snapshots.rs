@@ -22,6 +22,7 @@ use crate::quorum::ServingPiece;
 use crate::quorum::messages::{Body, Message, Piece, QuorumAnswer};
 use crate::record::batch::crc32c;
 use crate::replica::divergence::Tip;
+use crate::storage::lanes::LaneLayout;
 use crate::storage::ops::StoreOp;
 use crate::wire::error::ErrorCode;
 
@@ -102,10 +103,24 @@ impl Cluster {
     }
 
     fn store_snapshot(&mut self, logs: &mut Logs, turn: &mut Turn, kept: Kept, image: Option<MetadataImage>) {
-        let (of, bytes) = (kept.of, kept.bytes.clone());
+        let is_fetched = image.is_some();
         self.snapshots.on_its_way = Some((kept, image));
-        let op = StoreOp::Snapshot { log: LogId::METADATA, at: of.end, epoch: of.epoch, bytes };
-        logs.lane.store_and_wait(turn, op, Waiting::Snapshot);
+
+        // The restart at a fetched snapshot advances the metadata's recovery point, which must not pass the partitions'.
+        if is_fetched && logs.lanes.layout != LaneLayout::Single {
+            logs.move_recovery_point(turn, Waiting::BeforeSnapshot);
+        } else {
+            self.write_snapshot(logs, turn);
+        }
+    }
+
+    /// Sends the snapshot that is on its way to the disk.
+    pub(crate) fn write_snapshot(&self, logs: &mut Logs, turn: &mut Turn) {
+        let Some((Kept { of, bytes, .. }, _)) = &self.snapshots.on_its_way else { return };
+
+        let op =
+            StoreOp::Snapshot { log: LogId::METADATA, at: of.end, epoch: of.epoch, bytes: bytes.clone() };
+        logs.lanes.store_and_wait(turn, op, Waiting::Snapshot);
     }
 }
 
@@ -118,7 +133,7 @@ impl Logs {
         log.roll_next();
         if log.raise_start(to) {
             log.trim_tail(&mut self.tails);
-            self.lane.store(turn, StoreOp::Trim { log: LogId::METADATA, start: to });
+            self.lanes.store(turn, StoreOp::Trim { log: LogId::METADATA, start: to });
         }
     }
 }
@@ -178,7 +193,7 @@ impl Broker {
         metadata.heard = (of.end, Offset(0));
         let cuts = metadata.log.cuts();
         let op = StoreOp::Restart { log: LogId::METADATA, at: of.end, epoch: Some(of.epoch) };
-        self.logs.lane.append(turn, op, of.end, cuts);
+        self.logs.lanes.append(turn, op, of.end, cuts);
         turn.info(format!(
             "the metadata log ended at offset {end}, but its leader has already deleted the records that follow: \
              the log restarts at offset {}, the end of the leader's snapshot",

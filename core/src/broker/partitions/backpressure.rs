@@ -2,7 +2,6 @@
 
 use crate::broker::Broker;
 use crate::broker::door::{Backpressure, Request};
-use crate::broker::partitions::lane::Lane;
 
 /// The part of the followers' backlog that producers get while in-sync replicas wait for the disk: a quarter. With up to
 /// five replicas, a broker has to copy at most four times as much as it leads.
@@ -12,22 +11,40 @@ impl Broker {
     /// Returns which clients must wait for the disk. Until it falls, the shell reads nothing more from a connection whose
     /// last request [waits at](Request::waits_at) this level or a lower one.
     pub fn backpressure(&self) -> Option<Backpressure> {
-        let Lane { queued, fetched, fetched_in_sync, .. } = &self.logs.lane;
+        let lanes = &self.logs.lanes;
         let bounds = &self.cluster.bounds;
 
-        let own_bytes = queued.bytes().saturating_sub(fetched.bytes());
-        let share = bounds.follower_backlog_bytes.div_ceil(PRODUCERS_SHARE);
+        let queued_bytes = lanes.queued_bytes();
+        let own_bytes = queued_bytes.saturating_sub(lanes.fetched.bytes());
+        let share = self.follower_backlog_bytes().div_ceil(PRODUCERS_SHARE);
 
         // A follower that has paused for its disk gets new records only a round trip after the disk is done.
-        let copies_much = fetched_in_sync.recent_bytes() >= share;
+        let copies_much = lanes.fetched_in_sync.recent_bytes() >= share;
+        let own_limit = if copies_much {
+            share
+        } else {
+            lanes.speed.scale(bounds.disk_backlog_bytes, bounds.round_bytes)
+        };
 
         if self.is_dead() {
             None
-        } else if queued.bytes() >= bounds.disk_backlog_bytes {
+        } else if queued_bytes >= bounds.disk_backlog_bytes {
             Some(Backpressure::Writers)
         } else {
-            (own_bytes >= share && copies_much).then_some(Backpressure::Producers)
+            (own_bytes >= own_limit).then_some(Backpressure::Producers)
         }
+    }
+
+    /// Returns the bytes from leaders that may wait for the disk at its current speed.
+    pub(crate) fn follower_backlog_bytes(&self) -> usize {
+        let bounds = &self.cluster.bounds;
+
+        self.logs.lanes.speed.scale(bounds.follower_backlog_bytes, bounds.round_bytes)
+    }
+
+    /// Returns the bytes that a lane may take into [one round](crate::storage::lanes::round_length).
+    pub fn round_bytes(&self) -> usize {
+        self.logs.lanes.speed.round_bytes(self.cluster.bounds.round_bytes)
     }
 
     /// Sets the bytes that may wait for the disk, before the first step.

@@ -8,7 +8,8 @@ use crate::broker::cluster::Cluster;
 use crate::broker::logs::Logs;
 use crate::broker::partitions::lane::Waiting;
 use crate::broker::turn::Turn;
-use crate::ids::LogId;
+use crate::ids::{LaneId, LogId};
+use crate::storage::lanes::RECORDS_LANE;
 use crate::storage::ops::{StoreOp, Stored, TIDIED_AT_ONCE};
 
 /// The bytes of a log that a recovery may have to read again to rebuild its producers: as many as one read returns
@@ -111,12 +112,18 @@ impl Logs {
             }
         }
         logs.retain(|log| self.partitions.contains_key(log));
+
+        let layout = self.lanes.layout;
+        for log in logs.extract_if(.., |log| layout.of_log(*log) != RECORDS_LANE) {
+            self.lanes.store(turn, StoreOp::Tidy { logs: vec![log] });
+        }
+
         let tidy = StoreOp::Tidy { logs };
         if let Some(last) = last {
             self.tasks.checkpoints.step = Step::Tidying(last);
-            return self.lane.store_and_wait(turn, tidy, Waiting::Tidied);
+            return self.lanes.store_and_wait(turn, tidy, Waiting::Tidied);
         }
-        self.lane.store(turn, tidy);
+        self.lanes.store(turn, tidy);
         self.tasks.checkpoints.step = Step::Moving;
         self.move_recovery_point(turn, Waiting::Moved);
     }
@@ -124,7 +131,7 @@ impl Logs {
     /// Advances the recovery point to the current end of the logs, with the producers as they were last stored.
     pub(crate) fn move_recovery_point(&mut self, turn: &mut Turn, who: Waiting) {
         (self.tasks.checkpoints.bytes, self.tasks.checkpoints.is_wanted) = (0, false);
-        self.lane.store_and_wait(turn, StoreOp::Checkpoint { clean: false }, who);
+        self.lanes.store_and_wait(turn, StoreOp::Checkpoint { clean: false }, who);
     }
 
     /// Stores the current producers of all logs that have changed, so that recovery need not read further back.
@@ -139,7 +146,7 @@ impl Logs {
         self.tasks.checkpoints.dirty.remove(&log);
         let Some(partition) = self.partitions.get(&log) else { return };
         let (at, table) = (partition.log.end(), partition.log.producers().clone());
-        self.lane.store(turn, StoreOp::Producers { log, at, table });
+        self.lanes.store(turn, StoreOp::Producers { log, at, table });
     }
 
     /// Stores the start offsets of followed logs that were trimmed, since deletions at their leaders wait for that.
@@ -153,9 +160,9 @@ impl Logs {
     }
 
     /// Lets the disk continue to free deleted files, if no other operation is under way that does so.
-    pub(crate) fn free_more(&mut self, turn: &mut Turn, stored: &Stored) {
-        if stored.more && self.lane.is_idle(stored.done) && self.is_ready() {
-            self.lane.store(turn, StoreOp::Tidy { logs: Vec::new() });
+    pub(crate) fn free_more(&mut self, turn: &mut Turn, lane: LaneId, stored: &Stored) {
+        if stored.more && self.lanes.get(lane).is_idle(stored.done) && self.is_ready() {
+            self.lanes.store_in(turn, lane, StoreOp::Tidy { logs: Vec::new() });
         }
     }
 }
@@ -164,7 +171,7 @@ impl Cluster {
     /// Begins a checkpoint, if anything was appended since the last one or a log start offset is not stored yet.
     pub(crate) fn checkpoint(&mut self, logs: &mut Logs, turn: &mut Turn) {
         // On a standalone broker, nobody waits for a start offset to be stored.
-        let unkept = !self.is_alone() && logs.lane.has_trims();
+        let unkept = !self.is_alone() && logs.lanes.has_trims();
         if logs.tasks.checkpoints.step != Step::None || logs.tasks.checkpoints.busy.is_empty() && !unkept {
             return;
         }

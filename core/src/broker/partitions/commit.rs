@@ -13,7 +13,7 @@ use crate::broker::turn::Turn;
 use crate::broker::waiting::DelayedRequests;
 use crate::broker::waiting::delayed_answers::{Part, Pending};
 use crate::config::TopicConfig;
-use crate::ids::{LogId, Offset};
+use crate::ids::{LaneId, LogId, Offset};
 use crate::log::segments::Shape;
 use crate::log::{AppendContext, Appended};
 use crate::mix::mix;
@@ -46,9 +46,9 @@ impl Logs {
             self.tasks.metadata_appended(batch.size());
         }
         let op = StoreOp::Append { log, batches: vec![batch], roll: appended.roll };
-        self.lane.append(turn, op, appended.end, cuts);
+        self.lanes.append(turn, op, appended.end, cuts);
         if appended.roll && start == appended.base {
-            self.lane.store(turn, StoreOp::Trim { log, start });
+            self.lanes.store(turn, StoreOp::Trim { log, start });
         }
     }
 
@@ -100,7 +100,7 @@ impl Logs {
         if log != LogId::METADATA {
             let is_in_sync =
                 cluster.image().partition(log).is_some_and(|state| state.isr.contains(&cluster.me));
-            self.lane.add_to_backlog(batch.size(), is_in_sync);
+            self.lanes.add_to_backlog(batch.size(), is_in_sync);
         }
         Ok(())
     }
@@ -156,21 +156,26 @@ impl DelayedRequests {
 
 impl Broker {
     /// Handles the end of a round of disk operations.
-    pub(crate) fn stored(&mut self, turn: &mut Turn, result: Result<Stored, String>) {
+    pub(crate) fn stored(&mut self, turn: &mut Turn, lane: LaneId, result: Result<Stored, String>) {
+        if self.logs.lanes.has_failed {
+            return;
+        }
+        self.logs.lanes.has_failed = result.is_err();
+
         let stored = match result {
             Ok(stored) => stored,
             Err(why) => return self.disk_died(turn, why),
         };
+        self.round_ended(turn, lane, stored.done);
         (self.logs.space.free, self.logs.space.total) = (stored.free_bytes, stored.total_bytes);
         self.logs.watch_space(&self.cluster, turn);
-        self.logs.lane.shorten_backlog(stored.done);
 
-        while let Some(append) = self.logs.lane.next_append(stored.done) {
+        while let Some(append) = self.logs.lanes.get(lane).next_append(stored.done) {
             if !stored.failed.iter().any(|f| f.log == append.log) {
                 self.flushed(turn, append);
             }
         }
-        for (log, start) in self.logs.lane.kept_starts(&stored) {
+        for (log, start) in self.logs.lanes.checkpoints_done(turn, lane, &stored) {
             self.start_kept(log, start);
         }
         for failure in &stored.failed {
@@ -181,11 +186,11 @@ impl Broker {
             }
         }
         self.logs.segments_replaced(&stored);
-        while let Some(waiting) = self.logs.lane.next_wait(stored.done) {
+        while let Some(waiting) = self.logs.lanes.get(lane).next_wait(stored.done) {
             let metadata = stored.failed.iter().any(|failure| failure.log == LogId::METADATA);
             self.operation_done(turn, waiting, (stored.kept, !metadata));
         }
-        self.logs.free_more(turn, &stored);
+        self.logs.free_more(turn, lane, &stored);
     }
 
     fn flushed(&mut self, turn: &mut Turn, append: Append) {
@@ -242,12 +247,15 @@ impl Broker {
                 self.drive_quorum(turn, |quorum, now, log, out| quorum.kept(now, write, log, out));
                 self.cluster.runs_kept(turn);
             }
+            Waiting::BeforeSnapshot if kept => self.cluster.write_snapshot(&mut self.logs, turn),
+            Waiting::BeforeSnapshot => self.snapshot_stored(turn, false),
             Waiting::Snapshot => self.snapshot_stored(turn, metadata),
             Waiting::Replaced => self.logs.segment_placed(turn),
             Waiting::CompactionSaved => self.logs.compaction_saved(turn, kept),
             Waiting::CopyFinished(log) => self.copy_finished(turn, log, kept),
             Waiting::Directory => self.cluster.directory_changed(turn),
-            Waiting::Stop => turn.out.push(Effect::Stopped),
+            Waiting::RecordsClosed { clean } if kept => self.logs.lanes.close_metadata(turn, clean),
+            Waiting::RecordsClosed { .. } | Waiting::Stop => turn.out.push(Effect::Stopped),
         }
     }
 

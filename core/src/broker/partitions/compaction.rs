@@ -115,7 +115,7 @@ impl Logs {
             Stage::Placing => {}
             Stage::Freeing | Stage::Ending(_) => {
                 let logs = Some(current.log).filter(|log| self.partitions.contains_key(log));
-                self.lane.store(turn, StoreOp::Tidy { logs: logs.into_iter().collect() });
+                self.lanes.store(turn, StoreOp::Tidy { logs: logs.into_iter().collect() });
                 self.move_recovery_point(turn, Waiting::CompactionSaved);
             }
         }
@@ -173,7 +173,7 @@ impl Logs {
         self.enter_stage(turn, Stage::Placing);
 
         if self.partitions.contains_key(&log) {
-            self.lane.store_and_wait(turn, StoreOp::Replace { log, with }, Waiting::Replaced);
+            self.lanes.store_and_wait(turn, StoreOp::Replace { log, with }, Waiting::Replaced);
         } else {
             self.segment_placed(turn);
         }
@@ -198,7 +198,7 @@ impl Logs {
             ));
         }
 
-        self.lane.store(turn, StoreOp::Compacted { log, to: done.to });
+        self.lanes.store(turn, StoreOp::Compacted { log, to: done.to });
         Some(done.to)
     }
 

@@ -225,7 +225,7 @@ impl Broker {
 
         self.give_up_role(turn, log);
         let Some(topic) = self.close_log(turn, log, "its log here is damaged") else { return false };
-        self.logs.lane.store(turn, StoreOp::SetAside { log });
+        self.logs.lanes.store(turn, StoreOp::SetAside { log });
 
         let leader = state.leader.map_or(-1, |leader| leader.0);
         turn.warn(format!(

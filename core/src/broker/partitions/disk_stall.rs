@@ -2,17 +2,12 @@
 
 use std::time::Duration;
 
-use crate::broker::door::Effect;
 use crate::ids::Mark;
 use crate::time::Instant;
 
 /// How slow the disk is, or has recently been.
 #[derive(Debug, Default)]
 pub(crate) struct DiskStall {
-    /// The last operation that was sent to the lane.
-    pub(super) sent: Mark,
-    /// Since when the lane has had operations and completed none.
-    pub(super) writing_since: Option<Instant>,
     /// Set while the disk is stalled: when the operation began that it did not complete in time.
     pub(super) since: Option<Instant>,
     /// The checkpoint that tests a stalled disk, and when it was sent.
@@ -24,18 +19,6 @@ pub(crate) struct DiskStall {
 }
 
 impl DiskStall {
-    /// Starts to time the writes among the effects of a step.
-    pub(crate) fn time_writes(&mut self, now: Instant, effects: &[Effect]) {
-        let last = effects.iter().rev().find_map(|effect| match effect {
-            Effect::Store { mark, .. } => Some(*mark),
-            _ => None,
-        });
-        if let Some(mark) = last {
-            self.sent = mark;
-            self.writing_since.get_or_insert(now);
-        }
-    }
-
     /// Returns whether the disk is stalled.
     pub(crate) fn is_stalled(&self) -> bool {
         self.since.is_some()

@@ -7,14 +7,15 @@ use std::time::Duration;
 
 use crate::broker::Broker;
 use crate::broker::turn::Turn;
-use crate::ids::Mark;
+use crate::ids::{LaneId, Mark};
+use crate::storage::lanes::RECORDS_LANE;
 use crate::storage::ops::StoreOp;
 use crate::time::Instant;
 
 impl Broker {
     /// Returns since when the disk owes a result: of the round of writes under way, or of the oldest read.
     fn disk_busy_since(&self) -> Option<Instant> {
-        [self.logs.stall.writing_since, self.coordinators.loads.oldest()].into_iter().flatten().min()
+        [self.logs.lanes.busy_since(), self.coordinators.loads.oldest()].into_iter().flatten().min()
     }
 
     /// Returns for how long the disk has owed a result.
@@ -59,19 +60,19 @@ impl Broker {
         ));
     }
 
-    /// Notes that the lane has completed the operations up to `done`.
-    pub(crate) fn round_ended(&mut self, turn: &mut Turn, done: Mark) {
+    /// Notes that a lane has completed the operations up to `done`.
+    pub(crate) fn round_ended(&mut self, turn: &mut Turn, lane: LaneId, done: Mark) {
         let now = turn.now.mono;
-        let next_round = (done < self.logs.stall.sent).then_some(now);
-        let began = std::mem::replace(&mut self.logs.stall.writing_since, next_round);
+        let began = self.logs.lanes.end_round(now, lane, done, self.cluster.bounds.round_bytes);
 
-        if let Some((_, sent_at)) = self.logs.stall.test.take_if(|(mark, _)| *mark <= done)
+        if let Some((_, sent_at)) =
+            self.logs.stall.test.take_if(|(mark, _)| lane == RECORDS_LANE && *mark <= done)
             && now.since(sent_at) < self.cluster.config.disk_timeout
             && !self.disk_hangs(now)
         {
             self.end_stall(turn);
         }
-        self.disk_responded(turn, began.unwrap_or(now));
+        self.disk_responded(turn, began);
     }
 
     /// Notes that the disk has completed a round of writes or a read that began at `began`.
@@ -100,7 +101,7 @@ impl Broker {
         if !self.logs.is_ready() {
             return self.end_stall(turn);
         }
-        let mark = self.logs.lane.store(turn, StoreOp::Checkpoint { clean: false });
+        let mark = self.logs.lanes.store(turn, StoreOp::Checkpoint { clean: false });
         self.logs.stall.test = Some((mark, now));
     }
 

@@ -65,7 +65,7 @@ impl Logs {
         turn.warn(description.clone());
 
         self.truncations.diverged(log, description);
-        self.lane.store(turn, StoreOp::KeepTail { log, from, to });
+        self.lanes.store(turn, StoreOp::KeepTail { log, from, to });
 
         true
     }

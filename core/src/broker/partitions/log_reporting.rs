@@ -52,7 +52,7 @@ impl Logs {
     /// Lets the disk forget the last crash once no election depends on it any more.
     pub(crate) fn forget_crash_when_verified(&mut self, turn: &mut Turn) {
         if self.reports.unverified.is_empty() && self.is_ready() && self.reports.crash.take().is_some() {
-            self.lane.store(turn, StoreOp::ForgetCrash);
+            self.lanes.store(turn, StoreOp::ForgetCrash);
         }
     }
 

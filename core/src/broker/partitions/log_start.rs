@@ -27,7 +27,7 @@ impl Logs {
                 Role::Idle => {}
             }
             self.snapshot_producers_of(turn, log);
-            self.lane.trim(turn, log, to);
+            self.lanes.trim(turn, log, to);
         }
     }
 
@@ -41,7 +41,7 @@ impl Logs {
         // If the log has yet to restart, the restart stores its start offset.
         if log != LogId::METADATA && unkept && partition.log.flushed() >= start {
             self.tasks.checkpoints.trimmed();
-            self.lane.trim(turn, log, start);
+            self.lanes.trim(turn, log, start);
         }
     }
 

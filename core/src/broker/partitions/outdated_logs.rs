@@ -96,7 +96,7 @@ impl Logs {
         let Some(LogCopy::Fetching { outdated, .. }) = copy else { return false };
 
         self.exchange_log(log, *outdated);
-        self.lane.store(turn, StoreOp::AbandonCopy { log });
+        self.lanes.store(turn, StoreOp::AbandonCopy { log });
         // The disk may have records that were not flushed when the copy began.
         self.truncate_on_disk(turn, log);
         true
@@ -109,7 +109,7 @@ impl Logs {
 
         if partition.log.start() == partition.log.end() && partition.log.compacted_below() < to {
             partition.log.compacted(to);
-            self.lane.store(turn, StoreOp::Compacted { log, to });
+            self.lanes.store(turn, StoreOp::Compacted { log, to });
         }
     }
 
@@ -120,7 +120,7 @@ impl Logs {
 
         let to = partition.log.end().max(watermark);
         if partition.log.limit_compacted(to) {
-            self.lane.store(turn, StoreOp::Compacted { log, to });
+            self.lanes.store(turn, StoreOp::Compacted { log, to });
         }
     }
 
@@ -142,12 +142,12 @@ impl Logs {
 
         let partition = self.partitions.get_mut(&log).expect("a partition that is here");
         partition.copy = Some(LogCopy::Fetching { outdated: Box::new(outdated), caught_up_at: None });
-        self.lane.store(turn, StoreOp::BeginCopy { log });
+        self.lanes.store(turn, StoreOp::BeginCopy { log });
     }
 
     /// Gives a partition another log, and returns the one that it had.
     fn exchange_log(&mut self, log: LogId, other: Log) -> Log {
-        self.lane.forget(log);
+        self.lanes.forget(log);
         self.compactions.forget(log);
         self.tasks.checkpoints.forget(log);
 
@@ -173,7 +173,7 @@ impl Logs {
 
         if let Some(copy) = partition.copy.as_mut().filter(|copy| copy.is_due(flushed)) {
             *copy = LogCopy::Finishing;
-            self.lane.store_and_wait(turn, StoreOp::FinishCopy { log }, Waiting::CopyFinished(log));
+            self.lanes.store_and_wait(turn, StoreOp::FinishCopy { log }, Waiting::CopyFinished(log));
         }
     }
 }

@@ -214,7 +214,7 @@ impl Broker {
     /// Removes a partition and its files, and refuses the requests that wait for it with the reason `why`.
     pub(crate) fn remove_log(&mut self, turn: &mut Turn, log: LogId, why: &str) {
         if self.close_log(turn, log, why).is_some() {
-            self.logs.lane.store(turn, StoreOp::Remove { log });
+            self.logs.lanes.store(turn, StoreOp::Remove { log });
         }
     }
 
@@ -236,7 +236,7 @@ impl Broker {
         let (waiting, parked) = who_waits(&mut partition, (turn.now.mono, &mut self.logs.gaps));
         self.logs.tasks.checkpoints.forget(log);
         // The partition may come back to this broker before the disk has done what is on its way.
-        self.logs.lane.forget(log);
+        self.logs.lanes.forget(log);
         for part in waiting {
             self.waiting.part_failed(&mut self.logs, turn, part, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, why);
         }
@@ -290,7 +290,7 @@ impl Broker {
         let index_interval_bytes = self.cluster.topic_config(log.topic).index_interval_bytes;
         let known_at = self.cluster.controller.position();
         self.logs
-            .lane
+            .lanes
             .store(turn, StoreOp::Create { log, name: name.clone(), index_interval_bytes, known_at });
         self.open(turn, Replica::new(Log::empty(log), name, NO_ROLE, None));
     }

@@ -30,7 +30,7 @@ impl Logs {
     /// Starts an empty round if the space is due to be measured.
     pub(crate) fn measure_space(&mut self, turn: &mut Turn) {
         if self.space.measure_at.take_if(|at| *at <= turn.now.mono).is_some() && self.is_ready() {
-            self.lane.store(turn, StoreOp::Tidy { logs: Vec::new() });
+            self.lanes.store(turn, StoreOp::Tidy { logs: Vec::new() });
         }
     }
 

@@ -23,7 +23,7 @@ impl Logs {
             turn.info(format!(
                 "removing the log {log:?}: its topic has been deleted, or it has other replicas"
             ));
-            self.lane.store(turn, StoreOp::Remove { log });
+            self.lanes.store(turn, StoreOp::Remove { log });
             return;
         }
         let when = known_at.map_or("at an unknown time".into(), |(at, _)| format!("at metadata offset {at}"));
@@ -42,7 +42,7 @@ impl Logs {
              __cluster_metadata and remove .*.aside from the name. Otherwise delete that directory",
             log.topic, log.partition, log.partition, log.topic
         ));
-        self.lane.store(turn, StoreOp::SetAside { log });
+        self.lanes.store(turn, StoreOp::SetAside { log });
     }
 
     /// Returns whether this broker's metadata includes the metadata that ended at this offset and epoch. On an older

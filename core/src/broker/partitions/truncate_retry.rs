@@ -53,9 +53,9 @@ impl Logs {
         // it is on disk, as that of a follower does (`cut_follower`): records that found no room may be committed by
         // others, and stay in this log for them, without being on this disk.
         if partition.log.flushed() < partition.log.start() {
-            self.lane.append(turn, op, end, cuts);
+            self.lanes.append(turn, op, end, cuts);
         } else {
-            self.lane.store(turn, op);
+            self.lanes.store(turn, op);
         }
     }
 }

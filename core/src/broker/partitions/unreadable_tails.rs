@@ -101,7 +101,7 @@ impl Broker {
 
         // The damage goes with the tail, so the log need not be copied anew.
         self.logs.damaged.forget(log);
-        self.logs.lane.store(turn, StoreOp::KeepTail { log, from, to });
+        self.logs.lanes.store(turn, StoreOp::KeepTail { log, from, to });
 
         let message = "the record was truncated, because the log is damaged before it".into();
         self.undo_appends(turn, &LogFailure { log, full: false, message }, from);

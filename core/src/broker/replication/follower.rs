@@ -21,8 +21,8 @@ use crate::storage::ops::StoreOp;
 impl Cluster {
     /// Returns the record bytes that each of so many leaders may have in flight to this broker, or `None` until all
     /// brokers support windows. All of them together may send twice as much as may wait for the disk.
-    fn window_bytes(&self, leaders: usize) -> Option<u32> {
-        let bytes = 2 * self.bounds.follower_backlog_bytes / leaders.max(2);
+    fn window_bytes(&self, backlog_bytes: usize, leaders: usize) -> Option<u32> {
+        let bytes = 2 * backlog_bytes / leaders.max(2);
 
         (self.image().level() >= FeatureLevel::WINDOWS).then(|| u32::try_from(bytes).unwrap_or(u32::MAX))
     }
@@ -43,9 +43,9 @@ impl Logs {
         // Pending writes say nothing about the truncated log, and no other write may follow for long. Once the
         // truncation is done, the whole log is known to be on disk.
         if flushed < to {
-            self.lane.append(turn, op, to, cuts);
+            self.lanes.append(turn, op, to, cuts);
         } else {
-            self.lane.store(turn, op);
+            self.lanes.store(turn, op);
         }
     }
 
@@ -63,7 +63,7 @@ impl Logs {
         ));
         let cuts = partition.log.cuts();
         self.compactions.forget(log);
-        self.lane.append(turn, StoreOp::Restart { log, at, epoch: None }, at, cuts);
+        self.lanes.append(turn, StoreOp::Restart { log, at, epoch: None }, at, cuts);
     }
 
     /// Returns whether the leader may lack committed records because of an unclean election after the last record in
@@ -203,13 +203,16 @@ impl Broker {
     /// offsets are durable. Nothing is fetched while the disk is behind with what was fetched before.
     pub(crate) fn ask_leaders(&mut self, turn: &mut Turn) {
         let now = turn.now.mono;
-        let Broker { replication, logs: Logs { partitions, lane, .. }, cluster, .. } = self;
-        let is_disk_behind = lane.fetched.bytes() >= cluster.bounds.follower_backlog_bytes;
+        let backlog_bytes = self.follower_backlog_bytes();
+        let round_bytes = u32::try_from(self.round_bytes()).unwrap_or(u32::MAX);
+
+        let Broker { replication, logs: Logs { partitions, lanes, .. }, cluster, .. } = self;
+        let is_disk_behind = lanes.fetched.bytes() >= backlog_bytes;
 
         replication.try_for_room(now);
         replication.try_for_quota(now);
         let Replication { asking, throttle, .. } = replication;
-        let window_bytes = cluster.window_bytes(asking.len());
+        let window_bytes = cluster.window_bytes(backlog_bytes, asking.len());
         let mut said = Vec::new();
         for (leader, asking) in asking {
             asking.set_paused(is_disk_behind);
@@ -233,6 +236,7 @@ impl Broker {
             });
             let fetch = fetch.map(|mut fetch| {
                 throttle.order(&mut fetch.partitions);
+                fetch.max_bytes = fetch.max_bytes.min(round_bytes);
                 fetch
             });
             let flushed = asking.tell(|log| {

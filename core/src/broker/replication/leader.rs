@@ -70,7 +70,7 @@ impl Logs {
 
     /// Sends pending ISR proposals again after a controller change: the previous controller may not have applied them.
     pub(crate) fn propose_again(&mut self) {
-        for (log, partition) in &mut self.partitions {
+        for (log, partition) in self.partitions.iter_mut() {
             if let Role::Leads(leading) = &mut partition.role
                 && leading.propose_again()
             {

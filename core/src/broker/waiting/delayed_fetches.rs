@@ -11,9 +11,19 @@ use crate::time::Instant;
 use crate::wire::dialect::Dialect;
 use crate::wire::messages::fetch::{FetchPartition, FetchRequest};
 
-/// The id of a parked fetch.
+/// The id of a parked fetch. Ids are ordered by age.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct FetchId(u64);
+pub(crate) struct FetchId {
+    number: u64,
+    conn: ConnId,
+}
+
+impl FetchId {
+    /// Returns a key by which the fetches of a connection are neighbours.
+    fn key(self) -> (ConnId, u64) {
+        (self.conn, self.number)
+    }
+}
 
 /// A fetch that found too few bytes.
 #[derive(Debug)]
@@ -66,7 +76,7 @@ impl Available {
 #[derive(Debug, Default)]
 pub(crate) struct Fetches {
     next: u64,
-    parked: BTreeMap<FetchId, Parked>,
+    parked: BTreeMap<(ConnId, u64), Parked>,
     deadlines: BTreeSet<(Instant, FetchId)>,
     /// The partitions that clients need not name again in each fetch.
     pub(crate) sessions: FetchSessions,
@@ -82,26 +92,28 @@ impl Fetches {
         deadline: Instant,
     ) -> FetchId {
         self.next += 1;
-        let id = FetchId(self.next);
+        let id = FetchId { number: self.next, conn: to.conn };
         self.deadlines.insert((deadline, id));
-        self.parked
-            .insert(id, Parked { to, from, request, session, dialect, logs, available: None, deadline });
+        self.parked.insert(
+            id.key(),
+            Parked { to, from, request, session, dialect, logs, available: None, deadline },
+        );
         id
     }
 
     /// Returns a parked fetch.
     pub(crate) fn get(&self, id: FetchId) -> Option<&Parked> {
-        self.parked.get(&id)
+        self.parked.get(&id.key())
     }
 
     /// Returns a parked fetch, to change it.
     pub(crate) fn get_mut(&mut self, id: FetchId) -> Option<&mut Parked> {
-        self.parked.get_mut(&id)
+        self.parked.get_mut(&id.key())
     }
 
     /// Removes and returns a parked fetch. The caller must remove it from its partitions too.
     pub(crate) fn take(&mut self, id: FetchId) -> Option<Parked> {
-        let parked = self.parked.remove(&id)?;
+        let parked = self.parked.remove(&id.key())?;
         self.deadlines.remove(&(parked.deadline, id));
         Some(parked)
     }
@@ -118,6 +130,8 @@ impl Fetches {
 
     /// Returns the parked fetches of a closed connection.
     pub(crate) fn gone(&self, conn: ConnId) -> Vec<FetchId> {
-        self.parked.iter().filter(|(_, p)| p.to.conn == conn).map(|(id, _)| *id).collect()
+        let own = self.parked.range((conn, 0)..=(conn, u64::MAX));
+
+        own.map(|(&(conn, number), _)| FetchId { number, conn }).collect()
     }
 }

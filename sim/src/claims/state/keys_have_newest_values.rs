@@ -10,6 +10,7 @@ use std::ops::Range;
 use quipu_core::broker::Broker;
 use quipu_core::broker::door::{Effect, Input};
 use quipu_core::ids::{LeaderEpoch, LogId, Mark, Offset};
+use quipu_core::storage::lanes::RECORDS_LANE;
 use quipu_core::storage::ops::{Recovered, StoreOp};
 
 use crate::claims::{Claim, Verdict};
@@ -143,7 +144,7 @@ impl Claim for KeysHaveNewestValues {
     }
 
     fn asking(&mut self, server: usize, _: &Broker, input: &Input) {
-        if let Input::Stored { result: Ok(stored), .. } = input
+        if let Input::Stored { result: Ok(stored), lane: RECORDS_LANE } = input
             && let Some(ending) = &mut self.ending[server]
             && ending.checkpoint.take_if(|mark| *mark <= stored.done).is_some()
         {
@@ -152,7 +153,7 @@ impl Claim for KeysHaveNewestValues {
     }
 
     fn told(&mut self, scene: &Scene<'_>, _: &BrokerModel, effect: &Effect) -> Verdict {
-        let Effect::Store { op, mark, .. } = effect else { return Ok(()) };
+        let Effect::Store { op, mark, lane: RECORDS_LANE } = effect else { return Ok(()) };
         let ending = &mut self.ending[scene.server];
 
         match op {

@@ -3,6 +3,7 @@
 
 use super::administrators::draw_administrator;
 use super::compaction::draw_compaction;
+use super::costs::draw_costs;
 use super::damage::{draw_damage, draw_damaged_record, draw_lost_tails};
 use super::faults::{company, draw_fault, draw_times};
 use super::guests::draw_guests;
@@ -80,7 +81,8 @@ impl Plan {
             power_loss_at_end: rng.percent(50),
             echoes_per_mille: if rng.percent(50) { rng.below(200) } else { 0 },
             first_record_due_ms: Some(last_start_ms + FORMATION_MS),
-            costs: None,
+            costs: draw_costs(seed, count),
+            expectations: None,
         }
         .tuned()
         .with_strict_limits()

@@ -231,6 +231,7 @@ impl Tuner {
             // These share a draw, in the proportions of their defaults.
             disk_backlog_bytes: replay_bytes * 64,
             follower_backlog_bytes: replay_bytes * 16,
+            round_bytes: replay_bytes.max(1_000) * 16,
             metadata_fetch_bytes: self.tiny(usual.metadata_fetch_bytes, 10_000),
             fetch_from_disk_bytes: self.tiny(usual.fetch_from_disk_bytes, 30_000),
             share_read_bytes: self.tiny(usual.share_read_bytes, 30_000),

@@ -5,15 +5,12 @@ use quipu_core::broker::door::Backpressure;
 use quipu_core::ids::ConnId;
 
 use super::{Around, Server};
+use crate::world::lane::Lane;
 
 impl Server {
     /// Returns the bytes that wait for the disk, in the round under way and behind it.
     pub fn backlog_bytes(&self) -> usize {
-        let Some(process) = &self.process else { return 0 };
-        let waiting = process.queue.iter().chain(process.round.iter().flatten());
-
-        waiting.map(|(_, op)| op.weight()).sum::<usize>()
-            + process.finished.as_ref().map_or(0, |round| round.bytes)
+        self.process.iter().flat_map(|process| &process.lanes).map(Lane::backlog_bytes).sum()
     }
 
     /// Handles a client's frame, or leaves it unread while its connection waits.

@@ -1,76 +1,81 @@
 //! The rounds of writes of a broker. Sometimes appends are written while earlier ones are being synced, as the real
 //! broker does under load.
 
-use std::mem;
-
+use quipu_core::broker::Broker;
 use quipu_core::broker::door::Input;
 use quipu_core::ids::LaneId;
 use quipu_core::storage::early_sync::EarlySync;
+use quipu_core::storage::lanes::round_length;
 use quipu_core::storage::ops::StoreOp;
-use quipu_core::storage::written_round::joined;
 
 use super::{Around, Server};
+use crate::claims::load::syncs_in_series;
 use crate::plan::costs::transfer_us;
 use crate::watch::Watch;
 use crate::world::event::{Event, ServerEvent};
 use crate::world::event_queue::EventQueue;
-use crate::world::process::{FinishedRound, Process};
+use crate::world::lane::Lane;
 
 impl Server {
     /// Returns whether the disk is in the middle of a round of writes.
     pub fn is_writing(&self) -> bool {
-        self.process.as_ref().is_some_and(Process::is_writing)
+        self.process.iter().flat_map(|process| &process.lanes).any(Lane::is_writing)
     }
 
-    /// Lets the disk finish the round in progress, or continue until a planned crash.
+    /// Lets the disk finish the rounds in progress, or continue until a planned crash.
     pub fn finish_round(&mut self) {
-        let Some(process) = &mut self.process else { return };
-        if let Some(Ok(written)) = process.written.take() {
-            let _ = written.sync();
-        } else if let Some(mut round) = process.round.take() {
-            let _ = process.store.run(&mut round);
-        }
+        self.process.iter_mut().flat_map(|process| &mut process.lanes).for_each(Lane::finish_round);
     }
 
-    /// Starts a round with all queued disk operations, unless a round is in progress. Appends may be written at once,
-    /// and synced when the round ends.
-    pub(super) fn begin_round(&mut self, queue: &mut EventQueue<Event>) {
+    /// Starts a round in each lane that has operations and no round in progress.
+    pub(super) fn begin_rounds(&mut self, queue: &mut EventQueue<Event>) {
+        let Some(layout) = self.broker().map(Broker::lanes) else { return };
+
+        layout.lanes().for_each(|id| self.begin_round(queue, id));
+    }
+
+    /// Appends may be written at once, and synced when the round ends.
+    fn begin_round(&mut self, queue: &mut EventQueue<Event>, id: LaneId) {
         let Some(process) = &mut self.process else { return };
-        if process.queue.is_empty() || process.round.is_some() || process.finished.is_some() {
+        let lane = &mut process.lanes[id.0 as usize];
+        if lane.queue.is_empty() || lane.round.is_some() || lane.finished.is_some() {
             return;
         }
 
+        lane.store.set_round_bytes(process.broker.round_bytes());
+        let length = round_length(&lane.queue, process.broker.round_bytes());
+
         // Costs are charged round by round.
-        let appends = if self.costs.is_some() { 0 } else { process.store.overlapping(&process.queue) };
-        let is_first = process.written.is_none();
+        let appends = if self.costs.is_some() { 0 } else { lane.store.overlapping(&lane.queue[..length]) };
+        let is_first = lane.written.is_none();
         if appends > 0 && (!is_first || self.overlap_rng.percent(50)) {
             self.disk.set_clock(self.clock.at(queue.now()).wall);
-            process.write_ahead(appends);
+            lane.write_ahead(appends);
         } else if is_first {
-            process.round = Some(mem::take(&mut process.queue));
+            lane.round = Some(lane.queue.drain(..length).collect());
         }
         if is_first {
-            self.plan_round(queue);
+            self.plan_round(queue, id);
         }
     }
 
-    fn plan_round(&mut self, queue: &mut EventQueue<Event>) {
+    fn plan_round(&mut self, queue: &mut EventQueue<Event>, id: LaneId) {
         let takes = self.disk_speed.round_us / 2 + self.rng.below(self.disk_speed.round_us);
-        self.plan(queue, takes, ServerEvent::RoundDone);
+        self.plan(queue, takes, ServerEvent::RoundDone(id));
     }
 
-    pub(super) fn round_done(&mut self, around: &mut Around<'_>) {
+    pub(super) fn round_done(&mut self, around: &mut Around<'_>, id: LaneId) {
         let Some(process) = &mut self.process else { return };
+        let lane = &mut process.lanes[id.0 as usize];
         self.disk.set_clock(self.clock.at(around.queue.now()).wall);
         let mut cost_us = 0;
-        let mut bytes = 0;
 
-        let result = if let Some(finished) = process.finished.take() {
-            finished.result
-        } else if let Some(written) = process.written.take() {
-            process.written = process.written_next.take();
+        let result = if let Some(finished) = lane.finished.take() {
+            finished
+        } else if let Some(written) = lane.written.take() {
+            lane.written = lane.written_next.take();
             written.and_then(|written| written.sync())
-        } else if let Some(mut round) = process.round.take() {
+        } else if let Some(mut round) = lane.round.take() {
             let checkpoints =
                 round.iter().any(|(_, op)| matches!(op, StoreOp::Tidy { .. } | StoreOp::Checkpoint { .. }));
             match self.crash_in_checkpoint.take_if(|_| checkpoints) {
@@ -80,36 +85,44 @@ impl Server {
             }
 
             let (syncs, written) = (self.disk.syncs(), self.disk.written_bytes());
-            bytes = round.iter().map(|(_, op)| op.weight()).sum();
-            let result = process.store.run(&mut round);
+            lane.finished_bytes = round.iter().map(|(_, op)| op.weight()).sum();
+            let allowed = syncs_in_series::allowed(&round);
+            let result = lane.store.run(&mut round);
+
+            if self.work.is_some() {
+                around.watch.check(
+                    syncs_in_series::CLAIM,
+                    syncs_in_series::check(self.disk.syncs() - syncs, allowed),
+                );
+            }
             if let Some(costs) = &self.costs {
                 cost_us = (self.disk.syncs() - syncs) * costs.sync_us
                     + transfer_us(self.disk.written_bytes() - written, costs.disk_bytes_per_s[self.id]);
             }
 
             // An early sync may end before the next round, or any time later.
-            process.early.take_if(|_| self.overlap_rng.percent(50)).into_iter().for_each(EarlySync::run);
-            process.early = process.store.early_sync().or(process.early.take());
+            lane.early.take_if(|_| self.overlap_rng.percent(50)).into_iter().for_each(EarlySync::run);
+            lane.early = lane.store.early_sync().or(lane.early.take());
             result
         } else {
             return;
         };
 
         if cost_us > 0 {
-            process.finished = Some(FinishedRound { result, bytes });
-            return self.plan(around.queue, cost_us, ServerEvent::RoundDone);
+            lane.finished = Some(result);
+            return self.plan(around.queue, cost_us, ServerEvent::RoundDone(id));
         }
 
-        let more = process.written.is_some();
+        let more = lane.written.is_some();
         self.look_for_betrayal(around.watch);
         if self.disk.is_down() {
             // The machine stopped during the round. The world notices that by itself.
             return;
         }
         if more {
-            self.plan_round(around.queue);
+            self.plan_round(around.queue, id);
         }
-        self.step(around, [Input::Stored { lane: LaneId(0), result }]);
+        self.step(around, [Input::Stored { lane: id, result }]);
         self.resume_clients(around);
     }
 
@@ -117,23 +130,6 @@ impl Server {
     pub(super) fn look_for_betrayal(&self, watch: &mut Watch) {
         if self.disk.has_betrayed() {
             watch.damage(self.id);
-        }
-    }
-}
-
-impl Process {
-    fn is_writing(&self) -> bool {
-        self.round.is_some() || self.written.is_some() || self.finished.is_some()
-    }
-
-    /// Writes the first operations of the queue, which are appends.
-    fn write_ahead(&mut self, appends: usize) {
-        let rest = self.queue.split_off(appends);
-        let written = self.store.write(&mut self.queue);
-        self.queue = rest;
-        match self.written {
-            None => self.written = Some(written),
-            Some(_) => self.written_next = Some(joined(self.written_next.take(), written)),
         }
     }
 }

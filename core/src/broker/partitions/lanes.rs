@@ -1,0 +1,257 @@
+//! The lanes of the disk: each operation gets a mark, and goes to the lane of its log.
+//!
+//! Elections after a crash rely on one order between lanes. The metadata in the recovery point must not be newer than the
+//! partitions in it, so a checkpoint reaches the metadata's lane only after that of the records has completed it.
+
+use crate::broker::partitions::backlog::Backlog;
+use crate::broker::partitions::disk_speed::DiskSpeed;
+use crate::broker::partitions::lane::{Lane, Waiting};
+use crate::broker::turn::Turn;
+use crate::ids::{LaneId, LogId, Mark, Offset};
+use crate::storage::lanes::{LaneLayout, RECORDS_LANE};
+use crate::storage::ops::{StoreOp, Stored};
+use crate::time::Instant;
+
+/// All operations under way.
+#[derive(Debug)]
+pub(crate) struct Lanes {
+    pub(crate) layout: LaneLayout,
+    lanes: Vec<Lane>,
+    /// The last mark. Marks count across all lanes.
+    last: Mark,
+    /// The queued bytes that came from leaders, and those among them for in-sync replicas.
+    pub(crate) fetched: Backlog,
+    pub(crate) fetched_in_sync: Backlog,
+    pub(crate) speed: DiskSpeed,
+    /// True once the checkpoint of an orderly shutdown was sent.
+    closed: bool,
+    /// True once a lane has reported that the disk has failed. No later result of any lane counts.
+    pub(crate) has_failed: bool,
+}
+
+impl Lanes {
+    pub(crate) fn new(layout: LaneLayout) -> Lanes {
+        Lanes {
+            layout,
+            lanes: layout.lanes().map(Lane::new).collect(),
+            last: Mark(0),
+            fetched: Backlog::default(),
+            fetched_in_sync: Backlog::default(),
+            speed: DiskSpeed::default(),
+            closed: false,
+            has_failed: false,
+        }
+    }
+
+    pub(crate) fn get(&mut self, lane: LaneId) -> &mut Lane {
+        &mut self.lanes[lane.0 as usize]
+    }
+
+    /// Sends an operation, and returns its mark. After the clean checkpoint, others like it are not sent and never complete.
+    pub(crate) fn store(&mut self, turn: &mut Turn, op: StoreOp) -> Mark {
+        self.store_in(turn, self.layout.of_op(&op), op)
+    }
+
+    /// Does the same for an operation that every lane can execute.
+    pub(crate) fn store_in(&mut self, turn: &mut Turn, lane: LaneId, op: StoreOp) -> Mark {
+        let mark = self.next_mark();
+        if !self.is_too_late_for(&op) {
+            self.get(lane).send(turn, mark, op);
+        }
+        mark
+    }
+
+    fn next_mark(&mut self) -> Mark {
+        self.last.0 += 1;
+        self.last
+    }
+
+    /// Returns whether an operation would follow the clean checkpoint, and undo it. A truncation is still needed: an
+    /// append may fail while the broker stops.
+    fn is_too_late_for(&self, op: &StoreOp) -> bool {
+        self.closed && matches!(op, StoreOp::Checkpoint { .. } | StoreOp::Tidy { .. })
+    }
+
+    /// Sends an append, restart or truncation. `end` and `cuts` are the log's end and its number of truncations after
+    /// it.
+    pub(crate) fn append(&mut self, turn: &mut Turn, op: StoreOp, end: Offset, cuts: u64) {
+        let (StoreOp::Append { log, .. } | StoreOp::Restart { log, .. } | StoreOp::Truncate { log, .. }) = op
+        else {
+            panic!("not an append: {op:?}")
+        };
+        let lane = self.layout.of_log(log);
+
+        self.store_in(turn, lane, op);
+        self.get(lane).note_append(log, end, cuts);
+    }
+
+    /// Advances the start offset of a log.
+    pub(crate) fn trim(&mut self, turn: &mut Turn, log: LogId, start: Offset) {
+        self.store(turn, StoreOp::Trim { log, start });
+        self.get(self.layout.of_log(log)).note_trim(log, start);
+    }
+
+    /// Sends an operation that something waits for. An operation that comes too late, after the clean checkpoint, is
+    /// dropped, and its completion is never reported.
+    pub(crate) fn store_and_wait(&mut self, turn: &mut Turn, op: StoreOp, who: Waiting) {
+        let lane = self.layout.of_op(&op);
+        let is_sent = !self.is_too_late_for(&op);
+
+        self.store_in(turn, lane, op);
+        if is_sent {
+            self.get(lane).note_wait(who);
+        }
+    }
+
+    /// Sends the last checkpoint, that of an orderly shutdown. Another one after it would undo it: the next start would
+    /// have to read the logs again.
+    pub(crate) fn close(&mut self, turn: &mut Turn, clean: bool) {
+        let who = match self.layout {
+            LaneLayout::Single => Waiting::Stop,
+            LaneLayout::SeparateMetadata => Waiting::RecordsClosed { clean },
+        };
+
+        self.store_and_wait(turn, StoreOp::Checkpoint { clean }, who);
+        self.closed = true;
+    }
+
+    /// Sends the last checkpoint to the metadata's lane, too.
+    pub(crate) fn close_metadata(&mut self, turn: &mut Turn, clean: bool) {
+        let mark = self.next_mark();
+        let lane = self.get(self.layout.metadata());
+
+        lane.send(turn, mark, StoreOp::Checkpoint { clean });
+        lane.note_wait(Waiting::Stop);
+    }
+
+    /// Handles the checkpoints that a round has completed. Returns the log start offsets that they have made durable.
+    pub(crate) fn checkpoints_done(
+        &mut self,
+        turn: &mut Turn,
+        lane: LaneId,
+        stored: &Stored,
+    ) -> Vec<(LogId, Offset)> {
+        let Some(checkpoint) = self.get(lane).take_checkpoint(stored) else { return Vec::new() };
+
+        // Metadata that has changed since waits for the next checkpoint.
+        let metadata = self.layout.metadata();
+        if lane != metadata && self.get(metadata).has_changes_only_before(checkpoint) {
+            self.store_in(turn, metadata, StoreOp::Checkpoint { clean: false });
+        }
+
+        self.get(lane).take_starts(checkpoint)
+    }
+
+    /// Notes that the operations sent last carry so many bytes from a leader.
+    pub(crate) fn add_to_backlog(&mut self, bytes: usize, is_in_sync: bool) {
+        self.fetched.add(self.last, bytes);
+        if is_in_sync {
+            self.fetched_in_sync.add(self.last, bytes);
+        }
+    }
+
+    /// Takes the operations that are done out of the backlogs, whether they have succeeded or not. Returns when their
+    /// round began.
+    pub(crate) fn end_round(
+        &mut self,
+        now: Instant,
+        lane: LaneId,
+        done: Mark,
+        largest_round: usize,
+    ) -> Instant {
+        let (began, bytes) = self.get(lane).end_round(now, done);
+
+        if lane == RECORDS_LANE {
+            self.fetched.shorten(done);
+            self.fetched_in_sync.shorten(done);
+            self.speed.measure(bytes, now.since(began), largest_round);
+        }
+        began
+    }
+
+    /// Returns the bytes that wait for the disk.
+    pub(crate) fn queued_bytes(&self) -> usize {
+        self.lanes.iter().map(Lane::queued_bytes).sum()
+    }
+
+    /// Returns since when some lane has had operations and completed none.
+    pub(crate) fn busy_since(&self) -> Option<Instant> {
+        self.lanes.iter().filter_map(Lane::busy_since).min()
+    }
+
+    /// Returns whether there are log start offsets that no checkpoint has stored yet.
+    pub(crate) fn has_trims(&self) -> bool {
+        self.lanes.iter().any(Lane::has_trims)
+    }
+
+    /// Forgets a removed log: its pending operations say nothing about a new log that is created under its name.
+    pub(crate) fn forget(&mut self, log: LogId) {
+        self.get(self.layout.of_log(log)).forget(log);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::broker::door::Effect;
+    use crate::ids::TopicId;
+    use crate::time::{Now, Timestamp};
+
+    const NOW: Now = Now { mono: Instant(0), wall: Timestamp(0) };
+
+    fn truncate(lanes: &mut Lanes, turn: &mut Turn, log: LogId) {
+        lanes.append(turn, StoreOp::Truncate { log, to: Offset(9) }, Offset(9), 0);
+    }
+
+    #[test]
+    fn completion_for_a_removed_log_does_not_count_for_its_successor() {
+        let mut lanes = Lanes::new(LaneLayout::Single);
+        let turn = &mut Turn { now: NOW, out: &mut Vec::new() };
+        let [gone, stays] = [0, 1].map(|partition| LogId { topic: TopicId([1; 16]), partition });
+
+        truncate(&mut lanes, turn, gone);
+        truncate(&mut lanes, turn, stays);
+        lanes.forget(gone);
+
+        let lane = lanes.get(RECORDS_LANE);
+        assert_eq!(lane.next_append(Mark(2)).map(|append| append.log), Some(stays));
+        assert!(lane.next_append(Mark(2)).is_none());
+    }
+
+    #[test]
+    fn checkpoint_after_the_clean_one_is_never_reported_as_completed() {
+        let mut lanes = Lanes::new(LaneLayout::Single);
+        let turn = &mut Turn { now: NOW, out: &mut Vec::new() };
+
+        lanes.close(turn, true);
+        lanes.store_and_wait(turn, StoreOp::Checkpoint { clean: false }, Waiting::Moved);
+        truncate(&mut lanes, turn, LogId::METADATA);
+
+        let lane = lanes.get(RECORDS_LANE);
+        assert!(matches!(lane.next_wait(Mark(3)), Some(Waiting::Stop)));
+        assert!(lane.next_wait(Mark(3)).is_none());
+        assert_eq!(turn.out.len(), 2);
+    }
+
+    #[test]
+    fn checkpoint_covers_no_metadata_that_is_newer_than_its_records() {
+        let mut lanes = Lanes::new(LaneLayout::SeparateMetadata);
+        let turn = &mut Turn { now: NOW, out: &mut Vec::new() };
+
+        let mut reaches_metadata = |changes_meanwhile: bool, kept: bool| {
+            let done = lanes.store(turn, StoreOp::Checkpoint { clean: false });
+            if changes_meanwhile {
+                truncate(&mut lanes, turn, LogId::METADATA);
+            }
+
+            turn.out.clear();
+            lanes.checkpoints_done(turn, RECORDS_LANE, &Stored { done, kept, ..Stored::default() });
+            matches!(turn.out[..], [Effect::Store { lane: LaneId(1), op: StoreOp::Checkpoint { .. }, .. }])
+        };
+
+        assert!(!reaches_metadata(true, true));
+        assert!(!reaches_metadata(false, false), "the disk is full");
+        assert!(reaches_metadata(false, true));
+        assert!(!reaches_metadata(false, true), "nothing has changed");
+    }
+}
