@@ -1,4 +1,4 @@
-"""Three brokers as in a cloud: their links have a round trip, and their syncs take time. Clients are near their brokers."""
+"""Three brokers as in a cloud: their links have a round trip, and their disks are slow. Clients are near their brokers."""
 
 import contextlib
 import itertools
@@ -13,6 +13,7 @@ from loads import Loads, partitions_of, sh
 ROUND_TRIPS_MS = (0, 2, 20, 100)
 SYNCS_MS = (0.1, 2, 10)
 PARTITIONS = (16, 1000)
+DISK_MB_S = 100
 
 # Kafka takes minutes to warm up, so it is measured with one round trip and one sync.
 KAFKA_CONDITIONS = (20, 2)
@@ -32,15 +33,14 @@ listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,REPLICAT
 
 def measure(args, work, create):
     """Yields a title and its figures for each combination. `create` returns brokers for a directory and a count."""
-    sh("cc", "-O2", "-Wall", "-Werror", "-o", work / "relay", HERE / "relay.c", "-lpthread")
-    sh("cc", "-O2", "-Wall", "-Werror", "-shared", "-fPIC", "-o", work / "slow_sync.so", HERE / "slow_sync.c")
+    build_delays(work)
 
     for round_trip_ms, sync_ms in itertools.product(ROUND_TRIPS_MS, SYNCS_MS):
         brokers = create(work / "data", 3)
         if brokers.is_jvm and (round_trip_ms, sync_ms) != KAFKA_CONDITIONS:
             continue
 
-        brokers.environment = {"LD_PRELOAD": str(work / "slow_sync.so"), "SYNC_US": str(int(sync_ms * 1000))}
+        brokers.environment = slow_disk(work, sync_ms, DISK_MB_S)
         with delayed_links(work, brokers, round_trip_ms), brokers:
             loads = Loads(args, work, brokers)
             if brokers.is_jvm:
@@ -49,6 +49,16 @@ def measure(args, work, create):
             for partitions in PARTITIONS:
                 title = f"round trip {round_trip_ms} ms, sync {sync_ms} ms, {partitions_of(partitions)}"
                 yield title, measure_topic(loads, partitions)
+
+
+def build_delays(work):
+    sh("cc", "-O2", "-Wall", "-Werror", "-o", work / "relay", HERE / "relay.c", "-lpthread")
+    sh("cc", "-O2", "-Wall", "-Werror", "-shared", "-fPIC", "-o", work / "slow_sync.so", HERE / "slow_sync.c")
+
+
+def slow_disk(work, sync_ms, megabytes_a_second):
+    """Returns the variables that give a process a slow disk."""
+    return {"LD_PRELOAD": str(work / "slow_sync.so"), "SYNC_US": str(sync_ms * 1000), "DISK_MB_S": str(megabytes_a_second)}
 
 
 @contextlib.contextmanager
@@ -69,7 +79,7 @@ def delayed_links(work, brokers, round_trip_ms):
         try:
             if not relay.stdout.readline():
                 sys.exit("bench: the relay does not start")
-            yield
+            yield relay
         finally:
             relay.kill()
 
@@ -112,15 +122,20 @@ def catch_up(loads, topic):
 
 def await_in_sync(loads, topic):
     first = loads.brokers.address.split(",")[0]
-    command = [loads.args.binary, "topic", "describe", topic, "--format", "json", "--bootstrap-server", first]
     deadline = time.perf_counter() + IN_SYNC_LIMIT_S
 
     while time.perf_counter() < deadline:
-        described = subprocess.run(command, capture_output=True, check=False)
-        partitions = json.loads(described.stdout)[0]["partitions"] if described.returncode == 0 else []
-
-        if partitions and all(len(partition["isr"]) == loads.brokers.count for partition in partitions):
+        if outside_isr(loads.args.binary, first, topic) == 0:
             return
         time.sleep(0.1)
 
     sys.exit(f"bench: not all replicas of {topic} are in sync after {IN_SYNC_LIMIT_S} s")
+
+
+def outside_isr(binary, address, topic):
+    """Returns how many replicas of a topic are not in sync, or None if it cannot be described."""
+    command = [binary, "topic", "describe", topic, "--format", "json", "--bootstrap-server", address]
+    described = subprocess.run(command, capture_output=True, check=False)
+    partitions = json.loads(described.stdout)[0]["partitions"] if described.returncode == 0 else []
+
+    return sum(len(partition["replicas"]) - len(partition["isr"]) for partition in partitions) if partitions else None

@@ -42,6 +42,7 @@ cargo xtask COMMAND
   clients [ARGS]                real clients against a release build (tests/clients/run --help)
   kill9 [ROUNDS]                kill -9 under load against a release build
   chaos [MINUTES]               a cluster of three under librdkafka, Java and franz-go, with faults (10); 0: one of each kind
+  overload [MINUTES]            faults in a cluster with far links, 1,000 partitions and twice what its disks take (20)
   failover [ROUNDS]             how long partitions are without a leader, each way 50 times
   upgrade [COMMIT]              a running cluster of the last release, of COMMIT or of --binary PATH becomes one of today's
   crowd [CONNECTIONS]           memory and throughput with thousands of connections, and after an overload (10000)
@@ -66,6 +67,7 @@ fn main() -> ExitCode {
         ["clients", rest @ ..] => tools::script("tests/clients/run", "--server", rest),
         ["kill9", rest @ ..] => tools::KILL9.run(rest),
         ["chaos", rest @ ..] => tools::CHAOS.run(rest),
+        ["overload", rest @ ..] => tools::script("tests/bench/overload.py", "--binary", rest),
         ["failover", rest @ ..] => tools::FAILOVER.run(rest),
         ["upgrade", rest @ ..] => upgrade::upgrade(rest),
         ["crowd", rest @ ..] => tools::CROWD.run(rest),
