@@ -1,8 +1,10 @@
 //! The back-pressure that the machine has asked for. Connections read it without the machine's lock, and wait for it.
 
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use quipu_core::broker::door::Backpressure;
+use quipu_core::exchange::producer_queue::{Place, ProducerQueue};
 
 use crate::rt::Notify;
 
@@ -14,6 +16,13 @@ pub(crate) struct DiskGate {
     /// True once the lanes are closed. Nothing waits for them then.
     is_lifted: AtomicBool,
     changed: Notify,
+    producers: Mutex<ProducerQueue<Arc<Notify>>>,
+}
+
+/// A produce request in the queue. The next one goes on when this is dropped.
+pub(crate) struct ProducerTurn<'a> {
+    gate: &'a DiskGate,
+    place: Place,
 }
 
 impl DiskGate {
@@ -29,6 +38,7 @@ impl DiskGate {
         if level != self.level.load(Relaxed) {
             self.level.store(level, Relaxed);
             self.changed.notify_waiters();
+            self.wake_first_producer();
         }
     }
 
@@ -36,6 +46,31 @@ impl DiskGate {
     pub(crate) fn lift(&self) {
         self.is_lifted.store(true, Relaxed);
         self.changed.notify_waiters();
+        self.wake_first_producer();
+    }
+
+    /// Waits until a produce request of this size may go to the machine. The caller keeps the turn until it has.
+    pub(crate) async fn producer_turn(&self, bytes: usize) -> ProducerTurn<'_> {
+        let woken = Arc::new(Notify::new());
+        let place = self.producers().push(bytes, Arc::clone(&woken));
+        let turn = ProducerTurn { gate: self, place };
+        let is_first = || self.producers().first().is_some_and(|(first, _)| first == place);
+
+        while !is_first() || self.is_full(Backpressure::Producers) {
+            woken.notified().await;
+        }
+        turn
+    }
+
+    fn wake_first_producer(&self) {
+        if let Some((_, first)) = self.producers().first().filter(|_| !self.is_full(Backpressure::Producers))
+        {
+            first.notify_one();
+        }
+    }
+
+    fn producers(&self) -> MutexGuard<'_, ProducerQueue<Arc<Notify>>> {
+        self.producers.lock().expect("no panic under this lock")
     }
 
     /// Waits until the back-pressure is below this level.
@@ -47,5 +82,38 @@ impl DiskGate {
             }
             changed.await;
         }
+    }
+}
+
+impl Drop for ProducerTurn<'_> {
+    fn drop(&mut self) {
+        self.gate.producers().remove(self.place);
+        self.gate.wake_first_producer();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::task::{Context, Waker};
+
+    use super::*;
+
+    #[test]
+    fn producers_go_on_one_at_a_time() {
+        let context = &mut Context::from_waker(Waker::noop());
+        let gate = DiskGate::default();
+        gate.set(Some(Backpressure::Producers));
+
+        let mut waiting = [1, 2, 3].map(|bytes| Box::pin(gate.producer_turn(bytes)));
+        assert!(waiting.iter_mut().all(|turn| turn.as_mut().poll(context).is_pending()));
+        let [closed, mut first, mut second] = waiting;
+
+        drop(closed);
+        gate.set(None);
+        let turn = first.as_mut().poll(context);
+        assert!(turn.is_ready() && second.as_mut().poll(context).is_pending());
+
+        drop(turn);
+        assert!(second.as_mut().poll(context).is_ready());
     }
 }

@@ -214,10 +214,22 @@ impl Connection {
                         .await
                         .inspect_err(|_| self.conn.shell.queued.give(taken))?;
                 }
-                let to = Caller { conn: self.conn.id, seq: self.conn.open(ask) };
+
                 let waits_at = request.waits_at();
-                self.inputs.push(Input::Request { to, from: Arc::clone(&self.client), dialect, request });
-                Ok(waits_at)
+                let is_produce = waits_at == Some(Backpressure::Producers);
+                let pass_on = |this: &mut Connection| {
+                    let to = Caller { conn: this.conn.id, seq: this.conn.open(ask) };
+                    this.inputs.push(Input::Request { to, from: Arc::clone(&this.client), dialect, request });
+                };
+
+                if is_produce && self.driver.disk_gate.is_full(Backpressure::Producers) {
+                    self.in_turn(frame.len(), pass_on)
+                        .await
+                        .inspect_err(|_| self.conn.shell.queued.give(taken))?;
+                } else {
+                    pass_on(self);
+                }
+                Ok(waits_at.filter(|_| !is_produce))
             }
             Entry::Answer { ask, response, software } => {
                 self.software = software.unwrap_or_default();
@@ -226,6 +238,18 @@ impl Connection {
                 Ok(None)
             }
         }
+    }
+
+    /// Passes a produce request to the machine once the disk has room, and it is its turn.
+    async fn in_turn(&mut self, bytes: usize, pass_on: impl FnOnce(&mut Connection)) -> Result<(), End> {
+        self.hand_in();
+
+        let driver = Arc::clone(&self.driver);
+        let _turn = until_end(&self.conn, driver.disk_gate.producer_turn(bytes)).await?;
+
+        pass_on(self);
+        self.hand_in();
+        Ok(())
     }
 
     /// Checks the batches of a request. Each batch waits until there is memory to decompress it.

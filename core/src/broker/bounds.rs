@@ -23,7 +23,7 @@ pub struct Bounds {
     pub disk_backlog_bytes: usize,
     /// The bytes from leaders that may wait for the disk. Beyond that, this broker fetches no more until it has synced some.
     pub follower_backlog_bytes: usize,
-    /// The most bytes in one round of writes. On a slow disk, rounds and both backlogs shrink in proportion.
+    /// The most bytes in one round of writes. On a slow disk, rounds and the followers' backlog shrink in proportion.
     pub round_bytes: usize,
     /// The size in bytes of a read from disk for a share group.
     pub share_read_bytes: usize,

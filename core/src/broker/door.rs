@@ -218,7 +218,7 @@ pub enum Request {
 /// The clients that must wait for the disk. Each level includes the one before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Backpressure {
-    /// Producers wait, so that this broker's in-sync replicas of other leaders get their share of the disk.
+    /// Producers wait, because they have their share of the disk's queue.
     Producers = 1,
     /// All clients wait that may cause a write, because the backlog has reached its bound.
     Writers = 2,

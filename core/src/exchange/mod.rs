@@ -2,6 +2,7 @@
 //! it.
 
 mod batch_checks;
+pub mod producer_queue;
 pub mod records;
 pub mod replies;
 pub mod request_decoding;

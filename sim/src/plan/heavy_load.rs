@@ -1,4 +1,4 @@
-//! Plans with a heavy load: three brokers with costs, one topic with three replicas, and one producer.
+//! Plans with a heavy load: three brokers with costs, one topic with three replicas, and producers.
 
 use quipu_core::broker::bounds::Bounds;
 use quipu_core::storage::StoreOptions;
@@ -33,6 +33,8 @@ pub(crate) struct Conditions {
     pub(crate) sync_ms: u64,
     pub(crate) disk_bytes_per_s: [u64; BROKERS],
     pub(crate) partitions: i32,
+    /// The number of producers. The next four fields apply to each.
+    pub(crate) producers: usize,
     pub(crate) acks: i8,
     pub(crate) most_open: u64,
     pub(crate) linger_ms: i64,
@@ -57,6 +59,7 @@ pub(crate) const USUAL: Conditions = Conditions {
     sync_ms: 2,
     disk_bytes_per_s: [FAST; BROKERS],
     partitions: 16,
+    producers: 1,
     acks: -1,
     most_open: 1,
     linger_ms: 10,
@@ -98,7 +101,7 @@ impl Conditions {
             tides: Vec::new(),
             metadata_max_age_ms: 10_000,
             servers: (1..=BROKERS).map(|id| self.server(id)).collect(),
-            users: self.deeds().map(|does| UserPlan { drift_ppm: 0, off_ms: 0, does }).into(),
+            users: self.deeds().map(|does| UserPlan { drift_ppm: 0, off_ms: 0, does }).collect(),
             weather: Weather::FAIR,
             faults: away.into_iter().collect(),
             power_loss_at_end: false,
@@ -109,7 +112,7 @@ impl Conditions {
         }
     }
 
-    fn deeds(&self) -> [Deeds; 2] {
+    fn deeds(&self) -> impl Iterator<Item = Deeds> {
         let topic = TopicPlan {
             name: TOPIC.to_owned(),
             partitions: self.partitions,
@@ -133,7 +136,9 @@ impl Conditions {
             records_per_s: self.records_per_s,
         };
 
-        [Deeds::Operate(operator), Deeds::Bulk(producer)]
+        [Deeds::Operate(operator)]
+            .into_iter()
+            .chain(std::iter::repeat_n(Deeds::Bulk(producer), self.producers))
     }
 
     fn server(&self, id: usize) -> ServerPlan {

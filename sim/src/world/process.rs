@@ -9,6 +9,7 @@ use quipu_core::broker::Broker;
 use quipu_core::broker::door::{Backpressure, Client, Effect};
 use quipu_core::cluster::features::FeatureLevel;
 use quipu_core::config::BrokerConfig;
+use quipu_core::exchange::producer_queue::ProducerQueue;
 use quipu_core::exchange::replies::Replies;
 use quipu_core::ids::{BrokerId, ConnId};
 use quipu_core::peer::handshake::{Me, Speaker};
@@ -50,6 +51,8 @@ pub(super) struct Process {
     pub(super) accepted: u64,
     /// The connections that wait for the disk, each with the level at which it does and its frames.
     pub(super) unread: BTreeMap<ConnId, (Backpressure, Vec<Bytes>)>,
+    /// The produce requests that wait for the disk.
+    pub(super) producers: ProducerQueue<(ConnId, Bytes)>,
     pub(super) wakes_at: Option<Moment>,
     pub(super) effects: Vec<Effect>,
     pub(super) out: wire::Out,
@@ -95,6 +98,7 @@ impl Process {
             streams: PeerStreams::default(),
             accepted: 0,
             unread: BTreeMap::new(),
+            producers: ProducerQueue::default(),
             wakes_at: None,
             effects: Vec::new(),
             out: wire::Out::new(),

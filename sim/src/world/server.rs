@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quipu_core::broker::Broker;
-use quipu_core::broker::door::{Caller, Client, Effect, Input, Note};
+use quipu_core::broker::door::{Backpressure, Caller, Client, Effect, Input, Note};
 use quipu_core::exchange::request_decoding::{self, Entry};
 use quipu_core::ids::ConnId;
 use quipu_core::peer::handshake::Speaker;
@@ -263,7 +263,7 @@ impl Server {
                     session.from = Arc::new(Client { client_id, user, ..(*session.from).clone() });
                 }
                 let from = Arc::clone(&session.from);
-                let waits_at = request.waits_at();
+                let waits_at = request.waits_at().filter(|level| *level != Backpressure::Producers);
 
                 self.step(around, [Input::Request { to, from, dialect, request }]);
                 if let Some(level) = waits_at {

@@ -8,8 +8,9 @@ use crate::broker::door::{Backpressure, Request};
 const PRODUCERS_SHARE: usize = 4;
 
 impl Broker {
-    /// Returns which clients must wait for the disk. Until it falls, the shell reads nothing more from a connection whose
-    /// last request [waits at](Request::waits_at) this level or a lower one.
+    /// Returns which clients must wait for the disk. Produce requests wait in a
+    /// [queue](crate::exchange::producer_queue) until it ends. After another request that
+    /// [waits at](Request::waits_at) this level, the shell reads nothing more from its connection.
     pub fn backpressure(&self) -> Option<Backpressure> {
         let lanes = &self.logs.lanes;
         let bounds = &self.cluster.bounds;
@@ -20,11 +21,7 @@ impl Broker {
 
         // A follower that has paused for its disk gets new records only a round trip after the disk is done.
         let copies_much = lanes.fetched_in_sync.recent_bytes() >= share;
-        let own_limit = if copies_much {
-            share
-        } else {
-            lanes.speed.scale(bounds.disk_backlog_bytes, bounds.round_bytes)
-        };
+        let own_limit = if copies_much { share } else { 2 * self.round_bytes() };
 
         if self.is_dead() {
             None

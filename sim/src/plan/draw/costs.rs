@@ -52,7 +52,7 @@ impl Plan {
     }
 }
 
-/// The producer is faster than all disks, or all links.
+/// The producers are faster than all disks, or all links.
 fn overload(rng: &mut Rng, common: Conditions) -> Conditions {
     // What each partition adds to messages and checkpoints does not shrink with the scale.
     let slowest = 150_000 + 1_000 * common.partitions as u64;
@@ -64,14 +64,17 @@ fn overload(rng: &mut Rng, common: Conditions) -> Conditions {
     let (disk, link) =
         if rng.percent(70) { (bytes_per_s, FAST) } else { (FAST, bytes_per_s / BROKERS as u64) };
 
+    let producers = pick(rng, &[1, 8]);
+
     // The append journal writes small batches twice, and the last seconds of the load are not acknowledged yet.
     let least_records = records_per_s * seconds / 4;
 
     Conditions {
         disk_bytes_per_s: [disk; BROKERS],
         link_bytes_per_s: link,
-        most_open: records_per_s * seconds / 4,
-        records_per_s: Some((2 * records_per_s).next_multiple_of(200)),
+        producers: producers as usize,
+        most_open: records_per_s * seconds / 4 / producers,
+        records_per_s: Some((2 * records_per_s / producers).next_multiple_of(200)),
         linger_ms: 200,
         seconds,
         expectations: Expectations {

@@ -15,9 +15,16 @@ impl Server {
 
     /// Handles a client's frame, or leaves it unread while its connection waits.
     pub(super) fn frame_arrived(&mut self, around: &mut Around<'_>, conn: ConnId, frame: Bytes) {
-        match self.process.as_mut().and_then(|process| process.unread.get_mut(&conn)) {
-            Some((_, unread)) => unread.push(frame),
-            None => self.frame(around, conn, &frame),
+        let Some(process) = &mut self.process else { return };
+        let is_produce = frame.starts_with(&[0, 0]);
+
+        if let Some((_, unread)) = process.unread.get_mut(&conn) {
+            unread.push(frame);
+        } else if is_produce && process.broker.backpressure().is_some() {
+            process.producers.push(frame.len(), (conn, frame));
+            process.unread.insert(conn, (Backpressure::Producers, Vec::new()));
+        } else {
+            self.frame(around, conn, &frame);
         }
     }
 
@@ -33,9 +40,21 @@ impl Server {
     /// Reads the connections that need not wait any longer.
     pub(super) fn resume_clients(&mut self, around: &mut Around<'_>) {
         let Some(process) = &mut self.process else { return };
-        let pressure = process.broker.backpressure();
-        let resumed: Vec<_> =
-            process.unread.extract_if(.., |_, (level, _)| pressure < Some(*level)).collect();
+        if process.broker.backpressure() == Some(Backpressure::Writers) {
+            return;
+        }
+        let mut resumed: Vec<_> =
+            process.unread.extract_if(.., |_, (level, _)| *level == Backpressure::Writers).collect();
+
+        while let Some(process) =
+            self.process.as_mut().filter(|process| process.broker.backpressure().is_none())
+            && let Some((place, first)) = process.producers.first()
+        {
+            let (conn, frame) = first.clone();
+            process.producers.remove(place);
+            resumed.extend(process.unread.remove_entry(&conn));
+            self.frame(around, conn, &frame);
+        }
 
         for (conn, (_, frames)) in resumed {
             for frame in frames {
