@@ -12,6 +12,7 @@ use crate::broker::cluster::Cluster;
 use crate::broker::logs::Logs;
 use crate::broker::membership::forwarding::DEPOSED;
 use crate::broker::metadata::metadata_log::say;
+use crate::broker::partitions::failing_logs::Access;
 use crate::broker::partitions::lane::Waiting;
 use crate::broker::start::Phase;
 use crate::broker::turn::Turn;
@@ -144,6 +145,12 @@ impl Broker {
         let Some((kept, image)) = self.cluster.snapshots.on_its_way.take() else { return };
         let of = kept.of;
         if let Some(image) = image {
+            if !done {
+                // The metadata stands still, as when appends to its log fail.
+                let why = "the leader's snapshot cannot be stored";
+                self.logs.access_failed(&self.cluster, turn, LogId::METADATA, Access::Write, why);
+            }
+
             self.cluster.snapshots.taken = Some((kept, image)).filter(|_| done);
             self.drive_quorum(turn, |quorum, now, log, out| quorum.snapshot_kept(now, of, done, log, out));
             // The quorum has not taken the snapshot if a leader with more metadata came first.

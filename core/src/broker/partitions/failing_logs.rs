@@ -60,7 +60,7 @@ impl FailingLogs {
         self.failures.keys().filter(|(_, access)| *access == Access::Write).map(|(log, _)| *log)
     }
 
-    /// Returns whether appends to the metadata log keep failing.
+    /// Returns whether appends to the metadata log, or writes of a fetched snapshot, keep failing.
     pub(crate) fn refuses_metadata(&self) -> bool {
         self.failures.get(&(LogId::METADATA, Access::Write)).is_some_and(|failure| failure.lasts)
     }
