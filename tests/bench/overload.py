@@ -21,8 +21,8 @@ TOPIC = "overload"
 PARTITIONS = 1000
 ROUND_TRIP_MS = 20
 SYNC_MS = 5
-# Idempotent producers wait for their few requests in flight. The one with acks=1 is promised nothing, and fills the queues.
-ACKS = ("all", "all", "all", "1")
+# The acks of each producer, and how many records in a row it sends to a partition. The one with acks=1 is promised nothing.
+PRODUCERS = (("all", 1), ("all", 50), ("all", 200), ("1", 1))
 
 CALM_S = 45
 IN_SYNC_LIMIT_S = 30
@@ -39,8 +39,8 @@ class Run:
         self.peak_mib = 0
         self.problems = []
 
-        rate = 2e6 * args.disk / len(ACKS)
-        self.writers = [Writer(index, brokers.address, TOPIC, PARTITIONS, rate, acks) for index, acks in enumerate(ACKS)]
+        rate = 2e6 * args.disk / len(PRODUCERS)
+        self.writers = [Writer(index, brokers.address, TOPIC, PARTITIONS, rate, *own) for index, own in enumerate(PRODUCERS)]
 
     def load(self):
         begin = time.perf_counter()
@@ -100,7 +100,7 @@ class Run:
 
         for writer in self.writers:
             writer.join()
-            print(f"acks={ACKS[writer.index]}: {writer.acknowledged.count(1)} acknowledged, errors {dict(writer.errors)}")
+            print(f"acks={writer.acks}: {writer.acknowledged.count(1)} acknowledged, errors {dict(writer.errors)}")
             self.expect(writer.has_finished and 1 in writer.acknowledged, f"producer {writer.index} has not finished")
 
     def check(self):

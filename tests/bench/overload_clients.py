@@ -17,12 +17,14 @@ SILENCE_LIMIT_S = 60
 class Writer(threading.Thread):
     """Offers records at a fixed rate, to each partition in turn. Those that find the client's buffer full are not sent."""
 
-    def __init__(self, index, address, topic, partitions, bytes_a_second, acks):
+    def __init__(self, index, address, topic, partitions, bytes_a_second, acks, in_a_row):
         super().__init__(daemon=True)
         self.index = index
         self.topic = topic
         self.partitions = partitions
         self.rate = bytes_a_second / RECORD_BYTES
+        self.acks = acks
+        self.in_a_row = in_a_row
         self.is_promised = acks == "all"
         self.stopping = threading.Event()
         self.has_finished = False
@@ -31,7 +33,8 @@ class Writer(threading.Thread):
         self.acknowledged = bytearray()
         self.errors = collections.Counter()
 
-        delivery = {"enable.idempotence": self.is_promised, "on_delivery": self.delivered}
+        # After a record has timed out, librdkafka sends others again under a new epoch, and no broker can recognize them.
+        delivery = {"enable.idempotence": self.is_promised, "message.timeout.ms": 0, "on_delivery": self.delivered}
         settings = {"bootstrap.servers": address, "acks": acks, "linger.ms": 50, "queue.buffering.max.kbytes": 16384}
         self.producer = library().Producer(settings | delivery | {"log_level": 0})
 
@@ -58,7 +61,7 @@ class Writer(threading.Thread):
             number = len(self.acknowledged)
             try:
                 value = NUMBERED.pack(self.index, number) + PADDING
-                self.producer.produce(self.topic, value, partition=number % self.partitions)
+                self.producer.produce(self.topic, value, partition=number // self.in_a_row % self.partitions)
             except BufferError:
                 return
             self.acknowledged.append(0)
