@@ -41,6 +41,7 @@ pub(super) const WORLDS: [Conditions; 10] = [
         records_per_s: Some(1_400),
         seconds: 7,
         away_ms: Some(3_000),
+        configs: &[("quipu.hot.tail.bytes", "100000")],
         ..USUAL
     },
     // One follower is slower than its peers. It must leave the ISR, with a bounded backlog.

@@ -14,6 +14,7 @@ const RECORDS: u64 = 8_000;
 const SCALE: usize = 32;
 
 const SMALL_TAIL: &[(&str, &str)] = &[("quipu.hot.tail.bytes", "20000")];
+const SHORT_DISK_TIMEOUT: &[(&str, &str)] = &[("quipu.disk.timeout.ms", "2000")];
 
 /// Draws the costs of a plan with faults. This has its own random numbers, so the rest of the plan does not change.
 pub(super) fn draw_costs(seed: u64, brokers: usize) -> Option<Costs> {
@@ -43,9 +44,10 @@ impl Plan {
             ..USUAL
         };
 
-        let conditions = match rng.below(6) {
+        let conditions = match rng.below(7) {
             0..3 => overload(rng, common),
             3..5 => absence(rng, common),
+            5 => burst(rng, common),
             _ => slow_follower(rng, common),
         };
         Plan { power_loss_at_end: rng.percent(50), ..conditions.plan() }
@@ -61,10 +63,17 @@ fn overload(rng: &mut Rng, common: Conditions) -> Conditions {
     let seconds = (RECORDS / records_per_s).clamp(6, 30);
 
     // Each disk stores all records, and each link carries those of one leader.
-    let (disk, link) =
-        if rng.percent(70) { (bytes_per_s, FAST) } else { (FAST, bytes_per_s / BROKERS as u64) };
+    let is_disk_bound = rng.percent(70);
+    let disk = if is_disk_bound { bytes_per_s } else { FAST };
+    let link = if is_disk_bound { FAST } else { bytes_per_s / BROKERS as u64 };
+
+    // Back-pressure keeps out what a disk cannot take, but followers lag by all that a link has not carried yet.
+    let in_flight = records_per_s * seconds / if is_disk_bound { 2 } else { 4 };
 
     let producers = pick(rng, &[1, 8]);
+
+    // The first round has a fixed size, which the slowest disks do not store within the short timeout.
+    let is_impatient = is_disk_bound && bytes_per_s >= 500_000 && rng.percent(70);
 
     // The append journal writes small batches twice, and the last seconds of the load are not acknowledged yet.
     let least_records = records_per_s * seconds / 4;
@@ -73,13 +82,37 @@ fn overload(rng: &mut Rng, common: Conditions) -> Conditions {
         disk_bytes_per_s: [disk; BROKERS],
         link_bytes_per_s: link,
         producers: producers as usize,
-        most_open: records_per_s * seconds / 4 / producers,
+        most_open: in_flight / producers,
         records_per_s: Some((2 * records_per_s / producers).next_multiple_of(200)),
         linger_ms: 200,
+        configs: if is_impatient { SHORT_DISK_TIMEOUT } else { common.configs },
         seconds,
         expectations: Expectations {
             is_stable: true,
             least_records: Some(least_records),
+            in_sync_at_ms: None,
+        },
+        ..common
+    }
+}
+
+/// A producer has far more in flight than the hot tail holds, so leaders replicate from their disks.
+fn burst(rng: &mut Rng, common: Conditions) -> Conditions {
+    let link_bytes_per_s = between(rng, 600_000, MB);
+    let seconds = 4;
+    let carried_records = BROKERS as u64 * link_bytes_per_s * seconds / RECORD_BYTES;
+
+    Conditions {
+        link_bytes_per_s,
+        partitions: pick(rng, &[200, 1_000]),
+        acks: -1,
+        most_open: RECORDS / 4,
+        linger_ms: 40,
+        seconds,
+        configs: SMALL_TAIL,
+        expectations: Expectations {
+            is_stable: true,
+            least_records: Some(carried_records / 3),
             in_sync_at_ms: None,
         },
         ..common
@@ -101,6 +134,7 @@ fn absence(rng: &mut Rng, common: Conditions) -> Conditions {
     let mut conditions = Conditions {
         disk_bytes_per_s: [bytes_per_s; BROKERS],
         link_bytes_per_s: bytes_per_s,
+        partitions: pick(rng, &[common.partitions, 1_000]),
         acks: -1,
         most_open: RECORDS,
         records_per_s: Some(records_per_s),
