@@ -4,6 +4,7 @@ mod container;
 pub(crate) mod doors;
 mod effect;
 mod kraft;
+mod listener_names;
 mod peers;
 mod protection;
 
@@ -18,6 +19,7 @@ use quipu_core::config::{BrokerConfig, Settings};
 use crate::cli::ServeArgs;
 use crate::listeners::{Endpoint, is_bare};
 use crate::security::initial_users;
+use crate::security::java_options::JavaOptions;
 use crate::settings::kafka_environment::KafkaEnvironment;
 use crate::settings::{Given, Origin, from_environment, from_file, from_sets, merge, resolve};
 use crate::voter_search::VoterSearch;
@@ -82,6 +84,12 @@ impl Draft {
         resolve(&mut layers, &variables)?;
         let mut settings = merge(&layers)?;
         let in_container = variables.contains_key(CONTAINER);
+
+        let all_of_kafkas = KafkaEnvironment::read(&variables, &[]);
+        let follows_advertised = in_container || all_of_kafkas.sets("advertised.listeners");
+        let with_overridden = [all_of_kafkas.settings, layers.concat()].concat();
+        listener_names::inherit(&mut settings, &with_overridden, follows_advertised).map_err(one)?;
+
         let search = complete(&mut settings, &kafkas, in_container).map_err(one)?;
         let is_alone = search.is_none() && BrokerConfig::new(settings.clone()).is_alone();
         if is_alone && layers.iter().flatten().any(|given| given.name == "zookeeper.connect") {
@@ -93,7 +101,8 @@ impl Draft {
             ));
         }
         let start = StartOptions { new_cluster: args.new_cluster, recover_quorum: args.recover_quorum };
-        let protection = protect(&settings, &layers, &kafkas, is_alone).map_err(one)?;
+        let java = JavaOptions::read(|name| variables.get(name).cloned());
+        let protection = protect(&settings, &layers, &kafkas, java, is_alone).map_err(one)?;
         let mut without_effect = effect::without_effect(&settings, &layers, is_alone);
         without_effect.retain(|name| !protection.acts_on(name));
         Ok(Draft { settings, search, without_effect, warnings, protection, start, in_container })
@@ -119,13 +128,14 @@ fn protect(
     settings: &Settings,
     layers: &[Vec<Given>],
     kafkas: &KafkaEnvironment,
+    java: JavaOptions,
     is_alone: bool,
 ) -> Result<Protection, String> {
     let doors = match BrokerConfig::new(settings.clone()).cluster.is_controller_only {
         true => Vec::new(),
         false => doors::of_clients(settings).unwrap_or_default(),
     };
-    let protection = Protection::load(settings, layers, &doors, is_alone)?;
+    let protection = Protection::load(settings, layers, java, &doors, is_alone)?;
     match protection.listeners.iter().find(|(_, security)| kafkas.forbids_plaintext && security.is_open()) {
         Some((name, _)) => Err(format!(
             "ALLOW_PLAINTEXT_LISTENER forbids the listener {name}: secure it, or set the variable to yes"
@@ -240,5 +250,7 @@ pub(crate) fn data_dir(settings: &Settings) -> Result<PathBuf, String> {
 
 #[cfg(test)]
 mod image_tests;
+#[cfg(test)]
+mod protection_tests;
 #[cfg(test)]
 mod tests;

@@ -52,6 +52,7 @@ const BLOCKING_THREADS: usize = 16;
 
 fn serve(args: &ServeArgs) -> Result<(), Vec<String>> {
     let one = |why: String| vec![why];
+    crate::security::close_files_to_others();
     logs::start(&args.log_level, args.log_format).map_err(one)?;
     let draft = Draft::read(args, std::env::vars_os())?;
     draft.warnings.iter().chain(&draft.protection.warnings).for_each(|warning| warn!("{warning}"));

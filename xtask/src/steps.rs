@@ -84,6 +84,10 @@ pub(crate) const STEPS: &[Step] = &[
     step(Turn::Named, "tidy", "the house rules", Work::Command(tidy)).counts(10),
     step(Turn::Test, "tests", "every test of the workspace", Work::Command(tests)).counts(50),
     step(Turn::Test, "clients", "real clients against the server", Work::Command(clients)).counts(20),
+    step(Turn::Test, "logins", "certificates, keystores, mapping rules and JAAS", Work::Command(logins))
+        .counts(90),
+    step(Turn::Named, "kafka-logins", "the same cases against Apache Kafka", Work::Command(kafka_logins))
+        .counts(90),
     step(Turn::Test, "kill9", "kill -9 under load", Work::Command(kill9)).counts(1),
     step(
         Turn::Test,
@@ -259,6 +263,14 @@ fn wire() -> Result<Command, String> {
 
 fn clients() -> Command {
     command("python3", &["tests/clients/run", "--server", &tested_server().to_string_lossy()])
+}
+
+fn logins() -> Command {
+    command("python3", &["tests/logins/run.py", "--binary", &tested_server().to_string_lossy()])
+}
+
+fn kafka_logins() -> Command {
+    command("python3", &["tests/logins/run.py", "--kafka"])
 }
 
 fn acls() -> Command {

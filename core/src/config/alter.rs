@@ -3,7 +3,7 @@
 use super::broker::BrokerConfig;
 use super::broker_table::broker_def;
 use super::definition::{ConfigDef, Kind};
-use super::settings::alterable;
+use super::settings::{alterable, check_unknown};
 use super::topic::{TopicOverrides, known};
 use super::value::{validate, words};
 use crate::quoted::quoted;
@@ -74,6 +74,7 @@ pub fn alter_broker(
 ) -> Result<(), Unalterable> {
     let Some(value) = new_value(dynamic, name, op, value)? else { return Ok(()) };
     if broker_def(name).is_none() {
+        check_unknown(name).map_err(Unalterable::Request)?;
         return set_unknown(dynamic, name, op, value).map_err(Unalterable::Config);
     }
     let def = alterable(name).map_err(Unalterable::Request)?;

@@ -23,7 +23,6 @@ const ALTERED: &[&str] = &[
     "log.local.retention.ms",
     "log.preallocate",
     "log.segment.delete.delay.ms",
-    "max.connection.creation.rate",
     "metric.reporters",
     "num.io.threads",
     "num.network.threads",

@@ -15,6 +15,8 @@ use crate::quoted::quoted;
 static DEFS: LazyLock<BTreeMap<(usize, &str), &ConfigDef>> =
     LazyLock::new(|| broker_configs().map(|def| ((def.name.len(), def.name), def)).collect());
 
+const READ_AT_START: &str = "it is read at the start; set it in the file, or with --set";
+
 /// The source of a value (Kafka: `DescribeConfigsResponse.ConfigSource`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Source {
@@ -188,13 +190,37 @@ pub(super) fn alterable(name: &str) -> Result<&'static ConfigDef, String> {
     let def = known(name)?;
     let why = match def.effect {
         _ if is_alterable(def) => return Ok(def),
-        ConfigEffect::Live | ConfigEffect::AtStart => {
-            "it is read at the start; set it in the file, or with --set"
-        }
+        ConfigEffect::Live | ConfigEffect::AtStart => READ_AT_START,
+        ConfigEffect::Ignored if is_of_logins(name) => READ_AT_START,
         ConfigEffect::Ignored => "it has no effect in this version of Quipu",
     };
-    // The beginning of the message is Kafka's; the rest says what to do.
-    Err(format!("Cannot update these configs dynamically: [{name}]; {why}"))
+    Err(unalterable(name, why))
+}
+
+/// Refuses an unknown name that asks for the protection of a listener. It would be stored, and have no effect.
+pub(super) fn check_unknown(name: &str) -> Result<(), String> {
+    match name.strip_prefix("listener.name.") {
+        Some(rest) if rest.contains(".max.connection") => {
+            Err(unalterable(name, "a listener has no limits of its own"))
+        }
+        Some(rest) if rest.match_indices('.').any(|(at, _)| is_of_logins(&rest[at + 1..])) => {
+            Err(unalterable(name, READ_AT_START))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Returns whether a config is about TLS or SASL. The binary reads those, so the tables list them as ignored.
+fn is_of_logins(name: &str) -> bool {
+    const BEGINNINGS: [&str; 6] =
+        ["ssl.", "sasl.", "security.", "principal.", "connections.max.reauth.", "connection.failed."];
+
+    BEGINNINGS.iter().any(|beginning| name.starts_with(beginning))
+}
+
+/// The beginning of the message is Kafka's; the rest says what to do.
+fn unalterable(name: &str, why: &str) -> String {
+    format!("Cannot update these configs dynamically: [{}]; {why}", quoted(name))
 }
 
 #[cfg(test)]

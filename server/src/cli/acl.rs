@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::acl_flags::{AclFlags, exactly};
 use super::remote::{Cluster, Failed, Format, Remote, accepted, put};
-use super::table::{printable, table};
+use super::table::table;
 
 /// The subcommands of `quipu acl`.
 #[derive(Debug, Subcommand)]
@@ -71,10 +71,7 @@ fn show(acls: &[Acl], format: Format) {
             rows.map(|row| HEAD.map(str::to_lowercase).into_iter().zip(row).collect())
                 .collect::<Vec<Value>>()
         )),
-        Format::Text => {
-            put(table(&HEAD, &rows.map(|row| row.map(|cell| printable(&cell)).to_vec()).collect::<Vec<_>>())
-                .trim_end())
-        }
+        Format::Text => put(table(&HEAD, &rows.map(|row| row.to_vec()).collect::<Vec<_>>()).trim_end()),
     }
 }
 

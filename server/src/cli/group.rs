@@ -17,7 +17,7 @@ use super::moment;
 use super::names::GroupName;
 use super::remote::{Cluster, Failed, Format, Remote, accepted, put, told};
 use super::reset::ResetArgs;
-use super::table::table;
+use super::table::{printable, table};
 
 /// The subcommands of `quipu group`.
 #[derive(Debug, Subcommand)]
@@ -122,7 +122,7 @@ async fn delete(args: ManyArgs) -> Result<(), Failed> {
     }
     match args.remote.format {
         Format::Json => put(json!({ "deleted": gone })),
-        Format::Text => gone.iter().for_each(|group| put(format!("deleted group {group}"))),
+        Format::Text => gone.iter().for_each(|group| put(format!("deleted group {}", printable(group)))),
     }
     if wrong.is_empty() { Ok(()) } else { Err(Failed(wrong)) }
 }

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use super::group_kinds::{self, SHARE, STREAMS};
 use super::offsets::{END, Offsets, offsets, questions};
 use super::remote::{Cluster, Failed, told};
-use super::table::table;
+use super::table::{printable, table};
 
 /// The state of a consumer group.
 #[derive(Debug)]
@@ -93,10 +93,11 @@ impl GroupView {
     /// Formats the state for users.
     pub(crate) fn text(&self) -> String {
         let group = &self.group;
-        let protocol = if group.protocol_data.is_empty() { "-" } else { &group.protocol_data };
+        let protocol =
+            if group.protocol_data.is_empty() { "-".into() } else { printable(&group.protocol_data) };
         let mut out = format!(
             "group {}  state {}  members {}  assignor {protocol}\n",
-            group.group_id,
+            printable(&group.group_id),
             group.group_state,
             group.members.len()
         );
@@ -121,7 +122,8 @@ impl GroupView {
             if !self.readers.values().any(|all| all.contains(&i)) {
                 out.push_str(&format!(
                     "member {} at {} reads nothing\n",
-                    member.member_id, member.client_host
+                    printable(&member.member_id),
+                    member.client_host
                 ));
             }
         }

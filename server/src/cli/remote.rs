@@ -15,9 +15,10 @@ use quipu_core::wire::messages::metadata::{MetadataResponse, MetadataResponseBro
 use quipu_core::wire::{ErrorCode, Request, Response};
 use quipu_net::client::{Events, Kafka};
 
+use super::table::printable_lines;
 use crate::security::client;
 use crate::security::settings::SecuritySettings;
-use crate::settings::from_file;
+use crate::settings::{from_file, resolve_for_client};
 
 /// The flags of every command that talks to a cluster. They work with any Kafka cluster, not only with Quipu.
 #[derive(Args, Clone, Debug)]
@@ -50,7 +51,7 @@ pub(crate) struct Remote {
 
 /// Applies `--command-config` to all clients of the process.
 fn secure_clients(path: &str) -> Result<PathBuf, String> {
-    let given = from_file(path.as_ref())?;
+    let given = resolve_for_client(from_file(path.as_ref())?)?;
     client::configure(&SecuritySettings::new(given.iter().map(|given| (&given.name, &given.value))))?;
     Ok(path.into())
 }
@@ -93,7 +94,7 @@ pub(crate) fn run(command: impl Future<Output = Result<ExitCode, Failed>>) -> Ex
         Ok(code) => code,
         Err(Failed(reasons)) => {
             for reason in reasons {
-                eprintln!("error: {reason}");
+                eprintln!("error: {}", printable_lines(&reason));
             }
             ExitCode::FAILURE
         }
@@ -103,7 +104,7 @@ pub(crate) fn run(command: impl Future<Output = Result<ExitCode, Failed>>) -> Ex
 /// Writes a line of a result. If that fails, the process ends with an error, unless the reader has closed standard
 /// output.
 pub(crate) fn put(line: impl Display) {
-    let written = writeln!(std::io::stdout(), "{line}");
+    let written = writeln!(std::io::stdout(), "{}", printable_lines(&line.to_string()));
     if let Some(why) = written.err().and_then(|error| unwritten(&error)) {
         eprintln!("error: {why}");
         std::process::exit(1);

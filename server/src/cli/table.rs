@@ -2,6 +2,7 @@
 
 /// Formats rows below a header, with two spaces between columns and no spaces at the end of a line.
 pub(crate) fn table(head: &[&str], rows: &[Vec<String>]) -> String {
+    let rows = &printable_rows(rows);
     let cell = |row: &[String], i: usize| row.get(i).map_or(0, |c| c.chars().count());
     let widths: Vec<usize> = head
         .iter()
@@ -24,6 +25,24 @@ pub(crate) fn table(head: &[&str], rows: &[Vec<String>]) -> String {
 /// Escapes only what a terminal would act on, so that a name can be copied into another command.
 pub(crate) fn printable(name: &str) -> String {
     name.chars().map(|c| if c.is_control() { c.escape_default().to_string() } else { c.into() }).collect()
+}
+
+pub(crate) fn printable_rows(rows: &[Vec<String>]) -> Vec<Vec<String>> {
+    rows.iter().map(|row| row.iter().map(|cell| printable(cell)).collect()).collect()
+}
+
+/// Escapes the control characters of a whole output, except for line breaks and tabs. JSON keeps its meaning.
+pub(crate) fn printable_lines(text: &str) -> String {
+    let mut out = String::with_capacity(text.len());
+
+    for character in text.chars() {
+        if character.is_control() && !matches!(character, '\n' | '\t') {
+            out += &format!("\\u{:04x}", u32::from(character));
+        } else {
+            out.push(character);
+        }
+    }
+    out
 }
 
 /// Joins numbers with commas: `1,2,3`.

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use super::moment;
 use super::names::TransactionName;
 use super::remote::{Cluster, Failed, Format, Remote, put, seconds, told};
-use super::table::table;
+use super::table::{printable, table};
 use super::txn_abort::AbortArgs;
 
 /// The states of a transaction that Kafka stores.
@@ -176,7 +176,7 @@ fn started(state: &TransactionState) -> Option<Timestamp> {
 fn text(state: &TransactionState) -> String {
     let head = format!(
         "transactional id {}  state {}  producer {} in epoch {}  timeout {} s\n",
-        state.transactional_id,
+        printable(&state.transactional_id),
         state.transaction_state,
         state.producer_id,
         state.producer_epoch,

@@ -7,6 +7,8 @@ use quipu_core::broker::metrics::Summary;
 use quipu_net::Phase;
 use quipu_net::monitor::Monitor;
 
+use crate::security::expiry::Expiries;
+
 /// A broker hangs if its state could not be read for so long.
 const HANGS_AFTER: Duration = Duration::from_secs(30);
 
@@ -16,9 +18,14 @@ pub(super) struct Health {
     /// Unset until the data directory is open.
     node: OnceLock<Monitor>,
     sample: Mutex<Option<(Instant, Vec<String>)>>,
+    pub(super) expiries: Expiries,
 }
 
 impl Health {
+    pub(super) fn new(expiries: Expiries) -> Health {
+        Health { expiries, ..Health::default() }
+    }
+
     pub(super) fn watch(&self, node: Monitor) {
         self.node.get_or_init(|| node);
     }
@@ -70,6 +77,8 @@ impl Health {
     /// Returns why clients should not be sent here, or a rolling restart should not go on.
     pub(super) fn why_not_ready(&self) -> Vec<String> {
         let mut reasons = self.why_not_live();
+        reasons.extend(self.expiries.problems());
+
         match &*self.sample() {
             _ if self.phase() > Some(Phase::Ready) => reasons.push("the broker is stopping".into()),
             Some((_, found)) => reasons.extend(found.iter().cloned()),

@@ -52,7 +52,8 @@ impl Monitoring {
             }
             Err(e) => return Err(failed(e)),
         };
-        let (health, address) = (Arc::new(Health::default()), listener.local_addr().map_err(failed)?);
+        let health = Arc::new(Health::new(draft.protection.expiries.clone()));
+        let address = listener.local_addr().map_err(failed)?;
         let (sender, scrapes) = mpsc::channel(http::CONNECTIONS);
         let routes = http::Routes { health: Arc::clone(&health), scrapes: sender };
         listener.set_nonblocking(true).map_err(failed)?;

@@ -12,7 +12,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
 use super::broker_metrics::{self, RecentRequests};
-use super::exposition::Page;
+use super::exposition::{Page, label};
 use super::health::Health;
 use super::{group_metrics, topic_metrics};
 
@@ -81,6 +81,9 @@ impl Sampler {
         let mut page = Page::default();
         page.gauge("quipu_ready", "1 if /health/ready succeeds.")
             .one(u8::from(self.health.why_not_ready().is_empty()));
+        page.gauge("quipu_certificate_days_left", "Days until the certificate of a listener expires.").each(
+            self.health.expiries.days_left().iter().map(|(name, days)| (label("listener", name), days)),
+        );
         broker_metrics::write(&mut page, &self.node, &summary, &partitions);
         self.recent.write(&mut page, &self.node);
         page.allow_only(self.most_series);

@@ -10,13 +10,15 @@ use super::kraft::{SERVERS, VOTERS};
 use crate::settings::{Given, is_declaration, is_meaningless};
 
 /// Settings that ask for a protection which this version lacks, each with the risk of running without it.
-const PROTECTIONS: [(&str, &str); 3] = [
+const PROTECTIONS: [(&str, &str); 5] = [
     (
         "authorizer.class.name",
         "everybody could read, write and delete everything. Only Kafka's StandardAuthorizer is built in",
     ),
     ("create.topic.policy.class.name", "topics would be created against the policy"),
     ("alter.config.policy.class.name", "configs would be altered against the policy"),
+    ("client.quota.callback.class", "its quotas would not apply"),
+    ("max.connection.creation.rate", "only the quota connection_creation_rate would limit new connections"),
 ];
 /// Configs that the broker ignores later, but reads at its start.
 const READ_AT_START: [&str; 2] = ["inter.broker.listener.name", "listener.security.protocol.map"];
@@ -24,7 +26,8 @@ const READ_AT_START: [&str; 2] = ["inter.broker.listener.name", "listener.securi
 /// Returns an error for each requested protection that this version lacks.
 pub(super) fn missing_protection(settings: &Settings) -> Vec<String> {
     let asked = PROTECTIONS.iter().filter_map(|(name, risk)| {
-        let value = settings.get(name).filter(|value| !value.is_empty() && !AUTHORIZERS.contains(value))?;
+        let default = broker_def(name).and_then(|def| def.default).unwrap_or_default();
+        let value = settings.get(name).filter(|value| *value != default && !AUTHORIZERS.contains(value))?;
         Some(format!(
             "{name}={value}: this version does not support it, and {risk}. Remove the setting to start without it"
         ))

@@ -8,9 +8,11 @@ use quipu_net::security::Security;
 
 use super::doors::{self, Door};
 use super::kraft::is_loopback;
+use crate::security::expiry::Expiries;
+use crate::security::java_options::JavaOptions;
 use crate::security::settings::{Protocol, SecuritySettings, is_read};
 use crate::security::{admits_anyone, of_listener, of_peers};
-use crate::settings::{Given, Origin};
+use crate::settings::{Given, Origin, is_secret};
 
 /// The security of a node.
 #[derive(Debug, Default)]
@@ -18,6 +20,7 @@ pub(crate) struct Protection {
     /// By the name of the listener.
     pub(crate) listeners: BTreeMap<String, Security>,
     pub(crate) peers: Security,
+    pub(crate) expiries: Expiries,
     /// The listener whose settings the links between nodes use.
     peer_listener: String,
     /// What is left open, one line each.
@@ -29,17 +32,19 @@ impl Protection {
     pub(super) fn load(
         settings: &Settings,
         layers: &[Vec<Given>],
+        java: JavaOptions,
         doors: &[Door],
         is_alone: bool,
     ) -> Result<Protection, String> {
         let all = SecuritySettings::new(layers.iter().flatten().map(|given| (&given.name, &given.value)));
+        let all = all.with_java_options(java);
         let (mut protection, acls) = (Protection::default(), BrokerConfig::new(settings.clone()).security);
         for at in doors.iter().map(|door| &door.listen) {
             let named = |why| format!("listener {}://{at}: {why}", at.name);
             let protocol = protocol(settings, &at.name).map_err(named)?;
-            protection
-                .listeners
-                .insert(at.name.clone(), of_listener(all.of_listener(&at.name), protocol).map_err(named)?);
+            let security = of_listener(all.of_listener(&at.name), protocol, protection.expiries.clone());
+            protection.listeners.insert(at.name.clone(), security.map_err(named)?);
+
             let is_guarded = acls.restricts("ANONYMOUS") && !acls.allows_without_acl;
             if !is_guarded
                 && admits_anyone(&all.of_listener(&at.name), protocol)
@@ -52,7 +57,7 @@ impl Protection {
         }
         if !is_alone {
             let (listener, mode) = between_nodes(settings, doors)?;
-            protection.peers = of_peers(all.of_listener(&listener), mode)
+            protection.peers = of_peers(all.of_listener(&listener), mode, protection.expiries.clone())
                 .map_err(|why| format!("TLS between nodes: {why}"))?;
             protection.peer_listener = listener;
             if mode != "require" && (protection.is_used() || acls.has_authorizer || doors.is_empty()) {
@@ -80,15 +85,12 @@ impl Protection {
 
 /// Returns a warning for each secret on the command line. Config providers must not have been applied yet.
 pub(super) fn exposed_secrets(layers: &[Vec<Given>]) -> Vec<String> {
-    let is_secret = |given: &&Given| {
-        [".password", ".jaas.config", ".key", ".initial.users"].iter().any(|end| given.name.ends_with(end))
-    };
     let flags = layers
         .iter()
         .flatten()
         .filter(|given| matches!(given.origin, Origin::Flag(_)) && !given.value.contains("${"));
     flags
-        .filter(is_secret)
+        .filter(|given| is_secret(&given.name))
         .map(|given| {
             format!("other users can see {} in the list of processes: move it to the config file", given.name)
         })
@@ -105,7 +107,7 @@ fn mapped<'a>(settings: &'a Settings, listener: &str) -> Option<&'a str> {
         .last()
 }
 
-fn protocol(settings: &Settings, listener: &str) -> Result<Protocol, String> {
+pub(super) fn protocol(settings: &Settings, listener: &str) -> Result<Protocol, String> {
     Protocol::parse(mapped(settings, listener).unwrap_or(listener))
         .map_err(|why| format!("{why}. Map it to one in listener.security.protocol.map"))
 }

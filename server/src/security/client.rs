@@ -9,6 +9,7 @@ use quipu_net::security::{Connector, Handshake, Security, Socket};
 use tokio_rustls::rustls::ClientConfig;
 
 use super::client_sasl::Credentials;
+use super::java_options::JavaOptions;
 use super::settings::{Protocol, SecuritySettings};
 use super::tls;
 
@@ -17,6 +18,8 @@ static OF_COMMAND: OnceLock<Security> = OnceLock::new();
 
 /// Sets how all clients of this process connect.
 pub(crate) fn configure(settings: &SecuritySettings) -> Result<(), String> {
+    let settings = &settings.clone().with_java_options(JavaOptions::read(|name| std::env::var(name).ok()));
+
     let protocol = Protocol::parse(settings.get("security.protocol").unwrap_or("PLAINTEXT"))?;
     if !protocol.is_plain() {
         let sasl = protocol.sasl.then(|| Credentials::read(settings)).transpose()?;

@@ -35,9 +35,10 @@ impl Credentials {
                 .ok_or(format!("this command fetches no token: save one, and set {TOKEN_URL}=file:PATH"))?;
             return Ok(Credentials { mechanism, user: String::new(), secret: file.into(), is_token: false });
         }
-        let mut options = jaas::options(settings.get("sasl.jaas.config").unwrap_or_default())?;
+        let mut options = jaas::of_client(settings, mechanism)?;
         let both = options.remove("username").zip(options.remove("password"));
-        let (user, secret) = both.ok_or("sasl.jaas.config needs a username and a password")?;
+        let (user, secret) =
+            both.ok_or("sasl.jaas.config, or KafkaClient in the JAAS file, needs a username and a password")?;
         Ok(Credentials {
             mechanism,
             user,

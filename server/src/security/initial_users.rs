@@ -8,7 +8,7 @@ use std::path::Path;
 use quipu_core::config::Settings;
 use quipu_core::security::initial_users::{InitialUser, parse};
 
-use super::random;
+use super::{close_files_to_others, random};
 
 const SETTING: &str = "quipu.scram.initial.users";
 const FILE: &str = "initial-users";
@@ -16,6 +16,8 @@ const FILE: &str = "initial-users";
 /// Writes the users to a data directory, with salted passwords.
 pub(crate) fn store(data_dir: &Path, entries: &[String]) -> Result<(), String> {
     let users = parse(&entries.join(";"), &random()?).map_err(|why| format!("--add-scram: {why}"))?;
+    close_files_to_others();
+
     let write = || {
         fs::create_dir_all(data_dir)?;
         let mut file = OpenOptions::new()

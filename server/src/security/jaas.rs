@@ -1,39 +1,109 @@
-//! Reads `sasl.jaas.config`: `…PlainLoginModule required user_alice="secret";`. No error quotes it: it has passwords.
+//! Finds the JAAS options of a SASL mechanism: in `sasl.jaas.config`, or in the file that `KAFKA_OPTS` names.
 
-use std::collections::BTreeMap;
+mod syntax;
 
-use regex_lite::Regex;
+use quipu_core::exchange::sasl::mechanisms::Mechanism;
+
+use super::java_options::{JavaOptions, Property};
+use super::settings::SecuritySettings;
+use syntax::Options;
+
+const SETTING: &str = "sasl.jaas.config";
+const FILE: &str = "java.security.auth.login.config";
 
 const FORM: &str = "sasl.jaas.config must be one entry such as: \
     org.apache.kafka.common.security.plain.PlainLoginModule required NAME=\"VALUE\" NAME=\"VALUE\";";
 
-/// Returns the options of the entry.
-pub(super) fn options(entry: &str) -> Result<BTreeMap<String, String>, String> {
-    let pattern = |text| Regex::new(text).expect("the pattern is valid");
-    let module = pattern(
-        r"^\S*(?:Plain|Scram|OAuthBearer)LoginModule\s+(?i:required|requisite|sufficient|optional)\s*",
-    );
-    let option = pattern(
-        r#"^"?([^\s="';]+)"?\s*=\s*(?:"((?:[^"\\]|\\["'\\])*)"|'((?:[^'\\]|\\["'\\])*)'|([^\s"';\\]+))\s*"#,
-    );
-    let (escape, mut options) = (pattern(r"\\(.)"), BTreeMap::new());
-    let mut rest = &entry[module.find(entry).ok_or(FORM)?.end()..];
-    while rest != ";" {
-        let found = option.captures(rest).ok_or(FORM)?;
-        let value = found.iter().skip(2).flatten().next().map_or("", |value| value.as_str());
-        options.insert(found[1].to_string(), escape.replace_all(value, "$1").into_owned());
-        rest = &rest[found[0].len()..];
+/// Returns the options of a listener. Kafka reads the setting only with the prefixes of the listener and the mechanism,
+/// so without them it counts only if no file is named.
+pub(super) fn of_listener(settings: &SecuritySettings, mechanism: Mechanism) -> Result<Options, String> {
+    if let Some(text) = settings.of_mechanism_only(mechanism.name(), SETTING) {
+        return of_setting(text);
     }
-    Ok(options)
+
+    let Some(file) = settings.java.get(FILE) else {
+        return settings.get(SETTING).map_or(Ok(Options::new()), of_setting);
+    };
+    if settings.get(SETTING).is_some() {
+        tracing::warn!("{SETTING} is ignored, as in Kafka, because {} names a JAAS file", file.variable);
+    }
+
+    let own = format!("{}.KafkaServer", settings.listener().to_lowercase());
+    of_file(file, &settings.java, &[&own, "KafkaServer"], mechanism)
+}
+
+/// Returns the options of the command line.
+pub(super) fn of_client(settings: &SecuritySettings, mechanism: Mechanism) -> Result<Options, String> {
+    match (settings.get(SETTING), settings.java.get(FILE)) {
+        (None, Some(file)) => of_file(file, &settings.java, &["KafkaClient"], mechanism),
+        (text, _) => of_setting(text.unwrap_or_default()),
+    }
+}
+
+fn of_setting(text: &str) -> Result<Options, String> {
+    let entry = syntax::single_entry(text).ok_or(FORM)?;
+    let is_known = Mechanism::ALL.into_iter().any(|mechanism| entry.module.ends_with(module_of(mechanism)));
+
+    if is_known { Ok(entry.options) } else { Err(FORM.into()) }
+}
+
+/// Returns the options of a mechanism's module in the first of these sections that the file has.
+fn of_file(
+    file: &Property,
+    java: &JavaOptions,
+    names: &[&str],
+    mechanism: Mechanism,
+) -> Result<Options, String> {
+    // A second `=` tells Java to read no other file.
+    let path = file.value.trim_start_matches('=').trim_start_matches("file:");
+    let failed = |why: String| format!("the JAAS file {path}, which {} names: {why}", file.variable);
+
+    let text = std::fs::read_to_string(path).map_err(|error| failed(error.to_string()))?;
+    let mut sections = syntax::file(&text).map_err(failed)?;
+    let entries = names.iter().find_map(|name| sections.remove(*name));
+    let entries = entries.ok_or_else(|| failed(format!("it has no section {}", names.join(" or "))))?;
+
+    // The first entry with an option decides it.
+    let own = entries.into_iter().rev().filter(|entry| entry.module.ends_with(module_of(mechanism)));
+    own.flat_map(|entry| entry.options)
+        .map(|(name, value)| match with_properties(&value, java) {
+            Some(value) => Ok((name, value)),
+            None => Err(failed(format!("{name} refers to a system property that no -D sets"))),
+        })
+        .collect()
+}
+
+/// Replaces each `${name}` by a system property, as Java does in files.
+fn with_properties(mut rest: &str, java: &JavaOptions) -> Option<String> {
+    let mut out = String::new();
+
+    while let Some((before, reference)) = rest.split_once("${")
+        && let Some((name, after)) = reference.split_once('}')
+    {
+        out += before;
+        out += &java.get(name)?.value;
+        rest = after;
+    }
+    Some(out + rest)
+}
+
+fn module_of(mechanism: Mechanism) -> &'static str {
+    match mechanism {
+        Mechanism::Plain => "PlainLoginModule",
+        Mechanism::Scram(_) => "ScramLoginModule",
+        Mechanism::Bearer => "OAuthBearerLoginModule",
+    }
 }
 
 #[test]
 fn options_are_read_with_any_quotes_and_errors_show_none() {
     let read =
-        options("a.PlainLoginModule required\n user_a=\"x; \\\"y\\\\\" user_b = 'it\"s' user_c=z ;").unwrap();
+        of_setting("a.PlainLoginModule required\n user_a=\"x; \\\"y\\\\\" user_b = 'it\"s' user_c=z ;")
+            .unwrap();
     assert_eq!(read.into_values().collect::<Vec<_>>(), ["x; \"y\\", "it\"s", "z"]);
+
     for wrong in ["required u=\"secret\"", "required u=\"secret;", "u=secret;", "required u=secret; more"] {
-        assert!(!options(&format!("PlainLoginModule {wrong}")).unwrap_err().contains("secret"));
+        assert!(!of_setting(&format!("PlainLoginModule {wrong}")).unwrap_err().contains("secret"));
     }
-    assert!(options("JndiLoginModule required;").is_err());
+    assert!(of_setting("JndiLoginModule required;").is_err());
 }

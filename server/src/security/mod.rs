@@ -1,20 +1,27 @@
 //! TLS and SASL, set up by Kafka's settings: for listeners, between brokers, and for the command line.
 
+mod certificate;
 pub(crate) mod client;
 mod client_sasl;
+pub(crate) mod expiry;
+mod identity;
 pub(crate) mod initial_users;
 mod jaas;
+pub(crate) mod java_options;
+mod java_regex;
 mod jwks;
 mod jwt;
 mod keystore;
 mod listener;
 mod peers;
-mod pkcs12;
 mod principal;
 mod realm;
 mod rotation;
 pub(crate) mod settings;
 mod tls;
+mod trust;
+mod unsupported;
+mod verifiers;
 
 pub(crate) use listener::{admits_anyone, of_listener};
 pub(crate) use peers::of_peers;
@@ -23,4 +30,12 @@ pub(crate) use peers::of_peers;
 pub(crate) fn random() -> Result<[u8; 24], String> {
     let bytes = ring::rand::generate(&ring::rand::SystemRandom::new());
     bytes.map(ring::rand::Random::expose).map_err(|_| "cannot get random bytes".into())
+}
+
+/// Closes the files and directories that this process creates to other users. Kubernetes needs the group's access.
+pub(crate) fn close_files_to_others() {
+    use rustix::fs::Mode;
+    use rustix::process::umask;
+
+    umask(umask(Mode::RWXO) | Mode::RWXO);
 }

@@ -4,13 +4,15 @@ use pkcs8::der::Decode;
 use regex_lite::Regex;
 use x509_cert::Certificate;
 
+use super::java_regex::JavaRegex;
+
 /// Rules such as `RULE:^CN=(.*?),OU=Staff$/$1/L,DEFAULT`. The first one that matches the whole subject applies.
 #[derive(Debug)]
 pub(super) struct MappingRules(Vec<Rule>);
 
 #[derive(Debug)]
 struct Rule {
-    pattern: Regex,
+    pattern: JavaRegex,
     replacement: String,
     case: fn(&str) -> String,
 }
@@ -32,24 +34,30 @@ impl MappingRules {
             let found =
                 next.captures(rest).ok_or_else(|| wrong("write RULE:pattern/replacement/[LU] or DEFAULT"))?;
             let part = |at, default| found.get(at).map_or(default, |part| part.as_str());
-            // In Java, `$1_x` is group 1 followed by `_x`.
-            let replacement = pattern(r"\$(\d)").replace_all(part(2, "$0"), "$${$1}").replace("\\/", "/");
             let case = match part(3, "") {
                 "L" => str::to_lowercase,
                 "U" => str::to_uppercase,
                 _ => str::to_string,
             };
-            let whole = Regex::new(part(1, "(?s).*")).and_then(|valid| Regex::new(&format!("^(?:{valid})$")));
-            all.push(Rule { pattern: whole.map_err(|e| wrong(&e.to_string()))?, replacement, case });
+
+            let pattern = JavaRegex::new(part(1, "(?s).*")).map_err(|why| wrong(&why))?;
+            all.push(Rule { pattern, replacement: part(2, "$0").into(), case });
             rest = &rest[found[0].len()..];
         }
         Ok(MappingRules(all))
     }
 
     pub(super) fn user(&self, subject: &str) -> Result<String, String> {
-        let rule = self.0.iter().find(|rule| rule.pattern.is_match(subject));
-        let rule = rule.ok_or_else(|| format!("none of ssl.principal.mapping.rules matches {subject:?}"))?;
-        Ok((rule.case)(&rule.pattern.replace(subject, &rule.replacement)))
+        let failed = |why| format!("ssl.principal.mapping.rules cannot be applied to {subject:?}: {why}");
+
+        for rule in &self.0 {
+            if rule.pattern.matches(subject).map_err(failed)? {
+                return Ok((rule.case)(
+                    &rule.pattern.replace_all(subject, &rule.replacement).map_err(failed)?,
+                ));
+            }
+        }
+        Err(format!("none of ssl.principal.mapping.rules matches {subject:?}"))
     }
 }
 

@@ -54,12 +54,10 @@ impl ListenerRealm {
     }
 
     fn read_users(&mut self, settings: &SecuritySettings) -> Result<(), String> {
-        for (name, password) in
-            settings.get("sasl.jaas.config").map(jaas::options).transpose()?.unwrap_or_default()
-        {
+        for (name, password) in jaas::of_listener(settings, Mechanism::Plain)? {
             match name.strip_prefix("user_") {
                 Some(user) if password.is_empty() => {
-                    return Err(format!("sasl.jaas.config: {user} has an empty password"));
+                    return Err(format!("the user {user} of PLAIN has an empty password"));
                 }
                 Some(user) => {
                     _ = self.hashes.insert(user.to_string(), hmac::sign(&self.key, password.as_bytes()))
@@ -68,7 +66,7 @@ impl ListenerRealm {
             }
         }
         if self.hashes.is_empty() {
-            return Err("PLAIN has no users: name them as user_NAME=\"PASSWORD\" in sasl.jaas.config. JAAS files are not read".into());
+            return Err("PLAIN has no users: name them as user_NAME=\"PASSWORD\" in sasl.jaas.config or the JAAS file".into());
         }
         Ok(())
     }

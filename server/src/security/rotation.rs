@@ -3,9 +3,12 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use super::keystore::FILES;
+use super::keystore::{KEYSTORE, TRUSTSTORE};
 use super::settings::SecuritySettings;
+use super::trust::revocation::REVOKED;
 
+/// The settings that name files.
+const FILES: [&str; 3] = [KEYSTORE, TRUSTSTORE, REVOKED];
 /// How often the files are read.
 const INTERVAL: Duration = Duration::from_secs(1);
 

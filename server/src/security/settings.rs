@@ -5,6 +5,8 @@ use std::fmt;
 
 use quipu_core::exchange::sasl::mechanisms::Mechanism;
 
+use super::java_options::JavaOptions;
+
 /// Settings for Java classes that would decide who gets in.
 const PLUGINS: [&str; 4] = [
     "principal.builder.class",
@@ -77,7 +79,9 @@ impl Protocol {
 #[derive(Clone, Default)]
 pub(crate) struct SecuritySettings {
     values: BTreeMap<String, String>,
+    listener: String,
     prefix: String,
+    pub(super) java: JavaOptions,
 }
 
 /// Shows no value: some are secrets.
@@ -96,11 +100,24 @@ impl SecuritySettings {
     /// Later pairs override earlier ones.
     pub(crate) fn new<'a>(pairs: impl IntoIterator<Item = (&'a String, &'a String)>) -> SecuritySettings {
         let values = pairs.into_iter().map(|(name, value)| (normal(name), value.trim().to_string()));
-        SecuritySettings { values: values.collect(), prefix: String::new() }
+        SecuritySettings { values: values.collect(), ..SecuritySettings::default() }
+    }
+
+    pub(crate) fn with_java_options(self, java: JavaOptions) -> SecuritySettings {
+        SecuritySettings { java, ..self }
     }
 
     pub(crate) fn of_listener(&self, name: &str) -> SecuritySettings {
-        SecuritySettings { values: self.values.clone(), prefix: prefix(name) }
+        SecuritySettings { listener: name.to_owned(), prefix: prefix(name), ..self.clone() }
+    }
+
+    pub(super) fn listener(&self) -> &str {
+        &self.listener
+    }
+
+    /// Returns a value that is set with the prefixes of the listener and a mechanism, and is not empty.
+    pub(super) fn of_mechanism_only(&self, mechanism: &str, name: &str) -> Option<&str> {
+        self.own(&format!("{}.{name}", normal(mechanism))).filter(|value| !value.is_empty())
     }
 
     /// Returns a value that is set with the listener's prefix.
@@ -136,14 +153,13 @@ impl SecuritySettings {
 
     /// Fails if a setting names a class that is not Kafka's own.
     pub(super) fn refuse_plugins(&self) -> Result<(), String> {
-        match PLUGINS
-            .iter()
-            .find(|name| self.get(name).is_some_and(|class| !class.starts_with("org.apache.kafka.")))
-        {
-            Some(name) => {
-                Err(format!("{name} names a Java class, which cannot run here: remove the setting"))
-            }
-            None => Ok(()),
+        PLUGINS.iter().try_for_each(|name| self.refuse_plugin(name))
+    }
+
+    pub(super) fn refuse_plugin(&self, name: &str) -> Result<(), String> {
+        if self.get(name).is_some_and(|class| !class.starts_with("org.apache.kafka.")) {
+            return Err(format!("{name} names a Java class, which cannot run here: remove the setting"));
         }
+        Ok(())
     }
 }

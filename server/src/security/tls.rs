@@ -3,21 +3,22 @@
 use std::sync::Arc;
 
 use quipu_core::config::value::words;
+use quipu_core::exchange::sasl::mechanisms::Mechanism;
 use quipu_net::security::Socket;
 use tokio::io::{AsyncBufReadExt, BufReader};
-use tokio_rustls::rustls::client::WebPkiServerVerifier;
-use tokio_rustls::rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
-use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use tokio_rustls::rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
-use tokio_rustls::rustls::{
-    CertificateError, ClientConfig, CommonState, DigitallySignedStruct, Error, ServerConfig, SignatureScheme,
-    SupportedCipherSuite,
-};
+use tokio_rustls::rustls::crypto::CryptoProvider;
+use tokio_rustls::rustls::pki_types::ServerName;
+use tokio_rustls::rustls::server::NoServerSessionStorage;
+use tokio_rustls::rustls::{ClientConfig, CommonState, Error, ServerConfig, SupportedCipherSuite};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
+use super::certificate::Role;
+use super::identity::Identity;
 use super::settings::SecuritySettings;
-use super::{jaas, keystore, principal};
+use super::trust::Trust;
+use super::trust::signatures::ring_provider;
+use super::verifiers::{ClientVerifier, ServerVerifier};
+use super::{jaas, principal};
 
 /// The first byte of a TLS handshake.
 const HANDSHAKE: u8 = 0x16;
@@ -36,10 +37,9 @@ pub(super) enum ClientAuth {
 }
 
 /// Returns the cryptography that `ssl.enabled.protocols` and `ssl.cipher.suites` allow.
-fn provider(settings: &SecuritySettings) -> Result<Arc<CryptoProvider>, String> {
+pub(super) fn provider(settings: &SecuritySettings) -> Result<Arc<CryptoProvider>, String> {
     let allows = |name, word: &str| settings.get(name).is_none_or(|list| words(list).any(|one| one == word));
-    #[expect(deprecated, reason = "ring lacks post-quantum key exchange, but is far smaller than AWS-LC")]
-    let mut provider = ring::default_provider();
+    let mut provider = ring_provider();
     provider.cipher_suites.retain(|suite| {
         let version = if matches!(suite, SupportedCipherSuite::Tls13(_)) { "TLSv1.3" } else { "TLSv1.2" };
         let name = suite.suite().as_str().unwrap_or_default().replace("TLS13_", "TLS_");
@@ -51,66 +51,52 @@ fn provider(settings: &SecuritySettings) -> Result<Arc<CryptoProvider>, String> 
     Ok(Arc::new(provider))
 }
 
-fn unusable(error: impl std::fmt::Display) -> String {
-    format!(
-        "the ssl settings cannot be used: {error}. A certificate must be of X.509 version 3, and fit its key"
-    )
+fn unusable(error: Error) -> String {
+    format!("ssl.enabled.protocols and ssl.cipher.suites cannot be used: {error}")
 }
 
-pub(super) fn server(settings: &SecuritySettings, auth: ClientAuth) -> Result<ServerConfig, String> {
-    let provider = provider(settings)?;
-    let (chain, key) = keystore::identity(settings)?
-        .ok_or("TLS needs a certificate and its key: set ssl.keystore.location")?;
-    let verifier = if auth == ClientAuth::None {
-        WebPkiClientVerifier::no_client_auth()
+pub(super) fn server(
+    settings: &SecuritySettings,
+    own: &Identity,
+    auth: ClientAuth,
+) -> Result<ServerConfig, String> {
+    let builder = ServerConfig::builder_with_provider(provider(settings)?);
+    let builder = builder.with_safe_default_protocol_versions().map_err(unusable)?;
+
+    let builder = if auth == ClientAuth::None {
+        builder.with_no_client_auth()
     } else {
-        let verifier = WebPkiClientVerifier::builder_with_provider(
-            keystore::trusted(settings)?.into(),
-            provider.clone(),
-        );
-        let verifier = verifier.with_crls(keystore::revoked(settings)?).allow_unknown_revocation_status();
-        if auth == ClientAuth::Requested { verifier.allow_unauthenticated() } else { verifier }
-            .build()
-            .map_err(unusable)?
+        let trust = Trust::load(settings, Role::Client)?;
+        let is_required = auth == ClientAuth::Required;
+        builder.with_client_cert_verifier(Arc::new(ClientVerifier { trust, is_required }))
     };
-    let config = ServerConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()
-        .map_err(unusable)?;
-    let mut config =
-        config.with_client_cert_verifier(verifier).with_single_cert(chain, key).map_err(unusable)?;
+
     // A resumed session would outlive its certificate.
-    (config.session_storage, config.send_tls13_tickets) = (Arc::new(NoServerSessionStorage {}), 0);
+    let mut config = builder.with_cert_resolver(own.resolver());
+    config.session_storage = Arc::new(NoServerSessionStorage {});
+    config.send_tls13_tickets = 0;
     Ok(config)
 }
 
 pub(super) fn client(settings: &SecuritySettings) -> Result<ClientConfig, String> {
-    let provider = provider(settings)?;
-    let verifier = WebPkiServerVerifier::builder_with_provider(
-        keystore::trusted_or_system(settings)?.into(),
-        provider.clone(),
-    );
-    let verifier = verifier
-        .with_crls(keystore::revoked(settings)?)
-        .allow_unknown_revocation_status()
-        .build()
-        .map_err(unusable)?;
-    let config = ClientConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()
-        .map_err(unusable)?;
-    let config = match settings.given("ssl.endpoint.identification.algorithm") {
-        Some("") => config.dangerous().with_custom_certificate_verifier(Arc::new(AnyHost(verifier))),
-        _ => config.with_webpki_verifier(verifier),
+    let verifier = ServerVerifier {
+        trust: Trust::load(settings, Role::Server)?,
+        checks_host: settings.given("ssl.endpoint.identification.algorithm") != Some(""),
     };
-    match keystore::identity(settings)? {
-        Some((chain, key)) => config.with_client_auth_cert(chain, key).map_err(unusable),
-        None => Ok(config.with_no_client_auth()),
-    }
+
+    let builder = ClientConfig::builder_with_provider(provider(settings)?);
+    let builder = builder.with_safe_default_protocol_versions().map_err(unusable)?;
+    let builder = builder.dangerous().with_custom_certificate_verifier(Arc::new(verifier));
+
+    Ok(match Identity::load(settings, Role::Client)? {
+        Some(own) => builder.with_client_cert_resolver(own.resolver()),
+        None => builder.with_no_client_auth(),
+    })
 }
 
-/// Returns the client for an OAuth provider. As in Kafka, its `ssl.*` settings are options in `sasl.jaas.config`.
+/// Returns the client for an OAuth provider. As in Kafka, its `ssl.*` settings are JAAS options.
 pub(super) fn web_client(settings: &SecuritySettings) -> Result<ClientConfig, String> {
-    let options = settings.get("sasl.jaas.config").map(jaas::options).transpose()?;
-    client(&SecuritySettings::new(&options.unwrap_or_default()))
+    client(&SecuritySettings::new(&jaas::of_listener(settings, Mechanism::Bearer)?))
 }
 
 /// Waits for the first byte of a connection. Returns the socket, and whether a TLS handshake begins.
@@ -143,50 +129,4 @@ pub(super) async fn connect(
 
 fn subject(connection: &CommonState) -> Result<Option<String>, String> {
     connection.peer_certificates().and_then(<[_]>::first).map(|own| principal::subject(own)).transpose()
-}
-
-/// Checks everything but the host name, for an empty `ssl.endpoint.identification.algorithm`.
-#[derive(Debug)]
-struct AnyHost(Arc<WebPkiServerVerifier>);
-
-impl ServerCertVerifier for AnyHost {
-    fn verify_server_cert(
-        &self,
-        own: &CertificateDer<'_>,
-        issuers: &[CertificateDer<'_>],
-        name: &ServerName<'_>,
-        ocsp: &[u8],
-        now: UnixTime,
-    ) -> Result<ServerCertVerified, Error> {
-        use CertificateError::{NotValidForName, NotValidForNameContext};
-        // rustls checks the name last.
-        match self.0.verify_server_cert(own, issuers, name, ocsp, now) {
-            Err(Error::InvalidCertificate(NotValidForName | NotValidForNameContext { .. })) => {
-                Ok(ServerCertVerified::assertion())
-            }
-            other => other,
-        }
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        by: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.0.verify_tls12_signature(message, by, signed)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        by: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.0.verify_tls13_signature(message, by, signed)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.0.supported_verify_schemes()
-    }
 }

@@ -16,7 +16,7 @@ use quipu_core::config::Settings;
 pub(crate) use environment::from_environment;
 pub(crate) use obsolete::is_meaningless;
 use obsolete::is_obsolete;
-pub(crate) use providers::{is_declaration, resolve};
+pub(crate) use providers::{is_declaration, resolve, resolve_for_client, resolve_here};
 
 /// A setting, and where it was set.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,6 +46,14 @@ impl fmt::Display for Origin {
             Origin::Line(path, line) => write!(f, "{}:{line}", path.display()),
         }
     }
+}
+
+/// Returns whether a setting holds a secret. It may have any prefix.
+pub(crate) fn is_secret(name: &str) -> bool {
+    const ENDINGS: [&str; 6] =
+        [".password", ".passphrase", ".secret", ".jaas.config", ".key", ".initial.users"];
+
+    ENDINGS.iter().any(|ending| name.ends_with(ending))
 }
 
 /// Merges the layers; later layers override earlier ones. Returns all errors at once.

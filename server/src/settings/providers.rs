@@ -6,7 +6,7 @@ use std::path::Path;
 
 use quipu_core::config::value::words;
 
-use super::{Given, properties, text};
+use super::{Given, is_secret, properties, text};
 
 /// A source of the values of variables. Each stands for a class of Kafka.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,6 +24,9 @@ const CLASSES: [(&str, &str, Provider); 3] = [
     ("directory", "org.apache.kafka.common.config.provider.DirectoryConfigProvider", Provider::Directory),
 ];
 
+const MALFORMED: &str = "a variable in it lacks its closing brace, has an unknown provider, or is not found; \
+    write ${env:NAME} or ${file:PATH:KEY}";
+
 /// Replaces the variables in all values.
 ///
 /// `env`, `file` and `directory` need no `config.providers`; other names for them do, as in Kafka. If a variable is not
@@ -37,10 +40,48 @@ pub(crate) fn resolve(
     for given in layers.iter_mut().flatten() {
         match replaced(&given.value, &providers, environment) {
             Ok(value) => given.value = value,
+            // What looks like a variable may be a password, or reach into the next one because it lacks its brace.
+            Err(_) if is_secret(&given.name) && !has_only_plain_variables(&given.value, &providers) => {
+                wrong.push(format!("{}: {}: {MALFORMED}", given.origin, given.name));
+            }
             Err(why) => wrong.push(format!("{}: {}: {why}", given.origin, given.name)),
         }
     }
     if wrong.is_empty() { Ok(()) } else { Err(wrong) }
+}
+
+/// Replaces the variables in a client's file. As in Kafka, it must declare its providers: a password may look like a variable.
+pub(crate) fn resolve_for_client(given: Vec<Given>) -> Result<Vec<Given>, String> {
+    if !given.iter().any(|one| is_declaration(&one.name)) {
+        return Ok(given);
+    }
+
+    let mut resolved = resolve_here(given)?;
+    resolved.retain(|one| !is_declaration(&one.name));
+    Ok(resolved)
+}
+
+/// Replaces the variables in one file, with the environment of this process.
+pub(crate) fn resolve_here(mut given: Vec<Given>) -> Result<Vec<Given>, String> {
+    let environment =
+        std::env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
+
+    resolve(std::slice::from_mut(&mut given), &environment.collect()).map_err(|wrong| wrong.join("; "))?;
+    Ok(given)
+}
+
+/// Returns whether each `${` begins a variable that consists of a declared provider and ordinary names.
+fn has_only_plain_variables(value: &str, providers: &BTreeMap<String, Option<Provider>>) -> bool {
+    let is_name = |name: &str| name.chars().all(|next| next.is_alphanumeric() || "/._-".contains(next));
+
+    value.split("${").skip(1).all(|rest| {
+        let parts: Vec<&str> = rest.split_once('}').map_or("", |(inner, _)| inner).split(':').collect();
+
+        match (providers.get(parts[0]), &parts[1..]) {
+            (Some(Some(Provider::Environment)), [_, _, ..]) | (None, _) => false,
+            (Some(_), names) => names.iter().copied().all(is_name),
+        }
+    })
 }
 
 /// Returns whether a setting declares config providers.
@@ -163,6 +204,16 @@ mod tests {
         };
         assert_eq!(named(CLASSES[0].1).unwrap()[2].1, "a.example");
         assert!(named("com.example.Vault").unwrap_err()[0].contains("not in this version"));
+    }
+
+    #[test]
+    fn errors_show_no_part_of_a_secret() {
+        for value in [r#"a="${env:A" b="sesame" c="${env:C}";"#, "${open:sesame}", "${env:A:-sesame}"] {
+            let error = resolved(&format!("sasl.jaas.config={value}")).unwrap_err().concat();
+            assert!(!error.contains("sesame"), "{error}");
+        }
+
+        assert!(resolved("ssl.key.password=${env:KEY}").unwrap_err()[0].contains("KEY is not set"));
     }
 
     #[test]

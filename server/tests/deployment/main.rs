@@ -1,8 +1,10 @@
 //! Tests of nodes that are deployed as in containers: set up by Kafka's variables, and watched over HTTP.
 
 mod authorization;
+mod certificates;
 mod doctor;
 mod monitoring;
 mod node;
 mod quorum;
+mod secrets;
 mod security;

@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::PathBuf;
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Child, Command, Output};
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::{Duration, Instant};
 
@@ -67,7 +67,8 @@ impl Node {
 
     pub(crate) fn start(&mut self) {
         let log = File::create(self.dir.join("log")).unwrap();
-        self.child = Some(self.command("serve").stdout(Stdio::null()).stderr(log).spawn().unwrap());
+        let banner = File::create(self.dir.join("banner")).unwrap();
+        self.child = Some(self.command("serve").stdout(banner).stderr(log).spawn().unwrap());
     }
 
     pub(crate) fn kill(&mut self) {
@@ -79,6 +80,10 @@ impl Node {
 
     pub(crate) fn log(&self) -> String {
         fs::read_to_string(self.dir.join("log")).unwrap()
+    }
+
+    pub(crate) fn banner(&self) -> String {
+        fs::read_to_string(self.dir.join("banner")).unwrap()
     }
 
     fn output(&self, words: &str, input: &str) -> Output {

@@ -10,7 +10,7 @@ use crate::node::{Node, cluster, start_all};
 const SASL: &str = "sasl.mechanism=PLAIN\nsasl.jaas.config=PlainLoginModule required username=bob password=";
 
 /// Makes certificates for these nodes, and gives each the one named `broker`. Returns their directory.
-fn certify(nodes: &mut [Node]) -> String {
+pub(crate) fn certify(nodes: &mut [Node]) -> String {
     let dir = nodes[0].dir.join("tls").display().to_string();
     let mut script = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/clients/make-certificates"));
     let made = script.arg(&dir).args(nodes.iter().map(|node| &node.host)).output().unwrap();
@@ -24,7 +24,7 @@ fn certify(nodes: &mut [Node]) -> String {
 }
 
 /// Returns a single broker with this protocol that does not run yet, and the directory of the certificates.
-fn broker(protocol: &str) -> ([Node; 1], String) {
+pub(crate) fn broker(protocol: &str) -> ([Node; 1], String) {
     let mut nodes = [Node::new(1)];
     let (dir, [node]) = (certify(&mut nodes), &mut nodes);
     node.set("KAFKA_LISTENERS", &format!("{protocol}://{}:9092", node.host))
@@ -38,13 +38,13 @@ fn broker(protocol: &str) -> ([Node; 1], String) {
 }
 
 /// Writes the settings of the commands. `@` stands for the directory of the certificates.
-fn client(dir: &str, more: &str) {
+pub(crate) fn client(dir: &str, more: &str) {
     let text = format!("security.protocol=SSL\nssl.truststore.location=@/ca.crt\n{more}");
     fs::write(format!("{dir}/client.properties"), text.replace('@', dir)).unwrap();
 }
 
 /// Checks that a command fails, until it has had the time to learn this reason.
-fn refused(node: &Node, why: &str) {
+pub(crate) fn refused(node: &Node, why: &str) {
     node.wait_for(why, || node.fails("topic list --timeout 0.5"));
 }
 
@@ -91,7 +91,7 @@ fn certificate_is_replaced_without_a_restart() {
     let ([node], keystore) = (&nodes, format!("{dir}/broker.p12"));
     client(&dir, "");
     fs::write(&keystore, [0xfe, 0xed, 0xfe, 0xed]).unwrap();
-    node.wait_for("JKS is not supported; convert it", || node.log());
+    node.wait_for("this JKS file is damaged", || node.log());
     node.run("topic list", "");
     let rotate = |name: &str, times: usize| {
         fs::rename(format!("{dir}/{name}"), &keystore).unwrap();

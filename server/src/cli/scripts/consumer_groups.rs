@@ -16,6 +16,7 @@ use super::layout::padded;
 use crate::cli::admin;
 use crate::cli::group_view::GroupView;
 use crate::cli::remote::{Cluster, Failed, put, told};
+use crate::cli::table::printable;
 
 const STATES: [&str; 7] =
     ["PreparingRebalance", "CompletingRebalance", "Stable", "Dead", "Empty", "Assigning", "Reconciling"];
@@ -88,7 +89,7 @@ impl ConsumerGroups {
     async fn list(&self, cluster: &Cluster) -> Result<(), Failed> {
         let mut groups = consumer_groups(cluster).await?;
         let Some(states) = &self.state else {
-            groups.iter().for_each(|g| put(&g.group_id));
+            groups.iter().for_each(|g| put(printable(&g.group_id)));
             return Ok(());
         };
         groups.retain(|g| states.is_empty() || states.iter().any(|s| s.eq_ignore_ascii_case(&g.group_state)));
@@ -109,8 +110,10 @@ impl ConsumerGroups {
             };
             match view.group.group_state.as_str() {
                 "Stable" => {}
-                "Empty" | "Dead" => eprintln!("\nConsumer group '{group}' has no active members."),
-                _ => eprintln!("\nWarning: Consumer group '{group}' is rebalancing."),
+                "Empty" | "Dead" => {
+                    eprintln!("\nConsumer group '{}' has no active members.", printable(group))
+                }
+                _ => eprintln!("\nWarning: Consumer group '{}' is rebalancing.", printable(group)),
             }
             match self.state {
                 Some(_) => describe::state(cluster, &view).await?,

@@ -1,5 +1,7 @@
 //! The layout of Kafka's output: its tables, and the order of its hash maps.
 
+use crate::cli::table::printable_rows;
+
 /// The width of a column.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Width {
@@ -11,6 +13,7 @@ pub(super) enum Width {
 
 /// Returns the header and the rows, with padded cells.
 pub(super) fn padded(columns: &[(&str, Width)], rows: &[Vec<String>], separator: &str) -> Vec<String> {
+    let rows = &printable_rows(rows);
     let width = |(i, (head, width)): (usize, &(&str, Width))| match *width {
         Width::Fixed(width) => width,
         Width::AtLeast(least) => {

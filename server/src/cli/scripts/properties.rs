@@ -21,6 +21,7 @@ impl Properties {
     /// Reads a file of Java properties. The pairs override it.
     pub(super) fn read(file: Option<&Path>, pairs: &[(String, String)]) -> Result<Properties, String> {
         let given = file.map(settings::from_file).transpose()?.unwrap_or_default();
+        let given = settings::resolve_for_client(given)?;
         let values = given.into_iter().map(|g| (g.name, g.value)).chain(pairs.iter().cloned()).collect();
         Ok(Properties { values, supported: Vec::new() })
     }

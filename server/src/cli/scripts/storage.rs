@@ -42,7 +42,11 @@ impl Storage {
             Storage::Format { config, cluster_id, add_scram, .. } => {
                 let mut given = settings::from_file(&config)?;
                 if !add_scram.is_empty() {
-                    given.retain(|given| given.name.starts_with("log.dir"));
+                    given.retain(|given| {
+                        given.name.starts_with("log.dir") || settings::is_declaration(&given.name)
+                    });
+                    let given = settings::resolve_here(given)?;
+
                     initial_users::store(
                         &plan::data_dir(&settings::merge(&[given]).map_err(Failed)?)?,
                         &add_scram,
