@@ -16,6 +16,7 @@ mod dynamic;
 pub mod group_table;
 pub mod ignored_table;
 mod list;
+pub mod listener_security;
 pub mod min_isr;
 pub mod nearest;
 mod overrides;

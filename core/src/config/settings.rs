@@ -6,6 +6,7 @@ use std::sync::LazyLock;
 use super::broker_table::{broker_configs, broker_def};
 use super::definition::{ConfigDef, ConfigEffect};
 use super::dynamic::is_alterable;
+use super::listener_security::is_read_by_listeners;
 use super::nearest::unknown;
 use super::value::{boolean, validate};
 use crate::quoted::quoted;
@@ -191,7 +192,7 @@ pub(super) fn alterable(name: &str) -> Result<&'static ConfigDef, String> {
     let why = match def.effect {
         _ if is_alterable(def) => return Ok(def),
         ConfigEffect::Live | ConfigEffect::AtStart => READ_AT_START,
-        ConfigEffect::Ignored if is_of_logins(name) => READ_AT_START,
+        ConfigEffect::Ignored if is_read_by_listeners(name) => READ_AT_START,
         ConfigEffect::Ignored => "it has no effect in this version of Quipu",
     };
     Err(unalterable(name, why))
@@ -210,7 +211,7 @@ pub(super) fn check_unknown(name: &str) -> Result<(), String> {
     }
 }
 
-/// Returns whether a config is about TLS or SASL. The binary reads those, so the tables list them as ignored.
+/// Returns whether a config is about TLS or SASL.
 fn is_of_logins(name: &str) -> bool {
     const BEGINNINGS: [&str; 6] =
         ["ssl.", "sasl.", "security.", "principal.", "connections.max.reauth.", "connection.failed."];

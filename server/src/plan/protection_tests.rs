@@ -76,7 +76,7 @@ fn no_config_of_tls_or_sasl_is_stored_dynamically() {
                 Some("1"),
             );
 
-            assert!(format!("{altered:?}").contains("read at the start"), "{name}: {altered:?}");
+            assert!(format!("{altered:?}").contains("Cannot update"), "{name}: {altered:?}");
         }
     }
 }

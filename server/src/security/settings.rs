@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use quipu_core::config::listener_security::is_read_by_listeners;
 use quipu_core::exchange::sasl::mechanisms::Mechanism;
 
 use super::java_options::JavaOptions;
@@ -14,29 +15,6 @@ const PLUGINS: [&str; 4] = [
     "sasl.server.callback.handler.class",
     "ssl.engine.factory.class",
 ];
-/// The settings that a secured listener acts on, or the beginnings of their names.
-const READ: [&str; 20] = [
-    "connection.failed.authentication.delay.ms",
-    "connections.max.reauth.ms",
-    "sasl.enabled.mechanisms",
-    "sasl.jaas.config",
-    "sasl.oauthbearer.allow.",
-    "sasl.oauthbearer.clock.skew.seconds",
-    "sasl.oauthbearer.expected.",
-    "sasl.oauthbearer.jwks.endpoint.refresh.ms",
-    "sasl.oauthbearer.jwks.endpoint.url",
-    "sasl.oauthbearer.sub.claim.name",
-    "sasl.server.callback.handler.class",
-    "security.inter.broker.protocol",
-    "ssl.cipher.suites",
-    "ssl.client.auth",
-    "ssl.enabled.protocols",
-    "ssl.endpoint.identification.algorithm",
-    "ssl.key.password",
-    "ssl.keystore.",
-    "ssl.principal.mapping.rules",
-    "ssl.truststore.",
-];
 
 /// Returns whether a secured listener acts on a setting, which may have the prefix of any listener.
 pub(crate) fn is_read(listener: &str, name: &str) -> bool {
@@ -44,7 +22,7 @@ pub(crate) fn is_read(listener: &str, name: &str) -> bool {
     let name = name.strip_prefix(&prefix(listener)).unwrap_or(&name);
     let without = |mechanism: &Mechanism| name.strip_prefix(&(normal(mechanism.name()) + "."));
     let name = Mechanism::ALL.iter().find_map(without).unwrap_or(name);
-    READ.iter().any(|read| name == *read || read.ends_with('.') && name.starts_with(read))
+    is_read_by_listeners(name)
 }
 
 fn prefix(listener: &str) -> String {
