@@ -50,6 +50,29 @@ impl JavaRegex {
         })
     }
 
+    /// Fails if a replacement names a group that does not exist. Different texts would get the same result.
+    pub(super) fn check_replacement(&self, replacement: &str) -> Result<(), String> {
+        let mut rest = replacement.chars();
+
+        while let Some(character) = rest.next() {
+            if character == '\\' {
+                rest.next();
+            } else if character == '$'
+                && let Some((name, _)) = group_name(rest.as_str())
+                && !self.has_group(name)
+            {
+                return Err(format!("the pattern has no group {name}"));
+            }
+        }
+        Ok(())
+    }
+
+    fn has_group(&self, name: &str) -> bool {
+        let mut groups = self.anywhere.capture_names().enumerate();
+
+        groups.any(|(number, known)| known == Some(name) || name.parse() == Ok(number))
+    }
+
     /// Returns whether the whole text matches.
     pub(super) fn matches(&self, text: &str) -> Result<bool, String> {
         if self.ignores_case && text.contains(LIKE_ASCII) {
@@ -118,7 +141,7 @@ fn literal(character: char) -> String {
     format!(r"\x{{{:x}}}", u32::from(character))
 }
 
-/// Appends a replacement. As in Kafka, a reference to a group that does not exist stays text.
+/// Appends a replacement. As in Kafka, the number of a group that does not exist stays text.
 fn expand(replacement: &str, groups: &Captures<'_, str>, out: &mut String) {
     let mut rest = replacement.chars();
 
@@ -136,10 +159,9 @@ fn expand(replacement: &str, groups: &Captures<'_, str>, out: &mut String) {
     }
 }
 
-/// Reads `{name}`, or the longest number that is a group. Returns the group's text, and what follows the reference.
+/// Reads a name, or the longest number that is a group. Returns the group's text, and what follows the reference.
 fn reference<'r, 't>(rest: &'r str, groups: &Captures<'t, str>) -> Option<(&'t str, &'r str)> {
-    let (group, after) = if let Some(named) = rest.strip_prefix('{') {
-        let (name, after) = named.split_once('}')?;
+    let (group, after) = if let Some((name, after)) = group_name(rest) {
         (name.parse().map_or_else(|_| groups.name(name), |number| groups.get(number)), after)
     } else {
         let digits = rest.bytes().take_while(u8::is_ascii_digit).count();
@@ -150,4 +172,15 @@ fn reference<'r, 't>(rest: &'r str, groups: &Captures<'t, str>) -> Option<(&'t s
     };
 
     Some((group.map_or("", |group| group.as_str()), after))
+}
+
+/// Splits off `{name}`, or a name without braces. Java has only the first form, but earlier releases took both.
+fn group_name(text: &str) -> Option<(&str, &str)> {
+    if let Some(braced) = text.strip_prefix('{') {
+        return braced.split_once('}');
+    }
+
+    let is_letter = |next: char| next.is_ascii_alphabetic() || next == '_';
+    let length = text.chars().take_while(|next| is_letter(*next) || next.is_ascii_digit()).count();
+    text.starts_with(is_letter).then(|| text.split_at(length))
 }

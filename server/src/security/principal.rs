@@ -41,7 +41,10 @@ impl MappingRules {
             };
 
             let pattern = JavaRegex::new(part(1, "(?s).*")).map_err(|why| wrong(&why))?;
-            all.push(Rule { pattern, replacement: part(2, "$0").into(), case });
+            let replacement = part(2, "$0").to_owned();
+            pattern.check_replacement(&replacement).map_err(|why| wrong(&why))?;
+
+            all.push(Rule { pattern, replacement, case });
             rest = &rest[found[0].len()..];
         }
         Ok(MappingRules(all))
@@ -70,5 +73,15 @@ fn first_rule_that_matches_the_whole_subject_applies() {
     assert_eq!(MappingRules::parse(None).unwrap().user("CN=a,O=b").as_deref(), Ok("CN=a,O=b"));
     for wrong in ["RULE:a/b", "RULE:a)|(b/c/", "default"] {
         assert!(MappingRules::parse(Some(wrong)).is_err(), "{wrong}");
+    }
+}
+
+#[test]
+fn named_group_is_replaced_or_refused() {
+    let rules = |replacement: &str| MappingRules::parse(Some(&format!("RULE:^CN=(?<cn>.*)$/{replacement}/")));
+
+    assert_eq!(rules(r"$cn-${cn}-${1}-\$x").unwrap().user("CN=a").as_deref(), Ok("a-a-a-$x"));
+    for misspelt in ["$nc", "${nc}", "${2}"] {
+        assert!(rules(misspelt).unwrap_err().contains("has no group"), "{misspelt}");
     }
 }
