@@ -32,7 +32,8 @@ pub(crate) fn blocks(text: &str) -> Result<Vec<(String, Vec<u8>)>, String> {
     let block = Regex::new(r"-----BEGIN ([A-Z0-9 ]+)-----([^-]*)-----END").expect("the pattern is valid");
     let decoded = block.captures_iter(text).filter_map(|found| {
         let base64: String = found[2].split_whitespace().collect();
-        Some((found[1].to_string(), Base64::decode_vec(&base64).ok()?))
+        let der = Base64::decode_vec(&base64).ok().filter(|der| !der.is_empty())?;
+        Some((found[1].to_string(), der))
     });
 
     let all: Vec<_> = decoded.collect();
@@ -45,4 +46,9 @@ pub(crate) fn blocks(text: &str) -> Result<Vec<(String, Vec<u8>)>, String> {
 fn decrypt(der: &[u8], password: &str) -> Result<PrivateKeyDer<'static>, String> {
     decrypt_key(der, password)
         .ok_or(format!("the key cannot be read with ssl.key.password. If that is right, {CONVERT}"))
+}
+
+#[test]
+fn empty_block_is_refused() {
+    assert!(blocks("-----BEGIN X509 CRL-----\n-----END X509 CRL-----").is_err());
 }
