@@ -87,8 +87,10 @@ impl Draft {
 
         let all_of_kafkas = KafkaEnvironment::read(&variables, &[]);
         let follows_advertised = in_container || all_of_kafkas.sets("advertised.listeners");
-        let with_overridden = [all_of_kafkas.settings, layers.concat()].concat();
-        listener_names::inherit(&mut settings, &with_overridden, follows_advertised).map_err(one)?;
+        let mut with_overridden = [all_of_kafkas.settings, layers.concat()];
+        // An overridden setting may name a variable that is not set. The others have been checked above.
+        let _ = resolve(&mut with_overridden, &variables);
+        listener_names::inherit(&mut settings, &with_overridden.concat(), follows_advertised).map_err(one)?;
 
         let search = complete(&mut settings, &kafkas, in_container).map_err(one)?;
         let is_alone = search.is_none() && BrokerConfig::new(settings.clone()).is_alone();

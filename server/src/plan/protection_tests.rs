@@ -108,6 +108,9 @@ fn listener_stays_secured_at_another_address() {
         assert!(error.starts_with("--listen replaces"), "{error}");
     }
 
+    let indirect = [("KAFKA_LISTENERS", "${env:ADDRESS}"), ("ADDRESS", "IN://a:1")];
+    assert_eq!(is_open(&listen("a:2"), &indirect), Ok(false));
+
     let advertise = ServeArgs { advertise: Some("a:2".into()), ..ServeArgs::default() };
     assert_eq!(is_open(&advertise, &[("KAFKA_ADVERTISED_LISTENERS", "IN://a:1")]), Ok(false));
 }
