@@ -220,7 +220,13 @@ mod tests {
         let mut set = |name: &str| {
             refused(alter_broker(&BrokerConfig::default(), &mut dynamic, name, AlterOp::Set, Some("9")))
         };
-        for (name, why) in [("node.id", "read at the start"), ("ssl.protocol", "no effect")] {
+        for (name, why) in [
+            ("node.id", "read at the start"),
+            ("ssl.protocol", "no effect"),
+            ("ssl.truststore.location", "read at the start"),
+            ("listener.name.in.ssl.truststore.password", "read at the start"),
+            ("listener.name.in.max.connections", "no limits of its own"),
+        ] {
             let told = set(name);
             assert!(told.0 == "request" && told.1.contains(why), "{told:?}");
         }
