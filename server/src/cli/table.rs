@@ -1,4 +1,4 @@
-//! Tables for users: each column is as wide as its widest cell.
+//! Text for a terminal: tables, lists, and the escaping of control characters.
 
 /// Formats rows below a header, with two spaces between columns and no spaces at the end of a line.
 pub(crate) fn table(head: &[&str], rows: &[Vec<String>]) -> String {

@@ -1,4 +1,4 @@
-//! What an X.509 certificate says about itself.
+//! The issuer, key usages and host name of an X.509 certificate.
 
 use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::GeneralName;

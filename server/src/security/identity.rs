@@ -48,7 +48,7 @@ impl Identity {
         principal::subject(&self.key.cert[0])
     }
 
-    /// Returns the identity for rustls. Its usual way in refuses certificates of version 1.
+    /// Returns the identity for rustls. Its `with_single_cert` refuses certificates of version 1.
     pub(super) fn resolver(&self) -> Arc<SingleCertAndKey> {
         Arc::new(Arc::clone(&self.key).into())
     }

@@ -1,4 +1,4 @@
-//! What the readers of all keystore formats take and return.
+//! The contents and the passwords of a keystore, in any format.
 
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 

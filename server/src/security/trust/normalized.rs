@@ -56,7 +56,7 @@ fn normalize(der: &[u8], dropped: &[ObjectIdentifier], originals: &mut Originals
     let mut copy = Certificate::from_der(der).ok()?;
     let signed = &mut copy.tbs_certificate;
 
-    // Version 1 has no extensions, so the bytes must not get the meaning of some.
+    // A certificate of version 1 with extensions is malformed. It keeps its version, and webpki refuses it.
     if signed.extensions.is_none() {
         signed.version = Version::V3;
     }
