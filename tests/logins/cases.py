@@ -3,6 +3,7 @@
 from dataclasses import dataclass, field
 
 from stores import KEY_PASSWORD, PASSWORD, PLAIN
+from subjects import SUBJECTS
 
 
 @dataclass
@@ -78,6 +79,7 @@ LISTENERS = [
         Listener(store("keystore", file), admitted("of-ca"))
         for file in ("broker-v1.pem", "of-team.pem", "chain.p12", "java8.p12", "ec.p12", "two-keys.jks")
     ),
+    Listener({}, {name: user for name, (_, user) in SUBJECTS.items()}),
     mapping(r"RULE:^CN=([\w-.]+)(,.*)?$/$1/L", ann="ann.lee-2", umlaut=None),
     mapping(r"RULE:^CN=(?!Ann)(\p{L}+).*$/$1/U", ann=None, umlaut="JÖRG"),
     mapping(r"RULE:^CN=(\p{Alnum}+)\P{Alnum}.*$/$1/,DEFAULT", ann="Ann", umlaut="J", plain="CN=plain"),

@@ -1,4 +1,4 @@
-"""Tries certificates, keystores, mapping rules and JAAS forms on one broker that has a listener for each case.
+"""Tries certificates, subjects, stores and their changes, mapping rules and JAAS forms on one broker with many listeners.
 
 With --kafka, the broker is Apache Kafka, which shows that the expected results are its own. That needs Maven.
 """
@@ -8,15 +8,24 @@ import os
 import pathlib
 import sys
 import tempfile
+import time
 
+import configs
 import stores
+import subjects
 from cases import COMMON, LISTENERS
-from login import user_of
+from changes import CHANGING_LISTENERS
+from login import shows, user_of
+from wire import connect
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parent.parent / "bench"))
 from brokers import Kafka, Quipu, free_port  # noqa: E402
 
 JAVA_OPTIONS = "-Djava.security.auth.login.config=jaas.conf -Dtest.password=from-option"
+ALL_LISTENERS = LISTENERS + CHANGING_LISTENERS
+
+# Kafka applies a change some time after its answer.
+KAFKA_PATIENCE_S = 10
 
 
 def settings_for(broker, ports):
@@ -24,7 +33,7 @@ def settings_for(broker, ports):
     addresses = []
     protocols = ["PLAINTEXT:PLAINTEXT", "CONTROLLER:PLAINTEXT"]
 
-    for listener, port in zip(LISTENERS, ports, strict=True):
+    for listener, port in zip(ALL_LISTENERS, ports, strict=True):
         name = listener.name or f"at{port}"
         addresses.append(f"{name.upper()}://127.0.0.1:{port}")
         protocols.append(f"{name.upper()}:{listener.protocol}")
@@ -55,15 +64,47 @@ def create_broker(binary, ports):
 def check_all(binary):
     """Yields for each case whether it has the expected result."""
     stores.make_all()
-    ports = [free_port() for _ in LISTENERS]
+    subjects.make_all()
+    ports = [free_port() for _ in ALL_LISTENERS]
 
-    with create_broker(binary, ports):
-        for listener, port in zip(LISTENERS, ports, strict=True):
+    with create_broker(binary, ports) as broker:
+        for listener, port in zip(LISTENERS, ports, strict=False):
             for client, expected in (listener.users | ({} if binary else listener.in_kafka)).items():
-                user = user_of(port, client)
-                if user != expected:
-                    print(f"FAILED {client} with {listener.settings}: {user} instead of {expected}")
-                yield user == expected
+                yield compare(f"{client} with {listener.settings}", user_of(port, client), expected)
+
+        for listener, port in zip(CHANGING_LISTENERS, ports[len(LISTENERS) :], strict=True):
+            for change in listener.changes:
+                yield from check_change(broker, port, change)
+
+
+def check_change(broker, port, change):
+    prefix = f"listener.name.at{port}." if change.has_prefix else ""
+    settings = {prefix + name: text_of(value) for name, value in change.settings.items()}
+
+    with connect(broker.ports[0]) as connection:
+        error, message = configs.alter(connection, settings, change.broker)
+    yield compare(f"{change.settings}, answered with {message!r}", error, change.error)
+
+    deadline = time.monotonic() + (KAFKA_PATIENCE_S if broker.is_jvm else 0)
+    expected = change.users, True
+    while (state := state_after(port, change)) != expected and time.monotonic() < deadline:
+        time.sleep(0.05)
+    yield compare(f"the users after {change.settings}, and whether {change.shown} is shown", state, expected)
+
+
+def text_of(value):
+    return value.read_text() if isinstance(value, pathlib.Path) else value
+
+
+def state_after(port, change):
+    return {client: user_of(port, client) for client in change.users}, shows(port, change.shown)
+
+
+def compare(case, result, expected):
+    if result != expected:
+        print(f"FAILED {case}: {result!r} instead of {expected!r}")
+
+    return result == expected
 
 
 def main():

@@ -114,6 +114,8 @@ def make_clients():
 
 def make_keystores():
     issue("broker-v1", subject="/CN=localhost", extensions="")
+    issue("renewed", subject="/CN=of-ca")
+    issue("two-hosts", subject="/CN=of-ca", extensions=f"{HOST},DNS:broker.test")
     export("chain.p12", "-in of-team.pem")
     sh(f"openssl pkcs8 -topk8 -v1 PBE-SHA1-3DES -passout pass:{KEY_PASSWORD} -in of-ca.key | cat - of-ca.crt >locked.pem")
     export("java8.p12", "-legacy -in of-ca.pem")
