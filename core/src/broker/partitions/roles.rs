@@ -128,10 +128,13 @@ impl Broker {
             return self.throttled_isr_changed(log);
         }
         (partition.epoch, partition.heard) = (state.leader_epoch, Default::default());
-        if partition.offline.is_some() {
+        let is_offline = partition.offline.is_some();
+
+        // A leader whose log went offline resigns too. It would go on committing with the ISR of its old epoch.
+        self.give_up_role(turn, log);
+        if is_offline {
             return;
         }
-        self.give_up_role(turn, log);
         match state.leader {
             None => {}
             Some(leader) if leader == self.cluster.me => {

@@ -9,6 +9,7 @@ use crate::broker::door::Note;
 use crate::cluster::facts::Fact;
 use crate::cluster::features::FeatureLevel;
 use crate::ids::{BrokerId, LogId, Offset};
+use crate::storage::ops::LogFailure;
 use crate::wire::ErrorCode;
 use crate::wire::messages::metadata::MetadataRequest;
 
@@ -319,4 +320,23 @@ fn coordinator_that_cannot_load_hands_over() {
     trio.run(10_000);
     assert_eq!(offset(&mut trio.rigs[1]), (ErrorCode::NONE, Some(7)));
     assert_eq!(trio.rigs[0].broker.summary().failing_logs, 0);
+}
+
+#[test]
+fn leader_of_an_offline_log_resigns_in_the_next_epoch() {
+    let mut trio = Trio::new();
+    trio.run(5_000);
+    let at = trio.others()[0];
+    let log = led_by(&mut trio, at);
+
+    trio.act(at, |broker, turn| {
+        broker.take_offline(turn, &LogFailure { log, full: false, message: "damaged".into() });
+
+        let mut state = broker.image().partition(log).unwrap().clone();
+        state.leader = None;
+        state.leader_epoch.0 += 1;
+        broker.take_role(turn, log, &state);
+    });
+
+    assert!(!trio.rigs[at].broker.leads(log));
 }
