@@ -20,6 +20,9 @@ pub struct Client {
     pub host: String,
     /// The name under which the client has authenticated, by SASL or by its certificate.
     pub user: Option<String>,
+    /// The name that earlier releases gave its certificate, if that is spelt differently. ACLs, quotas and super users
+    /// match either name.
+    pub former_user: Option<String>,
     /// Whether it has authenticated with a delegation token of that user.
     pub has_token: bool,
     /// The host and port that this connection's listener advertises.
@@ -30,6 +33,16 @@ impl Client {
     /// Returns the name by which ACLs and quotas know the client.
     pub fn user_name(&self) -> &str {
         self.user.as_deref().unwrap_or("ANONYMOUS")
+    }
+
+    /// Returns its name, and then its former one.
+    pub fn user_names(&self) -> impl Iterator<Item = &str> {
+        [self.user_name()].into_iter().chain(self.former_user.as_deref())
+    }
+
+    /// Returns whether one of its names is this one.
+    pub fn is_user(&self, name: &str) -> bool {
+        self.user_names().any(|own| own == name)
     }
 
     /// Returns the client's IP address.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use quipu_core::broker::StoreChange;
 use quipu_core::broker::door::{Backpressure, Input, Request};
 use quipu_core::caller::{Caller, Client};
 use quipu_core::exchange::request_decoding::{self, Decoded, Entry, LONG_CHECK_BYTES};
@@ -19,6 +20,7 @@ use crate::login::LoggedIn;
 use crate::quotas::REQUEST_WAIT_MS;
 use crate::rt::{self, Either, ReadSide};
 use crate::stats::add;
+use crate::store_changes;
 
 /// A frame larger than this takes its bytes from the shared budget before it is read, a smaller one after it has
 /// arrived.
@@ -35,7 +37,10 @@ pub(crate) async fn serve(driver: Arc<Driver>, conn: Arc<Conn>, client: LoggedIn
     let LoggedIn { socket, arrived, user, sasl, failure_delay } = client;
     let host = format!("/{}", conn.peer.ip().to_canonical());
     let has_token = sasl.as_ref().and_then(Session::login).is_some_and(|login| login.has_token);
-    let client = Arc::new(Client { client_id: String::new(), host, user, has_token, advertised });
+    let former_user = user.as_ref().and_then(|user| user.former_name.clone());
+    let user = user.map(|user| user.name);
+    let client =
+        Arc::new(Client { client_id: String::new(), host, user, former_user, has_token, advertised });
     *conn.client() = Arc::clone(&client);
     let frames = Frames::new(&conn.shell.limits).beginning_with(arrived);
     let id = conn.id;
@@ -213,6 +218,21 @@ impl Connection {
                     self.wait_for_quota(&mut request)
                         .await
                         .inspect_err(|_| self.conn.shell.queued.give(taken))?;
+                }
+
+                if let Request::Api(api) = &request
+                    && StoreChange::is_possible(api)
+                {
+                    self.hand_in();
+
+                    let checked = until_end(
+                        &self.conn,
+                        Box::pin(store_changes::check(&self.driver, &self.client, api)),
+                    );
+                    if let Err(why) = checked.await.inspect_err(|_| self.conn.shell.queued.give(taken))? {
+                        self.conn.complete(self.conn.open(ask), StoreChange::refusal(api, &why));
+                        return Ok(None);
+                    }
                 }
 
                 let waits_at = request.waits_at();

@@ -31,6 +31,7 @@ impl Driver {
                 Effect::Store { .. }
                 | Effect::Rules(_)
                 | Effect::Quotas(..)
+                | Effect::ListenerStores(_)
                 | Effect::Peers(_)
                 | Effect::Send { .. } => {
                     unreachable!("these are taken over under the lock")

@@ -19,7 +19,8 @@ use crate::conn::Conn;
 use crate::lane::Lane;
 use crate::peer::Peers;
 use crate::phase::{Phase, Phases};
-use crate::rt::{self, Either, Notify};
+use crate::rt::{self, Either, Notify, Semaphore};
+use crate::security::Stores;
 use crate::sends::Sends;
 use crate::shell::Shell;
 use crate::stats::{Stats, add};
@@ -36,6 +37,10 @@ pub(crate) struct Driver {
     pub(crate) disk_gate: DiskGate,
     /// The bytes that the machine allows in one round of writes.
     pub(crate) round_bytes: AtomicUsize,
+    /// The keystores and truststores, if anything has TLS.
+    pub(crate) stores: Option<Arc<dyn Stores>>,
+    /// One permit, for checking new stores.
+    pub(crate) store_checks: Arc<Semaphore>,
     sends: Sends,
     conns: RwLock<BTreeMap<ConnId, Arc<Conn>>>,
     rules: RwLock<Arc<Rules>>,
@@ -69,7 +74,7 @@ thread_local! {
 }
 
 impl Driver {
-    pub(crate) fn new(shell: Arc<Shell>, broker: Broker) -> Driver {
+    pub(crate) fn new(shell: Arc<Shell>, broker: Broker, stores: Option<Arc<dyn Stores>>) -> Driver {
         let lanes = broker.lanes().lanes().map(Lane::new).map(Arc::new).collect();
         let broker = broker.with_disk_backlog(shell.limits.lane_bytes);
 
@@ -81,6 +86,8 @@ impl Driver {
             locked: Mutex::new(Locked::new(broker)),
             lanes,
             disk_gate: DiskGate::default(),
+            stores,
+            store_checks: Arc::new(Semaphore::new(1)),
             sends: Sends::default(),
             conns: RwLock::default(),
             rules: RwLock::default(),
@@ -158,6 +165,7 @@ impl Driver {
                 Effect::Store { lane, mark, op } => locked.ops[lane.0 as usize].push((mark, op)),
                 Effect::Rules(rules) => *self.rules.write().expect("no panic under this lock") = rules,
                 Effect::Quotas(quotas, window) => self.shell.quotas.set(quotas, window),
+                Effect::ListenerStores(configs) => self.stores.iter().for_each(|stores| stores.set(&configs)),
                 Effect::Peers(addresses) => self.peers().set_addresses(addresses),
                 Effect::Send { to, message } => locked.messages.push((to, message)),
                 other => effects.push(other),

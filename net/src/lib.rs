@@ -36,6 +36,7 @@ pub mod security;
 mod sends;
 mod shell;
 pub mod stats;
+mod store_changes;
 mod sync_delay;
 mod writer;
 

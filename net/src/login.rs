@@ -13,7 +13,7 @@ use crate::frames::PREFIX;
 use crate::outbox::write_all;
 use crate::phase::Phase;
 use crate::rt::{self, ReadSide, WriteSide};
-use crate::security::Security;
+use crate::security::{Security, User};
 
 /// The longest time for a whole login.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -23,7 +23,7 @@ pub(crate) struct LoggedIn {
     pub(crate) socket: ReadSide,
     /// The bytes that arrived after the login.
     pub(crate) arrived: BytesMut,
-    pub(crate) user: Option<String>,
+    pub(crate) user: Option<User>,
     pub(crate) sasl: Option<Session>,
     pub(crate) failure_delay: Duration,
 }
@@ -44,7 +44,17 @@ pub(crate) async fn log_in(
             failure_delay: security.failure_delay,
         };
         if let Some(session) = &security.sasl {
-            client.authenticate(driver, session.clone(), &mut write).await?;
+            let max_bytes = security.max_login_bytes.map_or(FRAME_BYTES, |bytes| bytes.min(FRAME_BYTES));
+            let session = client.authenticate(driver, session.clone(), max_bytes, &mut write).await?;
+
+            client.user = session.login().map(|login| {
+                let former_owner = security.former_owner.filter(|_| login.has_token);
+                User {
+                    name: login.user.clone(),
+                    former_name: former_owner.and_then(|find| find(&login.user)),
+                }
+            });
+            client.sasl = Some(session);
         }
         Ok((client, write))
     };
@@ -56,14 +66,15 @@ impl LoggedIn {
         &mut self,
         driver: &Driver,
         mut session: Session,
+        max_bytes: usize,
         write: &mut WriteSide,
-    ) -> Result<(), String> {
+    ) -> Result<Session, String> {
         // Until the metadata is read, a right password would be refused, and clients do not retry that.
         if driver.phases.at_least(Phase::Ready).await != Phase::Ready {
             return Err(String::new());
         }
         while session.login().is_none() {
-            let frame = self.frame().await?;
+            let frame = self.frame(max_bytes).await?;
             let reply = match driver.authenticate(&mut session, &frame) {
                 Step::Pass => unreachable!("a session without a user lets nothing pass"),
                 Step::Reply(ask, response) => encode(ask, &response)?,
@@ -79,13 +90,15 @@ impl LoggedIn {
             };
             write_all(write, reply).await.map_err(|_| String::new())?;
         }
-        (self.user, self.sasl) = (session.login().map(|login| login.user.clone()), Some(session));
-        Ok(())
+        Ok(session)
     }
 
-    async fn frame(&mut self) -> Result<Bytes, String> {
+    async fn frame(&mut self, max_bytes: usize) -> Result<Bytes, String> {
         self.fill(PREFIX).await?;
         let length = self.arrived.get_u32() as usize;
+        if (max_bytes + 1..=FRAME_BYTES).contains(&length) {
+            return Err(format!("its login has {length} bytes, more than sasl.server.max.receive.size"));
+        }
         if length > FRAME_BYTES {
             return Err(format!(
                 "it claims a request of {length} bytes before its login: correct its security.protocol"

@@ -212,7 +212,9 @@ impl Node {
         let layout = LaneLayout::of_broker(is_alone);
         let broker = broker.with_lanes(layout).reached_at(endpoints).started_with(options.start);
         let me = broker.me();
-        let driver = Arc::new(Driver::new(shell, broker));
+        let stores = doors.iter().find_map(|door| door.security.stores.clone());
+        let stores = stores.or_else(|| options.peer_security.stores.clone());
+        let driver = Arc::new(Driver::new(shell, broker, stores));
         let mut node = Node { driver: Arc::clone(&driver), local: Vec::new() };
         let entrances = node.entrances(doors)?;
         if !is_alone {

@@ -7,6 +7,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quipu_core::config::listener_security::StoreConfigs;
 use quipu_core::exchange::sasl::Session;
 
 pub use crate::rt::Socket;
@@ -18,7 +19,24 @@ pub type Handshake<'a, T> = Pin<Box<dyn Future<Output = Result<T, String>> + Sen
 /// Secures connections that were accepted.
 pub trait Acceptor: Debug + Send + Sync {
     /// Returns the secured socket, and the user if the other side has shown a certificate.
-    fn accept(&self, socket: Box<dyn Socket>) -> Handshake<'_, (Box<dyn Socket>, Option<String>)>;
+    fn accept(&self, socket: Box<dyn Socket>) -> Handshake<'_, (Box<dyn Socket>, Option<User>)>;
+}
+
+/// An authenticated user.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct User {
+    /// Its name.
+    pub name: String,
+    /// The name that earlier releases gave its certificate, if that is spelt differently.
+    pub former_name: Option<String>,
+}
+
+/// The keystores and truststores of all listeners, which dynamic configs can replace.
+pub trait Stores: Debug + Send + Sync {
+    /// Fails unless the stores of these configs can be used. This reads files, and may block.
+    fn check(&self, configs: &StoreConfigs) -> Result<(), String>;
+    /// Makes all later handshakes use the stores of these configs. This must not block.
+    fn set(&self, configs: &StoreConfigs);
 }
 
 /// Secures connections that were opened.
@@ -38,6 +56,12 @@ pub struct Security {
     pub sasl: Option<Session>,
     /// How long a client waits to learn that its login has failed (`connection.failed.authentication.delay.ms`).
     pub failure_delay: Duration,
+    /// The size of the largest frame before a login, if it is below the usual one (`sasl.server.max.receive.size`).
+    pub max_login_bytes: Option<usize>,
+    /// The stores of all listeners of the node. Any of its listeners and links may have them.
+    pub stores: Option<Arc<dyn Stores>>,
+    /// Finds the former name of a delegation token's owner.
+    pub former_owner: Option<fn(&str) -> Option<String>>,
 }
 
 impl Security {
@@ -50,7 +74,7 @@ impl Security {
     pub(crate) async fn accept(
         &self,
         halves: (ReadSide, WriteSide),
-    ) -> Result<((ReadSide, WriteSide), Option<String>), String> {
+    ) -> Result<((ReadSide, WriteSide), Option<User>), String> {
         let Some(acceptor) = &self.acceptor else { return Ok((halves, None)) };
         acceptor.accept(rt::join(halves)).await.map(|(socket, user)| (rt::split(socket), user))
     }

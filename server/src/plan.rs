@@ -104,9 +104,10 @@ impl Draft {
         }
         let start = StartOptions { new_cluster: args.new_cluster, recover_quorum: args.recover_quorum };
         let java = JavaOptions::read(|name| variables.get(name).cloned());
-        let protection = protect(&settings, &layers, &kafkas, java, is_alone).map_err(one)?;
+        let mut protection = protect(&settings, &layers, &kafkas, java, is_alone).map_err(one)?;
         let mut without_effect = effect::without_effect(&settings, &layers, is_alone);
         without_effect.retain(|name| !protection.acts_on(name));
+        protection.warnings.extend(effect::unused_protections(&without_effect));
         Ok(Draft { settings, search, without_effect, warnings, protection, start, in_container })
     }
 

@@ -127,6 +127,7 @@ fn start(
             // Signals are handled before the first client can connect, so that none is missed.
             let signals = signals.map_or_else(Signals::listen, Ok)?;
             let signals = if args.stop_at_eof { signals.with_input() } else { signals };
+            plan.protection.stores.await_metadata();
             let node = Node::start_at(ports, options, store, found).await.map_err(|e| cannot_start(&e))?;
             let http = monitoring.map(|monitoring| monitoring.watch(plan, &node)).transpose()?;
             live(plan, &held, (node, http), signals).await

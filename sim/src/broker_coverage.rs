@@ -223,6 +223,7 @@ impl UnderWay {
             | Effect::Close { .. }
             | Effect::Rules(_)
             | Effect::Quotas(..)
+            | Effect::ListenerStores(_)
             | Effect::Send { .. }
             | Effect::Cluster(_)
             | Effect::Peers(_)

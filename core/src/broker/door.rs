@@ -6,6 +6,7 @@ use std::time::Duration;
 
 pub use crate::caller::{Caller, Client};
 use crate::cluster::registration::DirectoryId;
+use crate::config::listener_security::StoreConfigs;
 use crate::ids::LogRange;
 use crate::ids::{BrokerId, ConnId, LaneId, LoadId, LogId, LookupId, Mark, Offset, TopicId};
 use crate::peer::handshake::Speaker;
@@ -200,6 +201,9 @@ pub enum Effect {
     Rules(Arc<Rules>),
     /// Throttle connections by these quotas from now on. A client may use its quota of so much time at once.
     Quotas(Arc<Quotas>, Duration),
+    /// Secure new connections with these keystores and truststores from now on, in place of those in the static
+    /// configs. It comes once the metadata log is replayed, and whenever the broker's configs may have changed.
+    ListenerStores(StoreConfigs),
     /// Report an event to logs, metrics and checkers. It changes nothing.
     Note(Note),
     /// Confirm `Input::Stop`: everything is on disk, and the process may exit.

@@ -24,6 +24,8 @@ mod turn;
 pub mod view;
 mod waiting;
 
+pub use api::listener_stores::StoreChange;
+
 #[cfg(test)]
 mod tests;
 

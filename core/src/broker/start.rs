@@ -280,6 +280,9 @@ impl Broker {
         };
         self.logs.phase = Phase::Starting { logs };
         self.cluster.metadata_found = self.logs.partitions[&LogId::METADATA].log.end();
+
+        // Other nodes may refuse the static keystore, and only they can tell how much of the log is committed.
+        turn.out.push(Effect::ListenerStores(self.cluster.store_configs(self.cluster.controller.draft())));
         self.take_seat(turn);
     }
 

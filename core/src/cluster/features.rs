@@ -15,6 +15,7 @@
 //! | 5 | 6 | compaction watermarks, with snapshot format 6; outdated logs |
 //! | 6 | 7 | several answers to a follower are in flight, on a connection of their own |
 //! | 7 | 8 | reports say how far a damaged tail went; followers without room ask to leave the ISR |
+//! | 8 | 9 | forwarded requests have both spellings of a certificate's user; dynamic keystores and truststores |
 //!
 //! To add a level, add a row here, change [`FeatureLevel::NEWEST`], and add a peer protocol if brokers have new
 //! messages.
@@ -54,8 +55,12 @@ impl FeatureLevel {
     pub const DAMAGED_TAILS: FeatureLevel = FeatureLevel(7);
     /// The level from which on every controller takes followers without room out of the ISR.
     pub const FULL_FOLLOWERS: FeatureLevel = FeatureLevel(7);
+    /// The level from which on every controller matches both spellings of a certificate's user.
+    pub const FORMER_USERS: FeatureLevel = FeatureLevel(8);
+    /// The level from which on every broker checks and uses the keystores and truststores of its dynamic configs.
+    pub const DYNAMIC_STORES: FeatureLevel = FeatureLevel(8);
     /// The newest level that this release supports.
-    pub const NEWEST: FeatureLevel = FeatureLevel::FULL_FOLLOWERS;
+    pub const NEWEST: FeatureLevel = FeatureLevel::FORMER_USERS;
 
     /// Returns the oldest peer protocol that every broker of a cluster at this level supports.
     pub fn oldest_protocol(self) -> u16 {

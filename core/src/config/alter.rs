@@ -3,6 +3,7 @@
 use super::broker::BrokerConfig;
 use super::broker_table::broker_def;
 use super::definition::{ConfigDef, Kind};
+use super::listener_security::split_store_config;
 use super::settings::{alterable, check_unknown};
 use super::topic::{TopicOverrides, known};
 use super::value::{validate, words};
@@ -48,6 +49,8 @@ pub enum Unalterable {
 const MOST_UNKNOWN: usize = 100;
 /// The longest name or value of an unknown config, in bytes.
 const LONGEST_UNKNOWN: usize = 4096;
+/// The longest value of a keystore or a truststore, which may be PEM text, in bytes.
+const LONGEST_STORE: usize = 128 << 10;
 
 /// Alters one config in a topic's overrides, after checking it by itself. After all operations, check the result with
 /// [`validate_overrides`](super::validate_overrides).
@@ -130,9 +133,11 @@ fn set_unknown(values: &mut TopicOverrides, name: &str, op: AlterOp, value: &str
     if op != AlterOp::Set {
         return Err(format!("Unknown config name: {}", quoted(name)));
     }
-    if unknown >= MOST_UNKNOWN || name.len().max(value.len()) > LONGEST_UNKNOWN {
+
+    let longest = if split_store_config(name).is_some() { LONGEST_STORE } else { LONGEST_UNKNOWN };
+    if unknown >= MOST_UNKNOWN || name.len() > LONGEST_UNKNOWN || value.len() > longest {
         return Err(format!(
-            "{} is unknown; at most {MOST_UNKNOWN} unknown configs are stored, each with at most {LONGEST_UNKNOWN} bytes",
+            "{} cannot be stored; at most {MOST_UNKNOWN} unknown configs are, and this one with at most {longest} bytes",
             quoted(name)
         ));
     }
@@ -223,8 +228,9 @@ mod tests {
         for (name, why) in [
             ("node.id", "read at the start"),
             ("ssl.protocol", "no effect"),
-            ("ssl.truststore.location", "read at the start"),
-            ("listener.name.in.ssl.truststore.password", "read at the start"),
+            ("ssl.truststore.location", "needs the prefix"),
+            ("listener.name.in.ssl.client.auth", "read at the start"),
+            ("listener.name.in.plain.ssl.truststore.password", "read at the start"),
             ("listener.name.in.max.connections", "no limits of its own"),
         ] {
             let told = set(name);

@@ -303,12 +303,14 @@ pub const BROKER_CONFIGS: &[ConfigDef] = &[
         .at_start()
         .doc("How far a wall clock may be from the median of all before the broker deletes nothing by age."),
     unset("quipu.http.listen", String).at_start().doc("Where /metrics and /health are served, as host:port; nowhere."),
+    def("quipu.http.tls", Boolean, "false").at_start().doc("Whether /metrics and /health are served with TLS."),
     def("quipu.metrics.max.series", Int, "200000").at_least(0).at_start().doc("The most series about topics, partitions and groups."),
     unset("quipu.peer.tls", String)
         .valid(Valid::OneOf(&["off", "allow", "prefer", "require"]))
         .at_start()
         .doc("Mutual TLS between nodes; require if the controller or inter-broker listener has SSL, else off."),
     unset("quipu.ssl.crl.location", String).at_start().doc("A PEM file with lists of revoked certificates."),
+    def("quipu.ssl.dynamic.enable", Boolean, "true").at_start().doc("Whether dynamic configs can replace keystores and truststores."),
     unset("quipu.peer.listen", String).at_start().doc("Where other brokers connect; needs a cluster."),
     unset("quipu.peer.advertised", String)
         .at_start()

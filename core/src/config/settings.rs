@@ -6,7 +6,9 @@ use std::sync::LazyLock;
 use super::broker_table::{broker_configs, broker_def};
 use super::definition::{ConfigDef, ConfigEffect};
 use super::dynamic::is_alterable;
-use super::listener_security::is_read_by_listeners;
+use super::listener_security::{
+    endings, is_of_security, is_of_stores, is_read_by_listeners, split_store_config,
+};
 use super::nearest::unknown;
 use super::value::{boolean, validate};
 use crate::quoted::quoted;
@@ -17,6 +19,7 @@ static DEFS: LazyLock<BTreeMap<(usize, &str), &ConfigDef>> =
     LazyLock::new(|| broker_configs().map(|def| ((def.name.len(), def.name), def)).collect());
 
 const READ_AT_START: &str = "it is read at the start; set it in the file, or with --set";
+const UNKNOWN_PROTECTION: &str = "there is no such security config; check its spelling";
 
 /// The source of a value (Kafka: `DescribeConfigsResponse.ConfigSource`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -164,10 +167,11 @@ fn known(name: &str) -> Result<&'static ConfigDef, String> {
     broker_def(name).ok_or_else(|| unknown("broker config", name, broker_configs().map(|def| def.name)))
 }
 
-/// Returns the valid configs of one layer. Unknown names are reported together in one message.
+/// Returns the valid configs of one layer, without those that the listeners load. Unknown names are reported together in
+/// one message.
 fn accepted(layer: &BTreeMap<String, String>, wrong: &mut Vec<String>) -> BTreeMap<&'static str, String> {
     let (mut out, mut unknown) = (BTreeMap::new(), Vec::new());
-    for (name, value) in layer {
+    for (name, value) in layer.iter().filter(|(name, _)| split_store_config(name).is_none()) {
         if broker_def(name).is_none() {
             unknown.push(quoted(name));
             continue;
@@ -192,31 +196,32 @@ pub(super) fn alterable(name: &str) -> Result<&'static ConfigDef, String> {
     let why = match def.effect {
         _ if is_alterable(def) => return Ok(def),
         ConfigEffect::Live | ConfigEffect::AtStart => READ_AT_START,
+        ConfigEffect::Ignored if is_of_stores(name) => "it needs the prefix listener.name.NAME.",
         ConfigEffect::Ignored if is_read_by_listeners(name) => READ_AT_START,
         ConfigEffect::Ignored => "it has no effect in this version of Quipu",
     };
     Err(unalterable(name, why))
 }
 
-/// Refuses an unknown name that asks for the protection of a listener. It would be stored, and have no effect.
+/// Refuses a name that is in no table, but asks for a protection or is a listener's config. It would be stored without an
+/// effect.
 pub(super) fn check_unknown(name: &str) -> Result<(), String> {
-    match name.strip_prefix("listener.name.") {
-        Some(rest) if rest.contains(".max.connection") => {
-            Err(unalterable(name, "a listener has no limits of its own"))
+    let why = match name.strip_prefix("listener.name.") {
+        _ if split_store_config(name).is_some() => return Ok(()),
+        Some(rest) if rest.contains(".max.connection") => "a listener has no limits of its own",
+        // Scripts tune this one, and it protects nothing.
+        Some(rest) if rest.ends_with(".num.network.threads") => return Ok(()),
+        Some(rest) if endings(rest).any(|ending| broker_def(ending).is_some()) => {
+            "of a listener, only the keystore and the truststore can change; its other configs are read at the start"
         }
-        Some(rest) if rest.match_indices('.').any(|(at, _)| is_of_logins(&rest[at + 1..])) => {
-            Err(unalterable(name, READ_AT_START))
+        Some(rest) if rest.split_once('.').is_some_and(|(_, own)| is_of_security(own)) => UNKNOWN_PROTECTION,
+        None if ["ssl.", "sasl.", "delegation.token."].iter().any(|family| name.starts_with(family)) => {
+            UNKNOWN_PROTECTION
         }
-        _ => Ok(()),
-    }
-}
+        _ => return Ok(()),
+    };
 
-/// Returns whether a config is about TLS or SASL.
-fn is_of_logins(name: &str) -> bool {
-    const BEGINNINGS: [&str; 6] =
-        ["ssl.", "sasl.", "security.", "principal.", "connections.max.reauth.", "connection.failed."];
-
-    BEGINNINGS.iter().any(|beginning| name.starts_with(beginning))
+    Err(unalterable(name, why))
 }
 
 /// The beginning of the message is Kafka's; the rest says what to do.

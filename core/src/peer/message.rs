@@ -89,6 +89,17 @@ pub enum PeerMessage {
         /// The question.
         question: Question,
     },
+    /// `ForwardFor` of a client whose user has a former name. Since version 9.
+    ForwardForRenamed {
+        /// The id of the forwarded request.
+        id: ForwardId,
+        /// The request frame, without its length.
+        frame: Vec<u8>,
+        /// The client.
+        origin: Origin,
+        /// The name that earlier releases gave the client's certificate.
+        former_user: String,
+    },
 }
 
 /// The client of a forwarded request. The controller applies its ACLs and quotas.
@@ -102,6 +113,9 @@ pub struct Origin {
     pub host: String,
     /// Whether its version of the request knows THROTTLING_QUOTA_EXCEEDED. The frame has the newest version.
     pub refuses_mutations: bool,
+    /// The former name of its user. Only `ForwardForRenamed` sends it.
+    #[serde(skip)]
+    pub former_user: Option<String>,
 }
 
 /// The id of a request from one broker to another. It also shows whether the request arrives too late.
@@ -270,6 +284,7 @@ impl PeerMessage {
             PeerMessage::ReplicaFetch(ReplicaFetch { window: Some(_), .. })
             | PeerMessage::ReplicaAnswer(ReplicaAnswer { number: Some(_), .. }) => 7,
             PeerMessage::ToController(ToController::NoRoom(..)) => 8,
+            PeerMessage::ForwardForRenamed { .. } => 9,
             _ => 2,
         }
     }
@@ -305,6 +320,7 @@ impl PeerMessage {
             | PeerMessage::Forwarded { .. }
             | PeerMessage::OlderCopy { .. }
             | PeerMessage::ForwardFor { .. }
+            | PeerMessage::ForwardForRenamed { .. }
             | PeerMessage::ShareState { .. }
             | PeerMessage::Request { .. }
             | PeerMessage::Response { .. } => Vec::new(),
@@ -343,6 +359,7 @@ impl PeerMessage {
             | PeerMessage::Forwarded { .. }
             | PeerMessage::OlderCopy { .. }
             | PeerMessage::ForwardFor { .. }
+            | PeerMessage::ForwardForRenamed { .. }
             | PeerMessage::ShareState { .. }
             | PeerMessage::Request { .. }
             | PeerMessage::Response { .. } => Vec::new(),

@@ -13,8 +13,8 @@ const EVERYONE: &str = "User:*";
 #[derive(Debug)]
 pub struct Access<'a> {
     acls: &'a Acls,
-    /// `None` if ACLs do not apply: there is no authorizer, or the client is a super user.
-    principal: Option<String>,
+    /// The client's principals. Empty if ACLs do not apply: there is no authorizer, or the client is a super user.
+    principals: Vec<String>,
     address: &'a str,
     allows_without_acl: bool,
 }
@@ -22,27 +22,34 @@ pub struct Access<'a> {
 impl<'a> Access<'a> {
     /// Returns the rights of a client.
     pub fn of(client: &'a Client, config: &SecurityConfig, acls: &'a Acls) -> Access<'a> {
-        Access {
-            acls,
-            principal: config.restricts(client.user_name()).then(|| ["User:", client.user_name()].concat()),
-            address: client.address(),
-            allows_without_acl: config.allows_without_acl,
-        }
+        let principals = match is_restricted(client, config) {
+            true => client.user_names().map(|user| ["User:", user].concat()).collect(),
+            false => Vec::new(),
+        };
+
+        Access { acls, principals, address: client.address(), allows_without_acl: config.allows_without_acl }
     }
 
     /// Returns whether ACLs apply to the client.
     pub fn is_restricted(&self) -> bool {
-        self.principal.is_some()
+        !self.principals.is_empty()
+    }
+
+    /// Returns the principals whose ACLs apply to the client.
+    fn principals(&self) -> impl Iterator<Item = &str> {
+        self.principals.iter().map(String::as_str).chain([EVERYONE])
     }
 
     /// Returns whether the client may do this.
     pub fn allows(&self, operation: Operation, resource: ResourceType, name: &str) -> bool {
-        let Some(principal) = &self.principal else { return true };
+        if !self.is_restricted() {
+            return true;
+        }
+
         let (mut has_acls, mut is_allowed) = (false, false);
         for entries in self.acls.of(resource, name) {
             has_acls = true;
-            let own =
-                [principal, EVERYONE].into_iter().filter_map(|principal| entries.get(principal)).flatten();
+            let own = self.principals().filter_map(|principal| entries.get(principal)).flatten();
             for (permission, named, _) in own.filter(|(.., host)| host::covers(host, self.address)) {
                 let is_named = [operation, Operation::All].contains(named);
                 match permission {
@@ -62,10 +69,13 @@ impl<'a> Access<'a> {
 
     /// Returns whether there can be a resource on which the client may do this (KIP-679).
     pub fn allows_on_some(&self, operation: Operation, resource: ResourceType) -> bool {
-        let Some(principal) = &self.principal else { return true };
+        if !self.is_restricted() {
+            return true;
+        }
+
         let own = |pattern| {
             let all = self.acls.patterns((resource, pattern));
-            all.filter(|(_, entries)| entries.contains_key(principal) || entries.contains_key(EVERYONE))
+            all.filter(|(_, entries)| self.principals().any(|principal| entries.contains_key(principal)))
         };
         // A name that ends with a zero stands for all that no other ACL names.
         let allows_below = |prefix: &str| self.allows(operation, resource, &[prefix, "\0"].concat());
@@ -83,6 +93,11 @@ impl<'a> Access<'a> {
             }
         }
     }
+}
+
+/// Returns whether ACLs apply to a client: there is an authorizer, and none of its names is a super user.
+pub fn is_restricted(client: &Client, config: &SecurityConfig) -> bool {
+    config.has_authorizer && client.user_names().all(|user| config.restricts(user))
 }
 
 /// Returns the operation that is allowed along with another one. A denial implies nothing.

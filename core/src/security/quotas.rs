@@ -157,3 +157,12 @@ pub(super) fn find(quotas: &Quotas, kind: QuotaType, names: [&str; 3]) -> Option
     let shared = [0, 1, 2].map(|at| if entity.0[at] == Name::Absent { Name::Absent } else { exact(at) });
     Some((Entity(shared), *rate))
 }
+
+/// Returns whether a quota that names this user applies to its client.
+pub(super) fn is_set_for(quotas: &Quotas, kind: QuotaType, user: &str, client_id: &str) -> bool {
+    let Some(set) = quotas.get(&kind) else { return false };
+
+    [Name::Exact(client_id.into()), Name::Default, Name::Absent]
+        .into_iter()
+        .any(|client| set.contains_key(&Entity([Name::Exact(user.into()), client, Name::Absent])))
+}

@@ -58,7 +58,12 @@ impl Throttles {
     }
 
     fn find(&self, kind: QuotaType, client: &Client) -> Option<(Entity, Rate)> {
-        quotas::find(&self.quotas, kind, [client.user_name(), &client.client_id, client.address()])
+        let of_user = |user| quotas::find(&self.quotas, kind, [user, &client.client_id, client.address()]);
+        let is_for_user = |user: &&str| quotas::is_set_for(&self.quotas, kind, user, &client.client_id);
+
+        // The former name counts only if a quota names it, and none names the present one.
+        let former = client.former_user.as_deref().filter(|former| is_for_user(former));
+        of_user(former.filter(|_| !is_for_user(&client.user_name())).unwrap_or(client.user_name()))
     }
 }
 
@@ -89,6 +94,17 @@ mod tests {
             assert_eq!(with(&order[first..]).burst(QuotaType::Fetch, &client("u", "c")), Some(100.0));
         }
         assert_eq!(with(&order[..3]).burst(QuotaType::Fetch, &client("other", "c")), None);
+    }
+
+    #[test]
+    fn quota_of_the_former_name_applies_before_the_default() {
+        let client = Client { former_user: Some("former".into()), ..client("present", "c") };
+        let users =
+            [Name::Default, Exact("former".into()), Exact("present".into())].map(|user| (user, Absent));
+
+        for (count, quota) in [(1, 100.0), (2, 200.0), (3, 300.0)] {
+            assert_eq!(with(&users[..count]).burst(QuotaType::Fetch, &client), Some(quota));
+        }
     }
 
     #[test]

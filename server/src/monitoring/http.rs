@@ -13,8 +13,9 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
+use quipu_net::security::{Acceptor, Socket};
 use serde_json::json;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
@@ -40,7 +41,7 @@ pub(super) struct Routes {
 }
 
 /// Accepts connections until the process ends.
-pub(super) async fn serve(listener: std::net::TcpListener, routes: Routes) {
+pub(super) async fn serve(listener: std::net::TcpListener, tls: Option<Arc<dyn Acceptor>>, routes: Routes) {
     let listener = match TcpListener::from_std(listener) {
         Ok(listener) => listener,
         Err(e) => return tracing::error!("cannot serve HTTP: {e}"),
@@ -48,7 +49,12 @@ pub(super) async fn serve(listener: std::net::TcpListener, routes: Routes) {
     let mut open: VecDeque<JoinHandle<()>> = VecDeque::new();
     loop {
         match listener.accept().await {
-            Ok((stream, _)) => open.push_back(tokio::spawn(routes.clone().connection(stream))),
+            Ok((stream, _)) => {
+                let served = routes.clone().connection(Box::new(stream), tls.clone());
+
+                // A client that is slow or sends no HTTP only loses its connection.
+                open.push_back(tokio::spawn(async { _ = timeout(LIFE, served).await }));
+            }
             Err(_) => sleep(PAUSE).await,
         }
         open.retain(|task| !task.is_finished());
@@ -58,12 +64,18 @@ pub(super) async fn serve(listener: std::net::TcpListener, routes: Routes) {
 }
 
 impl Routes {
-    async fn connection(self, stream: TcpStream) {
+    async fn connection(self, mut socket: Box<dyn Socket>, tls: Option<Arc<dyn Acceptor>>) {
+        if let Some(tls) = tls {
+            match tls.accept(socket).await {
+                Ok((secured, _)) => socket = secured,
+                Err(why) => return tracing::debug!("refused a connection to the HTTP endpoint: {why}"),
+            }
+        }
+
         let service = service_fn(|request| self.answer(request));
         let mut server = http1::Builder::new();
         server.keep_alive(false).half_close(true).max_buf_size(REQUEST_BYTES);
-        // A client that is slow or sends no HTTP only loses its connection.
-        let _ = timeout(LIFE, server.serve_connection(TokioIo::new(stream), service)).await;
+        let _ = server.serve_connection(TokioIo::new(socket), service).await;
     }
 
     async fn answer(&self, request: Request<Incoming>) -> Result<Response<Full<Bytes>>, Infallible> {
@@ -71,8 +83,8 @@ impl Routes {
             _ if ![Method::GET, Method::HEAD].contains(request.method()) => {
                 response(StatusCode::METHOD_NOT_ALLOWED, TEXT, "use GET\n")
             }
-            "/health/live" => verdict(&self.health.why_not_live()),
-            "/health/ready" => verdict(&self.health.why_not_ready()),
+            "/health/live" => verdict(&self.health.why_not_live(), &[]),
+            "/health/ready" => verdict(&self.health.why_not_ready(), &self.health.expiries.warnings()),
             "/metrics" => match self.metrics().await {
                 Some(page) => response(StatusCode::OK, TEXT, page),
                 None => response(
@@ -97,13 +109,15 @@ impl Routes {
     }
 }
 
-fn verdict(reasons: &[String]) -> Response<Full<Bytes>> {
+/// Returns the answer of a health check. Warnings do not fail it.
+fn verdict(reasons: &[String], warnings: &[String]) -> Response<Full<Bytes>> {
     let status = if reasons.is_empty() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
-    response(
-        status,
-        "application/json",
-        format!("{}\n", json!({"ok": reasons.is_empty(), "reasons": reasons})),
-    )
+
+    let mut body = json!({"ok": reasons.is_empty(), "reasons": reasons});
+    if !warnings.is_empty() {
+        body["warnings"] = json!(warnings);
+    }
+    response(status, "application/json", format!("{body}\n"))
 }
 
 fn response(status: StatusCode, kind: &'static str, body: impl Into<Bytes>) -> Response<Full<Bytes>> {

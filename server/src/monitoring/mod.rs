@@ -52,12 +52,12 @@ impl Monitoring {
             }
             Err(e) => return Err(failed(e)),
         };
-        let health = Arc::new(Health::new(draft.protection.expiries.clone()));
+        let health = Arc::new(Health::new(draft.protection.stores.expiries.clone()));
         let address = listener.local_addr().map_err(failed)?;
         let (sender, scrapes) = mpsc::channel(http::CONNECTIONS);
         let routes = http::Routes { health: Arc::clone(&health), scrapes: sender };
         listener.set_nonblocking(true).map_err(failed)?;
-        on_thread("quipu-http", http::serve(listener, routes))?;
+        on_thread("quipu-http", http::serve(listener, draft.protection.http.acceptor.clone(), routes))?;
         Ok(Some(Monitoring { health, scrapes, address }))
     }
 

@@ -4,6 +4,7 @@
 use quipu_core::config::Settings;
 use quipu_core::config::broker_table::broker_def;
 use quipu_core::config::definition::{ConfigDef, ConfigEffect};
+use quipu_core::config::listener_security::is_of_security;
 use quipu_core::config::security::AUTHORIZERS;
 
 use super::kraft::{SERVERS, VOTERS};
@@ -41,6 +42,8 @@ pub(super) fn without_effect(settings: &Settings, layers: &[Vec<Given>], is_alon
     let is_open = settings.get("authorizer.class.name").is_none_or(str::is_empty);
     let is_unused = |name: &str| {
         is_open && ["super.users", "allow.everyone.if.no.acl.found"].contains(&name)
+            // Unless a port turns out to have TLS.
+            || name == "quipu.ssl.crl.location"
             || (is_alone || has_own_voters) && [VOTERS, SERVERS].contains(&name)
     };
     let ignored = settings.fixed().filter(|(name, value)| {
@@ -55,6 +58,19 @@ pub(super) fn without_effect(settings: &Settings, layers: &[Vec<Given>], is_alon
     names.sort();
     names.dedup();
     names
+}
+
+/// Returns a warning if any of the settings without effect is about security.
+pub(super) fn unused_protections(without_effect: &[String]) -> Option<String> {
+    let names: Vec<&str> =
+        without_effect.iter().map(String::as_str).filter(|name| is_of_security(name)).collect();
+
+    (!names.is_empty()).then(|| {
+        format!(
+            "these security settings have no effect; check their spelling, prefixes and listeners: {}",
+            names.join(", ")
+        )
+    })
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! Decides how each listener and the links between nodes are secured, and loads their certificates.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use quipu_core::config::value::words;
 use quipu_core::config::{BrokerConfig, Settings};
@@ -8,10 +9,11 @@ use quipu_net::security::Security;
 
 use super::doors::{self, Door};
 use super::kraft::is_loopback;
-use crate::security::expiry::Expiries;
+use crate::security::dynamic_stores::DynamicStores;
 use crate::security::java_options::JavaOptions;
-use crate::security::settings::{Protocol, SecuritySettings, is_read};
-use crate::security::{admits_anyone, of_listener, of_peers};
+use crate::security::settings::{Protocol, SecuritySettings};
+use crate::security::used_settings::{Port, Purpose};
+use crate::security::{HTTP_LISTENER, admits_anyone, of_http, of_listener, of_peers};
 use crate::settings::{Given, Origin, is_secret};
 
 /// The security of a node.
@@ -20,9 +22,9 @@ pub(crate) struct Protection {
     /// By the name of the listener.
     pub(crate) listeners: BTreeMap<String, Security>,
     pub(crate) peers: Security,
-    pub(crate) expiries: Expiries,
-    /// The listener whose settings the links between nodes use.
-    peer_listener: String,
+    pub(crate) http: Security,
+    pub(crate) stores: Arc<DynamicStores>,
+    ports: Vec<Port>,
     /// What is left open, one line each.
     pub(crate) warnings: Vec<String>,
 }
@@ -38,12 +40,21 @@ impl Protection {
     ) -> Result<Protection, String> {
         let all = SecuritySettings::new(layers.iter().flatten().map(|given| (&given.name, &given.value)));
         let all = all.with_java_options(java);
-        let (mut protection, acls) = (Protection::default(), BrokerConfig::new(settings.clone()).security);
+        let acls = BrokerConfig::new(settings.clone()).security;
+        let mut protection = Protection { stores: DynamicStores::new(&all).into(), ..Protection::default() };
+
+        if settings.get("quipu.http.tls").is_some_and(|is_on| is_on.eq_ignore_ascii_case("true")) {
+            protection.http =
+                of_http(&all, &protection.stores).map_err(|why| format!("quipu.http.tls: {why}"))?;
+            protection.ports.push(Port { listener: HTTP_LISTENER.into(), purpose: Purpose::Http });
+        }
+
         for at in doors.iter().map(|door| &door.listen) {
             let named = |why| format!("listener {}://{at}: {why}", at.name);
             let protocol = protocol(settings, &at.name).map_err(named)?;
-            let security = of_listener(all.of_listener(&at.name), protocol, protection.expiries.clone());
+            let security = of_listener(all.of_listener(&at.name), protocol, &protection.stores);
             protection.listeners.insert(at.name.clone(), security.map_err(named)?);
+            protection.ports.push(Port { listener: at.name.clone(), purpose: Purpose::Clients(protocol) });
 
             let is_guarded = acls.restricts("ANONYMOUS") && !acls.allows_without_acl;
             if !is_guarded
@@ -57,9 +68,12 @@ impl Protection {
         }
         if !is_alone {
             let (listener, mode) = between_nodes(settings, doors)?;
-            protection.peers = of_peers(all.of_listener(&listener), mode, protection.expiries.clone())
+            protection.peers = of_peers(all.of_listener(&listener), mode, &protection.stores)
                 .map_err(|why| format!("TLS between nodes: {why}"))?;
-            protection.peer_listener = listener;
+            if mode != "off" {
+                protection.ports.push(Port { listener, purpose: Purpose::Nodes });
+            }
+
             if mode != "require" && (protection.is_used() || acls.has_authorizer || doors.is_empty()) {
                 protection.warnings.push(
                     "whoever reaches the port for other nodes can act as one: set quipu.peer.tls=require"
@@ -72,9 +86,11 @@ impl Protection {
 
     /// Returns whether a setting has an effect on what is secured.
     pub(super) fn acts_on(&self, name: &str) -> bool {
-        let mut all = self.listeners.iter().chain([(&self.peer_listener, &self.peers)]);
-        all.any(|(listener, security)| !security.is_open() && is_read(listener, name))
-            || name == "super.users" && !self.peers.is_open()
+        match name {
+            "super.users" => !self.peers.is_open(),
+            "security.inter.broker.protocol" => self.is_used(),
+            _ => self.ports.iter().any(|port| port.acts_on(name)),
+        }
     }
 
     /// Returns whether anything is secured.

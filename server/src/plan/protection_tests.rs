@@ -2,6 +2,7 @@
 
 use quipu_core::config::alter::{AlterOp, alter_broker};
 use quipu_core::config::broker_table::broker_configs;
+use quipu_core::config::listener_security::split_store_config;
 use quipu_core::config::{BrokerConfig, TopicOverrides};
 
 use super::{Draft, Plan};
@@ -60,7 +61,7 @@ fn missing_protection_is_refused_from_every_source() {
 }
 
 #[test]
-fn no_config_of_tls_or_sasl_is_stored_dynamically() {
+fn only_stores_of_listeners_are_stored_dynamically() {
     let names = broker_configs()
         .map(|def| def.name)
         .filter(|name| name.starts_with("ssl.") || name.starts_with("sasl."));
@@ -76,7 +77,8 @@ fn no_config_of_tls_or_sasl_is_stored_dynamically() {
                 Some("1"),
             );
 
-            assert!(format!("{altered:?}").contains("Cannot update"), "{name}: {altered:?}");
+            let is_refused = format!("{altered:?}").contains("Cannot update");
+            assert_eq!(is_refused, split_store_config(&name).is_none(), "{name}: {altered:?}");
         }
     }
 }

@@ -1,5 +1,7 @@
 //! The issuer, key usages and host name of an X.509 certificate.
 
+use std::collections::BTreeSet;
+
 use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::GeneralName;
 use x509_parser::x509::X509Version;
@@ -54,4 +56,11 @@ pub(super) fn fallback_host<'a>(certificate: &'a X509Certificate) -> Option<&'a 
     }
 
     certificate.subject().iter_common_name().last()?.as_str().ok()
+}
+
+/// Returns the subject alternative names.
+pub(super) fn alternative_names(certificate: &X509Certificate) -> BTreeSet<String> {
+    let extension = certificate.subject_alternative_name().ok().flatten();
+
+    extension.iter().flat_map(|extension| &extension.value.general_names).map(ToString::to_string).collect()
 }

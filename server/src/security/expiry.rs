@@ -1,4 +1,4 @@
-//! When the certificates of this node expire, for the log, health and metrics.
+//! The state of this node's certificates, for the log, health and metrics: when they expire, and which cannot be loaded.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -8,9 +8,18 @@ use x509_parser::time::ASN1Time;
 
 const SECONDS_A_DAY: f64 = 86_400.0;
 
-/// The validity of the certificates in use, by listener. Clones share it.
+/// The certificates in use, by listener. Clones share them.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Expiries(Arc<Mutex<BTreeMap<String, Validity>>>);
+pub(crate) struct Expiries(Arc<Mutex<BTreeMap<String, InUse>>>);
+
+#[derive(Debug)]
+struct InUse {
+    validity: Validity,
+    /// Why newer files are not used.
+    failed_rotation: Option<String>,
+    /// Why the listener refuses all connections.
+    closed: Option<String>,
+}
 
 impl Expiries {
     /// Notes that a listener has loaded a certificate, and warns if that is not valid now.
@@ -19,23 +28,51 @@ impl Expiries {
             tracing::warn!("{problem}");
         }
 
-        self.all().insert(listener.to_owned(), validity);
+        self.all().insert(listener.to_owned(), InUse { validity, failed_rotation: None, closed: None });
     }
 
-    /// Returns a line for each certificate that is not valid now.
+    /// Notes that the replaced files of a listener cannot be used.
+    pub(super) fn note_failed_rotation(&self, listener: &str, why: &str) {
+        let line = format!("the old certificates stay in use for listener {listener}: {why}");
+
+        tracing::warn!("{line}");
+        self.all().entry(listener.to_owned()).and_modify(|in_use| in_use.failed_rotation = Some(line));
+    }
+
+    /// Notes that the stores in the dynamic configs of a listener cannot be used.
+    pub(super) fn note_closed(&self, listener: &str, why: &str) {
+        let line = format!(
+            "listener {listener} refuses all connections, because the stores of its dynamic configs cannot be used: {why}. \
+             Restore the file, or start with quipu.ssl.dynamic.enable=false and delete these configs"
+        );
+
+        tracing::error!("{line}");
+        self.all().entry(listener.to_owned()).and_modify(|in_use| in_use.closed = Some(line));
+    }
+
+    /// Returns a line for each listener that clients cannot use now.
     pub(crate) fn problems(&self) -> Vec<String> {
-        self.all().iter().filter_map(|(listener, validity)| problem(listener, validity)).collect()
+        let of = |(listener, in_use): (&String, &InUse)| {
+            in_use.closed.clone().or(problem(listener, &in_use.validity))
+        };
+
+        self.all().iter().filter_map(of).collect()
+    }
+
+    /// Returns a line for each listener that goes on with old certificates. It could not start again.
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        self.all().values().filter_map(|in_use| in_use.failed_rotation.clone()).collect()
     }
 
     /// Returns the days until each listener's certificate expires. They are negative afterwards.
     pub(crate) fn days_left(&self) -> Vec<(String, f64)> {
         let now = ASN1Time::now().timestamp();
-        let days = |validity: &Validity| (validity.not_after.timestamp() - now) as f64 / SECONDS_A_DAY;
+        let days = |in_use: &InUse| (in_use.validity.not_after.timestamp() - now) as f64 / SECONDS_A_DAY;
 
-        self.all().iter().map(|(listener, validity)| (listener.clone(), days(validity))).collect()
+        self.all().iter().map(|(listener, in_use)| (listener.clone(), days(in_use))).collect()
     }
 
-    fn all(&self) -> MutexGuard<'_, BTreeMap<String, Validity>> {
+    fn all(&self) -> MutexGuard<'_, BTreeMap<String, InUse>> {
         self.0.lock().expect("no panic under this lock")
     }
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use pkcs8::{DecodePrivateKey, EncodePrivateKey};
+use quipu_credentials::subject::Subject;
 use tokio_rustls::rustls::crypto::ring::sign::any_supported_type;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
@@ -10,12 +11,12 @@ use x509_parser::certificate::{Validity, X509Certificate};
 
 use super::certificate::{self, Role, is_issued_by};
 use super::keystore::{self, KEYSTORE};
-use super::principal;
 use super::settings::SecuritySettings;
 
 const KEY_TYPES: &str = "its key must be RSA with 2048 to 4096 bits, EC with P-256 or P-384, or Ed25519";
 
 /// A key with its certificates.
+#[derive(Debug)]
 pub(super) struct Identity {
     key: Arc<CertifiedKey>,
     pub(super) validity: Validity,
@@ -44,8 +45,16 @@ impl Identity {
         Identity::load(settings, role)?.ok_or(format!("TLS needs a certificate and its key: set {KEYSTORE}"))
     }
 
-    pub(super) fn subject(&self) -> Result<String, String> {
-        principal::subject(&self.key.cert[0])
+    pub(super) fn subject(&self) -> Result<Subject, String> {
+        Subject::of(self.certificate())
+    }
+
+    pub(super) fn certificate(&self) -> &CertificateDer<'static> {
+        &self.key.cert[0]
+    }
+
+    pub(super) fn issuers(&self) -> &[CertificateDer<'static>] {
+        &self.key.cert[1..]
     }
 
     /// Returns the identity for rustls. Its `with_single_cert` refuses certificates of version 1.

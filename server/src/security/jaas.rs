@@ -1,12 +1,10 @@
 //! Finds the JAAS options of a SASL mechanism: in `sasl.jaas.config`, or in the file that `KAFKA_OPTS` names.
 
-mod syntax;
-
 use quipu_core::exchange::sasl::mechanisms::Mechanism;
+use quipu_credentials::jaas::{self as syntax, Options};
 
 use super::java_options::{JavaOptions, Property};
 use super::settings::SecuritySettings;
-use syntax::Options;
 
 const SETTING: &str = "sasl.jaas.config";
 const FILE: &str = "java.security.auth.login.config";

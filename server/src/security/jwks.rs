@@ -8,6 +8,8 @@ use bytes::Bytes;
 use http_body_util::{BodyExt, Empty, Limited};
 use hyper::{Request, Uri};
 use hyper_util::rt::TokioIo;
+use jsonwebtoken::jwk::{Jwk, PublicKeyUse};
+use jsonwebtoken::{DecodingKey, Header};
 use quipu_net::security::Socket;
 use serde_json::Value;
 
@@ -27,7 +29,7 @@ pub(super) struct KeySet(Arc<Mutex<Keys>>);
 
 #[derive(Debug, Default)]
 struct Keys {
-    all: Vec<Value>,
+    all: Vec<Jwk>,
     /// Whether a token has named an unknown key, or the last attempt has failed.
     is_outdated: bool,
 }
@@ -66,13 +68,21 @@ impl KeySet {
     }
 
     /// Returns the keys with this id or, for a token without one, the first few.
-    pub(super) fn find(&self, id: &Value, algorithm: &str) -> Vec<Value> {
-        let mut keys = self.0.lock().expect("no panic under this lock");
-        let allows = |key: &Value, field, value: &str| key.get(field).is_none_or(|given| given == value);
-        let fits = |key: &&Value| {
-            (id.is_null() || key["kid"] == *id) && allows(key, "use", "sig") && allows(key, "alg", algorithm)
+    pub(super) fn find(&self, header: &Header) -> Vec<DecodingKey> {
+        let fits = |key: &&Jwk| {
+            let key = &key.common;
+
+            (header.kid.is_none() || key.key_id == header.kid)
+                && key.public_key_use.as_ref().is_none_or(|purpose| *purpose == PublicKeyUse::Signature)
+                && key
+                    .key_algorithm
+                    .is_none_or(|algorithm| algorithm.to_string().parse().ok() == Some(header.alg))
         };
-        let found: Vec<Value> = keys.all.iter().filter(fits).take(4).cloned().collect();
+
+        let mut keys = self.0.lock().expect("no panic under this lock");
+        let fitting = keys.all.iter().filter(fits).filter_map(|key| DecodingKey::from_jwk(key).ok());
+        let found: Vec<DecodingKey> = fitting.take(4).collect();
+
         keys.is_outdated |= found.is_empty();
         found
     }
@@ -104,7 +114,7 @@ impl Source {
         }
     }
 
-    fn load(&self) -> Result<Vec<Value>, Box<dyn Error + Send + Sync>> {
+    fn load(&self) -> Result<Vec<Jwk>, Box<dyn Error + Send + Sync>> {
         let bytes = match self {
             Source::File(path) => std::fs::read(path)?.into(),
             Source::Url(uri, settings) => {
@@ -117,8 +127,21 @@ impl Source {
             }
         };
         let document: Value = serde_json::from_slice(&bytes)?;
-        Ok(document["keys"].as_array().ok_or("it has no list \"keys\"")?.clone())
+        let keys = document["keys"].as_array().ok_or("it has no list \"keys\"")?;
+
+        // A key of an unknown kind must not hide the others (RFC 7517, section 5).
+        Ok(keys.iter().filter_map(|key| serde_json::from_value(without_padding(key.clone())).ok()).collect())
     }
+}
+
+/// Removes the padding that some providers write behind the numbers of a key.
+fn without_padding(mut key: Value) -> Value {
+    for name in ["n", "e", "x", "y"] {
+        if let Some(Value::String(number)) = key.get_mut(name) {
+            number.truncate(number.trim_end_matches('=').len());
+        }
+    }
+    key
 }
 
 async fn get(uri: &Uri, settings: &SecuritySettings) -> Result<Bytes, Box<dyn Error + Send + Sync>> {

@@ -1,20 +1,25 @@
 //! Checks the tokens of OAUTHBEARER (RFC 7519; KIP-768). No setting accepts a token without a public key's signature.
 
-use base64ct::{Base64UrlUnpadded, Encoding};
+use jsonwebtoken::errors::ErrorKind;
+use jsonwebtoken::{Validation, decode, decode_header};
 use quipu_core::config::value::words;
 use quipu_core::time::Timestamp;
-use ring::signature::{self as algorithms, RsaPublicKeyComponents, UnparsedPublicKey};
 use serde_json::Value;
 
 use super::jwks::KeySet;
+use super::jwt_signatures;
 use super::settings::SecuritySettings;
+
+const NO_JWT: &str = "is not a signed JWT";
+const UNKNOWN_KEY: &str = "is not signed by a key of sasl.oauthbearer.jwks.endpoint.url";
+const WRONG_ISSUER: &str = "is not from sasl.oauthbearer.expected.issuer";
+const WRONG_AUDIENCE: &str = "is not for sasl.oauthbearer.expected.audience";
 
 /// The keys, and what the claims must be.
 #[derive(Debug)]
 pub(super) struct Validator {
     keys: KeySet,
-    issuer: Option<String>,
-    audiences: Option<String>,
+    validation: Validation,
     /// The claim that names the user.
     subject: String,
     skew_ms: i64,
@@ -22,97 +27,86 @@ pub(super) struct Validator {
 
 impl Validator {
     pub(super) fn read(settings: &SecuritySettings) -> Result<Validator, String> {
-        let get = |name: &str| settings.get(&format!("sasl.oauthbearer.{name}")).map(str::to_owned);
-        let expected = |claim: &str| match get(&format!("expected.{claim}")) {
-            None if get(&format!("allow.unverified.{claim}"))
-                .is_none_or(|is| !is.eq_ignore_ascii_case("true")) =>
-            {
-                Err(format!(
-                    "set sasl.oauthbearer.expected.{claim}, or sasl.oauthbearer.allow.unverified.{claim}=true to accept any"
-                ))
+        jwt_signatures::install();
+
+        let keys = KeySet::start(settings)?;
+        let mut validation = Validation::default();
+
+        // Times are checked here, by the broker's clock.
+        validation.validate_exp = false;
+        validation.required_spec_claims.clear();
+
+        if let Some(issuer) = expected(settings, "issuer")? {
+            validation.set_issuer(&[issuer]);
+            validation.required_spec_claims.insert("iss".into());
+        }
+        match expected(settings, "audience")? {
+            Some(audiences) => {
+                validation.set_audience(&words(audiences).collect::<Vec<_>>());
+                validation.required_spec_claims.insert("aud".into());
             }
-            given => Ok(given),
-        };
+            None => validation.validate_aud = false,
+        }
+
         Ok(Validator {
-            keys: KeySet::start(settings)?,
-            issuer: expected("issuer")?,
-            audiences: expected("audience")?,
-            subject: get("sub.claim.name").unwrap_or("sub".into()),
+            keys,
+            validation,
+            subject: settings.get("sasl.oauthbearer.sub.claim.name").unwrap_or("sub").into(),
             skew_ms: i64::from(settings.number("sasl.oauthbearer.clock.skew.seconds", 30)?) * 1000,
         })
     }
 
     /// Returns the user and the end of the login. The error continues "its token", and quotes nothing of it.
-    pub(super) fn verify(
-        &self,
-        token: &str,
-        Timestamp(now): Timestamp,
-    ) -> Result<(String, Timestamp), &'static str> {
+    pub(super) fn verify(&self, token: &str, now: Timestamp) -> Result<(String, Timestamp), &'static str> {
         let claims = self.signed_claims(token)?;
         let time = |claim: &Value| claim.as_f64().map(|seconds| (seconds * 1000.0) as i64);
+
         let expires = time(&claims["exp"]).ok_or("has no expiry")?.saturating_add(self.skew_ms);
-        let audiences = claims["aud"].as_array().map_or(std::slice::from_ref(&claims["aud"]), Vec::as_slice);
-        if expires <= now {
-            Err("has expired")
-        } else if claims
-            .get("nbf")
-            .is_some_and(|from| time(from).is_none_or(|from| from > now + self.skew_ms))
-        {
-            Err("is not valid yet")
-        } else if self.issuer.as_ref().is_some_and(|issuer| claims["iss"] != *issuer) {
-            Err("is not from sasl.oauthbearer.expected.issuer")
-        } else if self
-            .audiences
-            .as_ref()
-            .is_some_and(|list| !words(list).any(|one| audiences.iter().any(|aud| aud == one)))
-        {
-            Err("is not for sasl.oauthbearer.expected.audience")
-        } else {
-            let user = claims[&self.subject].as_str().filter(|user| !user.trim().is_empty());
-            Ok((user.ok_or("lacks the claim of sasl.oauthbearer.sub.claim.name")?.into(), Timestamp(expires)))
+        if expires <= now.0 {
+            return Err("has expired");
         }
+        if claims.get("nbf").is_some_and(|from| time(from).is_none_or(|from| from > now.0 + self.skew_ms)) {
+            return Err("is not valid yet");
+        }
+
+        // The crate also takes a list of issuers.
+        if self.validation.iss.is_some() && !claims["iss"].is_string() {
+            return Err(WRONG_ISSUER);
+        }
+
+        let user = claims[&self.subject].as_str().filter(|user| !user.trim().is_empty());
+        Ok((user.ok_or("lacks the claim of sasl.oauthbearer.sub.claim.name")?.into(), Timestamp(expires)))
     }
 
+    /// Returns the claims of a token with a valid signature, issuer and audience.
     fn signed_claims(&self, token: &str) -> Result<Value, &'static str> {
-        const NO_JWT: &str = "is not a signed JWT";
-        let json =
-            |part| decode(part).and_then(|bytes| serde_json::from_slice::<Value>(&bytes).ok()).ok_or(NO_JWT);
-        let (signed, signature) = token.rsplit_once('.').ok_or(NO_JWT)?;
-        let (header, claims) = signed.split_once('.').ok_or(NO_JWT)?;
-        let (header, signature) = (json(header)?, decode(signature).ok_or(NO_JWT)?);
-        let algorithm = header["alg"].as_str().filter(|_| header.get("crit").is_none()).ok_or(NO_JWT)?;
-        let keys = self.keys.find(&header["kid"], algorithm);
-        let valid =
-            keys.iter().find_map(|key| check_signature(key, algorithm, signed.as_bytes(), &signature));
-        valid.ok_or("is not signed by a key of sasl.oauthbearer.jwks.endpoint.url")?;
-        json(claims)
+        let token = token.trim_end_matches('=');
+        let header = decode_header(token).ok().filter(|header| header.crit.is_none()).ok_or(NO_JWT)?;
+
+        let mut validation = self.validation.clone();
+        validation.algorithms = vec![header.alg];
+
+        for key in self.keys.find(&header) {
+            return match decode(token, &key, &validation).map_err(|error| error.into_kind()) {
+                Ok(decoded) => Ok(decoded.claims),
+                Err(ErrorKind::InvalidSignature | ErrorKind::InvalidAlgorithm) => continue,
+                Err(ErrorKind::InvalidIssuer) => Err(WRONG_ISSUER),
+                Err(ErrorKind::MissingRequiredClaim(claim)) if claim == "iss" => Err(WRONG_ISSUER),
+                Err(ErrorKind::InvalidAudience | ErrorKind::MissingRequiredClaim(_)) => Err(WRONG_AUDIENCE),
+                Err(_) => Err(NO_JWT),
+            };
+        }
+        Err(UNKNOWN_KEY)
     }
 }
 
-fn decode(text: &str) -> Option<Vec<u8>> {
-    Base64UrlUnpadded::decode_vec(text.trim_end_matches('=')).ok()
-}
+/// Returns the expected issuer or audiences, or `None` if any are allowed.
+fn expected<'a>(settings: &'a SecuritySettings, claim: &str) -> Result<Option<&'a str>, String> {
+    let expected = format!("sasl.oauthbearer.expected.{claim}");
+    let allow = format!("sasl.oauthbearer.allow.unverified.{claim}");
 
-/// Returns `None` unless the algorithm fits the key, and the signature is right.
-fn check_signature(key: &Value, algorithm: &str, message: &[u8], signature: &[u8]) -> Option<()> {
-    let bytes = |name: &str| decode(key[name].as_str()?);
-    // Java writes a zero before a modulus.
-    let number = |name| Some(bytes(name)?.into_iter().skip_while(|byte| *byte == 0).collect::<Vec<u8>>());
-    let rsa = |padding| {
-        RsaPublicKeyComponents { n: number("n")?, e: number("e")? }.verify(padding, message, signature).ok()
-    };
-    let point = || Some([vec![4], bytes("x")?, bytes("y")?].concat());
-    let key = match (key["crv"].as_str().or(key["kty"].as_str())?, algorithm) {
-        ("RSA", "RS256") => return rsa(&algorithms::RSA_PKCS1_2048_8192_SHA256),
-        ("RSA", "RS384") => return rsa(&algorithms::RSA_PKCS1_2048_8192_SHA384),
-        ("RSA", "RS512") => return rsa(&algorithms::RSA_PKCS1_2048_8192_SHA512),
-        ("RSA", "PS256") => return rsa(&algorithms::RSA_PSS_2048_8192_SHA256),
-        ("RSA", "PS384") => return rsa(&algorithms::RSA_PSS_2048_8192_SHA384),
-        ("RSA", "PS512") => return rsa(&algorithms::RSA_PSS_2048_8192_SHA512),
-        ("P-256", "ES256") => UnparsedPublicKey::new(&algorithms::ECDSA_P256_SHA256_FIXED, point()?),
-        ("P-384", "ES384") => UnparsedPublicKey::new(&algorithms::ECDSA_P384_SHA384_FIXED, point()?),
-        ("Ed25519", "EdDSA") => UnparsedPublicKey::new(&algorithms::ED25519, bytes("x")?),
-        _ => return None,
-    };
-    key.verify(message, signature).ok()
+    match settings.get(&expected) {
+        None if !settings.is_true(&allow) => Err(format!("set {expected}, or {allow}=true to accept any")),
+        given => Ok(given),
+    }
 }

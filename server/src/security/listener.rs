@@ -4,29 +4,35 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quipu_core::exchange::sasl::Session;
-use quipu_net::security::{Acceptor, Handshake, Security, Socket};
+use quipu_credentials::mapping_rules::{MappingRules, UserNames};
+use quipu_credentials::subject::Subject;
+use quipu_net::security::{Acceptor, Handshake, Security, Socket, User};
 use tokio_rustls::rustls::ServerConfig;
 
 use super::certificate::Role;
-use super::expiry::Expiries;
+use super::dynamic_stores::DynamicStores;
 use super::identity::Identity;
-use super::principal::MappingRules;
 use super::realm::ListenerRealm;
-use super::rotation::Rotating;
+use super::rotation::{Loaded, Rotating};
 use super::settings::{Protocol, SecuritySettings};
-use super::tls::{self, ClientAuth, Secured};
+use super::tls::{self, ClientAuth};
 use super::unsupported;
+
+/// The name of the HTTP endpoint in settings, health and metrics.
+pub(crate) const HTTP_LISTENER: &str = "http";
 
 /// Returns the security of a listener. Fails if its settings ask for anything that would not be enforced.
 pub(crate) fn of_listener(
     settings: SecuritySettings,
     protocol: Protocol,
-    expiries: Expiries,
+    stores: &Arc<DynamicStores>,
 ) -> Result<Security, String> {
     unsupported::check_listener(&settings, protocol)?;
 
-    let mut security = Security::default();
+    let mut security = Security { stores: Some(stores.clone()), ..Security::default() };
     if protocol.sasl {
+        security.max_login_bytes = Some(settings.number("sasl.server.max.receive.size", u32::MAX)? as usize);
+        security.former_owner = Some(former_owner);
         security.sasl = Some(Session::new(Arc::new(ListenerRealm::read(&settings)?)));
         security.failure_delay =
             Duration::from_millis(settings.number("connection.failed.authentication.delay.ms", 100)?.into());
@@ -43,24 +49,40 @@ pub(crate) fn of_listener(
         // With SASL, the certificate does not name the user.
         let rules =
             MappingRules::parse(settings.get("ssl.principal.mapping.rules").filter(|_| !protocol.sasl))?;
-        let config = Rotating::start(settings, move |settings| load(settings, auth, &expiries))?;
-        security.acceptor = Some(Arc::new(TlsListener { config, rules }));
+        security.acceptor = Some(TlsListener::start(settings, auth, rules, stores)?);
     }
     Ok(security)
 }
 
-fn load(settings: &SecuritySettings, auth: ClientAuth, expiries: &Expiries) -> Result<ServerConfig, String> {
-    let own = Identity::required(settings, Role::Server)?;
-    let config = tls::server(settings, &own, auth)?;
+/// Returns the security of the HTTP endpoint with TLS. Probes and scrapers rarely have a certificate, so only its own
+/// setting asks for one.
+pub(crate) fn of_http(settings: &SecuritySettings, stores: &DynamicStores) -> Result<Security, String> {
+    let settings = settings.of_listener(HTTP_LISTENER);
+    unsupported::check_tls(&settings)?;
 
-    let name = settings.listener();
-    if !own.suits_role {
+    let auth = parse_client_auth(settings.own("ssl.client.auth"))?;
+    let rules = MappingRules::parse(settings.own("ssl.principal.mapping.rules"))?;
+    Ok(Security { acceptor: Some(TlsListener::start(settings, auth, rules, stores)?), ..Security::default() })
+}
+
+fn load(settings: &SecuritySettings, auth: ClientAuth) -> Result<Loaded<Arc<ServerConfig>>, String> {
+    let identity = Identity::required(settings, Role::Server)?;
+    let config = tls::server(settings, &identity, auth)?.into();
+
+    if !identity.suits_role {
+        let name = settings.listener();
         tracing::warn!(
             "clients will refuse the certificate of listener {name}: it lacks the usage serverAuth"
         );
     }
-    expiries.note(name, own.validity);
-    Ok(config)
+    Ok(Loaded { config, identity })
+}
+
+/// Returns the former spelling of a token's owner, if that is a subject in Kafka's spelling.
+fn former_owner(owner: &str) -> Option<String> {
+    let subject = Subject::parse(owner).filter(|subject| subject.spelling() == owner)?;
+
+    Some(subject.former_spelling().to_owned()).filter(|former| former != owner)
 }
 
 /// Returns whether a listener needs neither a password nor a certificate.
@@ -70,7 +92,14 @@ pub(crate) fn admits_anyone(settings: &SecuritySettings, protocol: Protocol) -> 
 
 /// With SASL, only the listener's own setting counts (KIP-684).
 fn client_auth(settings: &SecuritySettings, protocol: Protocol) -> Result<ClientAuth, String> {
-    let value = if protocol.sasl { settings.own("ssl.client.auth") } else { settings.get("ssl.client.auth") };
+    parse_client_auth(if protocol.sasl {
+        settings.own("ssl.client.auth")
+    } else {
+        settings.get("ssl.client.auth")
+    })
+}
+
+fn parse_client_auth(value: Option<&str>) -> Result<ClientAuth, String> {
     match value.unwrap_or("none").to_ascii_lowercase().as_str() {
         "none" => Ok(ClientAuth::None),
         "requested" => Ok(ClientAuth::Requested),
@@ -81,18 +110,36 @@ fn client_auth(settings: &SecuritySettings, protocol: Protocol) -> Result<Client
 
 #[derive(Debug)]
 struct TlsListener {
-    config: Rotating<ServerConfig>,
+    certificates: Arc<Rotating<Arc<ServerConfig>>>,
     rules: MappingRules,
 }
 
+impl TlsListener {
+    fn start(
+        settings: SecuritySettings,
+        auth: ClientAuth,
+        rules: MappingRules,
+        stores: &DynamicStores,
+    ) -> Result<Arc<dyn Acceptor>, String> {
+        let name = settings.listener().to_owned();
+        let certificates = stores.add(&name, settings, Box::new(move |settings| load(settings, auth)))?;
+
+        Ok(Arc::new(TlsListener { certificates, rules }))
+    }
+}
+
 impl Acceptor for TlsListener {
-    fn accept(&self, socket: Box<dyn Socket>) -> Handshake<'_, Secured> {
+    fn accept(&self, socket: Box<dyn Socket>) -> Handshake<'_, (Box<dyn Socket>, Option<User>)> {
         Box::pin(async move {
             let (socket, true) = tls::sniff(socket).await? else {
                 return Err("this listener needs TLS: correct the client's security.protocol".into());
             };
-            let (socket, subject) = tls::accept(self.config.current(), socket).await?;
-            Ok((socket, subject.map(|subject| self.rules.user(&subject)).transpose()?))
+
+            let config = self.certificates.current().await?.config.clone();
+            let (socket, subject) = tls::accept(config, socket).await?;
+
+            let names = subject.map(|subject| self.rules.user_names(&subject)).transpose()?;
+            Ok((socket, names.map(|UserNames { name, former_name }| User { name, former_name })))
         })
     }
 }

@@ -3,27 +3,28 @@
 mod certificate;
 pub(crate) mod client;
 mod client_sasl;
+pub(crate) mod dynamic_stores;
 pub(crate) mod expiry;
 mod identity;
 pub(crate) mod initial_users;
 mod jaas;
 pub(crate) mod java_options;
-mod java_regex;
 mod jwks;
 mod jwt;
+mod jwt_signatures;
 mod keystore;
 mod listener;
 mod peers;
-mod principal;
 mod realm;
 mod rotation;
 pub(crate) mod settings;
 mod tls;
 mod trust;
 mod unsupported;
+pub(crate) mod used_settings;
 mod verifiers;
 
-pub(crate) use listener::{admits_anyone, of_listener};
+pub(crate) use listener::{HTTP_LISTENER, admits_anyone, of_http, of_listener};
 pub(crate) use peers::of_peers;
 
 /// Returns bytes from the system's generator, for keys, salts and nonces.

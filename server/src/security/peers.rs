@@ -5,26 +5,24 @@
 
 use std::sync::Arc;
 
-use quipu_net::security::{Acceptor, Connector, Handshake, Security, Socket};
+use quipu_credentials::mapping_rules::MappingRules;
+use quipu_credentials::subject::Subject;
+use quipu_net::security::{Acceptor, Connector, Handshake, Security, Socket, User};
 use tokio_rustls::rustls::{ClientConfig, ServerConfig};
 
 use super::certificate::Role;
-use super::expiry::Expiries;
+use super::dynamic_stores::{DynamicStores, PEER};
 use super::identity::Identity;
-use super::principal::MappingRules;
-use super::rotation::Rotating;
+use super::rotation::{Loaded, Rotating};
 use super::settings::SecuritySettings;
 use super::tls::{self, ClientAuth, Secured};
 use super::unsupported;
-
-/// The name of the port for other nodes in health and metrics. Those of other listeners are in upper case.
-const LISTENER: &str = "peer";
 
 /// Returns the security of the links. `mode` is the value of `quipu.peer.tls`.
 pub(crate) fn of_peers(
     settings: SecuritySettings,
     mode: &str,
-    expiries: Expiries,
+    stores: &Arc<DynamicStores>,
 ) -> Result<Security, String> {
     if mode == "off" {
         return Ok(Security::default());
@@ -36,10 +34,10 @@ pub(crate) fn of_peers(
         accepts_plain: matches!(mode, "allow" | "prefer"),
         nodes: super_users.filter_map(|user| user.trim().strip_prefix("User:")).map(str::to_string).collect(),
         rules: MappingRules::parse(settings.get("ssl.principal.mapping.rules"))?,
-        ends: Rotating::start(settings, move |settings| Ends::load(settings, &expiries))?,
+        ends: stores.add(PEER, settings, Box::new(Ends::load))?,
     });
     let connector = (mode != "allow").then(|| tls.clone() as Arc<dyn Connector>);
-    Ok(Security { acceptor: Some(tls), connector, ..Security::default() })
+    Ok(Security { acceptor: Some(tls), connector, stores: Some(stores.clone()), ..Security::default() })
 }
 
 #[derive(Debug)]
@@ -48,18 +46,18 @@ struct PeerTls {
     /// The users whose certificates are those of nodes.
     nodes: Vec<String>,
     rules: MappingRules,
-    ends: Rotating<Ends>,
+    ends: Arc<Rotating<Ends>>,
 }
 
 #[derive(Debug)]
 struct Ends {
     server: Arc<ServerConfig>,
     client: Arc<ClientConfig>,
-    own_subjects: [String; 2],
+    own_subjects: [Subject; 2],
 }
 
 impl Ends {
-    fn load(settings: &SecuritySettings, expiries: &Expiries) -> Result<Ends, String> {
+    fn load(settings: &SecuritySettings) -> Result<Loaded<Ends>, String> {
         let as_server = Identity::required(settings, Role::Server)?;
         let as_client = Identity::required(settings, Role::Client)?;
         if !as_server.suits_role || !as_client.suits_role {
@@ -70,7 +68,7 @@ impl Ends {
         }
 
         let own_subjects = [as_server.subject()?, as_client.subject()?];
-        if own_subjects.iter().any(String::is_empty) {
+        if own_subjects.iter().any(Subject::is_empty) {
             return Err(
                 "a node's certificate needs a subject, such as CN=broker: other nodes know it by that".into(),
             );
@@ -79,37 +77,43 @@ impl Ends {
         let server = tls::server(settings, &as_server, ClientAuth::Required)?.into();
         let client = tls::client(settings)?.into();
 
-        let earlier =
-            std::cmp::min_by_key(as_server.validity, as_client.validity, |validity| validity.not_after);
-        expiries.note(LISTENER, earlier);
-        Ok(Ends { server, client, own_subjects })
+        let identity = std::cmp::min_by_key(as_server, as_client, |identity| identity.validity.not_after);
+        Ok(Loaded { config: Ends { server, client, own_subjects }, identity })
     }
 }
 
 impl PeerTls {
     /// Returns the socket if the other side is a node.
-    fn of_node(&self, (socket, subject): Secured) -> Result<Box<dyn Socket>, String> {
+    fn of_node(&self, ends: &Ends, secured: Secured) -> Result<Box<dyn Socket>, String> {
+        let (socket, subject) = secured;
         let subject =
             subject.filter(|subject| !subject.is_empty()).ok_or("its certificate has no subject")?;
-        if self.ends.current().own_subjects.contains(&subject) {
+
+        // The former spelling does not depend on how an authority has encoded a text, and loses no character.
+        if ends.own_subjects.iter().any(|own| own.former_spelling() == subject.former_spelling()) {
             return Ok(socket);
         }
-        match self.rules.user(&subject)? {
-            user if self.nodes.contains(&user) => Ok(socket),
-            user => Err(format!(
-                "its certificate is not a node's; if it is, add User:{} to super.users",
-                user.escape_debug()
-            )),
+
+        let user = self.rules.user_names(&subject)?;
+        if [&user.name].into_iter().chain(&user.former_name).any(|name| self.nodes.contains(name)) {
+            return Ok(socket);
         }
+        Err(format!(
+            "its certificate is not a node's; if it is, add User:{} to super.users",
+            user.name.escape_debug()
+        ))
     }
 }
 
 impl Acceptor for PeerTls {
-    fn accept(&self, socket: Box<dyn Socket>) -> Handshake<'_, Secured> {
+    fn accept(&self, socket: Box<dyn Socket>) -> Handshake<'_, (Box<dyn Socket>, Option<User>)> {
         Box::pin(async move {
             match tls::sniff(socket).await? {
                 (socket, true) => {
-                    Ok((self.of_node(tls::accept(self.ends.current().server.clone(), socket).await?)?, None))
+                    let ends = &self.ends.current().await?.config;
+                    let secured = tls::accept(ends.server.clone(), socket).await?;
+
+                    Ok((self.of_node(ends, secured)?, None))
                 }
                 (socket, false) if self.accepts_plain => Ok((socket, None)),
                 _ => Err("it does not use TLS: give it quipu.peer.tls=require too".into()),
@@ -121,7 +125,9 @@ impl Acceptor for PeerTls {
 impl Connector for PeerTls {
     fn connect<'a>(&'a self, host: &'a str, socket: Box<dyn Socket>) -> Handshake<'a, Box<dyn Socket>> {
         Box::pin(async move {
-            self.of_node(tls::connect(self.ends.current().client.clone(), host, socket).await?)
+            let ends = &self.ends.current().await?.config;
+
+            self.of_node(ends, tls::connect(ends.client.clone(), host, socket).await?)
         })
     }
 }

@@ -1,9 +1,16 @@
-//! Loads certificates again when their files change. Open connections keep the old ones.
+//! Loads the certificates of a port again when their files or their dynamic configs change. Open connections keep the old ones.
 
-use std::sync::{Arc, Mutex};
+use std::fmt::{self, Debug};
+use std::sync::{Arc, OnceLock, Weak};
+use std::thread::Thread;
 use std::time::Duration;
 
-use super::keystore::{KEYSTORE, TRUSTSTORE};
+use quipu_core::config::listener_security::StoreConfigs;
+use tokio::sync::watch;
+
+use super::expiry::Expiries;
+use super::identity::Identity;
+use super::keystore::{KEYSTORE, TRUSTSTORE, read_file};
 use super::settings::SecuritySettings;
 use super::trust::revocation::REVOKED;
 
@@ -12,45 +19,147 @@ const FILES: [&str; 3] = [KEYSTORE, TRUSTSTORE, REVOKED];
 /// How often the files are read.
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// A value that is made from the files of the settings.
-#[derive(Debug)]
-pub(super) struct Rotating<T>(Arc<Mutex<Arc<T>>>);
+/// What a port has made of its keystore and truststore.
+pub(super) struct Loaded<T> {
+    pub(super) config: T,
+    /// The own certificate that expires first.
+    pub(super) identity: Identity,
+}
+
+/// Loads the stores of some settings.
+pub(super) type Load<T> = Box<dyn Fn(&SecuritySettings) -> Result<Loaded<T>, String> + Send + Sync>;
+
+/// The certificates of one port.
+pub(super) struct Rotating<T> {
+    /// The name of the port in the log, health and metrics.
+    name: String,
+    /// The static settings.
+    pub(super) settings: SecuritySettings,
+    pub(super) load: Load<T>,
+    expiries: Expiries,
+    state: watch::Sender<State<T>>,
+    watcher: OnceLock<Thread>,
+}
+
+struct State<T> {
+    /// The dynamic configs that handshakes must use. `None` while the node reads them from its metadata log.
+    wanted: Option<StoreConfigs>,
+    /// The dynamic configs that `loaded` is made from.
+    configs: StoreConfigs,
+    loaded: Result<Arc<Loaded<T>>, String>,
+}
+
+/// The contents of the files. A mounted secret changes by a new link, whose time may be older.
+type Files = [Option<Vec<u8>>; 3];
 
 impl<T: Send + Sync + 'static> Rotating<T> {
-    /// Loads the value, and starts a thread that watches the files as long as the value is used.
+    /// Loads the static stores, and starts a thread that watches the files as long as they are used.
     pub(super) fn start(
+        name: &str,
         settings: SecuritySettings,
-        load: impl Fn(&SecuritySettings) -> Result<T, String> + Send + 'static,
-    ) -> Result<Rotating<T>, String> {
-        // Contents are compared: a mounted secret changes by a new link, whose time may be older.
-        let contents =
-            |settings: &SecuritySettings| FILES.map(|name| std::fs::read(settings.get(name)?).ok());
-        let mut seen = contents(&settings);
-        let current = Arc::new(Mutex::new(Arc::new(load(&settings)?)));
-        let used = Arc::downgrade(&current);
-        let watch = move || {
-            while let Some(current) = used.upgrade() {
-                std::thread::sleep(INTERVAL);
-                if std::mem::replace(&mut seen, contents(&settings)) == seen {
-                    continue;
-                }
-                match load(&settings) {
-                    Ok(new) => {
-                        *current.lock().expect("no panic under this lock") = Arc::new(new);
-                        tracing::info!("loaded the changed certificates");
-                    }
-                    Err(why) => tracing::warn!("the old certificates stay in use: {why}"),
-                }
-            }
+        expiries: Expiries,
+        load: Load<T>,
+    ) -> Result<Arc<Rotating<T>>, String> {
+        let seen = files(&settings);
+        let loaded = load(&settings)?;
+        expiries.note(name, loaded.identity.validity.clone());
+
+        let state = State {
+            wanted: Some(StoreConfigs::new()),
+            configs: StoreConfigs::new(),
+            loaded: Ok(loaded.into()),
         };
-        std::thread::Builder::new()
-            .name("quipu-certs".into())
-            .spawn(watch)
+        let state = watch::Sender::new(state);
+        let rotating = Arc::new(Rotating {
+            name: name.into(),
+            settings,
+            load,
+            expiries,
+            state,
+            watcher: OnceLock::new(),
+        });
+
+        let used = Arc::downgrade(&rotating);
+        let thread = std::thread::Builder::new().name("quipu-certs".into());
+        let thread = thread
+            .spawn(move || watch_files(&used, seen))
             .map_err(|e| format!("cannot start threads: {e}"))?;
-        Ok(Rotating(current))
+        rotating.watcher.get_or_init(|| thread.thread().clone());
+
+        Ok(rotating)
     }
 
-    pub(super) fn current(&self) -> Arc<T> {
-        Arc::clone(&self.0.lock().expect("no panic under this lock"))
+    /// Returns the certificates for a handshake, once those of the newest dynamic configs are loaded.
+    pub(super) async fn current(&self) -> Result<Arc<Loaded<T>>, String> {
+        let mut changes = self.state.subscribe();
+        let state = changes.wait_for(|state| state.wanted.as_ref() == Some(&state.configs)).await;
+
+        state.expect("this has the sender").loaded.clone()
     }
+
+    /// Returns the dynamic configs in use, and their certificates if those could be loaded.
+    pub(super) fn in_use(&self) -> (StoreConfigs, Option<Arc<Loaded<T>>>) {
+        let state = self.state.borrow();
+
+        (state.configs.clone(), state.loaded.clone().ok())
+    }
+
+    /// Sets the dynamic configs for all later handshakes. With `None`, these wait until the configs are known.
+    pub(super) fn set(&self, configs: Option<StoreConfigs>) {
+        self.state.send_modify(|state| state.wanted = configs);
+
+        self.watcher.get().expect("it is set at the start").unpark();
+    }
+
+    /// Loads the stores again if their configs have changed, or their files differ from those that were `seen`.
+    fn reload(&self, seen: &mut Files) {
+        let Some(wanted) = self.state.borrow().wanted.clone() else { return };
+        let settings = self.settings.overridden(&wanted);
+        let (configs, before) = self.in_use();
+
+        let has_new_files = std::mem::replace(seen, files(&settings)) != *seen;
+        if wanted == configs && !has_new_files {
+            return;
+        }
+
+        let loaded = (self.load)(&settings).map(Arc::new);
+        match &loaded {
+            Ok(loaded) => self.expiries.note(&self.name, loaded.identity.validity.clone()),
+            Err(why) if wanted == configs && before.is_some() => {
+                return self.expiries.note_failed_rotation(&self.name, why);
+            }
+            // The stores from before may trust clients that the new ones are meant to shut out.
+            Err(why) => self.expiries.note_closed(&self.name, why),
+        }
+
+        let is_usable = loaded.is_ok();
+        self.state.send_modify(|state| {
+            state.configs = wanted;
+            state.loaded = loaded;
+        });
+        if is_usable {
+            tracing::info!("loaded the changed certificates of listener {}", self.name);
+        }
+    }
+}
+
+impl<T> Debug for Rotating<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Rotating").field("name", &self.name).finish_non_exhaustive()
+    }
+}
+
+fn watch_files<T: Send + Sync + 'static>(used: &Weak<Rotating<T>>, mut seen: Files) {
+    loop {
+        std::thread::park_timeout(INTERVAL);
+
+        match used.upgrade() {
+            Some(rotating) => rotating.reload(&mut seen),
+            None => return,
+        }
+    }
+}
+
+fn files(settings: &SecuritySettings) -> Files {
+    FILES.map(|name| read_file(settings.get(name)?).ok())
 }

@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use quipu_core::config::listener_security::is_read_by_listeners;
-use quipu_core::exchange::sasl::mechanisms::Mechanism;
+use quipu_core::config::listener_security::{StoreConfigs, is_of_stores};
 
 use super::java_options::JavaOptions;
 
@@ -16,16 +15,7 @@ const PLUGINS: [&str; 4] = [
     "ssl.engine.factory.class",
 ];
 
-/// Returns whether a secured listener acts on a setting, which may have the prefix of any listener.
-pub(crate) fn is_read(listener: &str, name: &str) -> bool {
-    let name = normal(name);
-    let name = name.strip_prefix(&prefix(listener)).unwrap_or(&name);
-    let without = |mechanism: &Mechanism| name.strip_prefix(&(normal(mechanism.name()) + "."));
-    let name = Mechanism::ALL.iter().find_map(without).unwrap_or(name);
-    is_read_by_listeners(name)
-}
-
-fn prefix(listener: &str) -> String {
+pub(super) fn prefix(listener: &str) -> String {
     format!("listener.name.{}.", normal(listener))
 }
 
@@ -70,7 +60,7 @@ impl fmt::Debug for SecuritySettings {
 }
 
 /// A variable cannot tell an underscore or a dash in a name from a dot.
-fn normal(name: &str) -> String {
+pub(super) fn normal(name: &str) -> String {
     name.to_ascii_lowercase().replace(['_', '-'], ".")
 }
 
@@ -87,6 +77,23 @@ impl SecuritySettings {
 
     pub(crate) fn of_listener(&self, name: &str) -> SecuritySettings {
         SecuritySettings { listener: name.to_owned(), prefix: prefix(name), ..self.clone() }
+    }
+
+    /// Returns whether a name is that of a config of this listener's stores.
+    pub(super) fn is_own_store(&self, name: &str) -> bool {
+        normal(name).strip_prefix(&self.prefix).is_some_and(is_of_stores)
+    }
+
+    /// Returns the settings with dynamic configs in place of static ones.
+    pub(super) fn overridden(&self, configs: &StoreConfigs) -> SecuritySettings {
+        let mut all = self.clone();
+
+        all.values.extend(SecuritySettings::new(configs).values);
+        all
+    }
+
+    pub(super) fn is_true(&self, name: &str) -> bool {
+        self.get(name).is_some_and(|value| value.eq_ignore_ascii_case("true"))
     }
 
     pub(super) fn listener(&self) -> &str {

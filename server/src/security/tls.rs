@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use quipu_core::config::value::words;
 use quipu_core::exchange::sasl::mechanisms::Mechanism;
+use quipu_credentials::subject::Subject;
 use quipu_net::security::Socket;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio_rustls::rustls::crypto::CryptoProvider;
@@ -14,11 +15,11 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::certificate::Role;
 use super::identity::Identity;
+use super::jaas;
 use super::settings::SecuritySettings;
 use super::trust::Trust;
 use super::trust::signatures::ring_provider;
 use super::verifiers::{ClientVerifier, ServerVerifier};
-use super::{jaas, principal};
 
 /// The first byte of a TLS handshake.
 const HANDSHAKE: u8 = 0x16;
@@ -26,7 +27,7 @@ const HANDSHAKE: u8 = 0x16;
 const READ_BYTES: usize = 32 << 10;
 
 /// A secured socket, and the subject of the other side's certificate.
-pub(super) type Secured = (Box<dyn Socket>, Option<String>);
+pub(super) type Secured = (Box<dyn Socket>, Option<Subject>);
 
 /// Whether a client must show a certificate (`ssl.client.auth`).
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -127,6 +128,6 @@ pub(super) async fn connect(
     Ok((Box::new(stream), subject))
 }
 
-fn subject(connection: &CommonState) -> Result<Option<String>, String> {
-    connection.peer_certificates().and_then(<[_]>::first).map(|own| principal::subject(own)).transpose()
+fn subject(connection: &CommonState) -> Result<Option<Subject>, String> {
+    connection.peer_certificates().and_then(<[_]>::first).map(|own| Subject::of(own)).transpose()
 }

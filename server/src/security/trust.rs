@@ -46,7 +46,10 @@ impl Trust {
 
         let mut trust = Trust { revocations: Revocations::load(settings)?, ..Trust::default() };
         for der in certificates {
-            let Some(parsed) = certificate::parse(&der) else { continue };
+            let Some(parsed) = certificate::parse(&der) else {
+                tracing::warn!("a certificate of the truststore cannot be read, and is not trusted");
+                continue;
+            };
 
             if certificate::is_authority(&parsed) && !trust.revocations.contains(&parsed) {
                 trust

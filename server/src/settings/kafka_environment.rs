@@ -2,12 +2,13 @@
 //! `KAFKA_CFG_LOG_RETENTION_MS` (Bitnami) are `log.retention.ms`.
 //!
 //! Clients and scripts use variables with the same prefix. So an unknown name never stops a start, and an invalid value
-//! does only if the variables clearly describe a broker.
+//! does only if it is about security, or the variables clearly describe a broker.
 
 use std::collections::BTreeMap;
 
 use quipu_core::config::Settings;
 use quipu_core::config::broker_table::broker_def;
+use quipu_core::config::listener_security::is_of_security;
 
 use super::environment::is_of_a_service;
 use super::obsolete::is_obsolete;
@@ -67,7 +68,9 @@ impl KafkaEnvironment {
             if higher.iter().flatten().any(|other| would_override(&given.name, &other.name)) {
                 continue;
             }
-            let is_binding = is_obsolete(&given.name) || is_brokers && broker_def(&given.name).is_some();
+            let is_known = broker_def(&given.name).is_some();
+            let is_binding =
+                is_obsolete(&given.name) || is_known && (is_brokers || is_of_security(&given.name));
             match Settings::new().set(&given.name, &given.value) {
                 Err(why) if !is_binding => read.ignored.push(format!("{} is ignored: {why}", given.origin)),
                 _ => read.settings.push(given),

@@ -7,13 +7,13 @@ use crate::security::{broker, certify, client, refused};
 
 const AUTHORITY: &str = "openssl ca -config ca.cnf -cert ca.crt -keyfile ca.key";
 
-fn sh(dir: &str, script: &str) {
+pub(crate) fn sh(dir: &str, script: &str) {
     let output = Command::new("sh").args(["-ec", script]).current_dir(dir).output().unwrap();
     assert!(output.status.success(), "{output:?}");
 }
 
 /// Writes `NAME.pem`, with a key, its certificate, and the certificate of the issuer.
-fn issue(dir: &str, name: &str, by: &str, options: &str) {
+pub(crate) fn issue(dir: &str, name: &str, by: &str, options: &str) {
     let request = "openssl req -x509 -newkey ed25519 -nodes";
 
     sh(dir, &format!("{request} -CA {by}.crt -CAkey {by}.key -keyout {name}.key -out {name}.crt {options}"));
@@ -113,5 +113,39 @@ fn common_name_is_the_host_only_without_dns_names_and_constraints() {
             refused(&node, "not valid for name");
         }
         node.kill();
+    }
+}
+
+#[test]
+fn unusable_replacement_is_a_warning_in_health() {
+    let (mut nodes, dir) = broker("SSL");
+    start_all(&mut nodes);
+    let [node] = &nodes;
+
+    sh(&dir, "mv ca.key broker.p12");
+    let health = node.wait_for("no certificate that belongs to its key", || node.get("/health/ready"));
+    assert!(health.contains("200 OK") && health.contains("\"warnings\":[\"the old certificates"), "{health}");
+
+    sh(&dir, "mv second.pem broker.p12");
+    node.wait_for("\"reasons\":[]}", || node.get("/health/ready"));
+}
+
+#[test]
+fn http_endpoint_has_tls_and_asks_for_a_certificate() {
+    let ([mut node], dir) = broker("SSL");
+    node.set("QUIPU_HTTP_TLS", "true").set("KAFKA_LISTENER_NAME_HTTP_SSL_CLIENT_AUTH", "required").start();
+
+    let get = |path: &str, options: &str| {
+        let client = format!("openssl s_client -quiet -verify_return_error -CAfile ca.crt {options}");
+        let script = format!("printf 'GET {path} HTTP/1.0\\r\\n\\r\\n' | {client} {}:9404", node.host);
+        let output = Command::new("sh").args(["-c", &script]).current_dir(&dir).output().unwrap();
+
+        String::from_utf8(output.stdout).unwrap()
+    };
+
+    node.wait_for("200 OK", || get("/health/ready", "-cert alice.pem"));
+    node.wait_for("quipu_certificate_days_left{listener=\"http\"}", || get("/metrics", "-cert alice.pem"));
+    for refused in [get("/metrics", ""), get("/metrics", "-cert foreign.pem"), node.get("/metrics")] {
+        assert_eq!(refused, "");
     }
 }

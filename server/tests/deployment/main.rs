@@ -3,6 +3,8 @@
 mod authorization;
 mod certificates;
 mod doctor;
+mod dynamic_stores;
+mod former_spelling;
 mod monitoring;
 mod node;
 mod quorum;

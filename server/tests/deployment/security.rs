@@ -70,7 +70,8 @@ fn only_valid_certificates_get_in() {
         assert!(node.run(&format!("consume {version} --exit-at-end"), "") == records);
     }
     let log = node.wait_for("as user 'ALICE'", || node.log());
-    assert!(log.contains("without effect in this version: listener.name.sll.ssl.client.auth\""), "{log}");
+    let unused = "listener.name.sll.ssl.client.auth, listener.name.ssl.plain.sasl.jaas.config, sasl.enabled.mechanisms\"";
+    assert!(log.lines().any(|line| line.contains("WARN") && line.contains(unused)), "{log}");
     for (settings, why) in [
         ("", "CertificateRequired"),
         ("ssl.keystore.location=@/expired.pem", "CertificateExpired"),

@@ -212,6 +212,7 @@ impl Process {
             Effect::Note(note) => told.extend(printed::note(&self.broker, &note)),
             Effect::Rules(_)
             | Effect::Quotas(..)
+            | Effect::ListenerStores(_)
             | Effect::Send { .. }
             | Effect::Cluster(_)
             | Effect::Peers(_)

@@ -25,8 +25,8 @@ pub(crate) fn unreached(house: &House) -> Vec<String> {
 fn is_root(path: &str) -> bool {
     let parts: Vec<&str> = path.split('/').collect();
     let inside = match parts.as_slice() {
-        // These are separate packages inside core's directory.
-        ["core", "client" | "protocol", ..] => &parts[1..],
+        // These are separate packages inside the directory of another one.
+        ["core", "client" | "protocol", ..] | ["server", "credentials", ..] => &parts[1..],
         all => all,
     };
     matches!(

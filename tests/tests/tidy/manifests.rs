@@ -3,15 +3,16 @@
 use crate::source::{House, Source};
 
 /// The packages, lowest first, and the packages of Quipu that each may depend on.
-const LAYERS: [(&str, &[&str]); 9] = [
+const LAYERS: [(&str, &[&str]); 10] = [
     ("core/protocol", &[]),
     ("core/client", &["quipu-protocol"]),
     ("core", &["quipu-protocol"]),
     ("net", &["quipu-client", "quipu-core"]),
-    ("server", &["quipu-client", "quipu-core", "quipu-net"]),
+    ("server/credentials", &[]),
+    ("server", &["quipu-client", "quipu-core", "quipu-credentials", "quipu-net"]),
     ("sim", &["quipu-client", "quipu-core", "quipu-net"]),
     ("tests", &["quipu-core", "quipu-net", "quipu-sim", "quipu"]),
-    ("fuzz", &["quipu-core", "quipu-sim"]),
+    ("fuzz", &["quipu-core", "quipu-credentials", "quipu-sim"]),
     ("xtask", &["quipu-core"]),
 ];
 

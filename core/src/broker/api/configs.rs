@@ -13,8 +13,9 @@ use crate::cluster::image::{Configs, MetadataImage};
 use crate::cluster::topic_names;
 use crate::cluster::view::ControllerView;
 use crate::config::broker_table::broker_def;
+use crate::config::listener_security::split_store_config;
 use crate::config::{
-    AlterOp, BrokerConfig, ConfigEntry, Settings, Source, Unalterable, alter_broker, alter_topic,
+    AlterOp, BrokerConfig, ConfigEntry, Kind, Settings, Source, Unalterable, alter_broker, alter_topic,
     describe_broker, describe_topic, validate_overrides,
 };
 use crate::group::Groups;
@@ -45,17 +46,24 @@ type Outcome = (Resource, ErrorCode, Option<String>);
 type Alteration = (String, AlterOp, Option<String>);
 
 impl Cluster {
-    /// Returns the altered configs that this broker does not know. Their values may be secrets, as Kafka assumes.
+    /// Returns the altered configs that are in no table. Their values may be secrets, as Kafka assumes, except for the
+    /// locations and types of stores.
     fn unknown_configs(&self, of: ConfigOwner, source: Source) -> Vec<DescribeConfigsResourceResult> {
-        let unknown = self.dynamic_configs(of).into_keys().filter(|name| broker_def(name).is_none());
-        let shown = unknown.map(|name| DescribeConfigsResourceResult {
-            name,
-            value: None,
-            read_only: true,
-            config_source: source.code(),
-            is_sensitive: true,
-            documentation: None,
-            ..Default::default()
+        let unknown = self.dynamic_configs(of).into_iter().filter(|(name, _)| broker_def(name).is_none());
+        let shown = unknown.map(|(name, value)| {
+            let def = split_store_config(&name).and_then(|(_, rest)| broker_def(rest));
+            let is_sensitive = def.is_none_or(|def| def.kind == Kind::Password);
+
+            DescribeConfigsResourceResult {
+                name,
+                value: (!is_sensitive).then_some(value),
+                read_only: def.is_none(),
+                config_source: source.code(),
+                is_sensitive,
+                config_type: def.map(|def| def.kind.code()).unwrap_or_default(),
+                documentation: None,
+                ..Default::default()
+            }
         });
         shown.collect()
     }
@@ -177,6 +185,7 @@ impl Cluster {
         let mut after = if replace { Configs::new() } else { before.clone() };
         for alteration in &alterations {
             self.alter(owner, &mut after, alteration)?;
+            self.check_store_config(owner, &alteration.0, alteration.1)?;
         }
         match owner {
             ConfigOwner::Topic(_) => validate_overrides(&self.config, &after).map_err(invalid)?,

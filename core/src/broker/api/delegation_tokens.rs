@@ -38,7 +38,7 @@ pub(super) struct Tokens<'a> {
     state: &'a SecurityState,
     config: &'a SecurityConfig,
     key: &'a str,
-    user: &'a str,
+    client: &'a Client,
     now: Timestamp,
 }
 
@@ -57,7 +57,7 @@ impl<'a> Tokens<'a> {
         require(from.user.is_some() && !from.has_token, ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED)?;
         let key =
             config.token_key.as_ref().ok_or((ErrorCode::DELEGATION_TOKEN_AUTH_DISABLED, String::new()))?;
-        Ok(Tokens { state, config, key: &key.0, user: from.user_name(), now })
+        Ok(Tokens { state, config, key: &key.0, client: from, now })
     }
 
     /// Returns the end of a period that a client asks for. One that is not positive means the longest.
@@ -74,7 +74,7 @@ impl<'a> Tokens<'a> {
     ) -> Result<CreateDelegationTokenResponse, ApiError> {
         let (expired, valid): (Vec<_>, Vec<_>) =
             self.state.tokens.iter().partition(|(_, token)| token.expires < self.now);
-        let own = valid.iter().filter(|(_, token)| token.requester == self.user).count();
+        let own = valid.iter().filter(|(_, token)| self.client.is_user(&token.requester)).count();
         require(valid.len() < MOST.0 && own < MOST.1, ErrorCode::POLICY_VIOLATION)?;
         let token = self.new_token(&id, request)?;
         facts.extend(expired.into_iter().map(|(id, _)| SecurityFact::TokenSet(id.clone(), None)));
@@ -105,8 +105,8 @@ impl<'a> Tokens<'a> {
         require(bytes <= MOST_BYTES, ErrorCode::POLICY_VIOLATION)?;
         let latest = self.end(request.max_lifetime_ms, self.config.token_lifetime_ms);
         Ok(Token {
-            owner: owner.unwrap_or(self.user).into(),
-            requester: self.user.into(),
+            owner: owner.unwrap_or(self.client.user_name()).into(),
+            requester: self.client.user_name().into(),
             renewers: names.map(Into::into).collect(),
             issued: self.now,
             expires: self.end(0, self.config.token_expiry_ms).min(latest),
@@ -146,7 +146,7 @@ impl<'a> Tokens<'a> {
         let found = self.state.tokens.iter().find(|(_, token)| token.digest == digest);
         let (id, token) = found.ok_or((ErrorCode::DELEGATION_TOKEN_NOT_FOUND, String::new()))?;
         require(
-            token.owner == self.user || token.renewers.iter().any(|renewer| renewer == self.user),
+            self.client.is_user(&token.owner) || token.renewers.iter().any(|user| self.client.is_user(user)),
             ErrorCode::DELEGATION_TOKEN_OWNER_MISMATCH,
         )?;
         require(end.is_none() || token.expires >= self.now, ErrorCode::DELEGATION_TOKEN_EXPIRED)?;
@@ -165,7 +165,7 @@ impl<'a> Tokens<'a> {
         let is_wanted =
             |token: &Token| request.owners.is_none() || token.users().any(|user| owners.contains(user));
         let is_visible = |id: &str, token: &Token| {
-            token.belongs_to(self.user)
+            self.client.user_names().any(|user| token.belongs_to(user))
                 || access.allows(Operation::Describe, ResourceType::DelegationToken, id)
                 || access.allows(
                     Operation::DescribeTokens,

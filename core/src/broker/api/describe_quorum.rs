@@ -46,7 +46,7 @@ impl Cluster {
             return None;
         }
 
-        let may_know = !self.config.security.restricts(held.from.user_name());
+        let may_know = !self.access(&held.from).is_restricted();
         let asks = matches!(held.request, Request::Api(Api::DescribeQuorum(_)));
         let Some(report) = self.lost_votes.report().filter(|_| asks && may_know) else { return Some(held) };
 

@@ -19,6 +19,7 @@ mod group_configs;
 pub(super) mod leader_hints;
 pub(super) mod list_config_resources;
 pub(super) mod list_offsets;
+pub(super) mod listener_stores;
 pub(super) mod log_dirs;
 pub(super) mod metadata;
 mod preferred_read_replica;

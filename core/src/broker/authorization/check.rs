@@ -114,7 +114,7 @@ impl<'a> Check<'a> {
     }
 
     fn whole(&mut self, api: &Api, operation: Operation, resource: ResourceType) -> Result<(), Stop> {
-        match parts::subject(api, resource, self.client.user_name()).map_err(|()| Stop::Unlisted)? {
+        match parts::subject(api, resource, self.client).map_err(|()| Stop::Unlisted)? {
             Some(name) if self.denies(operation, resource, &name) => {
                 Err(Stop::Answered(self.refusal(api, operation, resource).into()))
             }

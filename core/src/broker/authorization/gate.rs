@@ -11,6 +11,7 @@ use crate::broker::membership::forwarding::is_forwarded;
 use crate::broker::turn::Turn;
 use crate::broker::waiting::HeldRequest;
 use crate::security::acl::{Operation, ResourceType};
+use crate::security::authorizer::is_restricted;
 use crate::wire::messages::fetch::FetchResponse;
 use crate::wire::{ApiKey, ErrorCode, Response};
 
@@ -21,7 +22,7 @@ impl Broker {
     /// Takes out of a request what its client may not do. Returns false if the request is done with.
     pub(crate) fn authorize(&mut self, turn: &mut Turn, held: &mut HeldRequest) -> bool {
         let HeldRequest { to, from, dialect, request } = held;
-        if !self.cluster.config.security.restricts(from.user_name()) {
+        if !is_restricted(from, &self.cluster.config.security) {
             return true;
         }
         // The answer to a forwarded request waits for a commit, which a stale controller does not get.

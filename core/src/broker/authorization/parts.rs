@@ -1,5 +1,6 @@
 //! Finds the resources that a request names, takes parts out of it, and puts their results into the response.
 
+use crate::caller::Client;
 use crate::ids::TopicId;
 use crate::security::acl::CLUSTER;
 use crate::security::acl::ResourceType::{self, Cluster, Group, Topic, TransactionalId, User};
@@ -23,7 +24,7 @@ pub(super) struct Taken {
 ///
 /// # Errors
 /// Fails if this API has no such resource.
-pub(super) fn subject(api: &Api, resource: ResourceType, user: &str) -> Result<Option<String>, ()> {
+pub(super) fn subject(api: &Api, resource: ResourceType, client: &Client) -> Result<Option<String>, ()> {
     let name = match (resource, api) {
         (Cluster, _) => CLUSTER,
         (Group, Api::JoinGroup(r)) => &r.group_id,
@@ -47,7 +48,8 @@ pub(super) fn subject(api: &Api, resource: ResourceType, user: &str) -> Result<O
         (TransactionalId, Api::TxnOffsetCommit(r)) => &r.transactional_id,
         (TransactionalId, Api::InitProducerId(r)) => return Ok(r.transactional_id.clone()),
         (User, Api::CreateDelegationToken(r)) => {
-            let other = r.owner_principal_name.as_deref().filter(|owner| !["", user].contains(owner));
+            let other =
+                r.owner_principal_name.as_deref().filter(|owner| !owner.is_empty() && !client.is_user(owner));
             return Ok(other.map(|owner| format!("User:{owner}")));
         }
         _ => return Err(()),

@@ -226,8 +226,9 @@ impl Cluster {
             Ok(frame) if frame.len() <= LARGEST_FRAME => {
                 self.forwards.next += 1;
                 let deadline = turn.now.mono.after_ms(PATIENCE_MS);
-                let Client { user, has_token, host, .. } = from.clone();
-                let origin = Origin { user, has_token, host, refuses_mutations: dialect.refuses_mutations };
+                let Client { user, former_user, has_token, host, .. } = from.clone();
+                let refuses_mutations = dialect.refuses_mutations;
+                let origin = Origin { user, has_token, host, refuses_mutations, former_user };
                 let waiting = Waiting { to, key, frame, origin, deadline, asked: None };
                 self.forwards.waiting.insert(self.forwards.next, waiting);
                 self.send_forwards(turn);
@@ -269,16 +270,24 @@ impl Cluster {
             && (self.image().level() >= FeatureLevel::SECURITY
                 || self.greetings.reads(controller, 3)
                 || controller == self.me);
+        let reads_former_user = self.image().level() >= FeatureLevel::FORMER_USERS;
+
         let unsent = self.forwards.waiting.iter_mut().filter(|(_, w)| w.asked != Some((controller, epoch)));
         let unsent: Vec<PeerMessage> = unsent
             .map(|(correlation, waiting)| {
                 waiting.asked = Some((controller, epoch));
                 let id = ForwardId { epoch, run, correlation: *correlation, settled };
-                let (frame, origin) = (waiting.frame.clone(), waiting.origin.clone());
-                if reads_origin {
-                    PeerMessage::ForwardFor { id, frame, origin }
-                } else {
-                    PeerMessage::Forward { id, frame }
+                let frame = waiting.frame.clone();
+                let mut origin = waiting.origin.clone();
+
+                match origin.former_user.take() {
+                    _ if !reads_origin => PeerMessage::Forward { id, frame },
+                    None => PeerMessage::ForwardFor { id, frame, origin },
+                    Some(former_user) if reads_former_user => {
+                        PeerMessage::ForwardForRenamed { id, frame, origin, former_user }
+                    }
+                    // A controller of an earlier release knows the user by its former name only.
+                    user => PeerMessage::ForwardFor { id, frame, origin: Origin { user, ..origin } },
                 }
             })
             .collect();
@@ -335,7 +344,7 @@ impl Broker {
         turn: &mut Turn,
         (to, id): (BrokerId, ForwardId),
         frame: Vec<u8>,
-        Origin { user, has_token, host, refuses_mutations }: Origin,
+        Origin { user, has_token, host, refuses_mutations, former_user }: Origin,
     ) {
         let correlation = id.correlation;
         let refused = |outcome| PeerMessage::Forwarded { correlation, outcome };
@@ -359,7 +368,7 @@ impl Broker {
         let key = api.key();
         self.cluster.forwards.served.insert(seq, Served { to, correlation });
         let client_id = header.client_id.unwrap_or_default();
-        let from = Client { client_id, host, user, has_token, advertised: (String::new(), 0) };
+        let from = Client { client_id, host, user, former_user, has_token, advertised: (String::new(), 0) };
         let dialect = Dialect { refuses_mutations, ..Dialect::of(key, header.version) };
         let to = Caller { conn: FROM_BROKERS, seq };
         self.route(turn, HeldRequest { to, from: from.into(), dialect, request: Request::Api(api) });

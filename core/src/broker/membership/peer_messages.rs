@@ -108,6 +108,10 @@ impl Broker {
             PeerMessage::ForwardFor { id, frame, origin } => {
                 self.serve_forwarded(turn, (from, id), frame, origin)
             }
+            PeerMessage::ForwardForRenamed { id, frame, origin, former_user } => {
+                let origin = Origin { former_user: Some(former_user), ..origin };
+                self.serve_forwarded(turn, (from, id), frame, origin)
+            }
             PeerMessage::Forwarded { correlation, outcome } => {
                 self.cluster.forwarded(turn, correlation, outcome)
             }

@@ -240,6 +240,7 @@ impl Broker {
         self.left_out = left_out;
         self.cluster.config = config;
         self.cluster.reconfigure_active();
+        turn.out.push(Effect::ListenerStores(self.cluster.store_configs(self.cluster.image())));
         self.cluster.default_topic_config = Arc::new(self.cluster.config.topic_defaults().clone());
         let image = self.cluster.image();
         let own = image.topics().filter(|t| !t.configs.is_empty());

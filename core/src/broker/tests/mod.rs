@@ -230,7 +230,11 @@ impl Rig {
             Effect::Send { to, message } => self.sent.push((to, message)),
             Effect::Cluster(id) => self.cluster = Some(id),
             Effect::Peers(addresses) => self.addresses = addresses,
-            Effect::Rules(_) | Effect::Quotas(..) | Effect::Identity { .. } | Effect::OldestProtocol(_) => {}
+            Effect::Rules(_)
+            | Effect::Quotas(..)
+            | Effect::ListenerStores(_)
+            | Effect::Identity { .. }
+            | Effect::OldestProtocol(_) => {}
             Effect::Stopped => {
                 assert!(!self.stopped, "it says twice that it has stopped");
                 self.stopped = true;

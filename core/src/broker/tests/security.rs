@@ -205,3 +205,33 @@ fn controller_counts_the_mutations_of_each_user() {
     assert_eq!(create("ann", &["a", "b", "c"]), (5_000, vec![0, 0, ErrorCode::THROTTLING_QUOTA_EXCEEDED.0]));
     assert_eq!(create("bob", &["c"]), (0, vec![0]));
 }
+
+#[test]
+fn controller_matches_both_names_of_a_forwarded_user() {
+    let mut trio = Trio::with(&SECURED);
+    greet(&mut trio, 0..3);
+
+    let acl = |user: &str, topic: &str| m::create_acls::AclCreation {
+        resource_type: ResourceType::Topic as i8,
+        resource_name: topic.into(),
+        resource_pattern_type: Literal as i8,
+        principal: format!("User:{user}"),
+        host: "*".into(),
+        operation: Operation::Create as i8,
+        permission_type: Allow as i8,
+    };
+    let creations = vec![acl("present", "a"), acl("former", "b")];
+    forward(&mut trio, Client::default(), m::create_acls::CreateAclsRequest { creations });
+    trio.run(1_000);
+
+    let client = Client { former_user: Some("former".into()), ..user("present") };
+    let Response::CreateTopics(created) = forward(&mut trio, client, topics(&["a", "b", "c"])) else {
+        panic!()
+    };
+
+    let codes: Vec<_> = created.topics.iter().map(|topic| (topic.name.as_str(), topic.error_code)).collect();
+    assert_eq!(
+        codes,
+        [("a", ErrorCode::NONE), ("b", ErrorCode::NONE), ("c", ErrorCode::TOPIC_AUTHORIZATION_FAILED)]
+    );
+}

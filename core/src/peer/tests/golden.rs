@@ -5,7 +5,7 @@ use crate::cluster::compaction_watermarks::CompactedLog;
 use crate::cluster::log_comparison::{Condition, LogReport};
 use crate::ids::{LeaderEpoch, LogId, Offset, TopicId};
 use crate::peer::frame::decode;
-use crate::peer::message::{HandOver, PeerMessage, ToController};
+use crate::peer::message::{ForwardId, HandOver, Origin, PeerMessage, ToController};
 use crate::replica::divergence::Tip;
 use crate::replica::messages::{Incarnation, News, PartitionAnswer, ReplicaAnswer, ReplicaFetch, Window};
 
@@ -144,5 +144,22 @@ fn damaged_tails_and_full_followers_have_the_bytes_of_version_8() {
         let message = PeerMessage::ToController(message);
         let bytes: String = joined(&message).iter().map(|byte| format!("{byte:02x}")).collect();
         assert_eq!((bytes.as_str(), message.protocol()), (pinned, 8));
+    }
+}
+
+#[test]
+fn forwarded_users_have_the_bytes_of_versions_3_and_9() {
+    let id = ForwardId { epoch: LeaderEpoch(2), run: Incarnation(5), correlation: 7, settled: 6 };
+    let origin = Origin { user: Some("a".into()), host: "h".into(), ..Origin::default() };
+
+    let single = PeerMessage::ForwardFor { id, frame: vec![9], origin: origin.clone() };
+    let renamed = PeerMessage::ForwardForRenamed { id, frame: vec![9], origin, former_user: "b".into() };
+
+    for (message, pinned, protocol) in [
+        (single, "000000130000000f000b04050706010901016100016800", 3),
+        (renamed, "0000001500000011000d040507060109010161000168000162", 9),
+    ] {
+        let bytes: String = joined(&message).iter().map(|byte| format!("{byte:02x}")).collect();
+        assert_eq!((bytes.as_str(), message.protocol()), (pinned, protocol));
     }
 }

@@ -83,7 +83,7 @@ fn a_greeting_of_another_version_is_told_apart_from_one_that_is_broken() {
 fn a_refused_version_names_the_newest_that_is_read() {
     let of_release_0_1_0 = "the other broker speaks version 3 of the brokers' protocol, this one reads 2 to 2: upgrade the older one first";
     assert_eq!(newest_read(of_release_0_1_0), Some(2));
-    let why = Hello::read(&[9, 0]).unwrap_err();
+    let why = Hello::read(&[SPEAKS as u8 + 1, 0]).unwrap_err();
     assert_eq!(newest_read(&why), Some(SPEAKS), "{why}");
     assert_eq!(newest_read("broker 1 belongs to cluster A"), None);
     let far_ahead = of_release_0_1_0.replace("2 to 2", "7 to 9");

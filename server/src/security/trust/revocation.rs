@@ -4,10 +4,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quipu_credentials::keystore::pem;
 use x509_parser::certificate::X509Certificate;
 use x509_parser::num_bigint::BigUint;
 
-use crate::security::keystore::pem;
+use crate::security::keystore::read_file;
 use crate::security::settings::SecuritySettings;
 
 pub(crate) const REVOKED: &str = "quipu.ssl.crl.location";
@@ -31,7 +32,7 @@ impl Revocations {
     }
 
     fn read(path: &str) -> Result<Revocations, String> {
-        let bytes = std::fs::read(path).map_err(|error| error.to_string())?;
+        let bytes = read_file(path)?;
         let lists = match str::from_utf8(&bytes) {
             Ok(text) => pem::blocks(text)?.into_iter().flat_map(|(_, der)| der).collect(),
             Err(_) => bytes,

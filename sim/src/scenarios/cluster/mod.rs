@@ -240,7 +240,11 @@ impl Cluster {
             }
             Effect::Cluster(cluster) => process.cluster = Some(cluster),
             Effect::Identity { .. } => node.face += 1,
-            Effect::Rules(_) | Effect::Quotas(..) | Effect::OldestProtocol(_) | Effect::Note(_) => {}
+            Effect::Rules(_)
+            | Effect::Quotas(..)
+            | Effect::ListenerStores(_)
+            | Effect::OldestProtocol(_)
+            | Effect::Note(_) => {}
             // The configs say where the brokers are.
             Effect::Peers(_) => {}
         }

@@ -44,7 +44,9 @@ pub(super) fn kind(message: &PeerMessage) -> &'static str {
         PeerMessage::ReplicaAnswer(answer) if diverges(answer) => "replica-diverging",
         PeerMessage::ReplicaAnswer(_) => "replica-answer",
         PeerMessage::ReplicaFlushed(_) => "replica-flushed",
-        PeerMessage::Forward { .. } | PeerMessage::ForwardFor { .. } => "forward",
+        PeerMessage::Forward { .. }
+        | PeerMessage::ForwardFor { .. }
+        | PeerMessage::ForwardForRenamed { .. } => "forward",
         PeerMessage::ShareState { .. } => "share-state",
         PeerMessage::Forwarded { .. } => "forwarded",
         PeerMessage::OlderCopy { .. } => "older-copy",
@@ -100,6 +102,7 @@ pub(super) fn message(message: &PeerMessage) -> String {
         | PeerMessage::FromController(_)
         | PeerMessage::Forward { .. }
         | PeerMessage::ForwardFor { .. }
+        | PeerMessage::ForwardForRenamed { .. }
         | PeerMessage::ShareState { .. }
         | PeerMessage::OlderCopy { .. }
         | PeerMessage::Request { .. }

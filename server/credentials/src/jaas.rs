@@ -8,23 +8,26 @@ const FLAGS: [&str; 4] = ["required", "requisite", "sufficient", "optional"];
 const AFTER_NAME: &str = "\"';\\={}";
 const AFTER_VALUE: &str = "\"';\\";
 
-pub(crate) type Options = BTreeMap<String, String>;
+/// The options of a login module, by name.
+pub type Options = BTreeMap<String, String>;
 
 /// A login module with its options.
-pub(super) struct Entry {
-    pub(super) module: String,
-    pub(super) options: Options,
+pub struct Entry {
+    /// The name of its Java class.
+    pub module: String,
+    /// Its options.
+    pub options: Options,
 }
 
 /// Parses a text that is exactly one entry.
-pub(super) fn single_entry(text: &str) -> Option<Entry> {
+pub fn single_entry(text: &str) -> Option<Entry> {
     let mut parser = Parser { rest: text };
 
     parser.entry().filter(|_| parser.is_at_end())
 }
 
 /// Parses a file. Returns the entries of each section.
-pub(super) fn file(text: &str) -> Result<BTreeMap<String, Vec<Entry>>, String> {
+pub fn file(text: &str) -> Result<BTreeMap<String, Vec<Entry>>, String> {
     let mut parser = Parser { rest: text.trim_start_matches('\u{feff}') };
     let mut sections = BTreeMap::new();
 

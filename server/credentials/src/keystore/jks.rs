@@ -6,7 +6,7 @@ use bytes::Buf;
 use pkcs8::der::Decode;
 use pkcs8::der::asn1::AnyRef;
 use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, SHA1_OUTPUT_LEN, digest};
-use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 
 use super::contents::{Contents, Passwords};
 

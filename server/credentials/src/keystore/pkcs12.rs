@@ -11,10 +11,10 @@ use pkcs12::cert_type::CertBag;
 use pkcs12::pfx::Pfx;
 use pkcs12::safe_bag::{SafeBag, SafeContents};
 use pkcs12::{PKCS_12_CERT_BAG_OID, PKCS_12_KEY_BAG_OID, PKCS_12_PKCS8_KEY_BAG_OID};
-use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 
 use super::contents::{Contents, Passwords};
-use super::encryption::{decrypt, decrypt_key};
+use super::encryption::{Password, decrypt, decrypt_key};
 
 /// The attribute of a trusted entry, and that of the certificate of a key.
 const TRUSTED: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.16.840.1.113894.746875.1.1");
@@ -23,7 +23,8 @@ const LOCAL_KEY_ID: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.113
 const DAMAGED: &str = "it is none of PEM, PKCS#12 and JKS, or is damaged";
 
 pub(super) fn read(bytes: &[u8], passwords: Passwords<'_>) -> Result<Contents, String> {
-    let store_password = passwords.store.unwrap_or_default();
+    let text = passwords.store.unwrap_or_default();
+    let store_password = Password { text, max_iterations: passwords.max_iterations };
     let locked = format!("it cannot be read as PKCS#12 with {}", passwords.setting);
 
     let mut bags = Vec::new();
@@ -46,7 +47,8 @@ pub(super) fn read(bytes: &[u8], passwords: Passwords<'_>) -> Result<Contents, S
                 }
                 contents.certificates.push(der.into());
             }
-            (PKCS_12_PKCS8_KEY_BAG_OID, Some(password)) => {
+            (PKCS_12_PKCS8_KEY_BAG_OID, Some(text)) => {
+                let password = Password { text, ..store_password };
                 let key = decrypt_key(value, store_password).or_else(|| decrypt_key(value, password));
                 contents.keys.push(key.ok_or(format!("{locked} and ssl.key.password"))?);
             }
@@ -63,7 +65,7 @@ fn parts(bytes: &[u8]) -> Option<Vec<ContentInfo>> {
     Vec::from_der(encoded.as_bytes()).ok()
 }
 
-fn bags_of(part: &ContentInfo, password: &str) -> Option<SafeContents> {
+fn bags_of(part: &ContentInfo, password: Password<'_>) -> Option<SafeContents> {
     if let Ok(plain) = part.content.decode_as::<OctetString>() {
         return SafeContents::from_der(plain.as_bytes()).ok();
     }

@@ -1,0 +1,134 @@
+//! The user of a certificate: its subject, mapped by `ssl.principal.mapping.rules` (Kafka: `SslPrincipalMapper`).
+
+use std::sync::LazyLock;
+
+use regex_lite::Regex;
+
+use crate::java_regex::JavaRegex;
+use crate::subject::Subject;
+
+/// The first rule of a list.
+static RULE: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(r"^\s*(?:DEFAULT|RULE:((?:\\.|[^\\/])*)/((?:\\.|[^\\/])*)/([LU]?))\s*(?:,|$)")
+        .expect("the pattern is valid")
+});
+
+/// Rules such as `RULE:^CN=(.*?),OU=Staff$/$1/L,DEFAULT`. The first one that matches the whole subject applies.
+#[derive(Debug)]
+pub struct MappingRules(Vec<Rule>);
+
+#[derive(Debug)]
+struct Rule {
+    pattern: JavaRegex,
+    replacement: String,
+    case: fn(&str) -> String,
+}
+
+/// The names of a certificate's user.
+#[derive(Debug, PartialEq, Eq)]
+pub struct UserNames {
+    /// The name that Kafka gives it.
+    pub name: String,
+    /// The name that earlier releases gave it, if that is another one.
+    pub former_name: Option<String>,
+}
+
+impl MappingRules {
+    /// Parses the setting. Without it, a user is its subject.
+    pub fn parse(rules: Option<&str>) -> Result<MappingRules, String> {
+        let (mut rest, mut all) = (rules.unwrap_or("DEFAULT"), Vec::new());
+        while !rest.is_empty() {
+            let wrong = |why: &str| format!("ssl.principal.mapping.rules, at {rest}: {why}");
+            let found =
+                RULE.captures(rest).ok_or_else(|| wrong("write RULE:pattern/replacement/[LU] or DEFAULT"))?;
+            let part = |at, default| found.get(at).map_or(default, |part| part.as_str());
+            let case = match part(3, "") {
+                "L" => str::to_lowercase,
+                "U" => str::to_uppercase,
+                _ => str::to_string,
+            };
+
+            let pattern = JavaRegex::new(part(1, "(?s).*")).map_err(|why| wrong(&why))?;
+            let replacement = part(2, "$0").to_owned();
+            pattern.check_replacement(&replacement).map_err(|why| wrong(&why))?;
+
+            all.push(Rule { pattern, replacement, case });
+            rest = &rest[found[0].len()..];
+        }
+        Ok(MappingRules(all))
+    }
+
+    /// Returns the user of a subject. Rules that were written for the former spelling still admit their clients.
+    pub fn user_names(&self, subject: &Subject) -> Result<UserNames, String> {
+        let spelling = subject.spelling();
+        let former_spelling = subject.former_spelling();
+
+        let name = self.user(spelling);
+        if spelling == former_spelling {
+            return Ok(UserNames { name: name?, former_name: None });
+        }
+
+        // With `OU=CN=admin`, a rule must not find the common name `admin`.
+        let is_safe = |former: &String| *former == former_spelling || !subject.imitates_attribute;
+        let former_name = self.user(former_spelling).ok().filter(is_safe);
+
+        let name = name.or_else(|why| former_name.clone().ok_or(why))?;
+        Ok(UserNames { former_name: former_name.filter(|former| *former != name), name })
+    }
+
+    /// Applies the rules to one spelling of a subject.
+    pub fn user(&self, subject: &str) -> Result<String, String> {
+        let failed = |why| format!("ssl.principal.mapping.rules cannot be applied to {subject:?}: {why}");
+
+        for rule in &self.0 {
+            if rule.pattern.matches(subject).map_err(failed)? {
+                return Ok((rule.case)(
+                    &rule.pattern.replace_all(subject, &rule.replacement).map_err(failed)?,
+                ));
+            }
+        }
+        Err(format!("none of ssl.principal.mapping.rules matches {subject:?}"))
+    }
+}
+
+#[test]
+fn first_rule_that_matches_the_whole_subject_applies() {
+    let rules = MappingRules::parse(Some(r"RULE:^CN=(.*?),OU=Staff$/$1_x\/y/L, RULE:CN=(\w+)/$1/U")).unwrap();
+    assert_eq!(rules.user("CN=Ann,OU=Staff").as_deref(), Ok("ann_x/y"));
+    assert_eq!(rules.user("CN=Bob").as_deref(), Ok("BOB"));
+    assert!(rules.user("CN=Bob,OU=Guests").is_err());
+    assert_eq!(MappingRules::parse(None).unwrap().user("CN=a,O=b").as_deref(), Ok("CN=a,O=b"));
+    for wrong in ["RULE:a/b", "RULE:a)|(b/c/", "default"] {
+        assert!(MappingRules::parse(Some(wrong)).is_err(), "{wrong}");
+    }
+}
+
+#[test]
+fn named_group_is_replaced_or_refused() {
+    let rules = |replacement: &str| MappingRules::parse(Some(&format!("RULE:^CN=(?<cn>.*)$/{replacement}/")));
+
+    assert_eq!(rules(r"$cn-${cn}-${1}-\$x").unwrap().user("CN=a").as_deref(), Ok("a-a-a-$x"));
+    for misspelt in ["$nc", "${nc}", "${2}"] {
+        assert!(rules(misspelt).unwrap_err().contains("has no group"), "{misspelt}");
+    }
+}
+
+#[test]
+fn former_spelling_gives_a_second_name() {
+    const MAIL: &str = "1.2.840.113549.1.9.1=#1603614062,CN=a";
+
+    for (rules, subject, name, former_name) in [
+        ("DEFAULT", "CN=a", "CN=a", None),
+        ("DEFAULT", MAIL, MAIL, Some("EMAIL=a@b,CN=a")),
+        ("RULE:^.*CN=(.*)$/$1/", MAIL, "a", None),
+        ("RULE:^CN=(.*)$/$1/", r"CN=svc\#1", r"svc\#1", Some("svc#1")),
+        ("RULE:^EMAIL=(.*?),.*$/$1/", MAIL, "a@b", None),
+        ("RULE:^EMAIL=(.*?),.*$/$1/,DEFAULT", MAIL, MAIL, Some("a@b")),
+        ("RULE:^.*CN=(.*)$/$1/", r"CN=a,OU=CN\=admin", r"a,OU=CN\=admin", None),
+        ("DEFAULT", r"OU=CN\=admin", r"OU=CN\=admin", Some("OU=CN=admin")),
+    ] {
+        let names = MappingRules::parse(Some(rules)).unwrap().user_names(&Subject::parse(subject).unwrap());
+
+        assert_eq!(names, Ok(UserNames { name: name.into(), former_name: former_name.map(Into::into) }));
+    }
+}

@@ -1,0 +1,64 @@
+//! Which security settings a port acts on. The start names all others, so that none seems to protect something.
+
+use quipu_core::config::listener_security::{Reader, reader};
+use quipu_core::exchange::sasl::mechanisms::Mechanism;
+
+use super::settings::{Protocol, normal, prefix};
+
+/// A port, with what it is for.
+#[derive(Debug)]
+pub(crate) struct Port {
+    /// The listener whose prefix its settings can have.
+    pub(crate) listener: String,
+    pub(crate) purpose: Purpose,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Purpose {
+    Clients(Protocol),
+    /// Other nodes, with TLS.
+    Nodes,
+    /// Metrics and health, with TLS.
+    Http,
+}
+
+impl Port {
+    /// Returns whether this port acts on a setting, which may have any prefixes.
+    pub(crate) fn acts_on(&self, name: &str) -> bool {
+        let name = normal(name);
+        let Some(own) = name.strip_prefix(&prefix(&self.listener)) else {
+            return self.reads(&name) && !self.needs_prefix(&name);
+        };
+
+        let without_mechanism = |mechanism: &Mechanism| own.strip_prefix(&(normal(mechanism.name()) + "."));
+        match Mechanism::ALL.iter().find_map(without_mechanism) {
+            Some(name) => reader(name) == Some(Reader::Mechanism) && self.reads(name),
+            None => self.reads(own),
+        }
+    }
+
+    fn reads(&self, name: &str) -> bool {
+        let protocol = match self.purpose {
+            Purpose::Clients(protocol) => protocol,
+            Purpose::Nodes | Purpose::Http => Protocol { tls: true, sasl: false },
+        };
+        let is_for_nodes = matches!(self.purpose, Purpose::Nodes);
+
+        match (reader(name), name) {
+            (None, _) => false,
+            (Some(Reader::Sasl | Reader::Mechanism), _) => protocol.sasl,
+            (_, "ssl.endpoint.identification.algorithm") => is_for_nodes,
+            (_, "ssl.principal.mapping.rules") => protocol.tls && !protocol.sasl,
+            (Some(Reader::Tls), _) => protocol.tls,
+        }
+    }
+
+    /// Returns whether a setting counts only with the listener's prefix.
+    fn needs_prefix(&self, name: &str) -> bool {
+        match self.purpose {
+            Purpose::Clients(protocol) => protocol.sasl && name == "ssl.client.auth",
+            Purpose::Nodes => false,
+            Purpose::Http => ["ssl.client.auth", "ssl.principal.mapping.rules"].contains(&name),
+        }
+    }
+}
