@@ -1,5 +1,5 @@
-//! Fuzz targets: they give bytes from outside to the codec, the record batches, the files on disk, the configs, and a
-//! complete broker. If a target does not return, it has found a bug.
+//! Fuzz targets: they give bytes from outside to the codec, the record batches, the files on disk, the configs, logins and
+//! credentials, and a complete broker. If a target does not return, it has found a bug.
 //!
 //! `cargo test -p quipu-fuzz` replays the committed inputs on stable Rust. `cargo xtask fuzz TARGET` searches for new
 //! ones, and `cargo xtask prove` does that with every target.
@@ -10,11 +10,15 @@ mod broken_claims;
 pub mod config;
 pub mod disk;
 pub mod frame;
+pub mod jaas;
+pub mod keystore;
 pub mod machine;
+pub mod mapping_rules;
 pub mod peer;
 pub mod response;
 pub mod rights;
 mod round_trip;
+pub mod sasl;
 
 /// A fuzz target. It accepts any bytes, and panics if a property does not hold.
 pub type Target = fn(&[u8]);
@@ -29,4 +33,8 @@ pub const TARGETS: &[(&str, Target)] = &[
     ("disk", disk::run),
     ("machine", machine::run),
     ("rights", rights::run),
+    ("jaas", jaas::run),
+    ("keystore", keystore::run),
+    ("mapping_rules", mapping_rules::run),
+    ("sasl", sasl::run),
 ];

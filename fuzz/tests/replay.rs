@@ -78,14 +78,14 @@ fn fixed_findings_stay_fixed() {
     }
 }
 
-/// The targets that start a complete broker for each input. Only some bytes of their seeds are changed here, the rest
-/// by the fuzzer.
-const BROKERS: [&str; 3] = ["disk", "machine", "rights"];
+/// The targets that start a complete broker, decrypt or compile patterns for each input. Only some bytes of their seeds are
+/// changed here, the rest by the fuzzer.
+const SLOW: [&str; 5] = ["disk", "keystore", "machine", "mapping_rules", "rights"];
 
 #[test]
 fn truncated_and_changed_seeds_do_not_panic() {
     for (name, target) in TARGETS {
-        let (every, bytes) = if BROKERS.contains(name) { (17, 1) } else { (1, 6) };
+        let (every, bytes) = if SLOW.contains(name) { (17, 1) } else { (1, 6) };
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("seeds").join(name);
         for entry in fs::read_dir(folder).expect("seeds") {
             let seed = fs::read(entry.expect("a seed").path()).expect("a readable seed");

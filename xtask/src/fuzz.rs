@@ -101,6 +101,6 @@ fn fuzz_for(target: &str, seconds: u64) -> Result<(), String> {
 
 #[test]
 fn unknown_target_is_refused_with_the_known_ones() {
-    assert!(fuzz("frames", &[]).is_err_and(|why| why.contains("`frames`") && why.contains("frame, machine")));
+    assert!(fuzz("frames", &[]).is_err_and(|why| why.contains("`frames`") && why.contains("disk, frame")));
     assert!(fuzz("frame", &["--seconds", "x"]).is_err());
 }

@@ -1,4 +1,6 @@
-//! Regenerates the committed seeds: `cargo run -p quipu-fuzz --example seeds`.
+//! Regenerates the committed seeds: `cargo run -p quipu-fuzz --example seeds`. It needs openssl and keytool.
+
+mod credentials;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -29,6 +31,7 @@ fn main() {
     batches();
     peers();
     disks_and_configs();
+    credentials::write_all();
 }
 
 /// Writes the seeds of one API, in its oldest and its newest version.
