@@ -1,7 +1,7 @@
 //! The dependency check: licences, sources, banned crates, and crates that the binary contains in two versions.
 //!
-//! It reads `cargo metadata` itself, so that it needs no tool that a new machine lacks. It does not check security
-//! advisories, because their database cannot be reached from where the tests must run.
+//! It reads `cargo metadata` itself, so that it needs no tool that a new machine lacks. Security advisories need a
+//! database from outside, and have a step of their own.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -63,9 +63,7 @@ pub(crate) fn check() -> Result<String, String> {
     }
     if wrong.is_empty() {
         let (all, shipped) = (packages.len(), shipped.len());
-        Ok(format!(
-            "{all} packages checked; {shipped} of them reach the binary (advisories are not checked here)"
-        ))
+        Ok(format!("{all} packages checked; {shipped} of them reach the binary"))
     } else {
         Err(format!("{} offence(s):\n  {}", wrong.len(), wrong.join("\n  ")))
     }

@@ -71,6 +71,7 @@ const PLANTED_BUGS: usize = 3;
 pub(crate) const STEPS: &[Step] = &[
     step(Turn::Build, "fmt", "rustfmt would change nothing", Work::Command(fmt)),
     step(Turn::Build, "dependencies", "licences, sources, banned crates", Work::Check(dependencies::check)),
+    step(Turn::Build, "advisories", "no dependency has a known vulnerability", Work::Possible(advisories)),
     step(Turn::Build, "documents", "links and commands in documents exist", Work::Check(documents::check)),
     step(Turn::Build, "scripts", "scripts have no syntax error", Work::Check(scripts::check)),
     step(Turn::Build, "workspace", "a build of every test", Work::Command(builds::tests)),
@@ -88,6 +89,13 @@ pub(crate) const STEPS: &[Step] = &[
         .counts(90),
     step(Turn::Named, "kafka-logins", "the same cases against Apache Kafka", Work::Command(kafka_logins))
         .counts(90),
+    step(
+        Turn::Test,
+        "protections",
+        "each security config takes effect or is refused",
+        Work::Command(protections),
+    )
+    .counts(500),
     step(Turn::Test, "kill9", "kill -9 under load", Work::Command(kill9)).counts(1),
     step(
         Turn::Test,
@@ -150,6 +158,18 @@ impl Step {
 
 fn fmt() -> Command {
     cargo(&["fmt", "--all", "--check"])
+}
+
+/// Checks the dependencies against RustSec's database, where that can be reached.
+fn advisories() -> Result<Command, String> {
+    if !exists("cargo-deny", &["--version"]) {
+        return Err("it needs cargo-deny: `cargo install --locked cargo-deny`".into());
+    }
+    if output(cargo(&["deny", "fetch", "db"])).is_err() {
+        return Err("the database of advisories cannot be reached".into());
+    }
+
+    Ok(cargo(&["deny", "--workspace", "--locked", "check", "--disable-fetch", "advisories"]))
 }
 
 fn clippy() -> Command {
@@ -267,6 +287,10 @@ fn clients() -> Command {
 
 fn logins() -> Command {
     command("python3", &["tests/logins/run.py", "--binary", &tested_server().to_string_lossy()])
+}
+
+fn protections() -> Command {
+    command("python3", &["tests/logins/protections.py", "--binary", &tested_server().to_string_lossy()])
 }
 
 fn kafka_logins() -> Command {
