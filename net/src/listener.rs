@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use quipu_core::caller::Client;
+use quipu_core::exchange::quota_meter::CONNECTION_WAIT;
 use quipu_core::ids::ConnId;
 
 use crate::admission::{Admission, Ticket};
@@ -16,7 +17,6 @@ use crate::connection;
 use crate::driver::Driver;
 use crate::login;
 use crate::phase::Phase;
-use crate::quotas::CONNECTION_WAIT;
 use crate::rt::{self, Either, Listener, ReadSide, WriteSide};
 use crate::security::Security;
 use crate::stats::add;

@@ -7,7 +7,7 @@ use crate::cleans::Cleans;
 use crate::client_warnings::Complaints;
 use crate::damaged_logs::Damage;
 use crate::limits::Limits;
-use crate::quotas::QuotaMeter;
+use crate::quotas::SharedMeter;
 use crate::reads::Reads;
 use crate::rt::{Clock, Spawner};
 use crate::stats::Stats;
@@ -33,7 +33,7 @@ pub(crate) struct Shell {
     /// The cleaner of the log directory. It does one step at a time.
     pub(crate) cleans: Mutex<Box<dyn Cleans>>,
     pub(crate) complaints: Complaints,
-    pub(crate) quotas: QuotaMeter,
+    pub(crate) quotas: SharedMeter,
     pub(crate) damage: Damage,
 }
 
@@ -53,7 +53,7 @@ impl Shell {
             cleans: Mutex::new(cleans),
             complaints: Complaints::default(),
             damage: Damage::default(),
-            quotas: QuotaMeter::default(),
+            quotas: SharedMeter::default(),
             limits,
         }
     }

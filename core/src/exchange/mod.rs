@@ -3,6 +3,7 @@
 
 mod batch_checks;
 pub mod producer_queue;
+pub mod quota_meter;
 pub mod records;
 pub mod replies;
 pub mod request_decoding;
