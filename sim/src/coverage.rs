@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 /// The names of the rare situations. If no run ever reaches one, the plans have a gap.
-pub const NAMES: [&str; 91] = [
+pub const NAMES: [&str; 92] = [
     "answer: a duplicate",
     "answer: a duplicate of an earlier life",
     "answer: a fenced producer epoch",
@@ -81,6 +81,7 @@ pub const NAMES: [&str; 91] = [
     "quorum: elected with a tail of an earlier epoch",
     "quorum: logs part ways",
     "quorum: two lead, in two epochs",
+    "quota: a request waits",
     "request: before it was ready",
     "request: heartbeat during a replay",
     "request: join during a replay",

@@ -1,6 +1,7 @@
 //! Simulated clusters for the broker's state machine: disks, networks and clocks drawn from one seed, and claims that
 //! must hold.
 
+pub mod accounts;
 pub mod attacks;
 pub mod batch;
 pub mod broker_coverage;

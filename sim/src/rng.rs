@@ -27,6 +27,11 @@ impl Rng {
         if n == 0 { 0 } else { self.bits() % n }
     }
 
+    /// Returns one of the values.
+    pub fn pick<T: Copy>(&mut self, of: &[T]) -> T {
+        of[self.below(of.len() as u64) as usize]
+    }
+
     /// Returns true `chance` times in a hundred.
     pub fn percent(&mut self, chance: u64) -> bool {
         self.below(100) < chance

@@ -3,7 +3,7 @@
 mod losses;
 mod markers;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_client::TopicPartition;
 use quipu_core::broker::Broker;
@@ -100,6 +100,8 @@ pub struct Watch {
     pub damaged_anywhere: Vec<bool>,
     /// The first claim that broke.
     pub broken: Option<Broken>,
+    /// The claims about connections that have applied.
+    pub applied: BTreeSet<&'static str>,
     /// The number of steps checked.
     pub steps: u64,
     /// The deletions from the start of logs since the caller last took them: each partition with its new log start
@@ -132,6 +134,7 @@ impl Watch {
             damaged: vec![false; servers],
             damaged_anywhere: vec![false; servers],
             broken: None,
+            applied: BTreeSet::new(),
             steps: 0,
             removed: Vec::new(),
             markers: BTreeMap::new(),

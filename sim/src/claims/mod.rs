@@ -1,6 +1,7 @@
 //! The claims: what must hold for brokers after every step, and for what clients saw at the end of a run. Each has a file, which begins
 //! with the id that a failure prints: `S4`, `H12`.
 
+pub(crate) mod connections;
 pub mod history;
 pub(crate) mod load;
 pub mod shares;
@@ -117,6 +118,7 @@ pub fn names() -> BTreeSet<&'static str> {
         .iter()
         .map(|c| c.id())
         .chain(history::ALL.iter().map(|c| c.id))
+        .chain(connections::all(0).iter().map(|c| c.name().0))
         .chain(ELSEWHERE)
         .chain(OF_LOAD)
         .collect()

@@ -25,6 +25,7 @@ pub fn applied(world: &World) -> BTreeSet<&'static str> {
         .filter(|(_, has_applied)| *has_applied)
         .flat_map(|(ids, _)| ids)
         .chain(&world.progress.applied)
+        .chain(&world.watch.applied)
         .copied()
         .collect()
 }

@@ -10,6 +10,7 @@ mod faults;
 mod guests;
 mod heartbeat_members;
 mod lasting_faults;
+mod logins;
 mod operators;
 mod racks;
 mod roles;
@@ -70,6 +71,7 @@ impl Plan {
         }
         .tuned()
         .with_strict_limits()
+        .with_logins()
     }
 }
 
@@ -210,7 +212,7 @@ fn draw_users(rng: &mut Rng, topics: &[TopicPlan], course: &Course) -> Vec<UserP
     deeds.push(Deeds::Audit(OffsetAuditorPlan { partitions: all, groups, every_ms }));
     deeds
         .into_iter()
-        .map(|does| UserPlan { drift_ppm: draw_drift(rng), off_ms: draw_off(rng), does })
+        .map(|does| UserPlan { drift_ppm: draw_drift(rng), off_ms: draw_off(rng), does, login: None })
         .collect()
 }
 
@@ -237,7 +239,12 @@ fn draw_hostile(seed: u64, users: &[UserPlan]) -> Option<UserPlan> {
         flood: rng.below(100),
         trims: rng.percent(30),
     });
-    rng.percent(40).then(|| UserPlan { drift_ppm: draw_drift(&mut rng), off_ms: draw_off(&mut rng), does })
+    rng.percent(40).then(|| UserPlan {
+        drift_ppm: draw_drift(&mut rng),
+        off_ms: draw_off(&mut rng),
+        does,
+        login: None,
+    })
 }
 
 fn draw_producer(rng: &mut Rng, all: &[(String, i32)]) -> ProducerPlan {

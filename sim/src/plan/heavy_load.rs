@@ -101,7 +101,7 @@ impl Conditions {
             tides: Vec::new(),
             metadata_max_age_ms: 10_000,
             servers: (1..=BROKERS).map(|id| self.server(id)).collect(),
-            users: self.deeds().map(|does| UserPlan { drift_ppm: 0, off_ms: 0, does }).collect(),
+            users: self.deeds().map(|does| UserPlan { drift_ppm: 0, off_ms: 0, does, login: None }).collect(),
             weather: Weather::FAIR,
             faults: away.into_iter().collect(),
             power_loss_at_end: false,

@@ -27,6 +27,7 @@ use crate::workload::heartbeat_members::{HeartbeatMembers, HeartbeatMembersPlan}
 use crate::workload::hostile_client::{HostileClient, HostileClientPlan};
 use crate::workload::offset_auditor::{OffsetAuditor, OffsetAuditorPlan};
 use crate::workload::producer::{Producer, ProducerPlan};
+use crate::workload::security_operator::{SecurityOperator, SecurityOperatorPlan};
 use crate::workload::share_worker::{ShareWorker, ShareWorkerPlan};
 use crate::workload::topic_operator::{TopicOperator, TopicOperatorPlan};
 use crate::workload::transactional_processor::{TransactionalProcessor, TransactionalProcessorPlan};
@@ -115,6 +116,9 @@ pub struct ServerPlan {
     /// The limits that it has at first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub strict_limits: Option<StrictLimits>,
+    /// `connections.max.reauth.ms` of its listener with SASL; 0 for no limit.
+    #[serde(default, skip_serializing_if = "is_none")]
+    pub reauth_ms: u64,
 }
 
 /// Configs that refuse well-behaved clients.
@@ -143,6 +147,7 @@ impl ServerPlan {
             starts_at_ms: 0,
             upgraded_at_ms: 0,
             strict_limits: None,
+            reauth_ms: 0,
         }
     }
 }
@@ -156,6 +161,22 @@ pub struct UserPlan {
     pub off_ms: i64,
     /// What the client does.
     pub does: Deeds,
+    /// How it logs in. Without a login, it uses the open listeners.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub login: Option<LoginPlan>,
+}
+
+/// The logins of a client.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct LoginPlan {
+    /// Its user.
+    pub user: String,
+    /// The name of the SASL mechanism that it prefers.
+    pub mechanism: String,
+    /// How many of a hundred logins have a mistake.
+    pub mistakes_percent: u64,
+    /// The seed of the mistakes.
+    pub seed: u64,
 }
 
 /// The kinds of clients, each with its plan.
@@ -193,6 +214,8 @@ pub enum Deeds {
     Share(ShareWorkerPlan),
     /// Produces a heavy, even load.
     Bulk(BulkProducerPlan),
+    /// Changes passwords and quotas.
+    Secure(SecurityOperatorPlan),
 }
 
 impl Deeds {
@@ -213,6 +236,7 @@ impl Deeds {
             Deeds::Beat(plan) => Box::new(HeartbeatMembers::new(plan)),
             Deeds::Share(plan) => Box::new(ShareWorker::new(plan)),
             Deeds::Bulk(plan) => Box::new(BulkProducer::new(plan)),
+            Deeds::Secure(plan) => Box::new(SecurityOperator::new(plan)),
             Deeds::Visit(plan) => Box::new(Guest::new(plan)),
             Deeds::ReadCommitted(plan) => Box::new(CommittedReader::new(plan)),
         }

@@ -34,7 +34,10 @@ pub(super) fn fitted(mut plan: Plan) -> Plan {
     for server in &mut plan.servers {
         server.configs.retain(keeps);
     }
+    // Its nodes have no listener with SASL.
+    plan.users.retain(|user| !matches!(user.does, Deeds::Secure(_)));
     for user in &mut plan.users {
+        user.login = None;
         if let Deeds::Operate(operator) = &mut user.does {
             operator.topics.iter_mut().for_each(|topic| topic.configs.retain(keeps));
         }

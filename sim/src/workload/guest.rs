@@ -45,21 +45,17 @@ impl Guest {
     }
 }
 
-fn one<T: Copy>(rng: &mut Rng, of: &[T]) -> T {
-    of[rng.below(of.len() as u64) as usize]
-}
-
 fn draw_acl(rng: &mut Rng) -> m::create_acls::AclCreation {
     let resource =
-        one(rng, &[ResourceType::Topic, ResourceType::Topic, ResourceType::Group, ResourceType::Cluster]);
-    let name = if rng.percent(15) { "*" } else { one(rng, &NAMES) };
+        rng.pick(&[ResourceType::Topic, ResourceType::Topic, ResourceType::Group, ResourceType::Cluster]);
+    let name = if rng.percent(15) { "*" } else { rng.pick(&NAMES) };
     m::create_acls::AclCreation {
         resource_type: resource as i8,
         resource_name: if resource == ResourceType::Cluster { CLUSTER } else { name }.into(),
-        resource_pattern_type: one(rng, PatternType::VALUES) as i8,
-        principal: one(rng, &["User:guest", "User:guest2", "User:*"]).into(),
-        host: one(rng, &["*", "*", OWN_NETWORK, "11.0.0.0/8"]).into(),
-        operation: one(rng, &[All, All, Read, Write, Alter, Describe, DescribeConfigs, AlterConfigs]) as i8,
+        resource_pattern_type: rng.pick(PatternType::VALUES) as i8,
+        principal: rng.pick(&["User:guest", "User:guest2", "User:*"]).into(),
+        host: rng.pick(&["*", "*", OWN_NETWORK, "11.0.0.0/8"]).into(),
+        operation: rng.pick(&[All, All, Read, Write, Alter, Describe, DescribeConfigs, AlterConfigs]) as i8,
         permission_type: if rng.percent(25) { Permission::Deny } else { Permission::Allow } as i8,
     }
 }
@@ -86,7 +82,7 @@ fn draw_change(rng: &mut Rng) -> Request {
 }
 
 fn draw_request(rng: &mut Rng) -> Request {
-    let name = one(rng, &NAMES).to_owned();
+    let name = rng.pick(&NAMES).to_owned();
     match rng.below(7) {
         0 => {
             let topics = vec![m::fetch::FetchTopic {

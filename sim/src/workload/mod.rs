@@ -19,6 +19,7 @@ pub mod produce_by_hand;
 pub mod producer;
 pub mod progress_probe;
 pub mod reassignments;
+pub mod security_operator;
 pub mod share_worker;
 pub(crate) mod streams_requests;
 pub mod topic_operator;

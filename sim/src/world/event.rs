@@ -112,6 +112,8 @@ pub enum ServerEvent {
     Cleaned,
     /// The pause before another broker is dialled again is over.
     Dial(usize, Channel),
+    /// A client's connection has waited for its quota, or for the broker's start.
+    Resume(ConnId),
 }
 
 /// A read from disk.

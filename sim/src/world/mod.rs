@@ -15,6 +15,7 @@ mod lasting_faults;
 mod link_costs;
 pub(crate) mod load_checks;
 pub(crate) mod log_directory;
+pub(crate) mod logins;
 mod lost_tails;
 pub mod network;
 mod offline_replicas;
@@ -42,7 +43,7 @@ use crate::workload::topic_operator::TopicPlan;
 use clock::Clock;
 use event::{Event, ServerEvent};
 use event_queue::{EventQueue, Moment};
-use network::{Arrival, LinkId, Network, Place, Way};
+use network::{Arrival, LinkId, Network, Packet, Place, Way};
 use server::{Around, Server};
 use user::{Outside, User};
 
@@ -302,10 +303,18 @@ impl World {
                 let conn = conn.expect("the side that connects has a name for it");
                 self.with_user(user, |user, outside| user.receive(outside, link, conn, packet));
             }
-            Place::Server(server) => self.with_server(server, |server, around| match from {
-                Place::User(_) => server.receive(around, link, conn, packet),
-                Place::Server(from) => server.hear(around, (link, from), packet),
-            }),
+            Place::Server(server) => match from {
+                Place::User(user) if matches!(packet, Packet::Open) => {
+                    let listener = self.users[user].listener();
+                    self.with_server(server, |server, around| server.accept(around, link, listener));
+                }
+                Place::User(_) => {
+                    self.with_server(server, |server, around| server.receive(around, link, conn, packet))
+                }
+                Place::Server(from) => {
+                    self.with_server(server, |server, around| server.hear(around, (link, from), packet))
+                }
+            },
         }
     }
 

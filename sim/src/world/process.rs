@@ -6,11 +6,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quipu_core::broker::Broker;
-use quipu_core::broker::door::{Backpressure, Client, Effect};
+use quipu_core::broker::door::{Backpressure, Client, Effect, Request};
 use quipu_core::cluster::features::FeatureLevel;
 use quipu_core::config::BrokerConfig;
 use quipu_core::exchange::producer_queue::ProducerQueue;
-use quipu_core::exchange::replies::Replies;
+use quipu_core::exchange::quota_meter::QuotaMeter;
+use quipu_core::exchange::replies::{Ask, Replies};
+use quipu_core::exchange::sasl;
 use quipu_core::ids::{BrokerId, ConnId};
 use quipu_core::peer::handshake::{Me, Speaker};
 use quipu_core::record::check::Rules;
@@ -20,14 +22,18 @@ use quipu_core::storage::compaction::progress::{CleanerOrder, Progress};
 use quipu_core::storage::lanes::LaneLayout;
 use quipu_core::storage::ops::Recovered;
 use quipu_core::storage::reader::Reader;
+use quipu_core::time::Instant;
 use quipu_core::wire;
+use quipu_core::wire::dialect::Dialect;
 
 use super::event_queue::Moment;
 use super::lane::Lane;
 use super::network::LinkId;
 use super::peer_streams::PeerStreams;
 use super::server::{PORT, peer_address};
+use crate::claims::connections::{ConnectionClaim, Finding, Spot, Traffic};
 use crate::disk::SimDisk;
+use crate::watch::Watch;
 
 /// A broker's process.
 pub(super) struct Process {
@@ -43,6 +49,9 @@ pub(super) struct Process {
     /// The merged segment that a slow cleaner has not handed over yet.
     pub(super) merged: Option<Progress>,
     pub(super) rules: Arc<Rules>,
+    pub(super) meter: QuotaMeter,
+    /// The claims about its connections.
+    pub(super) claims: Vec<Box<dyn ConnectionClaim>>,
     pub(super) sessions: BTreeMap<ConnId, Session>,
     /// Its streams to other brokers, and theirs to it.
     pub(super) streams: PeerStreams,
@@ -70,6 +79,27 @@ pub(super) struct Session {
     pub(super) replies: Replies,
     /// Whether the records of the next response are being read.
     pub(super) reading: bool,
+    /// The login, on the listener with SASL.
+    pub(super) sasl: Option<sasl::Session>,
+    /// The time until which a throttled response has muted the connection (KIP-219).
+    pub(super) muted_until: Instant,
+    pub(super) delayed: Option<Delayed>,
+    /// The frames that stay unread until a throttle ends or the broker is ready.
+    pub(super) held: Vec<Bytes>,
+}
+
+/// The wait of a request for its quota.
+pub(super) struct Delayed {
+    pub(super) until: Instant,
+    /// The request, or `None` if it would have to wait too long. The connection is then closed.
+    pub(super) request: Option<ReadRequest>,
+}
+
+/// A request that was read, and has not reached the machine.
+pub(super) struct ReadRequest {
+    pub(super) ask: Ask,
+    pub(super) dialect: Dialect,
+    pub(super) request: Request,
 }
 
 impl Process {
@@ -94,6 +124,8 @@ impl Process {
             merged: None,
             lanes: store.into_lanes(layout).into_iter().map(Lane::new).collect(),
             rules: Arc::default(),
+            meter: QuotaMeter::default(),
+            claims: Vec::new(),
             sessions: BTreeMap::new(),
             streams: PeerStreams::default(),
             accepted: 0,
@@ -127,7 +159,7 @@ impl Process {
     }
 
     /// Accepts a client's connection, and returns its id.
-    pub(super) fn accept(&mut self, server: usize, link: LinkId) -> ConnId {
+    pub(super) fn accept(&mut self, server: usize, link: LinkId, sasl: Option<sasl::Session>) -> ConnId {
         let conn = self.next_conn();
         let from = Client {
             client_id: String::new(),
@@ -135,8 +167,31 @@ impl Process {
             advertised: (format!("broker-{}", server + 1), PORT),
             ..Client::default()
         };
-        let session = Session { link, from: Arc::new(from), replies: Replies::default(), reading: false };
+        let session = Session {
+            link,
+            from: Arc::new(from),
+            replies: Replies::default(),
+            reading: false,
+            sasl,
+            muted_until: Instant(0),
+            delayed: None,
+            held: Vec::new(),
+        };
         self.sessions.insert(conn, session);
         conn
+    }
+
+    /// Checks the claims against the traffic on a connection.
+    pub(super) fn observe(&mut self, watch: &mut Watch, now: Instant, conn: ConnId, traffic: &Traffic<'_>) {
+        let spot =
+            Spot { conn, now, security: self.broker.image().security(), is_ready: self.broker.is_ready() };
+
+        for claim in &mut self.claims {
+            match claim.check(&spot, traffic) {
+                Ok(Finding::Nothing) => {}
+                Ok(Finding::Holds) => drop(watch.applied.insert(claim.name().0)),
+                Err(story) => watch.check(claim.name(), Err(story)),
+            }
+        }
     }
 }

@@ -5,16 +5,16 @@ mod backpressure;
 pub(super) mod cleaner;
 mod disk_rounds;
 mod peers;
+mod requests;
 mod start;
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use quipu_core::broker::Broker;
-use quipu_core::broker::door::{Backpressure, Caller, Client, Effect, Input, Note};
-use quipu_core::exchange::request_decoding::{self, Entry};
+use quipu_core::broker::door::{Effect, Input, Note};
+use quipu_core::exchange::sasl;
 use quipu_core::ids::ConnId;
 use quipu_core::peer::handshake::Speaker;
 
@@ -25,6 +25,8 @@ use super::event::{Event, Read, ServerEvent};
 use super::event_queue::{EventQueue, Moment};
 use super::network::{LinkId, Network, Packet, Place};
 use super::process::Process;
+use crate::accounts::SimRealm;
+use crate::claims::connections::Traffic;
 use crate::claims::load::work_per_step::{self, WorkAccount};
 use crate::disk::SimDisk;
 use crate::plan::costs::Costs;
@@ -32,7 +34,6 @@ use crate::plan::limits::Limits;
 use crate::plan::{ServerPlan, StrictLimits};
 use crate::rng::Rng;
 use crate::watch::{Scene, Watch};
-use crate::workload::guest::GUEST;
 
 /// The port that every broker listens on.
 pub const PORT: u16 = 9092;
@@ -40,6 +41,15 @@ pub const PORT: u16 = 9092;
 /// Returns the address at which other brokers reach the broker with this id.
 pub fn peer_address(id: usize) -> String {
     format!("broker-{id}:9192")
+}
+
+/// The listeners of a broker for clients.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Listener {
+    /// PLAINTEXT.
+    Open,
+    /// SASL_PLAINTEXT.
+    Sasl,
 }
 
 /// A machine that a broker runs on.
@@ -61,6 +71,8 @@ pub struct Server {
     /// The time until which its process is of the previous release.
     upgraded_at_ms: u64,
     strict_limits: Option<StrictLimits>,
+    /// `connections.max.reauth.ms` of its listener with SASL.
+    reauth_ms: u64,
     /// The voter that its next start leaves out of the list.
     pub leaves_out: Option<usize>,
     /// The marks that its directory had when an operator copied it.
@@ -135,6 +147,7 @@ impl Server {
             is_synced: true,
             upgraded_at_ms: plan.upgraded_at_ms,
             strict_limits: plan.strict_limits.clone(),
+            reauth_ms: plan.reauth_ms,
             leaves_out: None,
             copied_marks: Vec::new(),
             is_retired: false,
@@ -166,7 +179,7 @@ impl Server {
     /// Returns the moment before which this event cannot happen in the process.
     pub fn waits_until(&self, what: &ServerEvent) -> Moment {
         match what {
-            ServerEvent::Wake | ServerEvent::Dial(..) => self.paused_until,
+            ServerEvent::Wake | ServerEvent::Dial(..) | ServerEvent::Resume(_) => self.paused_until,
             ServerEvent::RoundDone(_) | ServerEvent::Read(_) | ServerEvent::Cleaned => {
                 self.paused_until.max(self.stalled_until)
             }
@@ -213,24 +226,42 @@ impl Server {
             ServerEvent::Read(read) => self.read(around, read),
             ServerEvent::Cleaned => self.cleaned(around),
             ServerEvent::Dial(to, channel) => self.dial(around, to, channel),
+            ServerEvent::Resume(conn) => self.resume(around, conn),
         }
     }
 
-    /// Handles a packet from a client.
+    /// Handles a client's request to open a connection.
+    pub fn accept(&mut self, around: &mut Around<'_>, link: LinkId, listener: Listener) {
+        let Some(process) = &mut self.process else {
+            return around.network.reset(around.queue, link, (true, false));
+        };
+
+        let reauth_ms = self.reauth_ms;
+        let sasl =
+            (listener == Listener::Sasl).then(|| sasl::Session::new(Arc::new(SimRealm::new(reauth_ms))));
+        let conn = process.accept(self.id, link, sasl);
+        around.network.accept(around.queue, link, conn);
+
+        if listener == Listener::Sasl {
+            let now = self.clock.at(around.queue.now()).mono;
+            process.observe(around.watch, now, conn, &Traffic::Secured { reauth_ms });
+        }
+    }
+
+    /// Handles any other packet from a client.
     pub fn receive(&mut self, around: &mut Around<'_>, link: LinkId, conn: Option<ConnId>, packet: Packet) {
         let Some(process) = &mut self.process else {
             return around.network.reset(around.queue, link, (true, false));
         };
         match (packet, conn) {
-            (Packet::Open, _) => {
-                let conn = process.accept(self.id, link);
-                around.network.accept(around.queue, link, conn);
-            }
             (Packet::Frame(frame), Some(conn)) if process.has(conn, link) => {
                 self.frame_arrived(around, conn, frame)
             }
             (Packet::Closed(_), Some(conn)) => self.lost(around, link, conn),
-            (Packet::Opened | Packet::Greeting(_) | Packet::Frame(_) | Packet::Closed(_), _) => {}
+            (
+                Packet::Open | Packet::Opened | Packet::Greeting(_) | Packet::Frame(_) | Packet::Closed(_),
+                _,
+            ) => {}
         }
     }
 
@@ -242,34 +273,6 @@ impl Server {
         if let Some(mut session) = process.sessions.remove(&conn) {
             session.replies.close();
             self.step(around, [Input::Gone { conn }]);
-        }
-    }
-
-    fn frame(&mut self, around: &mut Around<'_>, conn: ConnId, frame: &Bytes) {
-        let now = self.clock.at(around.queue.now());
-        let Some(process) = &mut self.process else { return };
-        let Some(session) = process.sessions.get_mut(&conn) else { return };
-        match request_decoding::read(frame, frame.len(), &process.rules, now.wall) {
-            Err(_) => self.cut(around, conn),
-            Ok(Entry::Answer { ask, response, .. }) => {
-                let seq = session.replies.open(ask);
-                session.replies.complete(seq, response);
-                self.flush(around, conn);
-            }
-            Ok(Entry::Ask { ask, client_id, dialect, request }) => {
-                let to = Caller { conn, seq: session.replies.open(ask) };
-                if session.from.client_id != client_id {
-                    let user = client_id.starts_with(GUEST).then(|| client_id.clone());
-                    session.from = Arc::new(Client { client_id, user, ..(*session.from).clone() });
-                }
-                let from = Arc::clone(&session.from);
-                let waits_at = request.waits_at().filter(|level| *level != Backpressure::Producers);
-
-                self.step(around, [Input::Request { to, from, dialect, request }]);
-                if let Some(level) = waits_at {
-                    self.pause_at(level, conn);
-                }
-            }
         }
     }
 
@@ -379,7 +382,8 @@ impl Server {
             }
             Effect::Clean(order) => self.plan_cleaning(around.queue, order),
             Effect::Rules(rules) => process.rules = rules,
-            Effect::Quotas(..) | Effect::ListenerStores(_) | Effect::OldestProtocol(_) => {}
+            Effect::Quotas(quotas, window) => process.meter.set(quotas, window),
+            Effect::ListenerStores(_) | Effect::OldestProtocol(_) => {}
             Effect::Send { to, message } => self.say(around, to, &message),
             // Its links carry messages whatever the cluster's id is.
             Effect::Cluster(cluster) => process.greeting.cluster = Some(cluster),
@@ -390,6 +394,7 @@ impl Server {
                 });
             }
             Effect::Peers(addresses) => process.addresses = addresses,
+            Effect::Note(Note::Ready) => self.resume_logins(around.queue),
             Effect::Note(note) => self.note(around, &note),
             Effect::Stopped => process.stopped = true,
         }

@@ -11,8 +11,9 @@ use quipu_core::ids::ConnId;
 use super::clock::Clock;
 use super::event::{Event, UserEvent};
 use super::event_queue::{EventQueue, Moment};
+use super::logins::Logins;
 use super::network::{LinkId, Network, Packet, Place, Way};
-use super::server::PORT;
+use super::server::{Listener, PORT};
 use crate::history::History;
 use crate::plan::Plan;
 use crate::rng::Rng;
@@ -31,6 +32,7 @@ pub struct User {
     pub workload: Box<dyn Workload>,
     client: Option<Client>,
     links: BTreeMap<ConnId, LinkId>,
+    logins: Option<Logins>,
     wakes_at: Option<Moment>,
     /// The moment of the workload's next tick. Ticks that were planned for other moments are ignored.
     ticks_at: Option<Moment>,
@@ -76,6 +78,7 @@ impl User {
             workload,
             client: None,
             links: BTreeMap::new(),
+            logins: None,
             wakes_at: None,
             ticks_at: None,
             metadata_max_age_ms,
@@ -105,6 +108,11 @@ impl User {
     /// Returns whether its process runs.
     pub fn is_up(&self) -> bool {
         self.client.is_some()
+    }
+
+    /// Returns the listener of a broker that it connects to.
+    pub fn listener(&self) -> Listener {
+        if self.logins.is_some() { Listener::Sasl } else { Listener::Open }
     }
 
     /// Ends the process at once. Its machine closes the open connections.
@@ -162,7 +170,12 @@ impl User {
         }
         match packet {
             Packet::Opened => self.step(outside, ClientInput::Connected { conn }),
-            Packet::Frame(frame) => self.step(outside, ClientInput::Received { conn, frame }),
+            Packet::Frame(frame) => match &mut self.logins {
+                Some(logins) if Logins::expects(&frame) => {
+                    send_frames(outside, link, logins.response(conn, &frame))
+                }
+                _ => self.step(outside, ClientInput::Received { conn, frame }),
+            },
             Packet::Closed(why) => self.lost(outside, link, conn, why),
             Packet::Open | Packet::Greeting(_) => {}
         }
@@ -212,6 +225,11 @@ impl User {
         assert!((1..=outside.servers).contains(&server), "a broker told of {addr}, which does not exist");
         let link = outside.network.connect(outside.queue, from, to, conn);
         self.links.insert(conn, link);
+
+        // A new process uses the same ids for its connections.
+        if let Some(logins) = &mut self.logins {
+            logins.forget(conn);
+        }
     }
 
     fn send(&mut self, outside: &mut Outside<'_>, conn: ConnId, chunks: &[Bytes]) {
@@ -221,7 +239,11 @@ impl User {
             let length = u32::from_be_bytes([stream[0], stream[1], stream[2], stream[3]]) as usize;
             let frame = stream.slice(4..4 + length);
             stream = stream.slice(4 + length..);
-            outside.network.send(outside.queue, *link, Way::Up, Packet::Frame(frame));
+            let frames = match &mut self.logins {
+                Some(logins) => logins.request(outside, conn, frame),
+                None => vec![frame],
+            };
+            send_frames(outside, *link, frames);
         }
         if !outside.network.has(*link) {
             // The other side is gone without a message. A client finds that out by writing.
@@ -275,9 +297,7 @@ impl User {
         let (from, to) =
             (Place::User(self.id), Place::Server(self.rng.below(outside.servers as u64) as usize));
         let link = outside.network.connect(outside.queue, from, to, ConnId(u64::MAX - self.intrusions));
-        for frame in frames {
-            outside.network.send(outside.queue, link, Way::Up, Packet::Frame(frame));
-        }
+        send_frames(outside, link, frames);
         if self.rng.percent(50) {
             outside.network.close(outside.queue, link, from);
         }
@@ -297,7 +317,18 @@ impl User {
 pub(super) fn users(plan: &Plan, clocks: Vec<Clock>, rng: &mut Rng) -> Vec<User> {
     let age = plan.metadata_max_age_ms;
     let users = plan.users.iter().zip(clocks).enumerate();
-    users.map(|(id, (p, clock))| User::new(id, rng.bits(), clock, p.does.workload(), age)).collect()
+    users
+        .map(|(id, (p, clock))| User {
+            logins: p.login.clone().map(Logins::new),
+            ..User::new(id, rng.bits(), clock, p.does.workload(), age)
+        })
+        .collect()
+}
+
+fn send_frames(outside: &mut Outside<'_>, link: LinkId, frames: Vec<Bytes>) {
+    for frame in frames {
+        outside.network.send(outside.queue, link, Way::Up, Packet::Frame(frame));
+    }
 }
 
 fn address(server: usize) -> Address {

@@ -7,6 +7,9 @@ use quipu_core::cluster::facts::{ConfigOwner, Fact};
 use quipu_core::cluster::image::MetadataImage;
 use quipu_core::ids::{BrokerId, LogId, TopicId};
 use quipu_core::record::{Batch, Records};
+use quipu_core::security::quotas::{Entity, QuotaType, Rate};
+use quipu_core::security::scram::{Credential, Scram};
+use quipu_core::security::state::SecurityFact;
 use quipu_core::storage::ops::{Recovered, StoreOp};
 
 use crate::batch::{self, Written};
@@ -49,6 +52,8 @@ struct Fold {
     away: BTreeSet<i32>,
     configs: BTreeMap<ConfigOwner, BTreeMap<String, String>>,
     next_producer_id: i64,
+    credentials: BTreeMap<(String, Scram), Credential>,
+    quotas: BTreeMap<(QuotaType, Entity), Rate>,
 }
 
 /// A topic: its name, its configs, and the leader and leader epoch of each partition.
@@ -226,6 +231,12 @@ impl Fold {
             Fact::ProducerIdsAllocated { next: end } | Fact::ProducerIdsGranted { end, .. } => {
                 self.next_producer_id = self.next_producer_id.max(end);
             }
+            Fact::Security(SecurityFact::CredentialSet(user, scram, credential)) => {
+                set(&mut self.credentials, (user, scram), credential);
+            }
+            Fact::Security(SecurityFact::QuotaSet(entity, kind, rate)) => {
+                set(&mut self.quotas, (kind, entity), rate)
+            }
             other => self.take_of_several(other),
         }
     }
@@ -272,10 +283,10 @@ impl Fold {
     }
 }
 
-fn set(configs: &mut BTreeMap<String, String>, name: String, value: Option<String>) {
+fn set<K: Ord, V>(map: &mut BTreeMap<K, V>, key: K, value: Option<V>) {
     match value {
-        Some(value) => drop(configs.insert(name, value)),
-        None => drop(configs.remove(&name)),
+        Some(value) => drop(map.insert(key, value)),
+        None => drop(map.remove(&key)),
     }
 }
 
@@ -290,12 +301,17 @@ fn of_image(image: &MetadataImage) -> Fold {
         image.brokers().iter().map(|(id, r)| (id.0, r.incarnation)).collect();
     let owners = incarnations.keys().map(|id| ConfigOwner::Broker(BrokerId(*id)));
     let owners = owners.chain([ConfigOwner::Cluster]);
+    let quotas = image.security().quotas.iter();
+    let quotas =
+        quotas.flat_map(|(kind, set)| set.iter().map(|(entity, rate)| ((*kind, entity.clone()), *rate)));
     Fold {
         topics: image.topics().map(|t| (t.id, topic(t))).collect(),
         configs: owners.filter_map(|of| Some((of, image.broker_configs(of)?.clone()))).collect(),
         away: image.brokers().iter().filter(|(_, r)| !r.is_active()).map(|(id, _)| id.0).collect(),
         incarnations,
         next_producer_id: image.next_producer_id(),
+        credentials: image.security().credentials.clone(),
+        quotas: quotas.collect(),
     }
 }
 

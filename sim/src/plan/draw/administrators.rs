@@ -30,7 +30,7 @@ pub(super) fn draw_administrator(seed: u64, users: &mut Vec<UserPlan>, servers: 
         votes_percent: 0,
         voters: Vec::new(),
     });
-    users.push(UserPlan { drift_ppm: draw_drift(&mut rng), off_ms: draw_off(&mut rng), does });
+    users.push(UserPlan { drift_ppm: draw_drift(&mut rng), off_ms: draw_off(&mut rng), does, login: None });
     if servers.len() > 1 && rng.percent(50) {
         let seconds = 1 + rng.below(5);
         for server in servers {

@@ -86,6 +86,7 @@ impl Plan {
         }
         .tuned()
         .with_strict_limits()
+        .with_logins()
     }
 }
 

@@ -50,7 +50,12 @@ pub(super) fn draw_compaction(
     }
     race.iter().for_each(|race| race.shape_operator(operator));
 
-    users.extend(draw_clients(&mut rng, partitions).map(|does| UserPlan { drift_ppm: 0, off_ms: 0, does }));
+    users.extend(draw_clients(&mut rng, partitions).map(|does| UserPlan {
+        drift_ppm: 0,
+        off_ms: 0,
+        does,
+        login: None,
+    }));
 
     let mut configs = draw_cleaner(&mut rng);
     race.iter().for_each(|race| race.shape_cleaner(&mut configs));

@@ -17,7 +17,7 @@ pub(super) fn draw_guests(seed: u64, load_ms: u64, servers: &mut [ServerPlan], u
     for (user, least_ms) in [(None, 200), (Some("guest"), 40), (Some("guest2"), 80)] {
         let every_ms = least_ms + rng.below(3 * least_ms);
         let plan = GuestPlan { user: user.map(Into::into), brokers: servers.len() as u64, every_ms };
-        users.push(UserPlan { drift_ppm: 0, off_ms: 0, does: Deeds::Visit(plan) });
+        users.push(UserPlan { drift_ppm: 0, off_ms: 0, does: Deeds::Visit(plan), login: None });
     }
     for server in servers {
         server.configs.push(pair("authorizer.class.name", AUTHORIZERS[0]));

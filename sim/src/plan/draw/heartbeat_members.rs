@@ -35,7 +35,7 @@ pub(super) fn draw_heartbeat_members(
         None => plan.processes = rng.below(7).saturating_sub(3) as usize,
         visits => plan.visits = visits,
     }
-    users.push(UserPlan { drift_ppm: 0, off_ms: 0, does: Deeds::Beat(plan) });
+    users.push(UserPlan { drift_ppm: 0, off_ms: 0, does: Deeds::Beat(plan), login: None });
     let configs = [
         pair("group.consumer.session.timeout.ms", 3_000),
         pair("group.streams.session.timeout.ms", 3_000),

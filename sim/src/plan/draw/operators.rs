@@ -86,7 +86,7 @@ fn draw_replacement(
     }
     faults.push(FaultPlan { at_ms, what: Fault::Mistake(Mistake::ReplaceBroker { old }) });
     let plan = BrokerReplacerPlan { old: old as i32 + 1, new: new as i32 + 1, every_ms: 50 + rng.below(500) };
-    users.push(UserPlan { drift_ppm: 0, off_ms: 0, does: Deeds::Replace(plan) });
+    users.push(UserPlan { drift_ppm: 0, off_ms: 0, does: Deeds::Replace(plan), login: None });
 }
 
 /// Draws a mistake, and how often it is made.

@@ -42,7 +42,7 @@ pub(super) fn draw_share_workers(
             fails_percent,
             resets,
         };
-        users.push(UserPlan { drift_ppm: 0, off_ms: 0, does: Deeds::Share(plan) });
+        users.push(UserPlan { drift_ppm: 0, off_ms: 0, does: Deeds::Share(plan), login: None });
     }
     draw_limits(&mut rng, servers);
 }

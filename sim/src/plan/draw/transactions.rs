@@ -39,7 +39,12 @@ pub(super) fn draw_transactions(seed: u64, users: &mut Vec<UserPlan>, servers: &
         wait_ms: rng.below(1_000) as i32,
     }));
     for does in deeds {
-        users.push(UserPlan { drift_ppm: draw_drift(&mut rng), off_ms: draw_off(&mut rng), does });
+        users.push(UserPlan {
+            drift_ppm: draw_drift(&mut rng),
+            off_ms: draw_off(&mut rng),
+            does,
+            login: None,
+        });
     }
     let (shards, often) = (1 + rng.below(3), 200 + rng.below(3_000));
     let state_bytes = 1_000 + rng.below(20_000);

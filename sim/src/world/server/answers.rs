@@ -1,5 +1,7 @@
 //! Sends a broker's responses in order. If the records of a response are on disk, they are read first.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use quipu_core::exchange::records;
 use quipu_core::exchange::replies::Ask;
@@ -8,6 +10,7 @@ use quipu_core::storage::reader::Reader;
 use quipu_core::wire;
 
 use super::{Around, Server};
+use crate::claims::connections::Traffic;
 use crate::coverage::sometimes;
 use crate::disk::SimDisk;
 use crate::response_records;
@@ -31,26 +34,36 @@ impl Server {
                 }
                 Some(_) => {
                     let (ask, answer) = session.replies.pop().expect("an answer that is there");
-                    self.send(around, conn, ask, &answer);
+                    self.send(around, conn, ask, answer);
                 }
             }
         }
     }
 
-    fn send(&mut self, around: &mut Around<'_>, conn: ConnId, ask: Ask, answer: &wire::Response) {
+    fn send(&mut self, around: &mut Around<'_>, conn: ConnId, ask: Ask, mut answer: wire::Response) {
         let Some(process) = &mut self.process else { return };
-        let Some(link) = process.sessions.get(&conn).map(|s| s.link) else { return };
+        let Some(session) = process.sessions.get_mut(&conn) else { return };
+        let link = session.link;
+        let client = Arc::clone(&session.from);
+        let now = self.clock.at(around.queue.now());
+
+        let owed_ms = process.meter.response(now.mono, &client, &answer);
+        let throttle_ms = answer.throttle(owed_ms).max(owed_ms);
+        session.muted_until = session.muted_until.max(now.mono.after_ms(throttle_ms.into()));
+        let sent = Traffic::Sent { client: &client, response: &answer, throttle_ms };
+        process.observe(around.watch, now.mono, conn, &sent);
+
         let scene = Scene {
             server: self.id,
             broker: &process.broker,
             disk: &self.disk,
-            now: self.clock.at(around.queue.now()),
+            now,
             turn: self.turn,
             damaged: around.watch.damaged_anywhere[self.id],
             written: &[],
         };
-        around.watch.sending(&scene, answer);
-        wire::encode_response(&mut process.out, ask.correlation, ask.version, answer)
+        around.watch.sending(&scene, &answer);
+        wire::encode_response(&mut process.out, ask.correlation, ask.version, &answer)
             .expect("what the machine answers can be written");
         let mut pieces = Vec::new();
         process.out.take(&mut pieces);
@@ -68,7 +81,7 @@ impl Server {
         session.reading = false;
         let (ask, mut answer) = session.replies.pop().expect("an answer that was being read");
         let met = response_records::fill(&mut answer, reader);
-        self.send(around, conn, ask, &answer);
+        self.send(around, conn, ask, answer);
         self.flush(around, conn);
         self.step(around, met);
     }

@@ -16,11 +16,15 @@ impl Server {
     /// Handles a client's frame, or leaves it unread while its connection waits.
     pub(super) fn frame_arrived(&mut self, around: &mut Around<'_>, conn: ConnId, frame: Bytes) {
         let Some(process) = &mut self.process else { return };
+        if let Some((_, unread)) = process.unread.get_mut(&conn) {
+            return unread.push(frame);
+        }
+
+        let Some(frame) = self.hold(around.queue, conn, frame) else { return };
+        let Some(process) = &mut self.process else { return };
         let is_produce = frame.starts_with(&[0, 0]);
 
-        if let Some((_, unread)) = process.unread.get_mut(&conn) {
-            unread.push(frame);
-        } else if is_produce && process.broker.backpressure().is_some() {
+        if is_produce && process.broker.backpressure().is_some() {
             process.producers.push(frame.len(), (conn, frame));
             process.unread.insert(conn, (Backpressure::Producers, Vec::new()));
         } else {

@@ -6,6 +6,7 @@ use quipu_core::config::{BrokerConfig, Durability};
 use quipu_core::storage::{FreshIdentity, Store, StoreOptions};
 
 use super::{Around, Server, Started};
+use crate::claims::connections;
 use crate::plan::settings;
 use crate::world::process::Process;
 
@@ -56,7 +57,8 @@ impl Server {
         around.watch.started(self.id, &self.disk, &found);
         let process = Process::new(config, supports, self.rng.bits(), (store, found));
         let broker = process.broker.within(self.limits.bounds);
-        self.process = Some(Process { broker, runs_apart: leaves_out.is_some(), ..process });
+        let claims = connections::all(quota_window_ms(&configs));
+        self.process = Some(Process { broker, claims, runs_apart: leaves_out.is_some(), ..process });
         self.step(around, [Input::Wake]);
         Started::Up
     }
@@ -84,6 +86,13 @@ impl Server {
     pub fn runs_apart(&self) -> bool {
         self.process.as_ref().is_some_and(|process| process.runs_apart && process.broker.is_ready())
     }
+}
+
+/// Returns the time whose quota a client may use at once, in milliseconds.
+fn quota_window_ms(configs: &[(String, String)]) -> u64 {
+    let number = |wanted: &str| configs.iter().find(|(name, _)| name == wanted)?.1.parse::<u64>().ok();
+
+    number("quota.window.num").unwrap_or(11) * number("quota.window.size.seconds").unwrap_or(1) * 1_000
 }
 
 /// Returns the configs without one of the voters.

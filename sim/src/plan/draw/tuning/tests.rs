@@ -39,7 +39,7 @@ const NOT_DRAWN: &[(&str, &[&str])] = &[
         &["broker.id", "quipu.cluster.id", "quipu.peer.advertised", "segment.bytes", "log.segment.bytes"],
     ),
     (
-        "simulated clients neither log in nor have quotas",
+        "plans have no delegation tokens, initial users, mutation quotas or resources that are open to all",
         &[
             "allow.everyone.if.no.acl.found",
             "controller.quota.window.num",
@@ -48,8 +48,6 @@ const NOT_DRAWN: &[(&str, &[&str])] = &[
             "delegation.token.max.lifetime.ms",
             "delegation.token.secret.key",
             "quipu.scram.initial.users",
-            "quota.window.num",
-            "quota.window.size.seconds",
         ],
     ),
     (
