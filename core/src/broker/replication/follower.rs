@@ -211,7 +211,7 @@ impl Broker {
 
         replication.try_for_room(now);
         replication.try_for_quota(now);
-        let Replication { asking, throttle, .. } = replication;
+        let Replication { asking, throttle, without_room, .. } = replication;
         let window_bytes = cluster.window_bytes(backlog_bytes, asking.len());
         let mut said = Vec::new();
         for (leader, asking) in asking {
@@ -221,6 +221,10 @@ impl Broker {
             let fetch = asking.ask(now, |log| {
                 let partition = partitions.get_mut(&log)?;
                 match &mut partition.role {
+                    // Its records would be fetched, and fail to be written, as fast as the leader answers.
+                    Role::Follows(_) if without_room.get(&log).is_some_and(|(from, _)| from == leader) => {
+                        None
+                    }
                     Role::Follows(_)
                         if cluster.throttles_follower(log) && throttle.holds_back(now, log, *leader) =>
                     {

@@ -32,7 +32,7 @@ pub(crate) struct Replication {
     /// Logs led here whose records could not be read from disk for a follower, and when that may be retried.
     pub(crate) unread: BTreeMap<LogId, Instant>,
     /// Logs followed here whose records found the disk full: their leaders, and when the fetch is retried.
-    without_room: BTreeMap<LogId, (BrokerId, Instant)>,
+    pub(super) without_room: BTreeMap<LogId, (BrokerId, Instant)>,
 }
 
 impl Replication {
