@@ -40,6 +40,30 @@ fn follower_without_room_for_metadata_retries_slowly() {
 }
 
 #[test]
+fn follower_without_room_for_two_logs_retries_each_slowly() {
+    let mut trio = Trio::new();
+    let logs = ["t", "u"].map(|topic| {
+        trio.create_on(topic, &[1, 2, 3]);
+        trio.rigs[0].log(topic, 0)
+    });
+    trio.rigs[1].prompt = false;
+
+    let mut tries = 0;
+    for round in 0..200 {
+        // The two logs fail in turns, so each is due while the other one waits.
+        trio.rigs[0].produce(["t", "u"][round % 2], 1, batch(&["a"]));
+        trio.run(10);
+
+        let follower = &mut trio.rigs[1];
+        let is_try = |op: &StoreOp| matches!(op, StoreOp::Append { log, .. } if logs.contains(log));
+        tries += usize::from(follower.queued.iter().any(|(_, op)| is_try(op)));
+        follower.complete(&logs);
+    }
+
+    assert!((10..=44).contains(&tries), "in two seconds it has tried {tries} times");
+}
+
+#[test]
 fn follower_fetches_again_after_a_full_disk() {
     let mut trio = Trio::new();
     create(&mut trio, 0, "t", 1);
