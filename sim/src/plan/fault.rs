@@ -24,8 +24,16 @@ pub enum Fault {
     PowerLoss { server: usize, down_ms: u64 },
     /// A broker's machine stops during a disk operation, after `operations` more.
     CrashWriting { server: usize, operations: u64, power: bool, down_ms: u64 },
-    /// A broker goes down, and its machine stops again after `operations` disk operations of its recovery.
-    CrashRecovering { server: usize, operations: u64, power: bool, down_ms: u64 },
+    /// A broker goes down, and its machine stops again after `operations` disk operations of its recovery. With
+    /// `in_load`, the event simulator stops it when a coordinator loads its log instead.
+    CrashRecovering {
+        server: usize,
+        operations: u64,
+        #[serde(default)]
+        in_load: bool,
+        power: bool,
+        down_ms: u64,
+    },
     /// A broker's machine stops during its next checkpoint, after `operations` disk operations. With `syncs`, it stops
     /// during a sync, after `operations` more syncs.
     CrashCheckpointing {

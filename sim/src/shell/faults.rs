@@ -30,7 +30,7 @@ impl Nodes {
             Fault::AllDown { power, down_ms } => {
                 stage.machines.iter().for_each(|machine| machine.end(power, down_ms));
             }
-            Fault::CrashRecovering { server, operations, power, down_ms } => {
+            Fault::CrashRecovering { server, operations, power, down_ms, .. } => {
                 stage.machines[server].end(power, down_ms);
                 fails(stage, server, (power, down_ms));
                 stage.machines[server].disk.crash_after(operations);

@@ -4,6 +4,7 @@ use quipu_core::broker::Broker;
 
 use super::event::Event;
 use super::network::Place;
+use super::server::crash_in_load::CrashInLoad;
 use super::server::{Around, Started};
 use super::{Phase, World};
 
@@ -14,7 +15,7 @@ impl World {
     /// Ends a broker's process if its machine has crashed, its disk has failed, or it has stopped in order.
     pub(super) fn after(&mut self, id: usize) {
         let server = &self.servers[id];
-        if server.disk.is_down() {
+        if server.disk.is_down() || server.crash_in_load == CrashInLoad::Due {
             let (power, down_ms) = self.crashes[id].take().unwrap_or((true, 100));
             self.end_server(id, power, down_ms);
         } else if server.has_stopped() {

@@ -6,6 +6,7 @@ use super::disk_speed::DiskSpeed;
 use super::event::Event;
 use super::network::Place;
 use super::server::cleaner::CleanerDelays;
+use super::server::crash_in_load::CrashInLoad;
 use super::{Phase, World};
 use crate::disk::SilentFault;
 use crate::plan::fault::Fault;
@@ -94,10 +95,15 @@ impl World {
                 self.crashes[server] = Some((power, down_ms));
                 self.servers[server].disk.crash_after(operations);
             }
-            Fault::CrashRecovering { server, operations, power, down_ms } => {
+            Fault::CrashRecovering { server, operations, in_load, power, down_ms } => {
                 self.kill(server, power, down_ms);
                 self.crashes[server] = Some((power, down_ms));
-                self.servers[server].disk.crash_after(operations);
+
+                if in_load {
+                    self.servers[server].crash_in_load = CrashInLoad::Planned;
+                } else {
+                    self.servers[server].disk.crash_after(operations);
+                }
             }
             Fault::CrashCheckpointing { server, operations, syncs, power, down_ms } => {
                 self.crashes[server] = Some((power, down_ms));

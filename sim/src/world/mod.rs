@@ -371,6 +371,7 @@ impl World {
             server.disk_speed = disk_speed::DiskSpeed::FAIR;
             (server.paused_until, server.stalled_until) = (0, 0);
             server.crash_in_checkpoint = None;
+            server.crash_in_load = server::crash_in_load::CrashInLoad::No;
         }
         self.crashes.iter_mut().for_each(|c| *c = None);
         self.begin_trials();

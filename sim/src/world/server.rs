@@ -3,6 +3,7 @@
 mod answers;
 mod backpressure;
 pub(super) mod cleaner;
+pub mod crash_in_load;
 mod disk_rounds;
 mod peers;
 mod requests;
@@ -19,6 +20,7 @@ use quipu_core::ids::ConnId;
 use quipu_core::peer::handshake::Speaker;
 
 use self::cleaner::CleanerDelays;
+use self::crash_in_load::CrashInLoad;
 use super::clock::Clock;
 use super::disk_speed::DiskSpeed;
 use super::event::{Event, Read, ServerEvent};
@@ -98,6 +100,8 @@ pub struct Server {
     /// The number of operations in the next checkpoint after which the machine stops. If the flag is set, it counts
     /// syncs.
     pub crash_in_checkpoint: Option<(u64, bool)>,
+    /// Whether its machine stops when a coordinator next loads its log.
+    pub crash_in_load: CrashInLoad,
     /// The reason why the last start was refused.
     pub refused: Option<String>,
     /// How often it came back with an empty disk. Its data directory gets a new id each time.
@@ -160,6 +164,7 @@ impl Server {
             compacted_at: 0,
             cleaned_at: BTreeMap::new(),
             crash_in_checkpoint: None,
+            crash_in_load: CrashInLoad::No,
             refused: None,
             wipes: 0,
             echoes_per_mille,
@@ -200,6 +205,7 @@ impl Server {
         self.process = None;
         self.paused_until = 0;
         self.crash_in_checkpoint = None;
+        self.crash_in_load = CrashInLoad::No;
     }
 
     /// Asks the process to stop in order.
@@ -375,7 +381,10 @@ impl Server {
             }
             Effect::Close { conn, .. } => cut.push(conn),
             Effect::Store { lane, mark, op } => process.lanes[lane.0 as usize].queue.push((mark, op)),
-            Effect::Load { load, range } => self.plan_read(around.queue, Read::Load(load, range)),
+            Effect::Load { load, range } => {
+                self.crash_in_load.note_load(&process.broker, range.log);
+                self.plan_read(around.queue, Read::Load(load, range));
+            }
             Effect::Read { load, range } => self.plan_read(around.queue, Read::Share(load, range)),
             Effect::Look { lookup, log, what, below } => {
                 self.plan_read(around.queue, Read::Look(lookup, log, what, below));

@@ -96,7 +96,10 @@ pub(super) fn draw_fault(rng: &mut Rng, kind: u64, users: usize, times: u64) -> 
         0 => Fault::Kill { server, down_ms },
         1 => Fault::PowerLoss { server, down_ms },
         2 => Fault::CrashWriting { server, operations, power, down_ms },
-        3 => Fault::CrashRecovering { server, operations: rng.below(60), power, down_ms },
+        3 => {
+            let operations = rng.below(60);
+            Fault::CrashRecovering { server, operations, in_load: operations >= 40, power, down_ms }
+        }
         4 => Fault::Stop { server, down_ms },
         5 => Fault::Pause { server, ms: ms * 2 },
         6 => Fault::FailSync { server, down_ms },
