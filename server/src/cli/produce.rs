@@ -20,6 +20,7 @@ use super::lines::Lines;
 use super::names::TopicName;
 use super::remote::{Cluster, Failed, Format, Remote, put};
 use super::shape::unescaped;
+use super::table::printable;
 use super::topic::pair;
 
 /// Flags of `quipu produce`.
@@ -211,7 +212,7 @@ impl ProduceArgs {
         }
         match self.remote.format {
             Format::Json => put(report.json(&self.topic)),
-            Format::Text => eprintln!("{}", report.text(&self.topic)),
+            Format::Text => eprintln!("{}", printable(&report.text(&self.topic))),
         }
         report.outcome()
     }

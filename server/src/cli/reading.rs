@@ -10,6 +10,7 @@ use quipu_net::client::{Events, Kafka};
 
 use super::remote::{self, Failed, complain_once};
 use super::table;
+use super::table::printable;
 use super::unread::unread;
 
 /// Formats a record, given with its number from 1, or returns why it cannot.
@@ -143,6 +144,7 @@ impl Reading {
                 complain_once(&mut self.said, &event)
             }
             Event::Delayed { failure, .. } => {
+                let failure = printable(&failure.to_string());
                 eprintln!("warning: {failure}; trying again. `quipu cluster health` may tell why");
             }
             Event::Committed { outcome: Outcome::Failed(why) | Outcome::Unknown(why), .. } => {
@@ -210,7 +212,7 @@ impl Reading {
     }
 
     fn note(&self, text: &str) {
-        eprintln!("note: {text}");
+        eprintln!("note: {}", printable(text));
     }
 
     fn note_rebalance(&self, text: &str) {

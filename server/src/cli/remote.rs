@@ -15,7 +15,7 @@ use quipu_core::wire::messages::metadata::{MetadataResponse, MetadataResponseBro
 use quipu_core::wire::{ErrorCode, Request, Response};
 use quipu_net::client::{Events, Kafka};
 
-use super::table::printable_lines;
+use super::table::{printable, printable_lines};
 use crate::security::client;
 use crate::security::settings::SecuritySettings;
 use crate::settings::{from_file, resolve_for_client};
@@ -94,7 +94,7 @@ pub(crate) fn run(command: impl Future<Output = Result<ExitCode, Failed>>) -> Ex
         Ok(code) => code,
         Err(Failed(reasons)) => {
             for reason in reasons {
-                eprintln!("error: {}", printable_lines(&reason));
+                eprintln!("error: {}", printable(&reason));
             }
             ExitCode::FAILURE
         }
@@ -294,7 +294,7 @@ pub(crate) fn complain_once(said: &mut BTreeSet<String>, event: &Event) {
         _ => return,
     };
     if said.insert(line.clone()) {
-        eprintln!("warning: {line}; trying again");
+        eprintln!("warning: {}; trying again", printable(&line));
     }
 }
 

@@ -14,6 +14,7 @@ use super::group_kinds::{set_share_offsets, share_offsets};
 use super::offsets::topic_of;
 use super::remote::{Cluster, Failed, accepted, unwritten};
 use super::shape::Shape;
+use super::table::printable;
 use super::unread::unread;
 
 /// The most records that a worker holds.
@@ -47,7 +48,7 @@ impl Worker {
                 .map(|part| (TopicPartition::new(self.topic.as_str(), part.partition_index), 0));
             match set_share_offsets(&self.cluster, &self.group, starts.collect()).await? {
                 ErrorCode::NON_EMPTY_GROUP => {
-                    eprintln!("note: group {} has members, so its start is not moved", self.group)
+                    eprintln!("note: group {} has members, so its start is not moved", printable(&self.group))
                 }
                 // The first heartbeat tells what kind of group it is.
                 ErrorCode::GROUP_ID_NOT_FOUND => {}

@@ -24,7 +24,12 @@ pub(crate) fn table(head: &[&str], rows: &[Vec<String>]) -> String {
 
 /// Escapes only what a terminal would act on, so that a name can be copied into another command.
 pub(crate) fn printable(name: &str) -> String {
-    name.chars().map(|c| if c.is_control() { c.escape_default().to_string() } else { c.into() }).collect()
+    name.chars().map(|c| if is_acted_on(c) { c.escape_default().to_string() } else { c.into() }).collect()
+}
+
+/// Returns whether a character is a control character, or changes the direction of the text after it.
+fn is_acted_on(character: char) -> bool {
+    character.is_control() || matches!(character, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
 pub(crate) fn printable_rows(rows: &[Vec<String>]) -> Vec<Vec<String>> {
@@ -36,7 +41,7 @@ pub(crate) fn printable_lines(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
 
     for character in text.chars() {
-        if character.is_control() && !matches!(character, '\n' | '\t') {
+        if is_acted_on(character) && !matches!(character, '\n' | '\t') {
             out += &format!("\\u{:04x}", u32::from(character));
         } else {
             out.push(character);

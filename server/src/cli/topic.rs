@@ -15,6 +15,7 @@ use super::alter::AlterArgs;
 use super::names::TopicName;
 use super::offsets::{END, Offsets, START, offsets, questions, topic_of};
 use super::remote::{Cluster, Failed, Format, Remote, put, told};
+use super::table::printable;
 use super::table::{list, table};
 
 /// The subcommands of `quipu topic`.
@@ -252,7 +253,7 @@ fn described(
     let head = ["PARTITION", "LEADER", "EPOCH", "REPLICAS", "ISR", "START", "END"];
     let mut out = format!("topic {name}  id {}  {} partitions\n", topic.topic_id, rows.len());
     for (name, value) in changed {
-        out.push_str(&format!("  {name}={value}\n"));
+        out.push_str(&format!("  {}={}\n", printable(name), printable(value)));
     }
     out + &table(&head, &rows)
 }

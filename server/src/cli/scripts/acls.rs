@@ -49,7 +49,7 @@ impl Acls {
             show("Current", &found);
         }
         for principal in &self.principal {
-            put(format!("ACLs for principal `{principal}`"));
+            put(format!("ACLs for principal `{}`", printable(principal)));
             show(
                 "Current",
                 &found.iter().filter(|acl| acl.principal == *principal).cloned().collect::<Vec<_>>(),

@@ -34,7 +34,7 @@ pub(super) async fn alter(
         }
     }
     match (parts[0].0.trim_end_matches("-id"), parts[0].1) {
-        (kind, Some(name)) => put(format!("Completed updating config for {kind} {name}.")),
+        (kind, Some(name)) => put(format!("Completed updating config for {kind} {}.", printable(name))),
         (kind, None) => put(format!("Completed updating default config for {kind}s in the cluster.")),
     }
     Ok(())

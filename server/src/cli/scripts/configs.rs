@@ -11,6 +11,7 @@ use super::pattern::matching;
 use crate::cli::admin;
 use crate::cli::quota::EntityFlags;
 use crate::cli::remote::{Cluster, Failed, put, told};
+use crate::cli::table::printable;
 use crate::cli::topic::pair;
 
 /// The name of the entity that holds the defaults of all brokers.
@@ -174,7 +175,7 @@ impl Configs {
         let which = if self.all { "All" } else { "Dynamic" };
         match name {
             ALL_BROKERS => put("Default configs for brokers in the cluster are:"),
-            _ => put(format!("{which} configs for {} {name} are:", kind.word())),
+            _ => put(format!("{which} configs for {} {} are:", kind.word(), printable(name))),
         }
         let own = match (kind, name) {
             (Kind::Topics, _) => "DYNAMIC_TOPIC_CONFIG",
@@ -221,7 +222,7 @@ fn line(config: &DescribeConfigsResourceResult) -> String {
     };
     let synonyms = config.synonyms.iter().map(synonym).collect::<Vec<_>>().join(", ");
     let value = config.value.as_deref().unwrap_or("null");
-    format!("  {}={value} sensitive={} synonyms={{{synonyms}}}", config.name, config.is_sensitive)
+    printable(&format!("  {}={value} sensitive={} synonyms={{{synonyms}}}", config.name, config.is_sensitive))
 }
 
 fn source(code: i8) -> &'static str {
@@ -242,10 +243,15 @@ fn pairs(text: &str) -> Result<Vec<(String, String)>, String> {
         in_brackets = c == '[' || in_brackets && c != ']';
         c == ',' && !in_brackets
     };
-    let read = |text: &str| {
-        let (name, value) =
-            pair(text).map_err(|why| format!("--add-config: {why}; write a list as NAME=[A,B]"))?;
+    let read = |(index, text): (usize, &str)| {
+        // The text is not quoted: it may be a part of a password.
+        let (name, value) = pair(text).map_err(|_| {
+            format!(
+                "--add-config: part {} is not NAME=VALUE; write a value with commas as NAME=[A,B]",
+                index + 1
+            )
+        })?;
         Ok((name.trim().into(), value.replace(['[', ']'], "").trim().into()))
     };
-    text.split_terminator(ends_pair).map(read).collect()
+    text.split_terminator(ends_pair).enumerate().map(read).collect()
 }

@@ -104,7 +104,8 @@ impl ConsumerGroups {
             let Some(view) = GroupView::find(cluster, group).await? else {
                 put(format!(
                     "\nError: Executing consumer group command failed due to \
-                     org.apache.kafka.common.errors.GroupIdNotFoundException: Group {group} not found."
+                     org.apache.kafka.common.errors.GroupIdNotFoundException: Group {} not found.",
+                    printable(group)
                 ));
                 continue;
             };
@@ -137,10 +138,12 @@ async fn delete(cluster: &Cluster, groups: &[String]) -> Result<(), Failed> {
     let (mut gone, mut refused) = (Vec::new(), Vec::new());
     for group in groups {
         match admin::delete_group(cluster, group).await? {
-            ErrorCode::NONE => gone.push(group.as_str()),
-            code => {
-                refused.push(format!("* Group '{group}' could not be deleted due to: {}", exception(code)))
-            }
+            ErrorCode::NONE => gone.push(printable(group)),
+            code => refused.push(format!(
+                "* Group '{}' could not be deleted due to: {}",
+                printable(group),
+                exception(code)
+            )),
         }
     }
     let gone = gone.join("', '");

@@ -14,6 +14,7 @@ use crate::cli::remote::{Cluster, Failed, put};
 use crate::cli::reset::{To, TopicReset};
 use crate::cli::scripts::layout::Width::{self, AtLeast, Fixed};
 use crate::cli::scripts::layout::padded;
+use crate::cli::table::printable;
 
 const COLUMNS: [(&str, Width); 4] =
     [("GROUP", AtLeast(15)), ("TOPIC", AtLeast(15)), ("PARTITION", Fixed(10)), ("NEW-OFFSET", Fixed(0))];
@@ -69,8 +70,9 @@ impl ResetFlags {
         for group in groups {
             match GroupView::find(cluster, group).await? {
                 Some(view) if !view.is_empty() => put(format!(
-                    "\nError: Assignments can only be reset if the group '{group}' is inactive, but the current \
+                    "\nError: Assignments can only be reset if the group '{}' is inactive, but the current \
                      state is {}.",
+                    printable(group),
                     view.group.group_state
                 )),
                 view => rows.extend(
