@@ -1,5 +1,7 @@
 //! The sender of a request and the place of its answer. Every module that lets requests wait needs both.
 
+use serde::{Deserialize, Serialize};
+
 use crate::ids::ConnId;
 
 /// One request on one connection.
@@ -22,11 +24,20 @@ pub struct Client {
     pub user: Option<String>,
     /// The name that earlier releases gave its certificate, if that is spelt differently. ACLs, quotas and super users
     /// match either name.
-    pub former_user: Option<String>,
+    pub former_user: Option<FormerUser>,
     /// Whether it has authenticated with a delegation token of that user.
     pub has_token: bool,
     /// The host and port that this connection's listener advertises.
     pub advertised: (String, u16),
+}
+
+/// The name that earlier releases gave a certificate.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FormerUser {
+    /// The name.
+    pub name: String,
+    /// Whether it follows from the present name. Only then does a login with the user's delegation token get both.
+    pub is_derivable: bool,
 }
 
 impl Client {
@@ -37,7 +48,7 @@ impl Client {
 
     /// Returns its name, and then its former one.
     pub fn user_names(&self) -> impl Iterator<Item = &str> {
-        [self.user_name()].into_iter().chain(self.former_user.as_deref())
+        [self.user_name()].into_iter().chain(self.former_user.as_ref().map(|former| former.name.as_str()))
     }
 
     /// Returns whether one of its names is this one.

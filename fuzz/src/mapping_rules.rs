@@ -1,4 +1,4 @@
-//! Fuzzes `ssl.principal.mapping.rules`: a subject gets a user or an error, and its former spelling never renames it.
+//! Fuzzes `ssl.principal.mapping.rules`: a subject gets an error, or the user of one of its spellings.
 
 use quipu_credentials::mapping_rules::MappingRules;
 use quipu_credentials::subject::Subject;
@@ -24,12 +24,11 @@ pub fn run(data: &[u8]) {
         );
     };
 
-    let names = rules.user_names(&subject);
-    match rules.user(subject.spelling()) {
-        Ok(kafkas) => assert_eq!(names.map(|names| names.name), Ok(kafkas)),
-        Err(_) => {
-            let former = rules.user(subject.former_spelling());
-            assert!(names.is_err() || names.map(|names| names.name) == former);
-        }
+    let Ok(names) = rules.user_names(&subject) else { return };
+    let of_either = [subject.spelling(), subject.former_spelling()].map(|spelling| rules.user(spelling));
+    assert!(of_either.contains(&Ok(names.name.clone())), "{names:?} is none of {of_either:?}");
+
+    if subject.spelling() == subject.former_spelling() {
+        assert_eq!(names.former_name, None);
     }
 }

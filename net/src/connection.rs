@@ -37,7 +37,7 @@ pub(crate) async fn serve(driver: Arc<Driver>, conn: Arc<Conn>, client: LoggedIn
     let LoggedIn { socket, arrived, user, sasl, failure_delay } = client;
     let host = format!("/{}", conn.peer.ip().to_canonical());
     let has_token = sasl.as_ref().and_then(Session::login).is_some_and(|login| login.has_token);
-    let former_user = user.as_ref().and_then(|user| user.former_name.clone());
+    let former_user = user.as_ref().and_then(|user| user.former.clone());
     let user = user.map(|user| user.name);
     let client =
         Arc::new(Client { client_id: String::new(), host, user, former_user, has_token, advertised });

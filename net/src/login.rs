@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
+use quipu_core::caller::FormerUser;
 use quipu_core::exchange::replies::Ask;
 use quipu_core::exchange::sasl::{FRAME_BYTES, Session, Step};
 use quipu_core::wire::{self, Out, Response};
@@ -49,9 +50,11 @@ pub(crate) async fn log_in(
 
             client.user = session.login().map(|login| {
                 let former_owner = security.former_owner.filter(|_| login.has_token);
+                let former = former_owner.and_then(|find| find(&login.user));
+
                 User {
                     name: login.user.clone(),
-                    former_name: former_owner.and_then(|find| find(&login.user)),
+                    former: former.map(|name| FormerUser { name, is_derivable: true }),
                 }
             });
             client.sasl = Some(session);

@@ -7,6 +7,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quipu_core::caller::FormerUser;
 use quipu_core::config::listener_security::StoreConfigs;
 use quipu_core::exchange::sasl::Session;
 
@@ -28,7 +29,7 @@ pub struct User {
     /// Its name.
     pub name: String,
     /// The name that earlier releases gave its certificate, if that is spelt differently.
-    pub former_name: Option<String>,
+    pub former: Option<FormerUser>,
 }
 
 /// The keystores and truststores of all listeners, which dynamic configs can replace.

@@ -29,6 +29,7 @@ use crate::logs;
 use crate::monitoring::Monitoring;
 use crate::plan::doors::Door;
 use crate::plan::{self, Draft, Plan};
+use crate::security::file_modes;
 use crate::signals::{Asked, Signals};
 use crate::systemd;
 use crate::voter_search::{self, VoterSearch};
@@ -52,7 +53,7 @@ const BLOCKING_THREADS: usize = 16;
 
 fn serve(args: &ServeArgs) -> Result<(), Vec<String>> {
     let one = |why: String| vec![why];
-    crate::security::close_files_to_others();
+    file_modes::close_new_files();
     logs::start(&args.log_level, args.log_format).map_err(one)?;
     let draft = Draft::read(args, std::env::vars_os())?;
     draft.warnings.iter().chain(&draft.protection.warnings).for_each(|warning| warn!("{warning}"));
@@ -116,6 +117,13 @@ fn start(
     })?;
     Home::check_broker(&plan.data_dir, plan.config.node_id.0).map_err(one)?;
     let held = Home::hold(&plan.data_dir).map_err(one)?;
+    if let Err(e) = file_modes::close_metadata_log(held.path()) {
+        warn!(
+            "other users may read the secrets in the metadata log: {e}; run `chmod -R o= {}`",
+            held.path().display()
+        );
+    }
+
     let (store, found) = open(plan, &held, args, descriptors).map_err(one)?;
     tell_what_was_found(&found);
     let (voters, signals) = searched.unzip();

@@ -95,7 +95,7 @@ pub(crate) const STEPS: &[Step] = &[
         "each security config takes effect or is refused",
         Work::Command(protections),
     )
-    .counts(500),
+    .counts(3_000),
     step(Turn::Test, "kill9", "kill -9 under load", Work::Command(kill9)).counts(1),
     step(
         Turn::Test,

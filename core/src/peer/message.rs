@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::caller::FormerUser;
 use crate::cluster::clock_check::ClockVerdict;
 use crate::cluster::compaction_watermarks::CompactedLog;
 use crate::cluster::features::FeatureLevel;
@@ -98,7 +99,7 @@ pub enum PeerMessage {
         /// The client.
         origin: Origin,
         /// The name that earlier releases gave the client's certificate.
-        former_user: String,
+        former_user: FormerUser,
     },
 }
 
@@ -115,7 +116,7 @@ pub struct Origin {
     pub refuses_mutations: bool,
     /// The former name of its user. Only `ForwardForRenamed` sends it.
     #[serde(skip)]
-    pub former_user: Option<String>,
+    pub former_user: Option<FormerUser>,
 }
 
 /// The id of a request from one broker to another. It also shows whether the request arrives too late.

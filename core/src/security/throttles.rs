@@ -62,7 +62,7 @@ impl Throttles {
         let is_for_user = |user: &&str| quotas::is_set_for(&self.quotas, kind, user, &client.client_id);
 
         // The former name counts only if a quota names it, and none names the present one.
-        let former = client.former_user.as_deref().filter(|former| is_for_user(former));
+        let former = client.user_names().nth(1).filter(is_for_user);
         of_user(former.filter(|_| !is_for_user(&client.user_name())).unwrap_or(client.user_name()))
     }
 }
@@ -70,6 +70,7 @@ impl Throttles {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::caller::FormerUser;
     use crate::security::quotas::Name::{Absent, Exact};
 
     /// Returns throttles with a window of a second. The quotas are 100, 200 and so on.
@@ -98,7 +99,8 @@ mod tests {
 
     #[test]
     fn quota_of_the_former_name_applies_before_the_default() {
-        let client = Client { former_user: Some("former".into()), ..client("present", "c") };
+        let former_user = Some(FormerUser { name: "former".into(), is_derivable: true });
+        let client = Client { former_user, ..client("present", "c") };
         let users =
             [Name::Default, Exact("former".into()), Exact("present".into())].map(|user| (user, Absent));
 

@@ -151,6 +151,12 @@ impl Dialer<'_> {
         let answer = match stream.greeting().await {
             Ok(answer) => answer,
             Err((why, true)) => return Err(Down::Refused(why)),
+            Err((why, false)) if self.shared.security.connector.is_some() => {
+                return Err(Down::Lost(format!(
+                    "{why} without an answer; its log says whether it has refused this node's certificate. If this is a \
+                     port for clients, correct quipu.voters"
+                )));
+            }
             Err((why, false)) => {
                 return Err(Down::Lost(format!(
                     "{why} without an answer; if this is a port for clients, correct quipu.voters: it must name the \

@@ -6,6 +6,7 @@ mod jks;
 pub mod pem;
 mod pkcs12;
 
+use crate::subject::Subject;
 use contents::{Contents, Passwords};
 
 /// The first bytes of a keystore in the format JCEKS.
@@ -15,11 +16,29 @@ const CONVERT: &str = "keytool -importkeystore -srckeystore OLD -destkeystore NE
 /// Reads a store in PEM, PKCS#12 or JKS. No error quotes a password or the contents.
 pub fn read(bytes: &[u8], passwords: Passwords<'_>) -> Result<Contents, String> {
     match str::from_utf8(bytes) {
+        Ok(text) if text.trim().is_empty() => Err("it is empty".into()),
         Ok(text) => pem::read(text, passwords),
         Err(_) if bytes.starts_with(&jks::MAGIC) => jks::read(bytes, passwords),
         Err(_) if bytes.starts_with(&JCEKS) => Err(format!("JCEKS is not supported; convert it: {CONVERT}")),
         // Comments between the blocks may be in another encoding, as the names of authorities often are.
         Err(_) if pem::has_block(bytes) => pem::read(&String::from_utf8_lossy(bytes), passwords),
+        Err(_) if Subject::of(bytes).is_ok() => {
+            Err("it is a certificate in DER; convert it: openssl x509 -inform der -in OLD -out NEW".into())
+        }
         Err(_) => pkcs12::read(bytes, passwords),
+    }
+}
+
+#[test]
+fn error_names_the_format_of_a_file() {
+    let passwords = Passwords { setting: "a.password", store: None, key: None, max_iterations: 1 };
+
+    for (text, why) in [
+        ("\n", "it is empty"),
+        ("-----BEGIN PKCS7-----\nAAAA\n-----END PKCS7-----", "openssl pkcs7"),
+        ("-----BEGIN TRUSTED CERTIFICATE-----\nAAAA\n-----END TRUSTED CERTIFICATE-----", "openssl x509"),
+        ("-----BEGIN A-----\nAAAA\n-----END A-----\n#-----BEGIN A-----\n#AAAA\n#-----END A-----", "line 4"),
+    ] {
+        assert!(read(text.as_bytes(), passwords).err().unwrap().contains(why), "{text}");
     }
 }

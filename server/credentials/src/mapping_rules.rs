@@ -58,37 +58,59 @@ impl MappingRules {
         Ok(MappingRules(all))
     }
 
-    /// Returns the user of a subject. Rules that were written for the former spelling still admit their clients.
+    /// Returns the user of a subject. The first rule that matches either spelling decides, so that rules which were written
+    /// for the former spelling still apply.
     pub fn user_names(&self, subject: &Subject) -> Result<UserNames, String> {
         let spelling = subject.spelling();
         let former_spelling = subject.former_spelling();
 
-        let name = self.user(spelling);
-        if spelling == former_spelling {
-            return Ok(UserNames { name: name?, former_name: None });
-        }
-
-        // With `OU=CN=admin`, a rule must not find the common name `admin`.
-        let is_safe = |former: &String| *former == former_spelling || !subject.imitates_attribute;
-        let former_name = self.user(former_spelling).ok().filter(is_safe);
-
-        let name = name.or_else(|why| former_name.clone().ok_or(why))?;
-        Ok(UserNames { former_name: former_name.filter(|former| *former != name), name })
-    }
-
-    /// Applies the rules to one spelling of a subject.
-    pub fn user(&self, subject: &str) -> Result<String, String> {
-        let failed = |why| format!("ssl.principal.mapping.rules cannot be applied to {subject:?}: {why}");
-
         for rule in &self.0 {
-            if rule.pattern.matches(subject).map_err(failed)? {
-                return Ok((rule.case)(
-                    &rule.pattern.replace_all(subject, &rule.replacement).map_err(failed)?,
-                ));
+            let name = rule.apply(spelling)?;
+            let former_name = if spelling == former_spelling { None } else { rule.apply(former_spelling)? };
+
+            // With `OU=CN=admin`, a rule must not find the common name `admin`.
+            let is_safe = |former: &String| {
+                !subject.imitates_attribute
+                    || former == former_spelling
+                    || name
+                        .as_deref()
+                        .is_some_and(|name| name.replace(r"\=", "=").replace(r"\#", "#") == *former)
+            };
+
+            match (former_name.filter(is_safe), name) {
+                (former_name, Some(name)) => {
+                    return Ok(UserNames { former_name: former_name.filter(|former| *former != name), name });
+                }
+                (Some(name), None) => return Ok(UserNames { name, former_name: None }),
+                (None, None) => {}
             }
         }
-        Err(format!("none of ssl.principal.mapping.rules matches {subject:?}"))
+        Err(unmatched(spelling))
     }
+
+    /// Applies the rules to one spelling of a subject, as Kafka does.
+    pub fn user(&self, subject: &str) -> Result<String, String> {
+        let first = self.0.iter().find_map(|rule| rule.apply(subject).transpose());
+
+        first.unwrap_or_else(|| Err(unmatched(subject)))
+    }
+}
+
+impl Rule {
+    /// Returns the user, or `None` if the rule does not match.
+    fn apply(&self, subject: &str) -> Result<Option<String>, String> {
+        let failed = |why| format!("ssl.principal.mapping.rules cannot be applied to {subject:?}: {why}");
+        if !self.pattern.matches(subject).map_err(failed)? {
+            return Ok(None);
+        }
+
+        let replaced = self.pattern.replace_all(subject, &self.replacement).map_err(failed)?;
+        Ok(Some((self.case)(&replaced)))
+    }
+}
+
+fn unmatched(subject: &str) -> String {
+    format!("none of ssl.principal.mapping.rules matches {subject:?}")
 }
 
 #[test]
@@ -123,7 +145,10 @@ fn former_spelling_gives_a_second_name() {
         ("RULE:^.*CN=(.*)$/$1/", MAIL, "a", None),
         ("RULE:^CN=(.*)$/$1/", r"CN=svc\#1", r"svc\#1", Some("svc#1")),
         ("RULE:^EMAIL=(.*?),.*$/$1/", MAIL, "a@b", None),
-        ("RULE:^EMAIL=(.*?),.*$/$1/,DEFAULT", MAIL, MAIL, Some("a@b")),
+        ("RULE:^EMAIL=(.*?),.*$/$1/,RULE:^.*$/guest/", MAIL, "a@b", None),
+        ("RULE:^1.2.*,CN=(.*)$/$1/,RULE:^.*$/guest/", MAIL, "a", None),
+        ("RULE:^CN=(.*)$/$1/", r"CN=YWJjZA\=\=", r"YWJjZA\=\=", Some("YWJjZA==")),
+        ("RULE:^.*CN=(admin)$/$1/,RULE:^.*$/guest/", r"OU=CN\=admin", "guest", None),
         ("RULE:^.*CN=(.*)$/$1/", r"CN=a,OU=CN\=admin", r"a,OU=CN\=admin", None),
         ("DEFAULT", r"OU=CN\=admin", r"OU=CN\=admin", Some("OU=CN=admin")),
     ] {

@@ -47,6 +47,10 @@ impl Protection {
             protection.http =
                 of_http(&all, &protection.stores).map_err(|why| format!("quipu.http.tls: {why}"))?;
             protection.ports.push(Port { listener: HTTP_LISTENER.into(), purpose: Purpose::Http });
+        } else if let Some(name) = asks_for_https(settings, layers) {
+            return Err(format!(
+                "{name} is for the HTTP endpoint, which has no TLS: set quipu.http.tls=true"
+            ));
         }
 
         for at in doors.iter().map(|door| &door.listen) {
@@ -97,6 +101,25 @@ impl Protection {
     fn is_used(&self) -> bool {
         self.listeners.values().chain([&self.peers]).any(|security| !security.is_open())
     }
+}
+
+/// Returns a setting that would give the HTTP endpoint TLS if it were a listener, unless a listener has its name.
+fn asks_for_https<'a>(settings: &Settings, layers: &'a [Vec<Given>]) -> Option<&'a str> {
+    let mut listeners =
+        words(settings.get("listeners").unwrap_or_default()).filter_map(|at| at.split_once("://"));
+    if settings.get("quipu.http.listen").is_none_or(str::is_empty)
+        || listeners.any(|(name, _)| name.eq_ignore_ascii_case(HTTP_LISTENER))
+    {
+        return None;
+    }
+
+    if mapped(settings, HTTP_LISTENER)
+        .is_some_and(|protocol| Protocol::parse(protocol).is_ok_and(|it| it.tls))
+    {
+        return Some("HTTP in listener.security.protocol.map");
+    }
+    let mut names = layers.iter().flatten().map(|given| given.name.as_str());
+    names.find(|name| name.to_lowercase().starts_with("listener.name.http.ssl."))
 }
 
 /// Returns a warning for each secret on the command line. Config providers must not have been applied yet.

@@ -116,3 +116,13 @@ fn listener_stays_secured_at_another_address() {
     let advertise = ServeArgs { advertise: Some("a:2".into()), ..ServeArgs::default() };
     assert_eq!(is_open(&advertise, &[("KAFKA_ADVERTISED_LISTENERS", "IN://a:1")]), Ok(false));
 }
+
+#[test]
+fn settings_of_https_are_refused_without_it() {
+    for setting in [("KAFKA_LISTENER_NAME_HTTP_SSL_CLIENT_AUTH", "required"), (MAP.0, "HTTP:SSL")] {
+        let args = ServeArgs { http_listen: Some("127.0.0.1:9404".into()), ..ServeArgs::default() };
+
+        assert!(plan(&args, &[setting]).unwrap_err().contains("set quipu.http.tls=true"), "{setting:?}");
+        assert!(plan(&ServeArgs::default(), &[setting]).is_ok());
+    }
+}

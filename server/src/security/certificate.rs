@@ -1,6 +1,7 @@
 //! The issuer, key usages and host name of an X.509 certificate.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 
 use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::GeneralName;
@@ -62,5 +63,19 @@ pub(super) fn fallback_host<'a>(certificate: &'a X509Certificate) -> Option<&'a 
 pub(super) fn alternative_names(certificate: &X509Certificate) -> BTreeSet<String> {
     let extension = certificate.subject_alternative_name().ok().flatten();
 
-    extension.iter().flat_map(|extension| &extension.value.general_names).map(ToString::to_string).collect()
+    extension.iter().flat_map(|extension| &extension.value.general_names).map(spell).collect()
+}
+
+fn spell(name: &GeneralName<'_>) -> String {
+    let address = |bytes: &[u8]| {
+        <[u8; 4]>::try_from(bytes).map(IpAddr::from).or(<[u8; 16]>::try_from(bytes).map(IpAddr::from)).ok()
+    };
+
+    match name {
+        GeneralName::DNSName(host) => format!("DNS:{}", host.to_lowercase()),
+        GeneralName::IPAddress(bytes) => {
+            address(bytes).map_or(name.to_string(), |address| format!("IP:{address}"))
+        }
+        other => other.to_string(),
+    }
 }

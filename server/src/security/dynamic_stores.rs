@@ -84,7 +84,7 @@ impl DynamicStores {
         }
 
         let is_used = self.ports().iter().any(|port| port.certificates.settings().is_own_store(name));
-        (!is_used).then(|| "this broker has no such listener with TLS".into())
+        (!is_used).then(|| "this broker has no such listener with TLS; write its name in lower case".into())
     }
 
     /// Returns the configs that are new or have another value, and would have no effect, each with the reason.

@@ -91,9 +91,18 @@ impl Identity {
 
 /// Adds the public key to an EC key. Java leaves it out, and ring needs it.
 fn with_public_key(key: &PrivateKeyDer) -> Option<PrivateKeyDer<'static>> {
-    let complete = match p256::SecretKey::from_pkcs8_der(key.secret_der()) {
-        Ok(key) => key.to_pkcs8_der(),
-        Err(_) => p384::SecretKey::from_pkcs8_der(key.secret_der()).ok()?.to_pkcs8_der(),
+    let der = key.secret_der();
+
+    // For SEC1, a key of the shorter curve would also pass as one of the longer.
+    let complete = match p256::SecretKey::from_pkcs8_der(der)
+        .ok()
+        .or_else(|| p256::SecretKey::from_sec1_der(der).ok())
+    {
+        Some(key) => key.to_pkcs8_der(),
+        None => p384::SecretKey::from_pkcs8_der(der)
+            .ok()
+            .or_else(|| p384::SecretKey::from_sec1_der(der).ok())?
+            .to_pkcs8_der(),
     };
 
     Some(PrivateKeyDer::Pkcs8(complete.ok()?.as_bytes().to_vec().into()))

@@ -8,7 +8,7 @@ use std::path::Path;
 use quipu_core::config::Settings;
 use quipu_core::security::initial_users::{InitialUser, parse};
 
-use super::{close_files_to_others, random};
+use super::{file_modes, random};
 
 const SETTING: &str = "quipu.scram.initial.users";
 const FILE: &str = "initial-users";
@@ -16,7 +16,7 @@ const FILE: &str = "initial-users";
 /// Writes the users to a data directory, with salted passwords.
 pub(crate) fn store(data_dir: &Path, entries: &[String]) -> Result<(), String> {
     let users = parse(&entries.join(";"), &random()?).map_err(|why| format!("--add-scram: {why}"))?;
-    close_files_to_others();
+    file_modes::close_new_files();
 
     let write = || {
         fs::create_dir_all(data_dir)?;

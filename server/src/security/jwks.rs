@@ -4,6 +4,7 @@ use std::error::Error;
 use std::sync::{Arc, Mutex, Weak, mpsc};
 use std::time::{Duration, Instant};
 
+use base64ct::{Base64UrlUnpadded, Encoding};
 use bytes::Bytes;
 use http_body_util::{BodyExt, Empty, Limited};
 use hyper::{Request, Uri};
@@ -11,10 +12,10 @@ use hyper_util::rt::TokioIo;
 use jsonwebtoken::jwk::{Jwk, PublicKeyUse};
 use jsonwebtoken::{DecodingKey, Header};
 use quipu_net::security::Socket;
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use super::settings::SecuritySettings;
-use super::tls;
+use super::{jwt_signatures, tls};
 
 const URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
 const MOST_BYTES: usize = 1 << 20;
@@ -22,6 +23,7 @@ const MOST_BYTES: usize = 1 << 20;
 const PATIENCE: Duration = Duration::from_secs(5);
 /// How often a file is read.
 const INTERVAL: Duration = Duration::from_secs(1);
+const COORDINATE_BYTES: [(&str, usize); 2] = [("P-256", 32), ("P-384", 48)];
 
 /// The current keys.
 #[derive(Debug)]
@@ -126,22 +128,40 @@ impl Source {
                 body??
             }
         };
-        let document: Value = serde_json::from_slice(&bytes)?;
+        let document: Value =
+            serde_json::from_slice(bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes))?;
         let keys = document["keys"].as_array().ok_or("it has no list \"keys\"")?;
 
         // A key of an unknown kind must not hide the others (RFC 7517, section 5).
-        Ok(keys.iter().filter_map(|key| serde_json::from_value(without_padding(key.clone())).ok()).collect())
+        Ok(keys.iter().filter_map(signing_key).collect())
     }
 }
 
-/// Removes the padding that some providers write behind the numbers of a key.
-fn without_padding(mut key: Value) -> Value {
-    for name in ["n", "e", "x", "y"] {
-        if let Some(Value::String(number)) = key.get_mut(name) {
-            number.truncate(number.trim_end_matches('=').len());
-        }
+/// Reads a key, unless it is not for signatures. Providers write the numbers, and the fields that are not needed, in many ways.
+fn signing_key(key: &Value) -> Option<Jwk> {
+    if key["key_ops"].as_array().is_some_and(|operations| !operations.contains(&"verify".into())) {
+        return None;
     }
-    key
+
+    let mut needed = Map::new();
+    for name in ["kty", "kid", "use", "alg", "crv"] {
+        needed.extend(key.get(name).map(|value| (name.into(), value.clone())));
+    }
+
+    for name in ["n", "e", "x", "y"] {
+        let Some(text) = key[name].as_str() else { continue };
+        let text = text.trim_end_matches('=').replace('+', "-").replace('/', "_");
+        let mut number = Base64UrlUnpadded::decode_vec(&text).ok()?;
+
+        // Java writes a coordinate with a zero more, or without its leading zeros.
+        if let Some((_, length)) = COORDINATE_BYTES.iter().find(|(curve, _)| key["crv"] == *curve) {
+            let digits = jwt_signatures::without_leading_zeros(&number);
+            number = [&vec![0; length.checked_sub(digits.len())?], digits].concat();
+        }
+        needed.insert(name.into(), Base64UrlUnpadded::encode_string(&number).into());
+    }
+
+    serde_json::from_value(needed.into()).ok()
 }
 
 async fn get(uri: &Uri, settings: &SecuritySettings) -> Result<Bytes, Box<dyn Error + Send + Sync>> {
@@ -164,4 +184,18 @@ async fn get(uri: &Uri, settings: &SecuritySettings) -> Result<Bytes, Box<dyn Er
         return Err(format!("the answer is {}", response.status()).into());
     }
     Ok(Limited::new(response.into_body(), MOST_BYTES).collect().await?.to_bytes())
+}
+
+#[test]
+fn keys_are_read_as_providers_write_them() {
+    let encode = |bytes: &[u8]| Base64UrlUnpadded::encode_string(bytes);
+    let long = encode(&[&[0], &[9; 32][..]].concat());
+    let mut key =
+        serde_json::json!({"kty": "EC", "crv": "P-256", "x": encode(&[7; 31]), "y": long, "x5c": "a"});
+
+    let read = DecodingKey::from_jwk(&signing_key(&key).unwrap()).unwrap();
+    assert_eq!(read.try_get_as_bytes().unwrap(), [&[4, 0][..], &[7; 31], &[9; 32]].concat());
+
+    key["key_ops"] = serde_json::json!(["encrypt"]);
+    assert!(signing_key(&key).is_none());
 }

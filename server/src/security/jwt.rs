@@ -10,16 +10,15 @@ use super::jwks::KeySet;
 use super::jwt_signatures;
 use super::settings::SecuritySettings;
 
-const NO_JWT: &str = "is not a signed JWT";
+const NO_JWT: &str = "is not a JWT with a signature by RSA, ES256, ES384 or EdDSA";
 const UNKNOWN_KEY: &str = "is not signed by a key of sasl.oauthbearer.jwks.endpoint.url";
-const WRONG_ISSUER: &str = "is not from sasl.oauthbearer.expected.issuer";
-const WRONG_AUDIENCE: &str = "is not for sasl.oauthbearer.expected.audience";
 
 /// The keys, and what the claims must be.
 #[derive(Debug)]
 pub(super) struct Validator {
     keys: KeySet,
-    validation: Validation,
+    issuer: Option<String>,
+    audiences: Option<String>,
     /// The claim that names the user.
     subject: String,
     skew_ms: i64,
@@ -29,28 +28,10 @@ impl Validator {
     pub(super) fn read(settings: &SecuritySettings) -> Result<Validator, String> {
         jwt_signatures::install();
 
-        let keys = KeySet::start(settings)?;
-        let mut validation = Validation::default();
-
-        // Times are checked here, by the broker's clock.
-        validation.validate_exp = false;
-        validation.required_spec_claims.clear();
-
-        if let Some(issuer) = expected(settings, "issuer")? {
-            validation.set_issuer(&[issuer]);
-            validation.required_spec_claims.insert("iss".into());
-        }
-        match expected(settings, "audience")? {
-            Some(audiences) => {
-                validation.set_audience(&words(audiences).collect::<Vec<_>>());
-                validation.required_spec_claims.insert("aud".into());
-            }
-            None => validation.validate_aud = false,
-        }
-
         Ok(Validator {
-            keys,
-            validation,
+            keys: KeySet::start(settings)?,
+            issuer: expected(settings, "issuer")?.map(Into::into),
+            audiences: expected(settings, "audience")?.map(Into::into),
             subject: settings.get("sasl.oauthbearer.sub.claim.name").unwrap_or("sub").into(),
             skew_ms: i64::from(settings.number("sasl.oauthbearer.clock.skew.seconds", 30)?) * 1000,
         })
@@ -69,32 +50,37 @@ impl Validator {
             return Err("is not valid yet");
         }
 
-        // The crate also takes a list of issuers.
-        if self.validation.iss.is_some() && !claims["iss"].is_string() {
-            return Err(WRONG_ISSUER);
+        if self.issuer.as_ref().is_some_and(|issuer| claims["iss"] != *issuer) {
+            return Err("is not from sasl.oauthbearer.expected.issuer");
+        }
+
+        let audiences = claims["aud"].as_array().map_or(std::slice::from_ref(&claims["aud"]), Vec::as_slice);
+        let is_named = |expected: &str| audiences.iter().any(|audience| audience == expected);
+        if self.audiences.as_ref().is_some_and(|expected| !words(expected).any(is_named)) {
+            return Err("is not for sasl.oauthbearer.expected.audience");
         }
 
         let user = claims[&self.subject].as_str().filter(|user| !user.trim().is_empty());
         Ok((user.ok_or("lacks the claim of sasl.oauthbearer.sub.claim.name")?.into(), Timestamp(expires)))
     }
 
-    /// Returns the claims of a token with a valid signature, issuer and audience.
+    /// Returns the claims of a token with a valid signature.
     fn signed_claims(&self, token: &str) -> Result<Value, &'static str> {
         let token = token.trim_end_matches('=');
         let header = decode_header(token).ok().filter(|header| header.crit.is_none()).ok_or(NO_JWT)?;
 
-        let mut validation = self.validation.clone();
-        validation.algorithms = vec![header.alg];
+        // The crate would use the system's clock, and take a list of issuers.
+        let mut only_signature = Validation::new(header.alg);
+        only_signature.required_spec_claims.clear();
+        only_signature.validate_exp = false;
+        only_signature.validate_aud = false;
 
         for key in self.keys.find(&header) {
-            return match decode(token, &key, &validation).map_err(|error| error.into_kind()) {
-                Ok(decoded) => Ok(decoded.claims),
-                Err(ErrorKind::InvalidSignature | ErrorKind::InvalidAlgorithm) => continue,
-                Err(ErrorKind::InvalidIssuer) => Err(WRONG_ISSUER),
-                Err(ErrorKind::MissingRequiredClaim(claim)) if claim == "iss" => Err(WRONG_ISSUER),
-                Err(ErrorKind::InvalidAudience | ErrorKind::MissingRequiredClaim(_)) => Err(WRONG_AUDIENCE),
-                Err(_) => Err(NO_JWT),
-            };
+            match decode(token, &key, &only_signature).map_err(|error| error.into_kind()) {
+                Ok(decoded) => return Ok(decoded.claims),
+                Err(ErrorKind::InvalidSignature | ErrorKind::InvalidAlgorithm) => {}
+                Err(_) => return Err(NO_JWT),
+            }
         }
         Err(UNKNOWN_KEY)
     }

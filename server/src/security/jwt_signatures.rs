@@ -75,6 +75,6 @@ impl JwtVerifier for RingVerifier {
 }
 
 /// Java writes a zero before a modulus.
-fn without_leading_zeros(number: &[u8]) -> &[u8] {
+pub(super) fn without_leading_zeros(number: &[u8]) -> &[u8] {
     &number[number.iter().take_while(|byte| **byte == 0).count()..]
 }

@@ -58,7 +58,13 @@ fn load(
     match settings.get(file) {
         None if text.is_empty() => Ok(None),
         None => pem::read(&text, passwords).map(Some).map_err(|why| format!("{}: {why}", inline[0])),
-        Some(_) if !text.is_empty() => Err(format!("set either {file} or {}", inline[0])),
+        Some(_) if !text.is_empty() => {
+            Err(format!("set either {file} or {}; give the other one an empty value", inline[0]))
+        }
+        // The other errors quote the path.
+        Some(path) if path.contains("-----BEGIN") => {
+            Err(format!("{file} must name a file; PEM text belongs in {}", inline[0]))
+        }
         Some(path) => {
             let contents = read_file(path).and_then(|bytes| keystore::read(&bytes, passwords));
             contents.map(Some).map_err(|why| format!("{file}={path}: {why}"))

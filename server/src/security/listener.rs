@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use quipu_core::caller::FormerUser;
 use quipu_core::exchange::sasl::Session;
 use quipu_credentials::mapping_rules::{MappingRules, UserNames};
 use quipu_credentials::subject::Subject;
@@ -78,6 +79,12 @@ fn load(settings: &SecuritySettings, auth: ClientAuth) -> Result<Loaded<Arc<Serv
     Ok(Loaded { config, identity })
 }
 
+fn user(names: UserNames) -> User {
+    let is_derivable = former_owner(&names.name) == names.former_name;
+
+    User { name: names.name, former: names.former_name.map(|name| FormerUser { name, is_derivable }) }
+}
+
 /// Returns the former spelling of a token's owner, if that is a subject in Kafka's spelling.
 fn former_owner(owner: &str) -> Option<String> {
     let subject = Subject::parse(owner).filter(|subject| subject.spelling() == owner)?;
@@ -139,7 +146,7 @@ impl Acceptor for TlsListener {
             let (socket, subject) = tls::accept(config, socket).await?;
 
             let names = subject.map(|subject| self.rules.user_names(&subject)).transpose()?;
-            Ok((socket, names.map(|UserNames { name, former_name }| User { name, former_name })))
+            Ok((socket, names.map(user)))
         })
     }
 }

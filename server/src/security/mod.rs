@@ -5,6 +5,7 @@ pub(crate) mod client;
 mod client_sasl;
 pub(crate) mod dynamic_stores;
 pub(crate) mod expiry;
+pub(crate) mod file_modes;
 mod identity;
 pub(crate) mod initial_users;
 mod jaas;
@@ -31,12 +32,4 @@ pub(crate) use peers::of_peers;
 pub(crate) fn random() -> Result<[u8; 24], String> {
     let bytes = ring::rand::generate(&ring::rand::SystemRandom::new());
     bytes.map(ring::rand::Random::expose).map_err(|_| "cannot get random bytes".into())
-}
-
-/// Closes the files and directories that this process creates to other users. Kubernetes needs the group's access.
-pub(crate) fn close_files_to_others() {
-    use rustix::fs::Mode;
-    use rustix::process::umask;
-
-    umask(umask(Mode::RWXO) | Mode::RWXO);
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use quipu_core::config::listener_security::{StoreConfigs, is_of_stores};
+use quipu_core::config::listener_security::{StoreConfigs, split_store_config};
 
 use super::java_options::JavaOptions;
 
@@ -79,9 +79,10 @@ impl SecuritySettings {
         SecuritySettings { listener: name.to_owned(), prefix: prefix(name), ..self.clone() }
     }
 
-    /// Returns whether a name is that of a config of this listener's stores.
+    /// Returns whether a name is that of a config of this listener's stores. As in Kafka, the listener's name must be in
+    /// lower case: a second spelling would be a second config, which comes to life when the first is deleted.
     pub(super) fn is_own_store(&self, name: &str) -> bool {
-        normal(name).strip_prefix(&self.prefix).is_some_and(is_of_stores)
+        split_store_config(name).is_some_and(|(listener, _)| listener == self.listener.to_lowercase())
     }
 
     /// Returns the settings with dynamic configs in place of static ones.

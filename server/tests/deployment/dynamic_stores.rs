@@ -101,6 +101,7 @@ fn unusable_stores_are_refused_and_change_nothing() {
         (TRUSTSTORE, "ca.key", "no authority is trusted"),
         ("ssl.truststore.location", "ca.crt", "needs the prefix"),
         ("listener.name.other.ssl.truststore.location", "ca.crt", "no such listener"),
+        ("listener.name.SSL.ssl.truststore.location", "ca.crt", "in lower case"),
     ] {
         let error = node.fails(&set(&node, &dir, 1, config, file));
         assert!(error.contains(why), "{config}={file}: {error}");

@@ -39,6 +39,21 @@ fn data_is_closed_to_other_users() {
 }
 
 #[test]
+fn open_metadata_log_is_closed_at_the_start() {
+    let mut nodes = [Node::new(1)];
+    start_all(&mut nodes);
+    nodes[0].kill();
+
+    let data = nodes[0].dir.join("data");
+    assert!(Command::new("chmod").args(["-R", "o=rX"]).arg(&data).status().unwrap().success());
+    start_all(&mut nodes);
+
+    let open = Command::new("find").arg(&data).args(["-perm", "/007"]).output().unwrap();
+    let open = String::from_utf8(open.stdout).unwrap();
+    assert!(!open.is_empty() && !open.contains("__cluster_metadata"), "{open}");
+}
+
+#[test]
 fn control_characters_in_names_are_escaped() {
     const NAME: &str = "a\nrow\x1b[2J\u{9b}";
 
@@ -49,14 +64,27 @@ fn control_characters_in_names_are_escaped() {
     node.run(&format!("consume t --group {NAME} --exit-at-end"), "");
 
     let script = format!("kafka kafka-consumer-groups -b {}", node.host);
+    let mut outputs = Vec::new();
     for command in [
         "group list".to_owned(),
         "group list --format json".to_owned(),
         format!("group describe {NAME}"),
         format!("{script} --list"),
         format!("{script} --describe --all-groups"),
+        format!("{script} --describe --group no{NAME}"),
+        format!("{script} --delete --group {NAME}"),
+        format!(
+            "kafka kafka-configs -b {} --alter --user {NAME} --add-config producer_byte_rate=5",
+            node.host
+        ),
     ] {
-        let shown = node.run(&command, "");
+        outputs.push((node.run(&command, ""), command));
+    }
+    for command in [format!("group describe no{NAME}"), format!("produce {NAME}")] {
+        outputs.push((node.fails(&command), command));
+    }
+
+    for (shown, command) in outputs {
         assert!(shown.contains("a\\nrow") && !shown.contains(['\x1b', '\u{9b}']), "{command}: {shown:?}");
     }
 }

@@ -1,12 +1,13 @@
 //! The requests that create, renew, expire and describe delegation tokens (KIP-48, KIP-373). Their responses have no messages.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::caller::Client;
 use crate::cluster::api_error::ApiError;
 use crate::config::security::SecurityConfig;
 use crate::security::acl::{Operation, ResourceType};
 use crate::security::authorizer::Access;
+use crate::security::quotas::Entity;
 use crate::security::scram::Scram;
 use crate::security::state::{SecurityFact, SecurityState};
 use crate::security::tokens::{Token, hmac};
@@ -103,9 +104,14 @@ impl<'a> Tokens<'a> {
         let names = request.renewers.iter().map(|renewer| renewer.principal_name.as_str());
         let bytes: usize = names.clone().chain(owner).map(|name| USER.len() + name.len()).sum();
         require(bytes <= MOST_BYTES, ErrorCode::POLICY_VIOLATION)?;
+
+        let owner = match owner.filter(|owner| !self.client.is_user(owner)) {
+            Some(other) => other,
+            None => self.own_name()?,
+        };
         let latest = self.end(request.max_lifetime_ms, self.config.token_lifetime_ms);
         Ok(Token {
-            owner: owner.unwrap_or(self.client.user_name()).into(),
+            owner: owner.into(),
             requester: self.client.user_name().into(),
             renewers: names.map(Into::into).collect(),
             issued: self.now,
@@ -113,6 +119,26 @@ impl<'a> Tokens<'a> {
             latest,
             digest: Scram::Sha256.hash(&hmac(self.key, id)),
         })
+    }
+
+    /// Returns the name under which the client's own token has its rights and its limits. Fails if the token would get only
+    /// one of two names that both have some.
+    fn own_name(&self) -> Result<&'a str, ApiError> {
+        let present = self.client.user_name();
+        let is_named = |user: &str| {
+            let entities = self.state.quotas.values().flat_map(BTreeMap::keys);
+
+            self.config.super_users.contains(user)
+                || self.state.acls.all().any(|acl| acl.principal.strip_prefix("User:") == Some(user))
+                || entities.flat_map(Entity::parts).any(|part| part == ("user", Some(user)))
+        };
+
+        match &self.client.former_user {
+            Some(former) if !former.is_derivable && is_named(&former.name) => {
+                require(!is_named(present), ErrorCode::POLICY_VIOLATION).map(|()| former.name.as_str())
+            }
+            _ => Ok(present),
+        }
     }
 
     pub(super) fn renew(

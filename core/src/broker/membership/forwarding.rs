@@ -287,7 +287,11 @@ impl Cluster {
                         PeerMessage::ForwardForRenamed { id, frame, origin, former_user }
                     }
                     // A controller of an earlier release knows the user by its former name only.
-                    user => PeerMessage::ForwardFor { id, frame, origin: Origin { user, ..origin } },
+                    Some(former) => PeerMessage::ForwardFor {
+                        id,
+                        frame,
+                        origin: Origin { user: Some(former.name), ..origin },
+                    },
                 }
             })
             .collect();

@@ -4,6 +4,7 @@ use super::transaction_failover::greet;
 use super::trio::Trio;
 use super::{Rig, batch};
 use crate::broker::door::{Caller, Client, Input, Note, Request};
+use crate::caller::FormerUser;
 use crate::config::security::AUTHORIZERS;
 use crate::security::acl::Operation::{self, Read, Write};
 use crate::security::acl::PatternType::{self, Literal, Prefixed};
@@ -22,6 +23,10 @@ const SECURED: [(&str, &str); 3] = [
 
 fn user(name: &str) -> Client {
     Client { user: Some(name.into()), host: "/10.0.0.1".into(), ..Client::default() }
+}
+
+fn renamed(is_derivable: bool) -> Client {
+    Client { former_user: Some(FormerUser { name: "former".into(), is_derivable }), ..user("present") }
 }
 
 fn send(rig: &mut Rig, from: Client, request: impl Into<wire::Request>) -> Caller {
@@ -224,7 +229,7 @@ fn controller_matches_both_names_of_a_forwarded_user() {
     forward(&mut trio, Client::default(), m::create_acls::CreateAclsRequest { creations });
     trio.run(1_000);
 
-    let client = Client { former_user: Some("former".into()), ..user("present") };
+    let client = renamed(false);
     let Response::CreateTopics(created) = forward(&mut trio, client, topics(&["a", "b", "c"])) else {
         panic!()
     };
@@ -234,4 +239,41 @@ fn controller_matches_both_names_of_a_forwarded_user() {
         codes,
         [("a", ErrorCode::NONE), ("b", ErrorCode::NONE), ("c", ErrorCode::TOPIC_AUTHORIZATION_FAILED)]
     );
+}
+
+#[test]
+fn token_does_not_escape_the_acls_of_a_former_name() {
+    let mut rig = Rig::new(&SECURED);
+    let deny = |rig: &mut Rig, user: &str| {
+        let creation = m::create_acls::AclCreation {
+            resource_type: ResourceType::Topic as i8,
+            resource_name: "t".into(),
+            resource_pattern_type: Literal as i8,
+            principal: format!("User:{user}"),
+            host: "*".into(),
+            operation: Read as i8,
+            permission_type: Deny as i8,
+        };
+        rig.ask(m::create_acls::CreateAclsRequest { creations: vec![creation] });
+    };
+    let owner = |rig: &mut Rig, client: Client, wanted: &str| {
+        let request = m::create_delegation_token::CreateDelegationTokenRequest {
+            owner_principal_type: Some("User".into()),
+            owner_principal_name: Some(wanted.into()),
+            ..Default::default()
+        };
+        let to = send(rig, client, request);
+        let Response::CreateDelegationToken(token) = rig.answer(to) else { panic!() };
+
+        if token.error_code.is_none() { Ok(token.principal_name) } else { Err(token.error_code) }
+    };
+
+    assert_eq!(owner(&mut rig, renamed(false), "former"), Ok("present".into()));
+
+    deny(&mut rig, "former");
+    assert_eq!(owner(&mut rig, renamed(false), "present"), Ok("former".into()));
+
+    deny(&mut rig, "present");
+    assert_eq!(owner(&mut rig, renamed(false), ""), Err(ErrorCode::POLICY_VIOLATION));
+    assert_eq!(owner(&mut rig, renamed(true), "former"), Ok("present".into()));
 }

@@ -1,6 +1,7 @@
 //! The bytes of every kind of message, pinned: a change here needs a new protocol version (see [`crate::peer`]).
 
 use super::{every_kind, joined, rest};
+use crate::caller::FormerUser;
 use crate::cluster::compaction_watermarks::CompactedLog;
 use crate::cluster::log_comparison::{Condition, LogReport};
 use crate::ids::{LeaderEpoch, LogId, Offset, TopicId};
@@ -153,11 +154,12 @@ fn forwarded_users_have_the_bytes_of_versions_3_and_9() {
     let origin = Origin { user: Some("a".into()), host: "h".into(), ..Origin::default() };
 
     let single = PeerMessage::ForwardFor { id, frame: vec![9], origin: origin.clone() };
-    let renamed = PeerMessage::ForwardForRenamed { id, frame: vec![9], origin, former_user: "b".into() };
+    let former_user = FormerUser { name: "b".into(), is_derivable: true };
+    let renamed = PeerMessage::ForwardForRenamed { id, frame: vec![9], origin, former_user };
 
     for (message, pinned, protocol) in [
         (single, "000000130000000f000b04050706010901016100016800", 3),
-        (renamed, "0000001500000011000d040507060109010161000168000162", 9),
+        (renamed, "0000001600000012000d04050706010901016100016800016201", 9),
     ] {
         let bytes: String = joined(&message).iter().map(|byte| format!("{byte:02x}")).collect();
         assert_eq!((bytes.as_str(), message.protocol()), (pinned, protocol));

@@ -11,8 +11,12 @@ use super::encryption::{Password, decrypt_key};
 
 const CONVERT: &str = "convert it: openssl pkcs8 -topk8 -v2 aes256";
 
+/// The labels of certificates that Java does not read either, and the commands that convert them.
+const OTHER_FORMATS: [(&str, &str); 2] =
+    [("PKCS7", "openssl pkcs7 -print_certs"), ("TRUSTED CERTIFICATE", "openssl x509")];
+
 static BLOCK: LazyLock<Regex> = LazyLock::new(|| {
-    Regex::new(r"-----BEGIN ([A-Z0-9 ]+)-----([^-]*)-----END").expect("the pattern is valid")
+    Regex::new(r"^-----BEGIN ([A-Z0-9 ]+)-----([^-]*)-----END").expect("the pattern is valid")
 });
 
 /// Reads the keys and certificates of a text.
@@ -21,8 +25,17 @@ pub fn read(text: &str, passwords: Passwords<'_>) -> Result<Contents, String> {
         return Err(format!("its key is encrypted in OpenSSL's traditional format; {CONVERT}"));
     }
 
+    let blocks = blocks(text)?;
+    let has = |wanted: &str| blocks.iter().any(|(label, _)| label == wanted);
+    if let Some((label, convert)) = OTHER_FORMATS.iter().find(|(label, _)| has(label) && !has("CERTIFICATE"))
+    {
+        return Err(format!(
+            "its certificates are in the format {label}; convert it: {convert} -in OLD -out NEW"
+        ));
+    }
+
     let mut contents = Contents::default();
-    for (label, der) in blocks(text)? {
+    for (label, der) in blocks {
         match (label.as_str(), passwords.key) {
             ("CERTIFICATE", _) => contents.certificates.push(der.into()),
             ("ENCRYPTED PRIVATE KEY", Some(text)) => {
@@ -39,17 +52,23 @@ pub fn read(text: &str, passwords: Passwords<'_>) -> Result<Contents, String> {
 
 /// Returns the label and the bytes of each block. In a properties file, a block has lost its line breaks.
 pub fn blocks(text: &str) -> Result<Vec<(String, Vec<u8>)>, String> {
-    let decoded = BLOCK.captures_iter(text).filter_map(|found| {
+    let block = |at: usize| {
+        let found = BLOCK.captures(&text[at..])?;
         let base64: String = found[2].split_whitespace().collect();
         let der = Base64::decode_vec(&base64).ok().filter(|der| !der.is_empty())?;
-        Some((found[1].to_string(), der))
-    });
 
-    let all: Vec<_> = decoded.collect();
-    if all.len() != text.matches("-----BEGIN").count().max(1) {
-        return Err("it is not valid PEM, or is cut short".into());
+        Some((found[1].to_string(), der))
+    };
+
+    let mut all = Vec::new();
+    for (at, _) in text.match_indices("-----BEGIN") {
+        let line = || 1 + text[..at].matches('\n').count();
+        all.push(block(at).ok_or_else(|| {
+            format!("it is not valid PEM, or is cut short, in the block at line {}", line())
+        })?);
     }
-    Ok(all)
+
+    if all.is_empty() { Err("it is not valid PEM, or is cut short".into()) } else { Ok(all) }
 }
 
 /// Returns whether a line begins a block.
