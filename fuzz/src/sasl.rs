@@ -19,7 +19,7 @@ use quipu_core::wire::{self, Out, RequestHeader, Response};
 pub const SEPARATOR: u8 = 0xff;
 /// The bit of the first byte that selects version 1 of the handshake.
 pub const WITH_HEADERS: u8 = 4;
-/// A message that ends with this gets the right proof for [`USER`].
+/// A message that ends with this gets the right proof for the known user.
 pub const PROVE: &[u8] = b",p=!";
 
 /// The only user whose password the client knows. All other names are users with another one.

@@ -80,7 +80,7 @@ fn control_characters_in_names_are_escaped() {
     ] {
         outputs.push((node.run(&command, ""), command));
     }
-    for command in [format!("group describe no{NAME}"), format!("produce {NAME}")] {
+    for command in [format!("group describe no{NAME}"), format!("topic describe {NAME}")] {
         outputs.push((node.fails(&command), command));
     }
 

@@ -60,7 +60,7 @@ fn follower_without_room_for_two_logs_retries_each_slowly() {
         follower.complete(&logs);
     }
 
-    assert!((10..=44).contains(&tries), "in two seconds it has tried {tries} times");
+    assert!((2..=16).contains(&tries), "in two seconds it has tried {tries} times");
 }
 
 #[test]

@@ -86,7 +86,7 @@ fn a_refused_version_names_the_newest_that_is_read() {
     let why = Hello::read(&[SPEAKS as u8 + 1, 0]).unwrap_err();
     assert_eq!(newest_read(&why), Some(SPEAKS), "{why}");
     assert_eq!(newest_read("broker 1 belongs to cluster A"), None);
-    let far_ahead = of_release_0_1_0.replace("2 to 2", "7 to 9");
+    let far_ahead = of_release_0_1_0.replace("2 to 2", "97 to 99");
     assert_eq!(newest_read(&far_ahead), None, "there is no version in common");
 }
 
