@@ -84,10 +84,12 @@ final class Groups {
         Client.create(group.name + "-1", 2, Map.of());
         group.partitions += 2;
         group.settle(CONSUMER);
-        // The first member commits as it leaves. That commit would fail after the topic is deleted.
-        group.join();
+        // The member must learn of the deletion from its heartbeat. If Java 4.3 asks for the metadata of a deleted topic's id, it
+        // throws in its network thread and drops other responses. A commit for that topic would be retried for a minute.
+        var second = group.join("metadata.max.age.ms=300000");
         group.members.get(0).leave();
-        Check.until("the second member takes over", Check.WAIT_S, () -> group.owners.size() == group.partitions);
+        group.settle(CONSUMER);
+        second.stopReading(group.name + "-1");
         Client.ADMIN.deleteTopics(List.of(group.name + "-1")).all().get();
         group.partitions -= 2;
         group.settle(CONSUMER);

@@ -112,6 +112,7 @@ final class WatchedGroup implements AutoCloseable {
         private final Map<TopicPartition, OffsetAndMetadata> uncommitted = new HashMap<>();
         private final boolean isClassic;
         private volatile boolean isLeaving;
+        private final Queue<Runnable> tasks = new ConcurrentLinkedQueue<>();
 
         Member(String... settings) {
             consumer = consumer(settings);
@@ -127,9 +128,28 @@ final class WatchedGroup implements AutoCloseable {
                     var records = consumer.poll(Duration.ofMillis(50));
                     records.forEach(WatchedGroup.this::noteRead);
                     uncommitted.putAll(records.nextOffsets());
+                    for (Runnable task; (task = tasks.poll()) != null; ) task.run();
                 }
             } catch (Throwable error) {
                 errors.add(error);
+            }
+        }
+
+        // Keeps a topic's partitions, but neither fetches nor commits them any more. Returns once no fetch of them is under way.
+        void stopReading(String topic) throws Exception {
+            var paused = new FutureTask<Void>(() -> {
+                var partitions = owned().stream().filter(partition -> partition.topic().equals(topic)).toList();
+                consumer.pause(partitions);
+                partitions.forEach(uncommitted::remove);
+            }, null);
+            tasks.add(paused);
+            paused.get(Check.WAIT_S, TimeUnit.SECONDS);
+
+            // The first record may still arrive with a fetch from before.
+            var other = new TopicPartition(name, 0);
+            for (int i = 0; i < 2; i++) {
+                long offset = send(other).get().offset();
+                Check.until(other + " is read", Check.WAIT_S, () -> nextOffsets.getOrDefault(other, 0L) > offset);
             }
         }
 
