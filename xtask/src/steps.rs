@@ -86,7 +86,7 @@ pub(crate) const STEPS: &[Step] = &[
     step(Turn::Test, "tests", "every test of the workspace", Work::Command(tests)).counts(50),
     step(Turn::Test, "clients", "real clients against the server", Work::Command(clients)).counts(20),
     step(Turn::Test, "logins", "certificates, keystores, mapping rules and JAAS", Work::Command(logins))
-        .counts(90),
+        .counts(160),
     step(Turn::Named, "kafka-logins", "the same cases against Apache Kafka", Work::Command(kafka_logins))
         .counts(90),
     step(

@@ -1,6 +1,8 @@
 //! Samples a cluster under heavy load, and checks its queues (B1), its catching up (B2), its stability (B3) and its
 //! throughput (B4).
 
+use std::collections::BTreeSet;
+
 use super::World;
 use super::event_queue::Moment;
 use crate::claims::load::metadata_does_not_wait::MetadataDoesNotWait;
@@ -83,13 +85,28 @@ impl World {
         // The final reader's requests name all partitions, which the accounts do not see.
         self.servers.iter_mut().for_each(|server| server.work = None);
 
-        if let Some(least) = expected.least_records {
+        if let Some(least) = expected.least_records.map(|least| self.for_actual_leaders(least)) {
             let done =
                 self.history.sends.iter().filter(|sent| matches!(sent.fate, Fate::Done(_))).count() as u64;
             self.expect(GIVES_THROUGHPUT, done >= least, || {
                 format!("{done} records were acknowledged, and {least} had to be")
             });
         }
+    }
+
+    /// Returns the records that can be expected of the links that are used. Plans count on a leader at each broker, but a
+    /// topic that is created while brokers are still fenced has none there, as in Kafka.
+    fn for_actual_leaders(&self, records: u64) -> u64 {
+        let brokers = self.servers.len() as u64;
+        let is_link_bound = self.plan.costs.as_ref().is_some_and(|costs| {
+            costs.disk_bytes_per_s.iter().all(|disk| brokers * costs.link_bytes_per_s < *disk)
+        });
+
+        let topic = self.newest().and_then(|broker| broker.image().topic(TOPIC)).filter(|_| is_link_bound);
+        let Some(topic) = topic else { return records };
+
+        let preferred: BTreeSet<_> = topic.partitions.iter().map(|partition| partition.replicas[0]).collect();
+        records * preferred.len() as u64 / brokers
     }
 
     pub(crate) fn replica_sums(&self) -> ReplicaSums {
