@@ -1,4 +1,5 @@
-//! The sender of a request and the place of its answer. Every module that lets requests wait needs both.
+//! The sender of a request and the place of its answer. Every module that lets requests wait needs
+//! both.
 
 use serde::{Deserialize, Serialize};
 
@@ -13,7 +14,8 @@ pub struct Caller {
     pub seq: u64,
 }
 
-/// The client of a connection. It is the same for all requests of a connection, except for the client id.
+/// The client of a connection. It is the same for all requests of a connection, except for the
+/// client id.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Client {
     /// `client.id` of the request header, empty if the client sent none.
@@ -22,8 +24,8 @@ pub struct Client {
     pub host: String,
     /// The name under which the client has authenticated, by SASL or by its certificate.
     pub user: Option<String>,
-    /// The name that earlier releases gave its certificate, if that is spelt differently. ACLs, quotas and super users
-    /// match either name.
+    /// The name that earlier releases gave its certificate, if that is spelt differently. ACLs,
+    /// quotas and super users match either name.
     pub former_user: Option<FormerUser>,
     /// Whether it has authenticated with a delegation token of that user.
     pub has_token: bool,
@@ -36,7 +38,8 @@ pub struct Client {
 pub struct FormerUser {
     /// The name.
     pub name: String,
-    /// Whether it follows from the present name. Only then does a login with the user's delegation token get both.
+    /// Whether it follows from the present name. Only then does a login with the user's delegation
+    /// token get both.
     pub is_derivable: bool,
 }
 
@@ -48,7 +51,9 @@ impl Client {
 
     /// Returns its name, and then its former one.
     pub fn user_names(&self) -> impl Iterator<Item = &str> {
-        [self.user_name()].into_iter().chain(self.former_user.as_ref().map(|former| former.name.as_str()))
+        [self.user_name()]
+            .into_iter()
+            .chain(self.former_user.as_ref().map(|former| former.name.as_str()))
     }
 
     /// Returns whether one of its names is this one.

@@ -1,7 +1,7 @@
 //! Quipu's core: a replicated, partitioned commit log as a deterministic state machine.
 //!
-//! This crate contains no clock, socket, file, thread, async code or ambient randomness. Time, bytes and the results of
-//! disk operations are inputs; replies and disk operations are outputs.
+//! This crate contains no clock, socket, file, thread, async code or ambient randomness. Time,
+//! bytes and the results of disk operations are inputs; replies and disk operations are outputs.
 
 #![forbid(unsafe_code)]
 

@@ -1,7 +1,9 @@
-//! The input of the targets that drive a complete broker: what one client does, in actions of six bytes.
+//! The input of the targets that drive a complete broker: what one client does, in actions of six
+//! bytes.
 //!
-//! The first byte of an action is Kafka's number of an API, so an input keeps its meaning when APIs are added. The second
-//! selects the version. The rest are two changes of the request, each with a place and a way.
+//! The first byte of an action is Kafka's number of an API, so an input keeps its meaning when APIs
+//! are added. The second selects the version. The rest are two changes of the request, each with a
+//! place and a way.
 
 use std::sync::LazyLock;
 
@@ -70,7 +72,10 @@ fn action(bytes: [u8; 6]) -> Option<Action> {
             let key = ApiKey::from_number(number.into())?;
             let oldest = FORMS.iter().position(|form| form.key() == key)?;
             let form = &FORMS[oldest + usize::from(version) % key.accepted().len()];
-            Some(Action::Request { form, twists: [twist(place, way), twist(other_place, other_way)] })
+            Some(Action::Request {
+                form,
+                twists: [twist(place, way), twist(other_place, other_way)],
+            })
         }
     }
 }

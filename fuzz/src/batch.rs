@@ -1,4 +1,5 @@
-//! Fuzzes the records in a produce request: they are refused, or they result in a batch that every consumer can read.
+//! Fuzzes the records in a produce request: they are refused, or they result in a batch that every
+//! consumer can read.
 
 use bytes::Bytes;
 use quipu_core::record::batch::{HEADER_BYTES, LENGTH_OVERHEAD, crc32c};
@@ -8,11 +9,15 @@ use quipu_core::record::search::{first_at_or_after, of_max_timestamp};
 use quipu_core::record::{Batch, BatchBuilder, Codec, Records};
 use quipu_core::time::Timestamp;
 
-const TERMS: Terms =
-    Terms { now: Timestamp(1_700_000_000_000), max_decompressed_bytes: 1 << 20, zstd_allowed: true };
+const TERMS: Terms = Terms {
+    now: Timestamp(1_700_000_000_000),
+    max_decompressed_bytes: 1 << 20,
+    zstd_allowed: true,
+};
 const CODECS: [Codec; 5] = [Codec::None, Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd];
 
-/// Runs one input. The first byte of `data` selects the form of the rest, and the second the rules of the topic.
+/// Runs one input. The first byte of `data` selects the form of the rest, and the second the rules
+/// of the topic.
 pub fn run(data: &[u8]) {
     let [form, rules, rest @ ..] = data else { return };
     let rules = rules_from(*rules);
@@ -26,7 +31,8 @@ pub fn run(data: &[u8]) {
 
 /// Decodes the rules of a topic: one bit for each rule, and three for the compression.
 fn rules_from(bits: u8) -> TopicRules {
-    let timestamp_type = if bits & 8 == 0 { TimestampType::CreateTime } else { TimestampType::LogAppendTime };
+    let timestamp_type =
+        if bits & 8 == 0 { TimestampType::CreateTime } else { TimestampType::LogAppendTime };
     let compression = match bits & 7 {
         1 => CompressionType::Uncompressed,
         2 => CompressionType::Gzip { level: 1 },
@@ -38,7 +44,8 @@ fn rules_from(bits: u8) -> TopicRules {
     TopicRules { compression, timestamp_type, compacted: bits & 16 != 0, ..TopicRules::default() }
 }
 
-/// Corrects the length, format and checksum of a batch, so that the checks after these three are reached.
+/// Corrects the length, format and checksum of a batch, so that the checks after these three are
+/// reached.
 fn sealed(bytes: &[u8]) -> Bytes {
     let mut bytes = bytes.to_vec();
     if bytes.len() >= HEADER_BYTES {
@@ -51,8 +58,8 @@ fn sealed(bytes: &[u8]) -> Bytes {
     Bytes::from(bytes)
 }
 
-/// Wraps the bytes as the records of a batch, with a valid header and correct compression. The first byte is the
-/// number of records.
+/// Wraps the bytes as the records of a batch, with a valid header and correct compression. The
+/// first byte is the number of records.
 fn wrapped(codec: Codec, bytes: &[u8]) -> Bytes {
     let Some((count, body)) = bytes.split_first() else { return Bytes::new() };
     let mut template = BatchBuilder::new();
@@ -76,7 +83,8 @@ fn judge(bytes: Bytes, rules: &TopicRules) {
     let largest = records.iter().map(|r| r.timestamp).max().expect("what passes has a record");
     // If all timestamps of a batch are before 1970, its header says that it has none.
     assert_eq!(largest.max(Timestamp(-1)), stored.header().max_timestamp);
-    let first = first_at_or_after(&stored, largest, records[0].offset).expect("what passes can be searched");
+    let first = first_at_or_after(&stored, largest, records[0].offset)
+        .expect("what passes can be searched");
     assert_eq!(first.map(|(_, t)| t), Some(largest));
     let found = of_max_timestamp(&stored).expect("what passes can be searched");
     assert_eq!(found.is_some(), largest.0 >= 0);
@@ -91,7 +99,10 @@ fn unpack(bytes: &[u8]) {
     for codec in CODECS {
         if let Ok(out) = decompress(codec, bytes, LIMIT) {
             assert!(out.len() <= LIMIT, "{codec} keeps to its limit");
-            assert!(out.len() <= demand(codec, bytes).output, "{codec} makes no more than its headers tell");
+            assert!(
+                out.len() <= demand(codec, bytes).output,
+                "{codec} makes no more than its headers tell"
+            );
             assert_eq!(decompress(codec, &compress(codec, None, &out), LIMIT).as_ref(), Ok(&out));
         }
     }

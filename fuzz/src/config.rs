@@ -1,5 +1,5 @@
-//! Fuzzes configs as an operator or a client writes them: a value is refused with a reason, or a broker and a topic
-//! accept it.
+//! Fuzzes configs as an operator or a client writes them: a value is refused with a reason, or a
+//! broker and a topic accept it.
 
 use quipu_core::config::broker_table::BROKER_CONFIGS;
 use quipu_core::config::topic_table::TOPIC_CONFIGS;
@@ -7,7 +7,8 @@ use quipu_core::config::{
     BrokerConfig, Settings, TopicConfig, TopicOverrides, validate_overrides, validate_topic,
 };
 
-/// Runs one input, which consists of lines. The first byte of a line selects a config, and the rest is its value.
+/// Runs one input, which consists of lines. The first byte of a line selects a config, and the rest
+/// is its value.
 pub fn run(data: &[u8]) {
     let mut settings = Settings::new();
     let mut overrides = TopicOverrides::new();

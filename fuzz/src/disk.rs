@@ -1,5 +1,5 @@
-//! Fuzzes the files in a data directory. After any change, the broker starts and reports what is wrong, or refuses to
-//! start and says why.
+//! Fuzzes the files in a data directory. After any change, the broker starts and reports what is
+//! wrong, or refuses to start and says why.
 
 use bytes::Bytes;
 use quipu_core::disk::Disk;
@@ -14,8 +14,8 @@ const RECORDS: usize = 12;
 /// The maximum number of changes.
 const CHANGES: usize = 8;
 
-/// Runs one input, which consists of changes of five bytes or more: the file, the kind of change, the position (two
-/// bytes), the number of bytes that follow, and these bytes.
+/// Runs one input, which consists of changes of five bytes or more: the file, the kind of change,
+/// the position (two bytes), the number of bytes that follow, and these bytes.
 pub fn run(data: &[u8]) {
     broken_claims::reporting(|| play(data));
 }
@@ -46,7 +46,10 @@ fn change(disk: &SimDisk, mut data: &[u8]) {
         let (new, after) = rest.split_at(rest.len().min(usize::from(*count)));
         data = after;
         let paths = disk.paths();
-        let Some((path, length)) = paths.iter().nth(usize::from(*which) % paths.len().max(1)) else { return };
+        let Some((path, length)) = paths.iter().nth(usize::from(*which) % paths.len().max(1))
+        else {
+            return;
+        };
         let at = (u64::from(*high) << 8 | u64::from(*low)) % (length + 1);
         let Ok(file) = disk.open(path) else { continue };
         let done = match how % 5 {

@@ -1,7 +1,9 @@
-//! Fuzzes request frames: a frame is refused, or its request is unchanged after it was encoded and decoded again.
+//! Fuzzes request frames: a frame is refused, or its request is unchanged after it was encoded and
+//! decoded again.
 //!
-//! Some old versions are decoded into the form of newer ones and cannot be encoded from it. Such requests are encoded
-//! in the newest version that can carry them instead, and must be unchanged there.
+//! Some old versions are decoded into the form of newer ones and cannot be encoded from it. Such
+//! requests are encoded in the newest version that can carry them instead, and must be unchanged
+//! there.
 
 use bytes::Bytes;
 use quipu_core::wire::by_id::newest_version;

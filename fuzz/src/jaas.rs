@@ -1,4 +1,5 @@
-//! Fuzzes JAAS, as a setting and as a file: errors quote nothing, and options survive being written and read again.
+//! Fuzzes JAAS, as a setting and as a file: errors quote nothing, and options survive being written
+//! and read again.
 
 use quipu_credentials::jaas::{self, Entry};
 
@@ -18,7 +19,8 @@ pub fn run(data: &[u8]) {
 
 fn check_round_trip(entry: &Entry) {
     let quote = |text: &str| format!("\"{}\"", text.replace('\\', r"\\").replace('"', "\\\""));
-    let options = entry.options.iter().map(|(name, value)| format!(" {}={}", quote(name), quote(value)));
+    let options =
+        entry.options.iter().map(|(name, value)| format!(" {}={}", quote(name), quote(value)));
 
     let written = format!("{} required{};", quote(&entry.module), options.collect::<String>());
     let read = jaas::single_entry(&written).expect("a written entry can be read");
@@ -26,7 +28,8 @@ fn check_round_trip(entry: &Entry) {
     assert_eq!((&read.module, &read.options), (&entry.module, &entry.options));
 }
 
-/// Checks that an error is the number of a line, and one of the texts that do not depend on the file.
+/// Checks that an error is the number of a line, and one of the texts that do not depend on the
+/// file.
 fn check_error(why: &str) {
     let reason = |why: &str| {
         let (line, reason) = why.strip_prefix("line ")?.split_once(": ")?;

@@ -12,10 +12,15 @@ const MAX_ITERATIONS: u32 = 64;
 
 /// Runs one input, which is the file.
 pub fn run(data: &[u8]) {
-    // JKS checks the whole file by its store's password. Without that, changed files reach the keys.
+    // JKS checks the whole file by its store's password. Without that, changed files reach the
+    // keys.
     for store in [Some(PASSWORD), None] {
-        let passwords =
-            Passwords { setting: "a.password", store, key: Some(PASSWORD), max_iterations: MAX_ITERATIONS };
+        let passwords = Passwords {
+            setting: "a.password",
+            store,
+            key: Some(PASSWORD),
+            max_iterations: MAX_ITERATIONS,
+        };
         let keystore = read(data, passwords);
         let truststore = read(data, Passwords { key: None, ..passwords });
 
@@ -29,7 +34,9 @@ pub fn run(data: &[u8]) {
         }
         if let Ok(truststore) = &truststore {
             assert!(truststore.keys.is_empty(), "a truststore has given out a key");
-            assert!(truststore.trusted.iter().all(|trusted| truststore.certificates.contains(trusted)));
+            assert!(
+                truststore.trusted.iter().all(|trusted| truststore.certificates.contains(trusted))
+            );
 
             truststore.certificates.iter().for_each(|certificate| check_subject(certificate));
         }

@@ -1,8 +1,10 @@
-//! Fuzz targets: they give bytes from outside to the codec, the record batches, the files on disk, the configs, logins and
-//! credentials, and a complete broker. If a target does not return, it has found a bug.
+//! Fuzz targets: they give bytes from outside to the codec, the record batches, the files on disk,
+//! the configs, logins and credentials, and a complete broker. If a target does not return, it has
+//! found a bug.
 //!
-//! `cargo test -p quipu-fuzz` replays the committed inputs on stable Rust. `cargo xtask fuzz TARGET` searches for new
-//! ones, and `cargo xtask prove` does that with every target.
+//! `cargo test -p quipu-fuzz` replays the committed inputs on stable Rust.
+//! `cargo xtask fuzz TARGET` searches for new ones, and `cargo xtask prove` does that with every
+//! target.
 
 pub mod actions;
 pub mod batch;
@@ -23,7 +25,8 @@ pub mod sasl;
 /// A fuzz target. It accepts any bytes, and panics if a property does not hold.
 pub type Target = fn(&[u8]);
 
-/// All targets by name. The binary of a target, its folder of seeds and its folder of regressions have the same name.
+/// All targets by name. The binary of a target, its folder of seeds and its folder of regressions
+/// have the same name.
 pub const TARGETS: &[(&str, Target)] = &[
     ("frame", frame::run),
     ("response", response::run),

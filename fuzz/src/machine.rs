@@ -1,4 +1,5 @@
-//! Fuzzes a complete broker under all claims. One client sends it any requests, disconnects, waits, and cuts its power.
+//! Fuzzes a complete broker under all claims. One client sends it any requests, disconnects, waits,
+//! and cuts its power.
 
 use quipu_sim::scenarios::Solo;
 

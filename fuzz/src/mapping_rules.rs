@@ -1,4 +1,5 @@
-//! Fuzzes `ssl.principal.mapping.rules`: a subject gets an error, or the user of one of its spellings.
+//! Fuzzes `ssl.principal.mapping.rules`: a subject gets an error, or the user of one of its
+//! spellings.
 
 use quipu_credentials::mapping_rules::MappingRules;
 use quipu_credentials::subject::Subject;
@@ -25,7 +26,8 @@ pub fn run(data: &[u8]) {
     };
 
     let Ok(names) = rules.user_names(&subject) else { return };
-    let of_either = [subject.spelling(), subject.former_spelling()].map(|spelling| rules.user(spelling));
+    let of_either =
+        [subject.spelling(), subject.former_spelling()].map(|spelling| rules.user(spelling));
     assert!(of_either.contains(&Ok(names.name.clone())), "{names:?} is none of {of_either:?}");
 
     if subject.spelling() == subject.former_spelling() {

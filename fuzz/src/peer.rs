@@ -1,5 +1,5 @@
-//! Fuzzes messages from other brokers: a frame or a greeting is refused, or it is unchanged after it was encoded and
-//! decoded again.
+//! Fuzzes messages from other brokers: a frame or a greeting is refused, or it is unchanged after
+//! it was encoded and decoded again.
 
 use std::fmt::Debug;
 
@@ -37,11 +37,14 @@ fn judge(frame: Bytes) {
     let written = Bytes::from(encode(&message).expect("what was read can be written").concat());
     let again = decode(written.slice(PREFIX_BYTES..)).expect("what was written can be read");
     let settled = encode(&again).expect("what was read can be written").concat();
-    assert_eq!(settled, written, "a message says the same after it has been written and read again");
+    assert_eq!(
+        settled, written,
+        "a message says the same after it has been written and read again"
+    );
 }
 
-/// Sends the bytes as a batch in a message. Its length, format and checksum are corrected, so that the checks after
-/// these three are reached.
+/// Sends the bytes as a batch in a message. Its length, format and checksum are corrected, so that
+/// the checks after these three are reached.
 fn carry(bytes: &[u8]) {
     if bytes.len() < HEADER_BYTES {
         return;

@@ -1,5 +1,5 @@
-//! Fuzzes response frames, as our client decodes them: a frame is refused, or its response is unchanged after it was
-//! encoded and decoded again.
+//! Fuzzes response frames, as our client decodes them: a frame is refused, or its response is
+//! unchanged after it was encoded and decoded again.
 
 use bytes::Bytes;
 use quipu_core::wire::{ApiKey, Out, Response, decode_response, encode_response};
@@ -9,8 +9,8 @@ use crate::round_trip::assert_same;
 /// The size of the length prefix of a frame in bytes.
 const LENGTH_BYTES: usize = 4;
 
-/// Splits an input into an API, a version, and a response without its length prefix. The first byte is Kafka's number of
-/// the API, and the second selects the version.
+/// Splits an input into an API, a version, and a response without its length prefix. The first byte
+/// is Kafka's number of the API, and the second selects the version.
 pub fn split(data: &[u8]) -> Option<(ApiKey, i16, &[u8])> {
     let [number, version, frame @ ..] = data else { return None };
     let key = ApiKey::from_number(i16::from(*number))?;
@@ -42,8 +42,8 @@ pub fn run(data: &[u8]) {
     assert_eq!(out.take_joined().slice(LENGTH_BYTES..), written, "the written form is settled");
 }
 
-/// Replaces null records with empty ones, because empty records may be decoded as null but are never encoded that
-/// way.
+/// Replaces null records with empty ones, because empty records may be decoded as null but are
+/// never encoded that way.
 fn fill_records(response: &mut Response) {
     let Response::Fetch(fetched) = response else { return };
     for partition in fetched.responses.iter_mut().flat_map(|topic| &mut topic.partitions) {

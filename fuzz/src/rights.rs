@@ -1,12 +1,13 @@
-//! Fuzzes authorization. A user with few rights sends any requests to two brokers with different secrets, and must neither
-//! learn nor change anything.
+//! Fuzzes authorization. A user with few rights sends any requests to two brokers with different
+//! secrets, and must neither learn nor change anything.
 
 use quipu_sim::attacks::{Rights, Twins};
 
 use crate::actions::{self, Action};
 use crate::broken_claims;
 
-/// Runs one input, which consists of [`actions`]. Only its requests count. Its length selects the user.
+/// Runs one input, which consists of [`actions`]. Only its requests count. Its length selects the
+/// user.
 pub fn run(data: &[u8]) {
     broken_claims::reporting(|| play(data));
 }

@@ -1,4 +1,5 @@
-//! Fuzzes the messages of SCRAM, PLAIN and OAUTHBEARER: only a client that knows a password gets in, and only as its user.
+//! Fuzzes the messages of SCRAM, PLAIN and OAUTHBEARER: only a client that knows a password gets
+//! in, and only as its user.
 
 use std::sync::Arc;
 
@@ -28,8 +29,12 @@ const PASSWORD: &str = "known";
 /// The signed token of that user.
 const TOKEN: &str = "signed";
 
-const MECHANISMS: [(Mechanism, i64); 4] =
-    [(Mechanism::ALL[0], 0), (Mechanism::ALL[1], 0), (Mechanism::ALL[2], 0), (Mechanism::ALL[3], 0)];
+const MECHANISMS: [(Mechanism, i64); 4] = [
+    (Mechanism::ALL[0], 0),
+    (Mechanism::ALL[1], 0),
+    (Mechanism::ALL[2], 0),
+    (Mechanism::ALL[3], 0),
+];
 
 #[derive(Debug)]
 struct OneUser;
@@ -60,14 +65,16 @@ impl Realm for OneUser {
     }
 }
 
-/// Runs one input. Its first byte selects the mechanism and the version of the handshake, and the messages follow.
+/// Runs one input. Its first byte selects the mechanism and the version of the handshake, and the
+/// messages follow.
 pub fn run(data: &[u8]) {
     let [first, messages @ ..] = data else { return };
     let mechanism = Mechanism::ALL[usize::from(first % 4)];
     let has_headers = first & WITH_HEADERS != 0;
 
     let mut session = Session::new(Arc::new(OneUser));
-    let handshake = frame(has_headers.into(), SaslHandshakeRequest { mechanism: mechanism.name().into() });
+    let handshake =
+        frame(has_headers.into(), SaslHandshakeRequest { mechanism: mechanism.name().into() });
     assert!(matches!(receive(&mut session, &handshake), Step::Reply(..)));
 
     // The messages of both sides so far, as a proof signs them.
@@ -88,13 +95,19 @@ pub fn run(data: &[u8]) {
         has_secret |= mechanism == Mechanism::Plain && text.ends_with(PASSWORD);
         has_secret |= mechanism == Mechanism::Bearer && text.contains(TOKEN);
 
-        let sent =
-            if has_headers { frame(2, SaslAuthenticateRequest { auth_bytes: message }) } else { message };
+        let sent = if has_headers {
+            frame(2, SaslAuthenticateRequest { auth_bytes: message })
+        } else {
+            message
+        };
         let reply = match receive(&mut session, &sent) {
             Step::Reply(_, Response::SaslAuthenticate(response)) => response.auth_bytes,
             Step::ReplyBare(reply) => reply,
             Step::Fail(why, _) => {
-                assert!(!why.contains(char::is_control), "the log would get a control character: {why:?}");
+                assert!(
+                    !why.contains(char::is_control),
+                    "the log would get a control character: {why:?}"
+                );
                 has_failed = true;
                 continue;
             }
@@ -128,7 +141,8 @@ fn receive(session: &mut Session, frame: &Bytes) -> Step {
     let secrets = &|claimed: &ScramName| {
         let password = if claimed.name == USER { PASSWORD } else { "unknown to the client" };
 
-        (!claimed.is_token).then(|| ScramSecret::User(OneUser.token_credential(claimed.scram, password)))
+        (!claimed.is_token)
+            .then(|| ScramSecret::User(OneUser.token_credential(claimed.scram, password)))
     };
     let now = Now { mono: Instant(0), wall: Timestamp(0) };
 
@@ -137,7 +151,8 @@ fn receive(session: &mut Session, frame: &Bytes) -> Step {
 
 fn frame(version: i16, request: impl Into<wire::Request>) -> Bytes {
     let request = request.into();
-    let header = RequestHeader { api_key: request.key(), version, correlation_id: 1, client_id: None };
+    let header =
+        RequestHeader { api_key: request.key(), version, correlation_id: 1, client_id: None };
 
     let mut out = Out::new();
     wire::encode_request(&mut out, &header, &request).expect("the request fits its version");

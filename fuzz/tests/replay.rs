@@ -1,4 +1,5 @@
-//! Replays every committed input with its target: the seeds, and the inputs that once revealed a bug.
+//! Replays every committed input with its target: the seeds, and the inputs that once revealed a
+//! bug.
 
 use std::fs;
 use std::path::Path;
@@ -31,12 +32,13 @@ fn every_target_runs_its_seeds() {
     }
 }
 
-/// Checks that the seeds of a target reach every API in its newest version. `reached` returns the APIs and versions of
-/// the messages in a seed that can be decoded.
+/// Checks that the seeds of a target reach every API in its newest version. `reached` returns the
+/// APIs and versions of the messages in a seed that can be decoded.
 fn check_every_api(target: &str, reached: impl Fn(Bytes) -> Vec<(ApiKey, i16)>) {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("seeds").join(target);
     let paths = fs::read_dir(folder).expect("seeds").map(|entry| entry.expect("a seed").path());
-    let seeded: Vec<_> = paths.flat_map(|path| reached(fs::read(path).expect("a seed").into())).collect();
+    let seeded: Vec<_> =
+        paths.flat_map(|path| reached(fs::read(path).expect("a seed").into())).collect();
 
     let newest = ApiKey::ALL.iter().map(|key| (*key, *key.accepted().end()));
     let missing: Vec<_> = newest.filter(|api| !seeded.contains(api)).collect();
@@ -78,8 +80,8 @@ fn fixed_findings_stay_fixed() {
     }
 }
 
-/// The targets that start a complete broker, decrypt or compile patterns for each input. Only some bytes of their seeds are
-/// changed here, the rest by the fuzzer.
+/// The targets that start a complete broker, decrypt or compile patterns for each input. Only some
+/// bytes of their seeds are changed here, the rest by the fuzzer.
 const SLOW: [&str; 5] = ["disk", "keystore", "machine", "mapping_rules", "rights"];
 
 #[test]

@@ -1,4 +1,5 @@
-//! The back-pressure that the machine has asked for. Connections read it without the machine's lock, and wait for it.
+//! The back-pressure that the machine has asked for. Connections read it without the machine's
+//! lock, and wait for it.
 
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -49,7 +50,8 @@ impl DiskGate {
         self.wake_first_producer();
     }
 
-    /// Waits until a produce request of this size may go to the machine. The caller keeps the turn until it has.
+    /// Waits until a produce request of this size may go to the machine. The caller keeps the turn
+    /// until it has.
     pub(crate) async fn producer_turn(&self, bytes: usize) -> ProducerTurn<'_> {
         let woken = Arc::new(Notify::new());
         let place = self.producers().push(bytes, Arc::clone(&woken));
@@ -63,7 +65,8 @@ impl DiskGate {
     }
 
     fn wake_first_producer(&self) {
-        if let Some((_, first)) = self.producers().first().filter(|_| !self.is_full(Backpressure::Producers))
+        if let Some((_, first)) =
+            self.producers().first().filter(|_| !self.is_full(Backpressure::Producers))
         {
             first.notify_one();
         }

@@ -1,5 +1,5 @@
-//! A budget of bytes that all connections share. A task that needs more bytes than are free waits, first come, first
-//! served.
+//! A budget of bytes that all connections share. A task that needs more bytes than are free waits,
+//! first come, first served.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -19,8 +19,8 @@ impl Budget {
         Budget { free: Semaphore::new(all), all }
     }
 
-    /// Takes bytes if they are free now. A request for more than the whole budget takes the whole budget. Returns the
-    /// number of bytes taken, which must be given back.
+    /// Takes bytes if they are free now. A request for more than the whole budget takes the whole
+    /// budget. Returns the number of bytes taken, which must be given back.
     pub(crate) fn try_take(&self, bytes: usize) -> Option<usize> {
         let bytes = bytes.min(self.all);
         let permit = self.free.try_acquire_many(bytes as u32).ok()?;
@@ -28,11 +28,13 @@ impl Budget {
         Some(bytes)
     }
 
-    /// Takes bytes as soon as they are free. If the future is dropped before it completes, nothing is taken.
+    /// Takes bytes as soon as they are free. If the future is dropped before it completes, nothing
+    /// is taken.
     pub(crate) fn take(&self, bytes: usize) -> impl Future<Output = usize> + Send + '_ {
         let bytes = bytes.min(self.all);
         async move {
-            let permit = self.free.acquire_many(bytes as u32).await.expect("the semaphore is never closed");
+            let permit =
+                self.free.acquire_many(bytes as u32).await.expect("the semaphore is never closed");
             permit.forget();
             bytes
         }

@@ -1,5 +1,6 @@
-//! Faults of real sockets and disks that madsim does not simulate: partial reads and writes, blocked writes, broken
-//! connections, closed connections that are noticed late or never, slow disks.
+//! Faults of real sockets and disks that madsim does not simulate: partial reads and writes,
+//! blocked writes, broken connections, closed connections that are noticed late or never, slow
+//! disks.
 //!
 //! Compiled for the simulator only, and active only after [`begin`].
 
@@ -12,8 +13,8 @@ use rand_xoshiro::SplitMix64;
 
 use crate::rt::sleep;
 
-/// One in so many reads and writes is partial, one in so many writes is delayed, and one in so many breaks its
-/// connection.
+/// One in so many reads and writes is partial, one in so many writes is delayed, and one in so many
+/// breaks its connection.
 const IN_PARTS: u64 = 4;
 const WAITS: u64 = 50;
 const BREAKS: u64 = 5_000;
@@ -21,7 +22,8 @@ const BREAKS: u64 = 5_000;
 const PART: u64 = 700;
 /// The most bytes that the operating system takes in one write.
 const SOCKET_BUFFER: usize = 128 << 10;
-/// The longest delay of a write, and the longest time until the end of a connection is noticed, in milliseconds.
+/// The longest delay of a write, and the longest time until the end of a connection is noticed, in
+/// milliseconds.
 const LONGEST_WAIT: u64 = 300;
 const LONGEST_SILENCE: u64 = 60_000;
 /// One in so many disk operations is slow. The others take at most `DISK_US` microseconds.
@@ -33,10 +35,12 @@ thread_local! {
     static RNG: RefCell<Option<SplitMix64>> = const { RefCell::new(None) };
 }
 
-/// Turns on faults for all connections and disks of this thread's simulation. They depend on the seed alone.
+/// Turns on faults for all connections and disks of this thread's simulation. They depend on the
+/// seed alone.
 pub fn begin(seed: u64) {
     let mut rng = SplitMix64::seed_from_u64(seed);
-    // Skips the first number, so that seeds reported by earlier versions still give the same faults.
+    // Skips the first number, so that seeds reported by earlier versions still give the same
+    // faults.
     rng.next_u64();
     RNG.set(Some(rng));
 }
@@ -55,8 +59,8 @@ pub(crate) fn part() -> usize {
     if one_in(IN_PARTS) { 1 + below(PART).unwrap_or(0) as usize } else { usize::MAX }
 }
 
-/// Delays a write, as if the peer did not read, or breaks the connection. Otherwise returns the bytes that the
-/// operating system takes.
+/// Delays a write, as if the peer did not read, or breaks the connection. Otherwise returns the
+/// bytes that the operating system takes.
 pub(crate) async fn before_write(parts: &[IoSlice<'_>]) -> io::Result<Vec<u8>> {
     if one_in(WAITS) {
         sleep(Duration::from_millis(below(LONGEST_WAIT).unwrap_or(0))).await;
@@ -74,8 +78,8 @@ pub(crate) async fn before_disk() {
     sleep(Duration::from_micros(if one_in(IS_SLOW) { us * 100 } else { us })).await;
 }
 
-/// Delays the news that the other side closed the connection. madsim reports it at once, even across a network
-/// partition; a real machine that loses power sends nothing.
+/// Delays the news that the other side closed the connection. madsim reports it at once, even
+/// across a network partition; a real machine that loses power sends nothing.
 pub(crate) async fn at_end() {
     if one_in(3) {
         sleep(Duration::from_millis(below(LONGEST_SILENCE).unwrap_or(0))).await;

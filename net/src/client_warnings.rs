@@ -8,7 +8,8 @@ use std::time::Duration;
 use quipu_core::time::Instant;
 
 const PAUSE: Duration = Duration::from_secs(60);
-/// The most addresses remembered. Beyond it all are forgotten, and each may be logged again at once.
+/// The most addresses remembered. Beyond it all are forgotten, and each may be logged again at
+/// once.
 const ADDRESSES: usize = 4096;
 
 /// The time of the last log line for each address, and how many were suppressed since.
@@ -18,7 +19,8 @@ pub(crate) struct Complaints {
 }
 
 impl Complaints {
-    /// Returns the number of lines suppressed since the last one if a line about that address is due, else `None`.
+    /// Returns the number of lines suppressed since the last one if a line about that address is
+    /// due, else `None`.
     pub(crate) fn due(&self, address: IpAddr, now: Instant) -> Option<u64> {
         let mut by_address = self.by_address.lock().expect("no panic under this lock");
         if by_address.len() >= ADDRESSES && !by_address.contains_key(&address) {
@@ -44,7 +46,9 @@ impl Complaints {
     pub(crate) fn warn(&self, address: IpAddr, now: Instant, what: std::fmt::Arguments<'_>) {
         match self.due(address, now) {
             Some(0) => tracing::warn!("{what}"),
-            Some(held) => tracing::warn!("{what} ({held} similar lines about {address} were suppressed)"),
+            Some(held) => {
+                tracing::warn!("{what} ({held} similar lines about {address} were suppressed)")
+            }
             None => tracing::debug!("{what}"),
         }
     }

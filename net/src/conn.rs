@@ -19,10 +19,12 @@ use crate::shell::Shell;
 use crate::stats::add;
 use crate::writer;
 
-/// The most bytes that a thread writes to a connection other than its own. A writer task writes the rest.
+/// The most bytes that a thread writes to a connection other than its own. A writer task writes the
+/// rest.
 pub(crate) const INLINE_BYTES: usize = 64 * 1024;
 
-/// A client connection. Its reader task, its writer task (if there is one) and the list of connections hold it.
+/// A client connection. Its reader task, its writer task (if there is one) and the list of
+/// connections hold it.
 pub(crate) struct Conn {
     pub(crate) id: ConnId,
     pub(crate) peer: SocketAddr,
@@ -76,7 +78,10 @@ impl Conn {
     pub(crate) fn open(&self, ask: Ask) -> u64 {
         let arrived = Instant(self.last_active.load(Relaxed));
         if ask.silent {
-            self.shell.stats.by_api.handled(wire::ApiKey::Produce, self.shell.clock.mono().since(arrived));
+            self.shell
+                .stats
+                .by_api
+                .handled(wire::ApiKey::Produce, self.shell.clock.mono().since(arrived));
         }
         self.outbox().replies.open(Ask { arrived: Some(arrived), ..ask })
     }
@@ -113,8 +118,9 @@ impl Conn {
         }
     }
 
-    /// Sends the responses that are ready, in request order, from any thread. Writes up to `inline_bytes`, as far as
-    /// the socket takes them without waiting. A writer task does the rest, and whatever must be read from disk.
+    /// Sends the responses that are ready, in request order, from any thread. Writes up to
+    /// `inline_bytes`, as far as the socket takes them without waiting. A writer task does the
+    /// rest, and whatever must be read from disk.
     pub(crate) fn flush(self: &Arc<Conn>, inline_bytes: usize) {
         let mut outbox = self.outbox();
         let mut counted = (0, 0);
@@ -169,8 +175,11 @@ impl Conn {
         let took = ask.arrived.map(|arrived| self.shell.clock.mono().since(arrived));
         self.shell.stats.by_api.answered(answer, took.unwrap_or_default());
         let Shell { quotas, clock, .. } = &*self.shell;
-        let owed_ms =
-            if quotas.is_used() { quotas.response(clock.mono(), &self.client(), answer) } else { 0 };
+        let owed_ms = if quotas.is_used() {
+            quotas.response(clock.mono(), &self.client(), answer)
+        } else {
+            0
+        };
         self.throttle(answer.throttle(owed_ms).max(owed_ms));
     }
 
@@ -178,7 +187,8 @@ impl Conn {
         self.client.lock().expect("no panic under this lock")
     }
 
-    /// Mutes the client for that long: the broker reads nothing from it, as a response has announced (KIP-219).
+    /// Mutes the client for that long: the broker reads nothing from it, as a response has
+    /// announced (KIP-219).
     pub(crate) fn throttle(&self, ms: i32) {
         if ms > 0 {
             add(&self.shell.stats.throttled, 1);
@@ -298,6 +308,7 @@ pub(crate) enum End {
     Stopping,
     /// It was idle for that long.
     Idle(Duration),
-    /// The client misbehaved. The text completes the log line `closed the connection from ADDRESS: ...`.
+    /// The client misbehaved. The text completes the log line
+    /// `closed the connection from ADDRESS: ...`.
     Cut(String),
 }

@@ -1,4 +1,5 @@
-//! The task that reads one connection: decodes what has arrived, and passes all whole requests to the machine at once.
+//! The task that reads one connection: decodes what has arrived, and passes all whole requests to
+//! the machine at once.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -22,10 +23,11 @@ use crate::rt::{self, Either, ReadSide};
 use crate::stats::add;
 use crate::store_changes;
 
-/// A frame larger than this takes its bytes from the shared budget before it is read, a smaller one after it has
-/// arrived.
+/// A frame larger than this takes its bytes from the shared budget before it is read, a smaller one
+/// after it has arrived.
 const AHEAD_FROM: usize = 64 * 1024;
-/// The batches of a frame larger than this are checked while the runtime moves other tasks to other threads.
+/// The batches of a frame larger than this are checked while the runtime moves other tasks to other
+/// threads.
 const LONG_FRAME_BYTES: usize = 2 * 1024 * 1024;
 /// How long a writer task gets to send the refusal of a login, before the connection is closed.
 const LAST_RESPONSE: Duration = Duration::from_millis(100);
@@ -33,14 +35,25 @@ const LAST_RESPONSE: Duration = Duration::from_millis(100);
 const QUOTED: usize = 80;
 
 /// Reads a connection until it ends.
-pub(crate) async fn serve(driver: Arc<Driver>, conn: Arc<Conn>, client: LoggedIn, advertised: (String, u16)) {
+pub(crate) async fn serve(
+    driver: Arc<Driver>,
+    conn: Arc<Conn>,
+    client: LoggedIn,
+    advertised: (String, u16),
+) {
     let LoggedIn { socket, arrived, user, sasl, failure_delay } = client;
     let host = format!("/{}", conn.peer.ip().to_canonical());
     let has_token = sasl.as_ref().and_then(Session::login).is_some_and(|login| login.has_token);
     let former_user = user.as_ref().and_then(|user| user.former.clone());
     let user = user.map(|user| user.name);
-    let client =
-        Arc::new(Client { client_id: String::new(), host, user, former_user, has_token, advertised });
+    let client = Arc::new(Client {
+        client_id: String::new(),
+        host,
+        user,
+        former_user,
+        has_token,
+        advertised,
+    });
     *conn.client() = Arc::clone(&client);
     let frames = Frames::new(&conn.shell.limits).beginning_with(arrived);
     let id = conn.id;
@@ -99,7 +112,9 @@ impl Connection {
     /// Reads the bytes that have arrived; waits for at least one.
     async fn read(&mut self) -> Result<(), End> {
         self.unmuted().await?;
-        if let Some(total) = self.frames.begun().filter(|total| *total > AHEAD_FROM && self.ahead == 0) {
+        if let Some(total) =
+            self.frames.begun().filter(|total| *total > AHEAD_FROM && self.ahead == 0)
+        {
             self.ahead = until_end(&self.conn, self.conn.shell.queued.take(total - PREFIX)).await?;
         }
         self.expect_bytes();
@@ -110,7 +125,8 @@ impl Connection {
                 add(&self.conn.shell.stats.bytes_in, n);
                 add(&self.conn.shell.stats.reads, 1);
                 self.conn.active();
-                // The client may have been muted while it was silent. The bytes just read must wait then.
+                // The client may have been muted while it was silent. The bytes just read must wait
+                // then.
                 self.unmuted().await
             }
         }
@@ -129,7 +145,8 @@ impl Connection {
         self.conn.expect_bytes(Some(whole_by.min(now + limits.stalled_request)));
     }
 
-    /// Takes all whole frames out of the buffer. Waits whenever the limits on requests in progress are reached.
+    /// Takes all whole frames out of the buffer. Waits whenever the limits on requests in progress
+    /// are reached.
     async fn take_frames(&mut self) -> Result<(), End> {
         let mut count = 0;
         let mut bytes = 0;
@@ -141,7 +158,9 @@ impl Connection {
                 let taken = self.charge(frame.len()).await?;
                 waits_at = self.take_frame(&frame, taken).await?;
             }
-            if !self.conn.has_room() || waits_at.is_some_and(|level| self.driver.disk_gate.is_full(level)) {
+            if !self.conn.has_room()
+                || waits_at.is_some_and(|level| self.driver.disk_gate.is_full(level))
+            {
                 self.wait_for_room(waits_at).await?;
             }
         }
@@ -149,8 +168,8 @@ impl Connection {
         Ok(())
     }
 
-    /// Returns whether a frame is a request of an authenticated client, or needs no SASL. Answers those with which the
-    /// client authenticates again.
+    /// Returns whether a frame is a request of an authenticated client, or needs no SASL. Answers
+    /// those with which the client authenticates again.
     async fn passes_sasl(&mut self, frame: &Bytes) -> Result<bool, End> {
         let began = self.start_timing();
         let Some(session) = &mut self.sasl else { return Ok(true) };
@@ -187,7 +206,8 @@ impl Connection {
         Ok(next)
     }
 
-    /// Takes the bytes of a frame from the budget, unless they were taken before the frame was read.
+    /// Takes the bytes of a frame from the budget, unless they were taken before the frame was
+    /// read.
     async fn charge(&mut self, bytes: usize) -> Result<usize, End> {
         if self.ahead > 0 {
             return Ok(std::mem::take(&mut self.ahead));
@@ -200,7 +220,11 @@ impl Connection {
     }
 
     /// Takes a request. Returns the back-pressure at which the connection waits after it.
-    async fn take_frame(&mut self, frame: &Bytes, taken: usize) -> Result<Option<Backpressure>, End> {
+    async fn take_frame(
+        &mut self,
+        frame: &Bytes,
+        taken: usize,
+    ) -> Result<Option<Backpressure>, End> {
         let began = self.start_timing();
         let decoded = request_decoding::decode(frame, taken);
         self.stop_timing(began);
@@ -229,7 +253,9 @@ impl Connection {
                         &self.conn,
                         Box::pin(store_changes::check(&self.driver, &self.client, api)),
                     );
-                    if let Err(why) = checked.await.inspect_err(|_| self.conn.shell.queued.give(taken))? {
+                    if let Err(why) =
+                        checked.await.inspect_err(|_| self.conn.shell.queued.give(taken))?
+                    {
                         self.conn.complete(self.conn.open(ask), StoreChange::refusal(api, &why));
                         return Ok(None);
                     }
@@ -239,7 +265,12 @@ impl Connection {
                 let is_produce = waits_at == Some(Backpressure::Producers);
                 let pass_on = |this: &mut Connection| {
                     let to = Caller { conn: this.conn.id, seq: this.conn.open(ask) };
-                    this.inputs.push(Input::Request { to, from: Arc::clone(&this.client), dialect, request });
+                    this.inputs.push(Input::Request {
+                        to,
+                        from: Arc::clone(&this.client),
+                        dialect,
+                        request,
+                    });
                 };
 
                 if is_produce && self.driver.disk_gate.is_full(Backpressure::Producers) {
@@ -261,7 +292,11 @@ impl Connection {
     }
 
     /// Passes a produce request to the machine once the disk has room, and it is its turn.
-    async fn in_turn(&mut self, bytes: usize, pass_on: impl FnOnce(&mut Connection)) -> Result<(), End> {
+    async fn in_turn(
+        &mut self,
+        bytes: usize,
+        pass_on: impl FnOnce(&mut Connection),
+    ) -> Result<(), End> {
         self.hand_in();
 
         let driver = Arc::clone(&self.driver);
@@ -278,8 +313,8 @@ impl Connection {
         let mut is_first = true;
         while let Some(demand) = decoded.demand(&rules) {
             if !std::mem::take(&mut is_first) {
-                // A request may have thousands of batches that each take long. Between two of them, other tasks run and
-                // the end of the connection is noticed.
+                // A request may have thousands of batches that each take long. Between two of them,
+                // other tasks run and the end of the connection is noticed.
                 until_end(&self.conn, rt::yield_now()).await?;
             }
             let _memory = match Taken::try_from(&self.conn.shell.unpacking, demand.memory) {
@@ -314,18 +349,23 @@ impl Connection {
     }
 
     async fn wait_for_quota(&mut self, request: &mut Request) -> Result<(), End> {
-        let owed_ms = self.conn.shell.quotas.request(self.conn.shell.clock.mono(), &self.client, request);
+        let owed_ms =
+            self.conn.shell.quotas.request(self.conn.shell.clock.mono(), &self.client, request);
         if owed_ms > 0 {
             self.conn.throttle(owed_ms);
             self.hand_in();
             until_end(
                 &self.conn,
-                rt::sleep(Duration::from_millis(owed_ms.min(REQUEST_WAIT_MS).unsigned_abs().into())),
+                rt::sleep(Duration::from_millis(
+                    owed_ms.min(REQUEST_WAIT_MS).unsigned_abs().into(),
+                )),
             )
             .await?;
         }
         if owed_ms > REQUEST_WAIT_MS {
-            return Err(self.blame(&"it is far beyond its quota; raise the quota, or use smaller batches"));
+            return Err(
+                self.blame(&"it is far beyond its quota; raise the quota, or use smaller batches")
+            );
         }
         Ok(())
     }
@@ -344,7 +384,8 @@ impl Connection {
             self.driver.drive_for(Some(&self.conn), self.inputs.drain(..));
             self.stop_timing(began);
         }
-        // Also sends the responses that the shell itself created, and releases requests that get no response.
+        // Also sends the responses that the shell itself created, and releases requests that get no
+        // response.
         self.conn.flush(usize::MAX);
     }
 
@@ -368,7 +409,8 @@ impl Connection {
         until_end(&self.conn, self.conn.shell.clock.sleep_until(until)).await
     }
 
-    /// Ends a connection whose client sent something invalid. The text is for the operator of the client.
+    /// Ends a connection whose client sent something invalid. The text is for the operator of the
+    /// client.
     fn blame(&self, wrong: &dyn std::fmt::Display) -> End {
         let quote = |text: &str| text.chars().take(QUOTED).collect::<String>();
         End::Cut(format!(

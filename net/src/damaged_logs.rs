@@ -1,4 +1,5 @@
-//! Damaged and unreadable logs found by connections that read records, to be reported to the machine.
+//! Damaged and unreadable logs found by connections that read records, to be reported to the
+//! machine.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -25,7 +26,8 @@ impl Damage {
         self.news.notify_one();
     }
 
-    /// Notes that the disk has returned an error for a read of a log. Damage that is not reported yet goes first.
+    /// Notes that the disk has returned an error for a read of a log. Damage that is not reported
+    /// yet goes first.
     pub(crate) fn unreadable(&self, log: LogId, why: String) {
         let mut met = self.met.lock().expect("no panic under this lock");
         met.entry(log).or_insert(Input::Unreadable { log, why });

@@ -24,7 +24,9 @@ impl Driver {
                 Effect::Close { conn, reason } => self.cut(conn, reason),
                 Effect::Load { load, range } => self.load(load, range),
                 Effect::Read { load, range } => self.read_for_shares(load, range),
-                Effect::Look { lookup, log, what, below } => self.look(lookup, Question { log, what, below }),
+                Effect::Look { lookup, log, what, below } => {
+                    self.look(lookup, Question { log, what, below })
+                }
                 Effect::Clean(order) => self.clean(order),
                 Effect::Note(note) => self.note(note),
                 Effect::Stopped => self.phases.reach(Phase::Stopped),
@@ -50,9 +52,14 @@ impl Driver {
         }
     }
 
-    /// Puts a response into its slot. Returns the connection if the caller must flush it, which is not so if another
-    /// thread has noted that already.
-    fn complete(&self, own: Option<&Arc<Conn>>, to: Caller, response: Response) -> Option<Arc<Conn>> {
+    /// Puts a response into its slot. Returns the connection if the caller must flush it, which is
+    /// not so if another thread has noted that already.
+    fn complete(
+        &self,
+        own: Option<&Arc<Conn>>,
+        to: Caller,
+        response: Response,
+    ) -> Option<Arc<Conn>> {
         let conn = match own {
             Some(own) if own.id == to.conn => Arc::clone(own),
             // A connection that has ended needs no response.
@@ -92,7 +99,8 @@ impl Driver {
         });
     }
 
-    /// Lets the cleaner do a step on a thread of its own. The machine orders the next one after it has the result.
+    /// Lets the cleaner do a step on a thread of its own. The machine orders the next one after it
+    /// has the result.
     fn clean(self: &Arc<Driver>, order: CleanerOrder) {
         let driver = Arc::clone(self);
         self.shell.spawner.spawn_blocking(move || {
@@ -105,7 +113,9 @@ impl Driver {
         match note {
             Note::Ready => self.phases.reach(Phase::Ready),
             Note::Warn(what) | Note::LeaderLacksCommitted(what) => tracing::warn!("{what}"),
-            Note::Info(what) | Note::ClusterChanged(what) | Note::Audit(what) => tracing::info!("{what}"),
+            Note::Info(what) | Note::ClusterChanged(what) | Note::Audit(what) => {
+                tracing::info!("{what}")
+            }
             Note::Committed { log, high } => tracing::trace!("{log:?}: high watermark {high}"),
             Note::DiskDead(why) => {
                 tracing::error!("the broker acknowledges nothing more: {why}");

@@ -1,4 +1,5 @@
-//! The machine behind a lock: a thread locks it, steps it with all its inputs, unlocks it, and carries out the effects.
+//! The machine behind a lock: a thread locks it, steps it with all its inputs, unlocks it, and
+//! carries out the effects.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -69,12 +70,17 @@ struct After {
 }
 
 thread_local! {
-    /// The effects of one step, between the lock and [`Driver::dispatch`]. Kept to reuse the memory.
+    /// The effects of one step, between the lock and [`Driver::dispatch`]. Kept to reuse the
+    /// memory.
     static EFFECTS: Cell<Vec<Effect>> = const { Cell::new(Vec::new()) };
 }
 
 impl Driver {
-    pub(crate) fn new(shell: Arc<Shell>, broker: Broker, stores: Option<Arc<dyn Stores>>) -> Driver {
+    pub(crate) fn new(
+        shell: Arc<Shell>,
+        broker: Broker,
+        stores: Option<Arc<dyn Stores>>,
+    ) -> Driver {
         let lanes = broker.lanes().lanes().map(Lane::new).map(Arc::new).collect();
         let broker = broker.with_disk_backlog(shell.limits.lane_bytes);
 
@@ -95,7 +101,8 @@ impl Driver {
         }
     }
 
-    /// Ends the workers of all lanes after their current rounds. Operations still queued are dropped.
+    /// Ends the workers of all lanes after their current rounds. Operations still queued are
+    /// dropped.
     pub(crate) fn close_lanes(&self) {
         self.lanes.iter().for_each(|lane| lane.close());
         self.disk_gate.lift();
@@ -118,7 +125,8 @@ impl Driver {
     /// Passes a frame to the SASL session of its connection.
     pub(crate) fn authenticate(&self, session: &mut Session, frame: &bytes::Bytes) -> Step {
         let secrets = &|claimed: &_| self.read(|broker| broker.scram_secret(claimed));
-        session.receive(&Context { now: self.shell.clock.now(), rules: &self.rules(), secrets }, frame)
+        session
+            .receive(&Context { now: self.shell.clock.now(), rules: &self.rules(), secrets }, frame)
     }
 
     /// Steps the machine with all these inputs at the same time, and carries out the effects.
@@ -126,8 +134,8 @@ impl Driver {
         self.drive_for(None, inputs);
     }
 
-    /// Does the same for the reader task of a connection, which writes the responses of its own connection without a
-    /// limit.
+    /// Does the same for the reader task of a connection, which writes the responses of its own
+    /// connection without a limit.
     pub(crate) fn drive_for(
         self: &Arc<Driver>,
         own: Option<&Arc<Conn>>,
@@ -153,7 +161,11 @@ impl Driver {
         std::mem::forget(broken);
     }
 
-    fn step_all(&self, inputs: impl IntoIterator<Item = Input>, effects: &mut Vec<Effect>) -> After {
+    fn step_all(
+        &self,
+        inputs: impl IntoIterator<Item = Input>,
+        effects: &mut Vec<Effect>,
+    ) -> After {
         let locked = &mut *self.locked();
         let now = self.shell.clock.now();
         for input in inputs {
@@ -161,11 +173,16 @@ impl Driver {
         }
         for effect in locked.out.drain(..) {
             match effect {
-                // These effects must be applied in the order of the steps, so they are applied under the lock.
+                // These effects must be applied in the order of the steps, so they are applied
+                // under the lock.
                 Effect::Store { lane, mark, op } => locked.ops[lane.0 as usize].push((mark, op)),
-                Effect::Rules(rules) => *self.rules.write().expect("no panic under this lock") = rules,
+                Effect::Rules(rules) => {
+                    *self.rules.write().expect("no panic under this lock") = rules
+                }
                 Effect::Quotas(quotas, window) => self.shell.quotas.set(quotas, window),
-                Effect::ListenerStores(configs) => self.stores.iter().for_each(|stores| stores.set(&configs)),
+                Effect::ListenerStores(configs) => {
+                    self.stores.iter().for_each(|stores| stores.set(&configs))
+                }
                 Effect::Peers(addresses) => self.peers().set_addresses(addresses),
                 Effect::Send { to, message } => locked.messages.push((to, message)),
                 other => effects.push(other),
@@ -198,15 +215,16 @@ impl Driver {
                     if self.is_due() {
                         self.drive([Input::Wake]);
                     }
-                    // The machine splits long work into slices, each due at once. Other tasks run between them.
+                    // The machine splits long work into slices, each due at once. Other tasks run
+                    // between them.
                     rt::yield_now().await;
                 }
             }
         }
     }
 
-    /// Returns whether the machine's next wake-up is due. If it has moved since the timer was set, the timer is set
-    /// again.
+    /// Returns whether the machine's next wake-up is due. If it has moved since the timer was set,
+    /// the timer is set again.
     fn is_due(&self) -> bool {
         let mut locked = self.locked();
         let next = locked.broker.next_wake();
@@ -264,8 +282,8 @@ impl Locked {
     }
 }
 
-/// Marks the node as broken when dropped, unless it is forgotten first. It is dropped only by a panic, which may leave
-/// the machine or a response in an undefined state.
+/// Marks the node as broken when dropped, unless it is forgotten first. It is dropped only by a
+/// panic, which may leave the machine or a response in an undefined state.
 struct BrokenUnlessDone<'a>(&'a Phases);
 
 impl Drop for BrokenUnlessDone<'_> {

@@ -1,4 +1,5 @@
-//! Splits the byte stream of a client into request frames. A claimed length alone never reserves its memory.
+//! Splits the byte stream of a client into request frames. A claimed length alone never reserves
+//! its memory.
 
 use std::fmt;
 
@@ -19,11 +20,11 @@ const OWN_MEMORY_FROM: usize = 16 * 1024;
 const SMALL_WINDOW: usize = 8 * 1024;
 /// The largest size of the buffer of a connection that sends many small requests at once.
 const LARGE_WINDOW: usize = 64 * 1024;
-/// A frame up to this size that arrived alone is copied out of the buffer. That is cheaper than a new buffer, and
-/// records kept in memory then keep only the frame, not the whole buffer.
+/// A frame up to this size that arrived alone is copied out of the buffer. That is cheaper than a
+/// new buffer, and records kept in memory then keep only the frame, not the whole buffer.
 const COPIED_UP_TO: usize = 1024;
-/// The most memory reserved in advance for bytes that have not arrived yet. Later, as much again as has arrived is
-/// reserved.
+/// The most memory reserved in advance for bytes that have not arrived yet. Later, as much again as
+/// has arrived is reserved.
 const RESERVE_AHEAD: usize = 2 * 1024 * 1024;
 
 /// The reason why a stream cannot be split into requests. The connection must be closed.
@@ -49,13 +50,19 @@ impl fmt::Display for FrameError {
                 write!(f, "a request of {bytes} bytes exceeds socket.request.max.bytes={limit}")
             }
             FrameError::OtherTooLong { api_key, bytes, limit } => {
-                write!(f, "a request of {bytes} bytes with api key {api_key} exceeds the limit of {limit}")
+                write!(
+                    f,
+                    "a request of {bytes} bytes with api key {api_key} exceeds the limit of \
+                     {limit}"
+                )
             }
-            FrameError::Http => f.write_str("this looks like HTTP, but this port speaks Kafka's protocol"),
+            FrameError::Http => {
+                f.write_str("this looks like HTTP, but this port speaks Kafka's protocol")
+            }
             FrameError::Tls => f.write_str("this looks like TLS, but this listener is plaintext"),
             FrameError::Peer => f.write_str(
-                "another Quipu broker connected to a port for clients: correct its quipu.voters, which must name \
-                 the address in quipu.peer.listen",
+                "another Quipu broker connected to a port for clients: correct its quipu.voters, \
+                 which must name the address in quipu.peer.listen",
             ),
         }
     }
@@ -114,7 +121,8 @@ impl Frames {
             }
             _ => self.window.saturating_sub(have).max(PREFIX),
         };
-        // A large frame gets exactly the memory it needs. Small ones use whatever spare capacity there is.
+        // A large frame gets exactly the memory it needs. Small ones use whatever spare capacity
+        // there is.
         if self.buffer.capacity() - have < want.min(SMALL_WINDOW) || want > self.window {
             self.buffer.reserve(want);
         }
@@ -146,8 +154,8 @@ impl Frames {
         Ok(Some(frame))
     }
 
-    /// Returns the whole size of the frame that is arriving, or 0 while its length is not known yet. `None` if none is
-    /// arriving.
+    /// Returns the whole size of the frame that is arriving, or 0 while its length is not known
+    /// yet. `None` if none is arriving.
     pub(crate) fn begun(&self) -> Option<usize> {
         match self.begun {
             Some(begun) => Some(begun.total),
@@ -174,14 +182,17 @@ impl Frames {
             return Err(FrameError::TooShort(bytes));
         }
         if bytes > self.request_bytes {
-            return Err(foreign(start).unwrap_or(FrameError::TooLong { bytes, limit: self.request_bytes }));
+            return Err(
+                foreign(start).unwrap_or(FrameError::TooLong { bytes, limit: self.request_bytes })
+            );
         }
         Ok(Begun { total: PREFIX + bytes, admitted: false })
     }
 
     fn admit(&self, bytes: usize) -> Result<(), FrameError> {
         let api_key = i16::from_be_bytes([self.buffer[PREFIX], self.buffer[PREFIX + 1]]);
-        let limit = if self.understood { self.other_request_bytes } else { self.first_request_bytes };
+        let limit =
+            if self.understood { self.other_request_bytes } else { self.first_request_bytes };
         if api_key != PRODUCE && bytes > limit {
             return Err(FrameError::OtherTooLong { api_key, bytes, limit });
         }
@@ -259,7 +270,10 @@ mod tests {
             (&[0xff, 0xff, 0xff, 0xff], FrameError::Negative(-1)),
             (&[0, 0, 0, 0], FrameError::TooShort(0)),
             (&[0, 0, 0, 7], FrameError::TooShort(7)),
-            (&[0x7f, 0xff, 0xff, 0xff], FrameError::TooLong { bytes: 0x7fff_ffff, limit: 100 << 20 }),
+            (
+                &[0x7f, 0xff, 0xff, 0xff],
+                FrameError::TooLong { bytes: 0x7fff_ffff, limit: 100 << 20 },
+            ),
             (b"GET ", FrameError::Http),
             (&[0x16, 3, 1, 2], FrameError::Tls),
             (b"QPEE", FrameError::Peer),

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 /// The upper bounds of the buckets, in microseconds. One more bucket has everything above.
 pub const BOUNDS_US: [u64; 16] = [
-    100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000, 1_000_000,
-    2_500_000, 10_000_000, 30_000_000,
+    100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000,
+    1_000_000, 2_500_000, 10_000_000, 30_000_000,
 ];
 const BUCKETS: usize = BOUNDS_US.len() + 1;
 
@@ -50,7 +50,8 @@ impl Durations {
         self.up_to[BUCKETS - 1]
     }
 
-    /// Estimates a quantile of the durations that were added since `earlier`, in microseconds. It is 0 without any.
+    /// Estimates a quantile of the durations that were added since `earlier`, in microseconds. It
+    /// is 0 without any.
     pub fn quantile_us(&self, earlier: &Durations, quantile: f64) -> f64 {
         let rank = quantile * (self.count() - earlier.count()) as f64;
         let (mut lower, mut below) = (0.0, 0.0);
@@ -74,5 +75,8 @@ fn quantiles_cover_only_the_newer_durations() {
     let now = histogram.read();
     assert_eq!((&now.up_to[..4], now.count(), now.sum_us), (&[2, 2, 2, 4][..], 5, 60_001_700));
     assert_eq!([0.5, 0.75].map(|quantile| now.quantile_us(&earlier, quantile)), [100.0, 750.0]);
-    assert_eq!((now.quantile_us(&Durations::default(), 0.99), now.quantile_us(&now, 0.5)), (30e6, 0.0));
+    assert_eq!(
+        (now.quantile_us(&Durations::default(), 0.99), now.quantile_us(&now, 0.5)),
+        (30e6, 0.0)
+    );
 }

@@ -1,5 +1,5 @@
-//! A lane of the disk: one worker that runs the machine's disk operations in order, as many in one round as the machine
-//! allows. Another one syncs large rounds meanwhile.
+//! A lane of the disk: one worker that runs the machine's disk operations in order, as many in one
+//! round as the machine allows. Another one syncs large rounds meanwhile.
 
 use std::io;
 use std::mem;
@@ -20,8 +20,8 @@ use crate::rt::{self, Bell};
 use crate::stats::add;
 use crate::sync_delay::Pace;
 
-/// Appends with so many bytes are synced by another worker, while the next ones are written. For smaller ones, waking it
-/// would cost more than it saves.
+/// Appends with so many bytes are synced by another worker, while the next ones are written. For
+/// smaller ones, waking it would cost more than it saves.
 const LARGE_BYTES: usize = 512 * 1024;
 /// So many small appends wait for the other worker, to be synced through the append journal.
 const MANY_APPENDS: usize = 32;
@@ -45,11 +45,16 @@ struct Queue {
 
 impl Lane {
     pub(crate) fn new(id: LaneId) -> Lane {
-        Lane { id, queue: Mutex::default(), bell: Arc::new(Bell::default()), bytes: AtomicUsize::new(0) }
+        Lane {
+            id,
+            queue: Mutex::default(),
+            bell: Arc::new(Bell::default()),
+            bytes: AtomicUsize::new(0),
+        }
     }
 
-    /// Queues operations, in order. Returns whether the worker must be woken with [`Lane::ring`]. That may be done
-    /// later, without the lock under which the order was decided.
+    /// Queues operations, in order. Returns whether the worker must be woken with [`Lane::ring`].
+    /// That may be done later, without the lock under which the order was decided.
     #[must_use]
     pub(crate) fn push(&self, ops: &mut Vec<(Mark, StoreOp)>) -> bool {
         let mut queue = self.lock();
@@ -121,13 +126,24 @@ impl Lane {
     }
 }
 
-/// Starts the workers. They run rounds and pass their results to the machine, until an error or [`Lane::close`].
-pub(crate) fn start(driver: &Arc<Driver>, lane: &Arc<Lane>, store: Store<impl Disk>) -> io::Result<()> {
+/// Starts the workers. They run rounds and pass their results to the machine, until an error or
+/// [`Lane::close`].
+pub(crate) fn start(
+    driver: &Arc<Driver>,
+    lane: &Arc<Lane>,
+    store: Store<impl Disk>,
+) -> io::Result<()> {
     let lane = Arc::clone(lane);
     let bell = Arc::clone(&lane.bell);
     let syncs = RoundSyncs::start(driver, &lane)?;
-    let mut worker =
-        Worker { driver: Arc::clone(driver), lane, store, ops: Vec::new(), pace: Pace::default(), syncs };
+    let mut worker = Worker {
+        driver: Arc::clone(driver),
+        lane,
+        store,
+        ops: Vec::new(),
+        pace: Pace::default(),
+        syncs,
+    };
     rt::start_worker("quipu-lane", bell, move || worker.work())
 }
 
@@ -135,15 +151,16 @@ struct Worker<D: Disk> {
     driver: Arc<Driver>,
     lane: Arc<Lane>,
     store: Store<D>,
-    /// The operations that were taken from the queue and are not executed yet. This memory and the queue's are swapped
-    /// each round.
+    /// The operations that were taken from the queue and are not executed yet. This memory and the
+    /// queue's are swapped each round.
     ops: Vec<(Mark, StoreOp)>,
     pace: Pace,
     syncs: Arc<RoundSyncs<D>>,
 }
 
 impl<D: Disk> Worker<D> {
-    /// Runs rounds until the queue is empty, or until an operation has to wait for a sync. Its end rings the bell.
+    /// Runs rounds until the queue is empty, or until an operation has to wait for a sync. Its end
+    /// rings the bell.
     fn work(&mut self) -> ControlFlow<()> {
         loop {
             if self.ops.is_empty()

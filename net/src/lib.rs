@@ -1,4 +1,5 @@
-//! The I/O shell of Quipu: tasks that carry bytes to the machine and back. It decides nothing that a client can see.
+//! The I/O shell of Quipu: tasks that carry bytes to the machine and back. It decides nothing that
+//! a client can see.
 //!
 //! It runs on tokio, and unchanged on madsim's simulated tokio: only `rt.rs` imports either.
 

@@ -1,4 +1,5 @@
-//! The limits of the shell. A client that reaches one is slowed down or disconnected; memory stays bounded.
+//! The limits of the shell. A client that reaches one is slowed down or disconnected; memory stays
+//! bounded.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -6,7 +7,8 @@ use std::time::Duration;
 
 use quipu_core::config::BrokerConfig;
 
-/// Limits on what the shell accepts from clients, per client and in total. Kafka's name of a config is in parentheses.
+/// Limits on what the shell accepts from clients, per client and in total. Kafka's name of a config
+/// is in parentheses.
 #[derive(Clone, Debug)]
 pub struct Limits {
     /// The most connections (`max.connections`).
@@ -15,42 +17,46 @@ pub struct Limits {
     pub connections_per_ip: usize,
     /// The most connections from single IP addresses (`max.connections.per.ip.overrides`).
     pub connections_per_ip_overrides: BTreeMap<IpAddr, usize>,
-    /// The size of the largest request accepted, in bytes, without its length prefix (`socket.request.max.bytes`).
+    /// The size of the largest request accepted, in bytes, without its length prefix
+    /// (`socket.request.max.bytes`).
     pub request_bytes: usize,
     /// The size of the largest request other than Produce, in bytes. No other request needs more.
     pub other_request_bytes: usize,
     /// The same, before any request was decoded on the connection.
     pub first_request_bytes: usize,
-    /// The bytes of all requests read and not yet answered (`queued.max.request.bytes`; unlike Kafka's, the default is
-    /// a limit).
+    /// The bytes of all requests read and not yet answered (`queued.max.request.bytes`; unlike
+    /// Kafka's, the default is a limit).
     pub queued_bytes: usize,
-    /// The memory for decompressing batches while they are checked, in bytes, over all connections. A batch that needs
-    /// more than this waits until all of it is free.
+    /// The memory for decompressing batches while they are checked, in bytes, over all connections.
+    /// A batch that needs more than this waits until all of it is free.
     pub unpacking_bytes: usize,
-    /// The bytes of records read from disk for responses that are not yet sent, over all connections. A quarter of them
-    /// is for read-ahead.
+    /// The bytes of records read from disk for responses that are not yet sent, over all
+    /// connections. A quarter of them is for read-ahead.
     pub answer_bytes: usize,
-    /// The longest time between a response and the client's next fetch for its reads to count as sequential, so that
-    /// records are read ahead. Records read ahead are kept as long.
+    /// The longest time between a response and the client's next fetch for its reads to count as
+    /// sequential, so that records are read ahead. Records read ahead are kept as long.
     pub read_ahead: Duration,
     /// The most requests of one connection in progress.
     pub requests_in_flight: usize,
     /// The most fetches of one connection in progress. Their responses hold memory.
     pub fetches_in_flight: usize,
-    /// The bytes of the requests of one connection in progress. A single larger request is still accepted, alone.
+    /// The bytes of the requests of one connection in progress. A single larger request is still
+    /// accepted, alone.
     pub bytes_in_flight: usize,
     /// The bytes waiting for the disk above which connections stop reading.
     pub lane_bytes: usize,
-    /// The longest time that a connection may be idle with no request in progress (`connections.max.idle.ms`).
+    /// The longest time that a connection may be idle with no request in progress
+    /// (`connections.max.idle.ms`).
     pub idle: Duration,
     /// The longest time that a request that is arriving may make no progress.
     pub stalled_request: Duration,
-    /// The lowest average rate at which a request must arrive, in bytes per second. It applies once `stalled_request`
-    /// has passed since the request began.
+    /// The lowest average rate at which a request must arrive, in bytes per second. It applies once
+    /// `stalled_request` has passed since the request began.
     pub slowest_request: usize,
     /// The longest time that a response may wait for a client that does not read.
     pub stalled_answer: Duration,
-    /// The most memory that the process may use, in bytes. New partitions that would not fit are refused.
+    /// The most memory that the process may use, in bytes. New partitions that would not fit are
+    /// refused.
     pub memory_bytes: Option<u64>,
 }
 
@@ -84,8 +90,8 @@ impl Default for Limits {
 }
 
 impl Limits {
-    /// Returns the limits that the configs set. An override for a name that is no IP address is ignored: no connection
-    /// can match it.
+    /// Returns the limits that the configs set. An override for a name that is no IP address is
+    /// ignored: no connection can match it.
     pub fn of(config: &BrokerConfig) -> Limits {
         let set = &config.limits;
         let overrides = &set.connections_per_ip_overrides;

@@ -1,5 +1,5 @@
-//! The listener for clients: accepts connections, refuses those over the limits, and starts a task for each of the
-//! others.
+//! The listener for clients: accepts connections, refuses those over the limits, and starts a task
+//! for each of the others.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -72,9 +72,10 @@ impl Entrance {
         let id = ConnId(self.ids.fetch_add(1, Relaxed));
         let (driver, advertised, security) =
             (Arc::clone(&self.driver), self.advertised.clone(), self.security.clone());
-        shell
-            .spawner
-            .spawn(Arrival { driver, id, peer, advertised, security, _ticket: ticket }.serve((read, write)));
+        shell.spawner.spawn(
+            Arrival { driver, id, peer, advertised, security, _ticket: ticket }
+                .serve((read, write)),
+        );
     }
 }
 
@@ -89,19 +90,23 @@ struct Arrival {
 }
 
 impl Arrival {
-    /// Waits for the address's `connection_creation_rate`. Returns false if the connection must be closed.
+    /// Waits for the address's `connection_creation_rate`. Returns false if the connection must be
+    /// closed.
     async fn is_within_quota(&self) -> bool {
         let (shell, ip) = (&self.driver.shell, self.peer.ip().to_canonical());
         let client = Client { host: ip.to_string(), ..Client::default() };
         let wait_ms = shell.quotas.connection(shell.clock.mono(), &client);
         if wait_ms.is_none() {
             add(&shell.stats.connections_refused, 1);
-            let what =
-                format_args!("refused a connection from {ip}: it exceeds its connection_creation_rate");
+            let what = format_args!(
+                "refused a connection from {ip}: it exceeds its connection_creation_rate"
+            );
             shell.complaints.warn(ip, shell.clock.mono(), what);
         }
-        rt::sleep(wait_ms.map_or(CONNECTION_WAIT, |ms| Duration::from_millis(ms.unsigned_abs().into())))
-            .await;
+        rt::sleep(
+            wait_ms.map_or(CONNECTION_WAIT, |ms| Duration::from_millis(ms.unsigned_abs().into())),
+        )
+        .await;
         wait_ms.is_some()
     }
 
@@ -117,7 +122,8 @@ impl Arrival {
             Ok((client, write)) => {
                 let conn = Arc::new(Conn::new(self.id, self.peer, write, Arc::clone(shell)));
                 driver.list(&conn);
-                // A stopping node ends the connections that are listed. This one may have been added just after that.
+                // A stopping node ends the connections that are listed. This one may have been
+                // added just after that.
                 if driver.phases.now() >= Phase::Stopping {
                     conn.end(&End::Stopping);
                 }

@@ -1,5 +1,5 @@
-//! A client's first steps on a listener: the TLS handshake, then SASL. Until both have succeeded, the client reaches
-//! neither the machine nor the memory that connections share.
+//! A client's first steps on a listener: the TLS handshake, then SASL. Until both have succeeded,
+//! the client reaches neither the machine nor the memory that connections share.
 
 use std::time::Duration;
 
@@ -29,7 +29,8 @@ pub(crate) struct LoggedIn {
     pub(crate) failure_delay: Duration,
 }
 
-/// Runs the login. The error is for the log. It is empty if the client only left, as a check of the port does.
+/// Runs the login. The error is for the log. It is empty if the client only left, as a check of the
+/// port does.
 pub(crate) async fn log_in(
     driver: &Driver,
     security: &Security,
@@ -45,8 +46,10 @@ pub(crate) async fn log_in(
             failure_delay: security.failure_delay,
         };
         if let Some(session) = &security.sasl {
-            let max_bytes = security.max_login_bytes.map_or(FRAME_BYTES, |bytes| bytes.min(FRAME_BYTES));
-            let session = client.authenticate(driver, session.clone(), max_bytes, &mut write).await?;
+            let max_bytes =
+                security.max_login_bytes.map_or(FRAME_BYTES, |bytes| bytes.min(FRAME_BYTES));
+            let session =
+                client.authenticate(driver, session.clone(), max_bytes, &mut write).await?;
 
             client.user = session.login().map(|login| {
                 let former_owner = security.former_owner.filter(|_| login.has_token);
@@ -61,7 +64,9 @@ pub(crate) async fn log_in(
         }
         Ok((client, write))
     };
-    rt::timeout(PATIENCE, login).await.unwrap_or_else(|| Err("it did not log in within 30 s".into()))
+    rt::timeout(PATIENCE, login)
+        .await
+        .unwrap_or_else(|| Err("it did not log in within 30 s".into()))
 }
 
 impl LoggedIn {
@@ -72,7 +77,8 @@ impl LoggedIn {
         max_bytes: usize,
         write: &mut WriteSide,
     ) -> Result<Session, String> {
-        // Until the metadata is read, a right password would be refused, and clients do not retry that.
+        // Until the metadata is read, a right password would be refused, and clients do not retry
+        // that.
         if driver.phases.at_least(Phase::Ready).await != Phase::Ready {
             return Err(String::new());
         }
@@ -81,7 +87,9 @@ impl LoggedIn {
             let reply = match driver.authenticate(&mut session, &frame) {
                 Step::Pass => unreachable!("a session without a user lets nothing pass"),
                 Step::Reply(ask, response) => encode(ask, &response)?,
-                Step::ReplyBare(reply) => [&(reply.len() as u32).to_be_bytes(), &reply[..]].concat().into(),
+                Step::ReplyBare(reply) => {
+                    [&(reply.len() as u32).to_be_bytes(), &reply[..]].concat().into()
+                }
                 Step::Fail(why, reply) => {
                     rt::sleep(self.failure_delay).await;
                     if let Some((ask, response)) = reply {
@@ -100,11 +108,14 @@ impl LoggedIn {
         self.fill(PREFIX).await?;
         let length = self.arrived.get_u32() as usize;
         if (max_bytes + 1..=FRAME_BYTES).contains(&length) {
-            return Err(format!("its login has {length} bytes, more than sasl.server.max.receive.size"));
+            return Err(format!(
+                "its login has {length} bytes, more than sasl.server.max.receive.size"
+            ));
         }
         if length > FRAME_BYTES {
             return Err(format!(
-                "it claims a request of {length} bytes before its login: correct its security.protocol"
+                "it claims a request of {length} bytes before its login: correct its \
+                 security.protocol"
             ));
         }
         self.fill(length).await?;

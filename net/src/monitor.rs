@@ -1,5 +1,5 @@
-//! Reads the state of a running node for metrics and health checks. It copies one short page at a time out of the
-//! machine, and lets requests go first between two pages.
+//! Reads the state of a running node for metrics and health checks. It copies one short page at a
+//! time out of the machine, and lets requests go first between two pages.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,10 +15,12 @@ use crate::stats::Stats;
 
 /// The partitions or offsets of one page. Copying them takes some tens of microseconds.
 const PAGE: usize = 256;
-/// The pause between two pages. The lock is not fair: without a pause, this thread would get it again first.
+/// The pause between two pages. The lock is not fair: without a pause, this thread would get it
+/// again first.
 const PAUSE: Duration = Duration::from_micros(100);
 
-/// A handle for watching a node. Methods that read the machine block, so they are for threads outside of the runtime.
+/// A handle for watching a node. Methods that read the machine block, so they are for threads
+/// outside of the runtime.
 #[derive(Clone)]
 pub struct Monitor(pub(crate) Arc<Driver>);
 

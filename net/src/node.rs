@@ -33,8 +33,8 @@ use crate::security::Security;
 use crate::shell::Shell;
 use crate::stats::Stats;
 
-/// The longest time that a stopping node waits for clients to get their responses after everything is on disk, and then
-/// for its last messages to other brokers.
+/// The longest time that a stopping node waits for clients to get their responses after everything
+/// is on disk, and then for its last messages to other brokers.
 const FAREWELL: Duration = Duration::from_millis(500);
 
 /// The options of a node.
@@ -50,8 +50,8 @@ pub struct NodeOptions {
     pub listeners: Vec<ListenerOptions>,
     /// The limits on clients. [`Limits::of`] returns those that the configs set.
     pub limits: Limits,
-    /// The address at which other brokers connect (`quipu.peer.listen`). Required if `quipu.voters` is set. A single
-    /// broker, which is one without `quipu.voters`, opens no such port.
+    /// The address at which other brokers connect (`quipu.peer.listen`). Required if `quipu.voters`
+    /// is set. A single broker, which is one without `quipu.voters`, opens no such port.
     pub peer_listen: Option<SocketAddr>,
     /// How the links to other brokers are secured.
     pub peer_security: Security,
@@ -60,19 +60,20 @@ pub struct NodeOptions {
 /// A listener for clients.
 #[derive(Clone, Debug)]
 pub struct ListenerOptions {
-    /// The name of the listener, such as PLAINTEXT. Clients that connect to it get the addresses of the other brokers'
-    /// listeners of the same name.
+    /// The name of the listener, such as PLAINTEXT. Clients that connect to it get the addresses of
+    /// the other brokers' listeners of the same name.
     pub name: String,
     /// The local address and port. Port 0 means any free port.
     pub bind: SocketAddr,
-    /// The host and port that clients are told to connect to (`advertised.listeners`). `None` means the local address;
-    /// port 0 means the port that was bound.
+    /// The host and port that clients are told to connect to (`advertised.listeners`). `None` means
+    /// the local address; port 0 means the port that was bound.
     pub advertised: Option<(String, u16)>,
     /// How its connections are secured.
     pub security: Security,
 }
 
-/// An address cannot be bound. This is the inner error of the [`io::Error`] that [`Node::start`] returns.
+/// An address cannot be bound. This is the inner error of the [`io::Error`] that [`Node::start`]
+/// returns.
 #[derive(Debug)]
 pub struct CannotListen {
     /// The address.
@@ -96,8 +97,8 @@ impl fmt::Display for CannotListen {
 
 impl std::error::Error for CannotListen {}
 
-/// The broker refuses to run with these options, for the reason given. This is the inner error of the [`io::Error`]
-/// that [`Node::start`] returns.
+/// The broker refuses to run with these options, for the reason given. This is the inner error of
+/// the [`io::Error`] that [`Node::start`] returns.
 #[derive(Debug)]
 pub struct Refused(pub String);
 
@@ -128,7 +129,8 @@ async fn bind(listeners: &[ListenerOptions]) -> io::Result<Vec<Door>> {
         let listener = Listener::bind(at.bind).await;
         let listener = listener.map_err(|error| CannotListen::error(at.bind, false, &error))?;
         let local = listener.local_addr()?;
-        let (host, port) = at.advertised.clone().unwrap_or_else(|| (local.ip().to_string(), local.port()));
+        let (host, port) =
+            at.advertised.clone().unwrap_or_else(|| (local.ip().to_string(), local.port()));
         let port = if port == 0 { local.port() } else { port };
         doors.push(Door {
             listener,
@@ -145,8 +147,8 @@ pub(crate) async fn bind_for_peers(at: SocketAddr) -> io::Result<Listener> {
 
 /// The listening sockets of a node that has not started yet. Connections wait in their backlogs.
 ///
-/// A process that binds its ports before it opens its log directory cannot harm the log directory of a running broker
-/// that has the same ports.
+/// A process that binds its ports before it opens its log directory cannot harm the log directory
+/// of a running broker that has the same ports.
 pub struct Ports {
     doors: Vec<Door>,
     /// The port for other brokers. `None` for a single broker, or if the port is to be bound later.
@@ -168,24 +170,28 @@ impl Ports {
     }
 }
 
-/// A running broker. Dropping it without [`Node::stop`] is like a crash: only acknowledged records are sure to be on
-/// disk.
+/// A running broker. Dropping it without [`Node::stop`] is like a crash: only acknowledged records
+/// are sure to be on disk.
 pub struct Node {
     driver: Arc<Driver>,
     local: Vec<SocketAddr>,
 }
 
 impl Node {
-    /// Starts a broker on a log directory that has just been opened. Must be called within the runtime that it is to
-    /// run in.
+    /// Starts a broker on a log directory that has just been opened. Must be called within the
+    /// runtime that it is to run in.
     ///
-    /// A single broker is ready for clients when this returns. With several voters, a majority must be running before a
-    /// broker is ready, and this does not wait for it: see [`Node::ready`].
+    /// A single broker is ready for clients when this returns. With several voters, a majority must
+    /// be running before a broker is ready, and this does not wait for it: see [`Node::ready`].
     ///
     /// # Errors
-    /// Fails if an address cannot be bound (the inner error is [`CannotListen`]), or if the log directory fails during
-    /// the start.
-    pub async fn start<D: Disk>(options: NodeOptions, store: Store<D>, found: Recovered) -> io::Result<Node> {
+    /// Fails if an address cannot be bound (the inner error is [`CannotListen`]), or if the log
+    /// directory fails during the start.
+    pub async fn start<D: Disk>(
+        options: NodeOptions,
+        store: Store<D>,
+        found: Recovered,
+    ) -> io::Result<Node> {
         let ports = Ports { doors: bind(&options.listeners).await?, peers: None };
         Node::start_at(ports, options, store, found).await
     }
@@ -206,9 +212,11 @@ impl Node {
         let shell = Arc::new(Shell::new(options.limits, reads, Box::new(store.cleaner())));
         let Ports { doors, peers } = ports;
         let mut endpoints: Vec<Endpoint> = doors.iter().map(|door| door.endpoint.clone()).collect();
-        // The several addresses of a host name are bound one after the other and have the same endpoint.
+        // The several addresses of a host name are bound one after the other and have the same
+        // endpoint.
         endpoints.dedup();
-        let broker = Broker::new(options.config, options.seed, found).with_memory(shell.limits.memory_bytes);
+        let broker =
+            Broker::new(options.config, options.seed, found).with_memory(shell.limits.memory_bytes);
         let layout = LaneLayout::of_broker(is_alone);
         let broker = broker.with_lanes(layout).reached_at(endpoints).started_with(options.start);
         let me = broker.me();
@@ -219,10 +227,13 @@ impl Node {
         let entrances = node.entrances(doors)?;
         if !is_alone {
             let why = "quipu.voters is set, but there is no address to listen at for other brokers";
-            let listen =
-                options.peer_listen.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, why))?;
-            let (seed, limits, security) = (me.incarnation, PeerLimits::default(), options.peer_security);
-            node.link(peers, PeerOptions { me, listen, addresses: voters, seed, limits, security }).await?;
+            let listen = options
+                .peer_listen
+                .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, why))?;
+            let (seed, limits, security) =
+                (me.incarnation, PeerLimits::default(), options.peer_security);
+            node.link(peers, PeerOptions { me, listen, addresses: voters, seed, limits, security })
+                .await?;
         }
         for (lane, store) in driver.lanes.iter().zip(store.into_lanes(layout)) {
             lane::start(&driver, lane, store)?;
@@ -252,7 +263,8 @@ impl Node {
         Ok(entrances)
     }
 
-    /// Listens for other brokers and begins to connect to them. Their messages go to the machine at once, in order.
+    /// Listens for other brokers and begins to connect to them. Their messages go to the machine at
+    /// once, in order.
     async fn link(&self, bound: Option<Listener>, options: PeerOptions) -> io::Result<()> {
         let listener = match bound {
             Some(listener) => listener,
@@ -299,8 +311,8 @@ impl Node {
         }
     }
 
-    /// Waits until the broker is ready for clients. Returns [`Phase::Ready`], or the later phase that it reached
-    /// instead.
+    /// Waits until the broker is ready for clients. Returns [`Phase::Ready`], or the later phase
+    /// that it reached instead.
     pub async fn ready(&self) -> Phase {
         self.driver.phases.at_least(Phase::Ready).await
     }
@@ -355,8 +367,9 @@ impl Node {
         self.driver.phases.at_least(Phase::Dead).await
     }
 
-    /// Stops the broker: refuses new connections, writes everything to disk, and marks the log directory as cleanly
-    /// closed. Returns [`Phase::Stopped`], or the phase that it reached instead.
+    /// Stops the broker: refuses new connections, writes everything to disk, and marks the log
+    /// directory as cleanly closed. Returns [`Phase::Stopped`], or the phase that it reached
+    /// instead.
     pub async fn stop(self) -> Phase {
         self.driver.phases.reach(Phase::Stopping);
         self.driver.drive([Input::Stop]);
@@ -387,7 +400,8 @@ impl Drop for Node {
     }
 }
 
-/// Checks all connections for missed deadlines and for read-ahead that no client fetched. One timer serves all of them.
+/// Checks all connections for missed deadlines and for read-ahead that no client fetched. One timer
+/// serves all of them.
 async fn patrol(driver: Arc<Driver>) {
     let pause = driver.shell.limits.patrol();
     loop {
@@ -406,8 +420,8 @@ async fn patrol(driver: Arc<Driver>) {
     }
 }
 
-/// Waits until the broker is ready, or can tell why it will not be without an operator. Until then, clients wait in the
-/// backlog.
+/// Waits until the broker is ready, or can tell why it will not be without an operator. Until then,
+/// clients wait in the backlog.
 async fn until_clients_are_answered(driver: &Driver) {
     const LOOK_EVERY: Duration = Duration::from_millis(250);
 

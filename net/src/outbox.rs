@@ -89,7 +89,11 @@ impl Outbox {
     }
 
     /// Encodes a response after those that are ready.
-    pub(crate) fn encode(&mut self, ask: Ask, answer: &wire::Response) -> Result<(), wire::WireError> {
+    pub(crate) fn encode(
+        &mut self,
+        ask: Ask,
+        answer: &wire::Response,
+    ) -> Result<(), wire::WireError> {
         wire::encode_response(&mut self.out, ask.correlation, ask.version, answer)?;
         let mut pieces = Vec::with_capacity(4);
         self.out.take(&mut pieces);
@@ -108,8 +112,8 @@ impl Outbox {
         self.socket.is_none()
     }
 
-    /// Writes what is ready, as far as the socket takes it without waiting. Adds the number of bytes and writes to
-    /// `counted`.
+    /// Writes what is ready, as far as the socket takes it without waiting. Adds the number of
+    /// bytes and writes to `counted`.
     pub(crate) fn try_write(&mut self, counted: &mut (usize, usize)) -> io::Result<Written> {
         let Some(socket) = &self.socket else { return Ok(Written::Busy) };
         while !self.ready.is_empty() {
@@ -122,7 +126,9 @@ impl Outbox {
                     self.ready_bytes -= n;
                     advance(&mut self.ready, n);
                 }
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(Written::Rest),
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                    return Ok(Written::Rest);
+                }
                 Err(error) => return Err(error),
             }
         }
@@ -147,7 +153,8 @@ impl Outbox {
         self.socket = (!self.replies.is_closed()).then_some(socket);
     }
 
-    /// Ends the connection: nothing more is sent. Returns the bytes that its requests took from the budget.
+    /// Ends the connection: nothing more is sent. Returns the bytes that its requests took from the
+    /// budget.
     pub(crate) fn close(&mut self) -> usize {
         self.socket = None;
         self.take_ready();
@@ -166,8 +173,12 @@ fn slices<'a>(pieces: &'a VecDeque<Bytes>, into: &mut [IoSlice<'a>; PIECES]) -> 
     count
 }
 
-/// Writes some of the pieces, and waits until that is possible. Returns the number of bytes written.
-pub(crate) async fn write_some(socket: &mut WriteSide, pieces: &VecDeque<Bytes>) -> io::Result<usize> {
+/// Writes some of the pieces, and waits until that is possible. Returns the number of bytes
+/// written.
+pub(crate) async fn write_some(
+    socket: &mut WriteSide,
+    pieces: &VecDeque<Bytes>,
+) -> io::Result<usize> {
     let mut parts = [IoSlice::new(&[]); PIECES];
     let count = slices(pieces, &mut parts);
     match socket.write(&parts[..count]).await? {
@@ -221,7 +232,10 @@ mod tests {
             outbox.replies.complete(seq, answer.into());
         }
         let mut throttle_ms = Vec::new();
-        assert_eq!(outbox.gather(|_, answer| throttle_ms.push(answer.throttle(0))), Ok(Next::Nothing));
+        assert_eq!(
+            outbox.gather(|_, answer| throttle_ms.push(answer.throttle(0))),
+            Ok(Next::Nothing)
+        );
         assert_eq!((outbox.replies.in_progress().0, throttle_ms), (0, vec![0, 700, 200]));
         assert_eq!(outbox.ready_bytes(), 3 * 16, "all three are ready to be written");
     }
@@ -234,7 +248,8 @@ mod tests {
         outbox.ahead.expect(asked, Offset(15), true, Instant(0));
         let order = outbox.ahead.begin(&room).expect("there is room");
         let chunks = vec![Bytes::from_static(b"records")].into();
-        let stretch = Stretch { range: asked, chunks, next: Offset(17), sources: Sources::default() };
+        let stretch =
+            Stretch { range: asked, chunks, next: Offset(17), sources: Sources::default() };
         outbox.ahead.arrived(order, Some((stretch, Instant(0))));
         assert_eq!(room.taken(), 100);
         outbox.close();

@@ -22,7 +22,8 @@ pub enum Phase {
     Stopped,
     /// The [`Node`](crate::node::Node) was dropped without being stopped. This is like a crash.
     Abandoned,
-    /// An invariant of the machine was broken. The process must end; the next start recovers the log directory.
+    /// An invariant of the machine was broken. The process must end; the next start recovers the
+    /// log directory.
     Broken,
 }
 

@@ -1,8 +1,10 @@
-//! Read-ahead: while a client processes records that were read from disk, the broker reads the records after them.
+//! Read-ahead: while a client processes records that were read from disk, the broker reads the
+//! records after them.
 //!
-//! Only clients that read sequentially get read-ahead, at most one stretch per connection, and it is kept for a short
-//! time. The machine still decides for each fetch which records the client may read. Records that were read ahead are
-//! sent only if a read from disk would return the same bytes now.
+//! Only clients that read sequentially get read-ahead, at most one stretch per connection, and it
+//! is kept for a short time. The machine still decides for each fetch which records the client may
+//! read. Records that were read ahead are sent only if a read from disk would return the same bytes
+//! now.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,8 +32,8 @@ enum State {
     /// Nothing is known about the client's next fetch.
     #[default]
     Idle,
-    /// The range that the client fetches next if it reads sequentially, the time of its last response, and whether it
-    /// has read sequentially so far.
+    /// The range that the client fetches next if it reads sequentially, the time of its last
+    /// response, and whether it has read sequentially so far.
     Expected { range: LogRange, since: Instant, reads_on: bool },
     /// The range is being read from disk.
     Reading(LogRange),
@@ -51,8 +53,9 @@ pub(crate) enum Claim {
 }
 
 impl Ahead {
-    /// Returns what was read ahead for a fetch of the range `asked`. Read-ahead of any other range is dropped. A client
-    /// reads sequentially if it fetches the next range at most `within` after its last response.
+    /// Returns what was read ahead for a fetch of the range `asked`. Read-ahead of any other range
+    /// is dropped. A client reads sequentially if it fetches the next range at most `within` after
+    /// its last response.
     pub(crate) fn claim(&mut self, asked: &LogRange, now: Instant, within: Duration) -> Claim {
         match std::mem::take(&mut self.state) {
             State::Held { stretch, taken, .. } if serves(&stretch.range, asked) => {
@@ -65,12 +68,14 @@ impl Ahead {
             State::Expected { range, since, .. } => {
                 Claim::Nothing { reads_on: serves(&range, asked) && now.since(since) <= within }
             }
-            State::Idle | State::Reading(_) | State::Held { .. } => Claim::Nothing { reads_on: false },
+            State::Idle | State::Reading(_) | State::Held { .. } => {
+                Claim::Nothing { reads_on: false }
+            }
         }
     }
 
-    /// Notes that the client gets the records of `asked` up to `next`, so that the records from `next` on can be read
-    /// ahead if it reads sequentially.
+    /// Notes that the client gets the records of `asked` up to `next`, so that the records from
+    /// `next` on can be read ahead if it reads sequentially.
     pub(crate) fn expect(&mut self, asked: LogRange, next: Offset, reads_on: bool, now: Instant) {
         if next > asked.from && next < asked.below {
             let range = LogRange { from: next, ..asked };
@@ -78,8 +83,9 @@ impl Ahead {
         }
     }
 
-    /// Begins a read-ahead once the client has its response. Returns the range to read, or `None` if the client does
-    /// not read sequentially or the budget has no room. The result must be passed to [`Ahead::arrived`].
+    /// Begins a read-ahead once the client has its response. Returns the range to read, or `None`
+    /// if the client does not read sequentially or the budget has no room. The result must be
+    /// passed to [`Ahead::arrived`].
     pub(crate) fn begin(&mut self, room: &Arc<Budget>) -> Option<Order> {
         let State::Expected { range, reads_on: true, .. } = self.state else { return None };
         let taken = Taken::try_from(room, range.max_bytes)?;
@@ -88,8 +94,8 @@ impl Ahead {
         Some(Order { number: self.begun, range, taken })
     }
 
-    /// Stores the result of a read-ahead; `read` is `None` if the read failed. The result is dropped if it is empty or
-    /// came too late.
+    /// Stores the result of a read-ahead; `read` is `None` if the read failed. The result is
+    /// dropped if it is empty or came too late.
     pub(crate) fn arrived(&mut self, order: Order, read: Option<(Stretch, Instant)>) {
         if !matches!(self.state, State::Reading(_)) || order.number != self.begun {
             return;
@@ -115,8 +121,9 @@ impl Ahead {
     }
 }
 
-/// Returns whether the range `read` answers a fetch of `asked`. The end of the readable log only moves forward, so a
-/// range with an earlier end is still valid: it is a part of what was asked for.
+/// Returns whether the range `read` answers a fetch of `asked`. The end of the readable log only
+/// moves forward, so a range with an earlier end is still valid: it is a part of what was asked
+/// for.
 fn serves(read: &LogRange, asked: &LogRange) -> bool {
     read.below <= asked.below && *read == LogRange { below: read.below, ..*asked }
 }
@@ -149,8 +156,10 @@ impl Reading {
     fn read(&mut self) {
         let Some(order) = self.order.as_ref().filter(|_| !self.conn.has_ended()) else { return };
         let shell = &self.conn.shell;
-        // An error is not reported here: the fetch that needs these records reads them again and reports it.
-        self.read = shell.reads.stretch(order.range).ok().map(|stretch| (stretch, shell.clock.mono()));
+        // An error is not reported here: the fetch that needs these records reads them again and
+        // reports it.
+        self.read =
+            shell.reads.stretch(order.range).ok().map(|stretch| (stretch, shell.clock.mono()));
         add(&shell.stats.disk_reads, 1);
     }
 }
@@ -164,9 +173,13 @@ impl Drop for Reading {
     }
 }
 
-/// Returns the records that were read ahead for a fetch, if the log still has the same ones there, and whether the
-/// client reads sequentially. Waits for a read-ahead of this range that is in progress.
-pub(crate) async fn claim(conn: &Conn, asked: &LogRange) -> Result<(Option<(Stretch, Taken)>, bool), End> {
+/// Returns the records that were read ahead for a fetch, if the log still has the same ones there,
+/// and whether the client reads sequentially. Waits for a read-ahead of this range that is in
+/// progress.
+pub(crate) async fn claim(
+    conn: &Conn,
+    asked: &LogRange,
+) -> Result<(Option<(Stretch, Taken)>, bool), End> {
     loop {
         let (now, within) = (conn.shell.clock.mono(), conn.shell.limits.read_ahead);
         let claim = conn.outbox().ahead.claim(asked, now, within);
@@ -177,7 +190,8 @@ pub(crate) async fn claim(conn: &Conn, asked: &LogRange) -> Result<(Option<(Stre
                 return Ok((stands.then_some((stretch, taken)), true));
             }
             Claim::Nothing { reads_on } => return Ok((None, reads_on)),
-            Claim::Wait => match rt::first(conn.end_for_writer(), conn.read_ahead.notified()).await {
+            Claim::Wait => match rt::first(conn.end_for_writer(), conn.read_ahead.notified()).await
+            {
                 Either::First(()) => return Err(End::Lost),
                 Either::Second(()) => {}
             },
@@ -208,7 +222,8 @@ mod tests {
 
     fn read(range: LogRange) -> Option<(Stretch, Instant)> {
         let (next, sources) = (range.from + 10, Sources::default());
-        let stretch = Stretch { range, chunks: vec![Bytes::from_static(b"records")].into(), next, sources };
+        let stretch =
+            Stretch { range, chunks: vec![Bytes::from_static(b"records")].into(), next, sources };
         Some((stretch, at(0)))
     }
 
@@ -238,7 +253,9 @@ mod tests {
         let mut ahead = holding(&room);
         // The readable part of the log has grown since this was read.
         let asked = LogRange { below: Offset(2000), ..from(20) };
-        let Claim::Held(stretch, taken) = ahead.claim(&asked, at(2), WITHIN) else { panic!("{ahead:?}") };
+        let Claim::Held(stretch, taken) = ahead.claim(&asked, at(2), WITHIN) else {
+            panic!("{ahead:?}")
+        };
         assert_eq!((stretch.range, stretch.next, room.taken()), (from(20), Offset(30), 100));
         drop(taken);
         assert_eq!(room.taken(), 0);
@@ -319,9 +336,10 @@ mod tests {
 
     #[test]
     fn failed_read_ahead_is_repeated_by_the_fetch() {
-        for nothing in
-            [None, read(from(20)).map(|(read, at)| (Stretch { chunks: Vec::new().into(), ..read }, at))]
-        {
+        for nothing in [
+            None,
+            read(from(20)).map(|(read, at)| (Stretch { chunks: Vec::new().into(), ..read }, at)),
+        ] {
             let room = Arc::new(Budget::new(ROOM));
             let (mut ahead, order) = reads_on(&room);
             ahead.arrived(order, nothing);

@@ -12,8 +12,8 @@ use quipu_core::storage::reader::{Reader, Stretch};
 pub(crate) trait Reads: Send + Sync + 'static {
     /// Returns the bytes of the batches in a range, as they are in the log.
     fn stretch(&self, range: LogRange) -> Result<Stretch, ReadError>;
-    /// Returns whether reading the range of a stretch again would return the same batches, and perhaps more. Does not
-    /// block.
+    /// Returns whether reading the range of a stretch again would return the same batches, and
+    /// perhaps more. Does not block.
     fn stands(&self, stretch: &Stretch) -> bool;
     /// Returns the batches in a range.
     fn batches(&self, range: LogRange) -> Result<Vec<Batch>, ReadError>;

@@ -75,7 +75,8 @@ impl RequestMetrics {
         }
     }
 
-    /// Returns for each API the times from the arrival of a request until its response was ready to be sent.
+    /// Returns for each API the times from the arrival of a request until its response was ready to
+    /// be sent.
     pub fn durations(&self) -> Vec<(ApiKey, Durations)> {
         ApiKey::ALL.iter().copied().zip(self.durations.iter().map(Histogram::read)).collect()
     }

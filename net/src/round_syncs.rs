@@ -1,4 +1,5 @@
-//! The second worker of a lane: it syncs large rounds of appends while the lane writes the next ones.
+//! The second worker of a lane: it syncs large rounds of appends while the lane writes the next
+//! ones.
 
 use std::io;
 use std::mem;
@@ -20,7 +21,8 @@ pub(crate) struct RoundSyncs<D: Disk> {
 }
 
 struct Waiting<D: Disk> {
-    /// All rounds that were written since the last sync began, with their size in bytes. They are synced together.
+    /// All rounds that were written since the last sync began, with their size in bytes. They are
+    /// synced together.
     next: Option<(Written<D>, usize)>,
     /// Whether a sync is under way, or its result is not reported yet.
     busy: bool,
@@ -29,11 +31,13 @@ struct Waiting<D: Disk> {
 }
 
 impl<D: Disk> RoundSyncs<D> {
-    /// Starts the worker. It reports each result to the machine and then wakes the lane, until an error.
+    /// Starts the worker. It reports each result to the machine and then wakes the lane, until an
+    /// error.
     pub(crate) fn start(driver: &Arc<Driver>, lane: &Arc<Lane>) -> io::Result<Arc<RoundSyncs<D>>> {
         let waiting = Mutex::new(Waiting { next: None, busy: false, lane_waits: false });
         let syncs = Arc::new(RoundSyncs { waiting, bell: Arc::default() });
-        let (driver, worker, bell) = (Arc::clone(driver), Arc::clone(&syncs), Arc::clone(&syncs.bell));
+        let (driver, worker, bell) =
+            (Arc::clone(driver), Arc::clone(&syncs), Arc::clone(&syncs.bell));
         let lane = Arc::clone(lane);
         rt::start_worker("quipu-sync", bell, move || worker.work(&driver, &lane))?;
         Ok(syncs)
@@ -45,8 +49,8 @@ impl<D: Disk> RoundSyncs<D> {
         waiting.busy || waiting.next.is_some()
     }
 
-    /// Returns whether the results of some rounds are still missing. The lane's bell then rings when the worker
-    /// looks for its next sync.
+    /// Returns whether the results of some rounds are still missing. The lane's bell then rings
+    /// when the worker looks for its next sync.
     pub(crate) fn will_ring(&self) -> bool {
         let mut waiting = self.lock();
         waiting.lane_waits = waiting.busy || waiting.next.is_some();
@@ -58,7 +62,8 @@ impl<D: Disk> RoundSyncs<D> {
         self.lock().next.as_ref().map_or(0, |(_, bytes)| *bytes)
     }
 
-    /// Syncs a round after the earlier ones. `written` is an error if the round could not be written.
+    /// Syncs a round after the earlier ones. `written` is an error if the round could not be
+    /// written.
     pub(crate) fn push(&self, written: Written<D>, bytes: usize) {
         let mut waiting = self.lock();
         let (first, before) = waiting.next.take().unzip();
@@ -82,7 +87,11 @@ impl<D: Disk> RoundSyncs<D> {
             }
 
             let Some((written, bytes)) = waiting.next.take() else {
-                return if lane.is_closed() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) };
+                return if lane.is_closed() {
+                    ControlFlow::Break(())
+                } else {
+                    ControlFlow::Continue(())
+                };
             };
             drop(waiting);
             add(&driver.stats().rounds, 1);

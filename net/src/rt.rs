@@ -56,8 +56,8 @@ impl Clock {
         }
     }
 
-    /// Sleeps until a time of the monotonic clock. Returns at once if it has passed. May be late by up to a
-    /// millisecond.
+    /// Sleeps until a time of the monotonic clock. Returns at once if it has passed. May be late by
+    /// up to a millisecond.
     pub(crate) async fn sleep_until(&self, moment: Instant) {
         let wait = moment.since(self.mono());
         if !wait.is_zero() {
@@ -76,7 +76,10 @@ pub(crate) async fn timeout<F: Future>(limit: Duration, future: F) -> Option<F::
 }
 
 /// Waits for the first of two futures. If both are ready, `a` wins.
-pub(crate) async fn first<A, B>(a: impl Future<Output = A>, b: impl Future<Output = B>) -> Either<A, B> {
+pub(crate) async fn first<A, B>(
+    a: impl Future<Output = A>,
+    b: impl Future<Output = B>,
+) -> Either<A, B> {
     tokio::select! {
         biased;
         a = a => Either::First(a),
@@ -144,8 +147,8 @@ pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send 
     }
 }
 
-/// Runs a computation of more than about a millisecond. On a multi-threaded runtime, other threads take over this
-/// thread's tasks meanwhile.
+/// Runs a computation of more than about a millisecond. On a multi-threaded runtime, other threads
+/// take over this thread's tasks meanwhile.
 pub(crate) fn computing<T>(work: impl FnOnce() -> T) -> T {
     #[cfg(not(madsim))]
     {
@@ -157,7 +160,8 @@ pub(crate) fn computing<T>(work: impl FnOnce() -> T) -> T {
     work()
 }
 
-/// A bell that wakes a worker. Any thread may ring it; several rings before the worker wakes count as one.
+/// A bell that wakes a worker. Any thread may ring it; several rings before the worker wakes count
+/// as one.
 #[derive(Debug, Default)]
 pub(crate) struct Bell {
     #[cfg(not(madsim))]
@@ -190,8 +194,9 @@ impl Bell {
     }
 }
 
-/// Starts a worker that calls `work` each time the bell has been rung, until `work` breaks. The worker is a thread,
-/// since it waits for disks; in the simulator, where threads are forbidden, it is a task.
+/// Starts a worker that calls `work` each time the bell has been rung, until `work` breaks. The
+/// worker is a thread, since it waits for disks; in the simulator, where threads are forbidden, it
+/// is a task.
 pub(crate) fn start_worker(
     name: &str,
     bell: Arc<Bell>,
@@ -246,7 +251,8 @@ impl Listener {
         self.0.local_addr()
     }
 
-    /// Accepts the next connection, with Nagle's algorithm off. Returns its two halves and the remote address.
+    /// Accepts the next connection, with Nagle's algorithm off. Returns its two halves and the
+    /// remote address.
     pub(crate) async fn accept(&self) -> io::Result<(ReadSide, WriteSide, SocketAddr)> {
         let (stream, peer) = self.0.accept().await?;
         let (read, write) = halves(stream);
@@ -254,7 +260,8 @@ impl Listener {
     }
 }
 
-/// Connects to a host name or address, with Nagle's algorithm off. Returns the two halves of the connection.
+/// Connects to a host name or address, with Nagle's algorithm off. Returns the two halves of the
+/// connection.
 pub(crate) async fn connect(host: &str, port: u16) -> io::Result<(ReadSide, WriteSide)> {
     #[cfg(not(madsim))]
     if host.parse::<std::net::IpAddr>().is_err() {
@@ -265,8 +272,9 @@ pub(crate) async fn connect(host: &str, port: u16) -> io::Result<(ReadSide, Writ
     tokio::net::TcpStream::connect((host, port)).await.map(halves)
 }
 
-/// Runs a name lookup on a thread of its own. The name of a stopped container can take 20 s, and a lookup cannot be
-/// cancelled. On the runtime's threads it would delay reads from disk, and the end of the process.
+/// Runs a name lookup on a thread of its own. The name of a stopped container can take 20 s, and a
+/// lookup cannot be cancelled. On the runtime's threads it would delay reads from disk, and the end
+/// of the process.
 #[cfg(not(madsim))]
 async fn look_up<T: Send + 'static>(
     lookup: impl FnOnce() -> io::Result<T> + Send + 'static,
@@ -316,7 +324,8 @@ pub(crate) enum ReadSide {
 }
 
 impl ReadSide {
-    /// Reads the bytes that have arrived into the buffer's spare capacity. Returns 0 at the end of the stream.
+    /// Reads the bytes that have arrived into the buffer's spare capacity. Returns 0 at the end of
+    /// the stream.
     pub(crate) async fn read(&mut self, buffer: &mut BytesMut) -> io::Result<usize> {
         let socket = match self {
             ReadSide::Plain(socket) => socket,
@@ -343,7 +352,8 @@ pub(crate) enum WriteSide {
 }
 
 impl WriteSide {
-    /// Writes as much as the socket takes without waiting. Fails with `WouldBlock` if it takes nothing.
+    /// Writes as much as the socket takes without waiting. Fails with `WouldBlock` if it takes
+    /// nothing.
     pub(crate) fn try_write(&self, parts: &[IoSlice<'_>]) -> io::Result<usize> {
         #[cfg(not(madsim))]
         if let WriteSide::Plain(socket) = self {
@@ -374,9 +384,11 @@ impl WriteSide {
 #[cfg(not(madsim))]
 #[test]
 fn lookup_that_hangs_delays_neither_reads_nor_the_end_of_the_runtime() {
-    let runtime = tokio::runtime::Builder::new_current_thread().max_blocking_threads(1).build().unwrap();
+    let runtime =
+        tokio::runtime::Builder::new_current_thread().max_blocking_threads(1).build().unwrap();
     let (release, released) = std::sync::mpsc::channel();
-    let hanging = look_up(move || released.recv_timeout(Duration::from_secs(60)).map_err(io::Error::other));
+    let hanging =
+        look_up(move || released.recv_timeout(Duration::from_secs(60)).map_err(io::Error::other));
     assert!(matches!(runtime.block_on(first(hanging, blocking(|| ()))), Either::Second(())));
     drop(runtime);
     release.send(()).expect("the lookup is still running");

@@ -1,5 +1,5 @@
-//! How connections are secured before they carry requests. The binary supplies TLS through these traits, so the shell
-//! needs no certificates, files or cryptography.
+//! How connections are secured before they carry requests. The binary supplies TLS through these
+//! traits, so the shell needs no certificates, files or cryptography.
 
 use std::fmt::Debug;
 use std::io;
@@ -43,7 +43,11 @@ pub trait Stores: Debug + Send + Sync {
 /// Secures connections that were opened.
 pub trait Connector: Debug + Send + Sync {
     /// Returns the secured socket to that host.
-    fn connect<'a>(&'a self, host: &'a str, socket: Box<dyn Socket>) -> Handshake<'a, Box<dyn Socket>>;
+    fn connect<'a>(
+        &'a self,
+        host: &'a str,
+        socket: Box<dyn Socket>,
+    ) -> Handshake<'a, Box<dyn Socket>>;
 }
 
 /// The protection of a listener, of the links between brokers, or of a client. The default is none.
@@ -55,9 +59,11 @@ pub struct Security {
     pub connector: Option<Arc<dyn Connector>>,
     /// The session that each client of a listener with SASL begins with.
     pub sasl: Option<Session>,
-    /// How long a client waits to learn that its login has failed (`connection.failed.authentication.delay.ms`).
+    /// How long a client waits to learn that its login has failed
+    /// (`connection.failed.authentication.delay.ms`).
     pub failure_delay: Duration,
-    /// The size of the largest frame before a login, if it is below the usual one (`sasl.server.max.receive.size`).
+    /// The size of the largest frame before a login, if it is below the usual one
+    /// (`sasl.server.max.receive.size`).
     pub max_login_bytes: Option<usize>,
     /// The stores of all listeners of the node. Any of its listeners and links may have them.
     pub stores: Option<Arc<dyn Stores>>,

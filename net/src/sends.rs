@@ -1,10 +1,10 @@
-//! The queue of messages from the machine to other brokers: sent in the order of the machine's steps, but encoded
-//! outside its lock.
+//! The queue of messages from the machine to other brokers: sent in the order of the machine's
+//! steps, but encoded outside its lock.
 //!
-//! Threads unlock the machine in the order of its steps, but one may overtake another right after that. A leader could
-//! then learn that a follower has flushed a batch before it learns that the follower has fetched it. The leader would
-//! ignore the first message, and a produce request that waits for this batch would wait until the follower's next
-//! message.
+//! Threads unlock the machine in the order of its steps, but one may overtake another right after
+//! that. A leader could then learn that a follower has flushed a batch before it learns that the
+//! follower has fetched it. The leader would ignore the first message, and a produce request that
+//! waits for this batch would wait until the follower's next message.
 
 use std::mem;
 use std::sync::Mutex;
@@ -18,7 +18,8 @@ type Messages = Vec<(BrokerId, PeerMessage)>;
 #[derive(Debug, Default)]
 pub(crate) struct Sends {
     waiting: Mutex<Messages>,
-    /// Locked by the thread that passes messages on. Empty at other times; kept to reuse the memory.
+    /// Locked by the thread that passes messages on. Empty at other times; kept to reuse the
+    /// memory.
     passing: Mutex<Messages>,
 }
 
@@ -28,8 +29,8 @@ impl Sends {
         self.waiting.lock().expect("no panic under this lock").append(messages);
     }
 
-    /// Passes all queued messages on to `send`. When this returns, every message queued before the call has been passed
-    /// on, by this thread or another one.
+    /// Passes all queued messages on to `send`. When this returns, every message queued before the
+    /// call has been passed on, by this thread or another one.
     pub(crate) fn pass_on(&self, mut send: impl FnMut(BrokerId, PeerMessage)) {
         let mut passing = self.passing.lock().expect("encoding a message does not panic");
         mem::swap(&mut *passing, &mut self.waiting.lock().expect("no panic under this lock"));
@@ -50,7 +51,8 @@ mod tests {
     use crate::rt::{self, Bell};
 
     fn flushed(to: i64) -> (BrokerId, PeerMessage) {
-        let message = Message { correlation: 0, epoch: LeaderEpoch(1), body: Body::Flushed(Offset(to)) };
+        let message =
+            Message { correlation: 0, epoch: LeaderEpoch(1), body: Body::Flushed(Offset(to)) };
         (BrokerId(2), PeerMessage::Quorum(message))
     }
 

@@ -1,4 +1,5 @@
-//! The resources that all parts of a running node share: limits, counters, clock, and reads from disk.
+//! The resources that all parts of a running node share: limits, counters, clock, and reads from
+//! disk.
 
 use std::sync::{Arc, Mutex};
 

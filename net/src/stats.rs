@@ -39,8 +39,8 @@ pub struct Counts {
     pub connections_open: u64,
     /// Connections refused because a limit was reached.
     pub connections_refused: u64,
-    /// Connections that the broker closed for a fault of the client: invalid input, stalls, or a failed produce request
-    /// with `acks=0`. Idle connections are not counted.
+    /// Connections that the broker closed for a fault of the client: invalid input, stalls, or a
+    /// failed produce request with `acks=0`. Idle connections are not counted.
     pub connections_cut: u64,
     /// TLS handshakes and SASL logins that failed.
     pub logins_failed: u64,

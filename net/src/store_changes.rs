@@ -14,7 +14,11 @@ use crate::rt;
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Fails if a request would give a listener stores that cannot be used.
-pub(crate) async fn check(driver: &Driver, client: &Client, request: &Request) -> Result<(), String> {
+pub(crate) async fn check(
+    driver: &Driver,
+    client: &Client,
+    request: &Request,
+) -> Result<(), String> {
     let now = driver.shell.clock.mono();
     let configs = match driver.read(|broker| broker.store_change(now, client, request)) {
         StoreChange::None => return Ok(()),
@@ -23,7 +27,11 @@ pub(crate) async fn check(driver: &Driver, client: &Client, request: &Request) -
     };
 
     let Some(stores) = driver.stores.clone() else {
-        return if configs.is_empty() { Ok(()) } else { Err("no listener of this broker has TLS".into()) };
+        return if configs.is_empty() {
+            Ok(())
+        } else {
+            Err("no listener of this broker has TLS".into())
+        };
     };
 
     // One check at a time: files that hang must not take the threads that read records.
@@ -39,5 +47,6 @@ pub(crate) async fn check(driver: &Driver, client: &Client, request: &Request) -
     };
 
     let checked = rt::timeout(TIMEOUT, checked).await;
-    checked.unwrap_or_else(|| Err("the stores were not read within 20 s: check their volume".into()))
+    checked
+        .unwrap_or_else(|| Err("the stores were not read within 20 s: check their volume".into()))
 }

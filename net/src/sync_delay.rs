@@ -1,15 +1,16 @@
 //! The pause before a round of the lane, so that one sync serves many small requests.
 //!
-//! Clients that each wait for their response fall into two halves: while the requests of one half are synced, those of
-//! the other half are queued, and each round syncs every file for half of the clients only. The first half sends again
-//! as soon as it is answered. A short pause, a fraction of the time of a sync, brings both halves into the same round
-//! from then on.
+//! Clients that each wait for their response fall into two halves: while the requests of one half
+//! are synced, those of the other half are queued, and each round syncs every file for half of the
+//! clients only. The first half sends again as soon as it is answered. A short pause, a fraction of
+//! the time of a sync, brings both halves into the same round from then on.
 
 use std::time::Duration;
 
 /// A round with more bytes than this is worth its sync. A pause would only leave the disk idle.
 const SMALL_BYTES: usize = 256 * 1024;
-/// Rounds shorter than this get no pause: there is little to save, and a sleep could not be short enough.
+/// Rounds shorter than this get no pause: there is little to save, and a sleep could not be short
+/// enough.
 const SLOW_FROM: Duration = Duration::from_micros(250);
 /// A pause takes one in so many parts of the duration of the last round.
 const PART: u32 = 4;

@@ -55,7 +55,8 @@ async fn write_until_done(
 enum Turn {
     Write(VecDeque<Bytes>),
     Read(Ask, wire::Response),
-    /// Nothing is left, and the connection has its socket back. Contains the read-ahead to begin, if any.
+    /// Nothing is left, and the connection has its socket back. Contains the read-ahead to begin,
+    /// if any.
     Done(Option<Order>),
 }
 
@@ -73,7 +74,8 @@ fn next(conn: &Conn, socket: &mut Option<WriteSide>) -> Result<Turn, End> {
         if let Some(socket) = socket.take() {
             outbox.hand_back(socket);
         }
-        // If the connection has not ended under this lock, its end will drop whatever is read ahead.
+        // If the connection has not ended under this lock, its end will drop whatever is read
+        // ahead.
         Turn::Done(if conn.has_ended() { None } else { outbox.ahead.begin(&conn.shell.ahead) })
     };
     conn.settle(&mut outbox);
@@ -81,14 +83,19 @@ fn next(conn: &Conn, socket: &mut Option<WriteSide>) -> Result<Turn, End> {
 }
 
 /// Writes all pieces. The patrol ends the connection if the client does not read them in time.
-async fn write_all(conn: &Conn, socket: &mut WriteSide, pieces: &mut VecDeque<Bytes>) -> Result<(), End> {
+async fn write_all(
+    conn: &Conn,
+    socket: &mut WriteSide,
+    pieces: &mut VecDeque<Bytes>,
+) -> Result<(), End> {
     let shell = &conn.shell;
     while !pieces.is_empty() {
         conn.expect_reader(Some(shell.clock.mono() + shell.limits.stalled_answer));
-        let written = match rt::first(conn.end_for_writer(), outbox::write_some(socket, pieces)).await {
-            Either::First(()) => return Err(End::Lost),
-            Either::Second(written) => written.map_err(|_| End::Lost)?,
-        };
+        let written =
+            match rt::first(conn.end_for_writer(), outbox::write_some(socket, pieces)).await {
+                Either::First(()) => return Err(End::Lost),
+                Either::Second(written) => written.map_err(|_| End::Lost)?,
+            };
         outbox::advance(pieces, written);
         add(&shell.stats.bytes_out, written);
         add(&shell.stats.writes, 1);
@@ -129,7 +136,8 @@ async fn read_records(
     Ok((outbox.take_ready(), taken))
 }
 
-/// Reads the records of a response from disk. Returns the response, and the offset after the last range read.
+/// Reads the records of a response from disk. Returns the response, and the offset after the last
+/// range read.
 async fn read_now(
     conn: &Conn,
     mut answer: wire::Response,
@@ -151,7 +159,10 @@ async fn read_now(
                     if let ReadError::Io(error) = error {
                         shared.damage.unreadable(range.log, error.to_string());
                     }
-                    let what = format_args!("{:?} cannot be read from {} on: {error}", range.log, range.from);
+                    let what = format_args!(
+                        "{:?} cannot be read from {} on: {error}",
+                        range.log, range.from
+                    );
                     shared.complaints.warn(client, shared.clock.mono(), what);
                 }
             })?;

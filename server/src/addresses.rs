@@ -9,13 +9,14 @@ use crate::listeners::Endpoint;
 /// The addresses that clients use for `localhost`: some try one first, some the other.
 const LOOPBACKS: [IpAddr; 2] = [IpAddr::V4(Ipv4Addr::LOCALHOST), IpAddr::V6(Ipv6Addr::LOCALHOST)];
 
-/// Returns the addresses to bind for an endpoint: all addresses of its host that belong to this machine. `localhost`
-/// stands for both loopback addresses, whatever `/etc/hosts` says. All get the same port, even if the system chooses
-/// it.
+/// Returns the addresses to bind for an endpoint: all addresses of its host that belong to this
+/// machine. `localhost` stands for both loopback addresses, whatever `/etc/hosts` says. All get the
+/// same port, even if the system chooses it.
 pub(crate) fn of(endpoint: &Endpoint) -> Result<Vec<SocketAddr>, String> {
     let address = endpoint.bind_address();
     let failed = |why: String| format!("cannot listen at {address}: {why}");
-    let mut found: Vec<SocketAddr> = address.to_socket_addrs().map_err(|e| failed(e.to_string()))?.collect();
+    let mut found: Vec<SocketAddr> =
+        address.to_socket_addrs().map_err(|e| failed(e.to_string()))?.collect();
     if endpoint.host.eq_ignore_ascii_case("localhost") {
         found.extend(LOOPBACKS.map(|ip| SocketAddr::new(ip, endpoint.port)));
     }
@@ -44,7 +45,8 @@ pub(crate) fn of(endpoint: &Endpoint) -> Result<Vec<SocketAddr>, String> {
 /// Returns the host name of this machine, if it resolves to an address.
 pub(crate) fn host_name() -> Option<String> {
     let name = uname().nodename().to_str().ok()?.to_string();
-    let is_known = (name.as_str(), 0).to_socket_addrs().is_ok_and(|mut found| found.next().is_some());
+    let is_known =
+        (name.as_str(), 0).to_socket_addrs().is_ok_and(|mut found| found.next().is_some());
     is_known.then_some(name)
 }
 

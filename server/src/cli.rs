@@ -73,13 +73,14 @@ pub(crate) enum Command {
     Kafka(scripts::KafkaArgs),
 }
 
-/// Flags of `quipu serve`. A flag overrides the environment, the environment overrides the config file, and the file
-/// overrides the default.
+/// Flags of `quipu serve`. A flag overrides the environment, the environment overrides the config
+/// file, and the file overrides the default.
 #[derive(Args, Debug, Default)]
 #[command(
-    after_help = "Every broker config of Kafka can be set: with --set, in the file, or in the environment, where \
-                        log.retention.ms is QUIPU_LOG_RETENTION_MS. Quipu's own begin with quipu. The variables of \
-                        Kafka's images (KAFKA_*, KAFKA_CFG_*) apply where nothing else sets a config."
+    after_help = "Every broker config of Kafka can be set: with --set, in the file, or in the \
+                  environment, where log.retention.ms is QUIPU_LOG_RETENTION_MS. Quipu's own \
+                  begin with quipu. The variables of Kafka's images (KAFKA_*, KAFKA_CFG_*) apply \
+                  where nothing else sets a config."
 )]
 pub(crate) struct ServeArgs {
     /// The data directory, created if it is missing [default: ./quipu-data] [env: QUIPU_DATA_DIR]
@@ -90,7 +91,8 @@ pub(crate) struct ServeArgs {
     #[arg(long, value_name = "HOST:PORT")]
     pub(crate) listen: Option<String>,
 
-    /// The address that clients are told to connect to [default: that of --listen] [env: QUIPU_ADVERTISE]
+    /// The address that clients are told to connect to [default: that of --listen] [env:
+    /// QUIPU_ADVERTISE]
     #[arg(long, value_name = "HOST[:PORT]")]
     pub(crate) advertise: Option<String>,
 
@@ -98,40 +100,44 @@ pub(crate) struct ServeArgs {
     #[arg(long, value_name = "ID")]
     pub(crate) node_id: Option<u32>,
 
-    /// The address that other brokers connect to [default: this broker's address in --voters] [env: QUIPU_PEER_LISTEN]
+    /// The address that other brokers connect to [default: this broker's address in --voters] [env:
+    /// QUIPU_PEER_LISTEN]
     #[arg(long, value_name = "HOST:PORT")]
     pub(crate) peer_listen: Option<String>,
 
-    /// The address that other brokers are told to connect to, if this broker is not in --voters [default: that of
-    /// --peer-listen] [env: QUIPU_PEER_ADVERTISE]
+    /// The address that other brokers are told to connect to, if this broker is not in --voters
+    /// [default: that of --peer-listen] [env: QUIPU_PEER_ADVERTISE]
     #[arg(long, value_name = "HOST:PORT")]
     pub(crate) peer_advertise: Option<String>,
 
-    /// The brokers that elect the controller, the same list on every broker; brokers that are not listed have no vote
-    /// [default: this broker alone] [env: QUIPU_VOTERS]
+    /// The brokers that elect the controller, the same list on every broker; brokers that are not
+    /// listed have no vote [default: this broker alone] [env: QUIPU_VOTERS]
     #[arg(long, value_name = "ID@HOST:PORT,...")]
     pub(crate) voters: Option<String>,
 
-    /// The address for /metrics, /health/live and /health/ready [default: none] [env: QUIPU_HTTP_LISTEN]
+    /// The address for /metrics, /health/live and /health/ready [default: none] [env:
+    /// QUIPU_HTTP_LISTEN]
     #[arg(long, value_name = "HOST:PORT")]
     pub(crate) http_listen: Option<String>,
 
-    /// Start without a usable recovery point: read every log in full, and truncate it at an invalid batch in its last
-    /// segment
+    /// Start without a usable recovery point: read every log in full, and truncate it at an invalid
+    /// batch in its last segment
     #[arg(long)]
     pub(crate) rescan: bool,
 
-    /// Truncate the logs of these partitions at their first damage, and keep the rest in a .damaged file; only for one
-    /// start, where no replica is intact. TOPIC-PARTITION:OFFSET also gives up missing segments below that offset
+    /// Truncate the logs of these partitions at their first damage, and keep the rest in a .damaged
+    /// file; only for one start, where no replica is intact. TOPIC-PARTITION:OFFSET also gives up
+    /// missing segments below that offset
     #[arg(long, value_name = "TOPIC-PARTITION,...", value_delimiter = ',')]
     pub(crate) salvage: Vec<String>,
 
-    /// Form a new cluster even if other brokers already belong to one; only for one start, with an empty data directory
+    /// Form a new cluster even if other brokers already belong to one; only for one start, with an
+    /// empty data directory
     #[arg(long)]
     pub(crate) new_cluster: bool,
 
-    /// Make this broker the only voter of its cluster; only for one start, when a majority of the voters is lost for
-    /// good
+    /// Make this broker the only voter of its cluster; only for one start, when a majority of the
+    /// voters is lost for good
     #[arg(long)]
     pub(crate) recover_quorum: bool,
 
@@ -143,7 +149,8 @@ pub(crate) struct ServeArgs {
     #[arg(long, alias = "override", value_name = "NAME=VALUE")]
     pub(crate) set: Vec<String>,
 
-    /// The log level: error, warn, info, debug or trace, also for single modules, as in info,quipu_net=debug
+    /// The log level: error, warn, info, debug or trace, also for single modules, as in
+    /// info,quipu_net=debug
     #[arg(long, value_name = "LEVEL", env = "QUIPU_LOG_LEVEL", default_value = "info")]
     pub(crate) log_level: String,
 
@@ -151,7 +158,8 @@ pub(crate) struct ServeArgs {
     #[arg(long, value_name = "FORMAT", env = "QUIPU_LOG_FORMAT")]
     pub(crate) log_format: Option<LogFormat>,
 
-    /// Stop cleanly when standard input ends, as after a signal; for a parent process that may itself be killed
+    /// Stop cleanly when standard input ends, as after a signal; for a parent process that may
+    /// itself be killed
     #[arg(long, hide = true)]
     pub(crate) stop_at_eof: bool,
 }
@@ -180,14 +188,25 @@ mod tests {
     fn help_shows_the_defaults() {
         let mut command = Cli::command();
         let help = command.find_subcommand_mut("serve").unwrap().render_long_help().to_string();
-        for shown in ["./quipu-data", "127.0.0.1:9092", "[default: 1]", "[default: info]", "QUIPU_DATA_DIR"] {
+        for shown in
+            ["./quipu-data", "127.0.0.1:9092", "[default: 1]", "[default: info]", "QUIPU_DATA_DIR"]
+        {
             assert!(help.contains(shown), "{shown} is not in\n{help}");
         }
     }
 
     #[test]
     fn set_can_be_repeated() {
-        let cli = Cli::parse_from(["quipu", "serve", "--set", "a=1", "--override", "b=2", "--node-id", "3"]);
+        let cli = Cli::parse_from([
+            "quipu",
+            "serve",
+            "--set",
+            "a=1",
+            "--override",
+            "b=2",
+            "--node-id",
+            "3",
+        ]);
         let Command::Serve(args) = cli.command else { panic!("serve was asked for") };
         assert_eq!(args.set, ["a=1", "b=2"]);
         assert_eq!(args.node_id, Some(3));

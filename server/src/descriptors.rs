@@ -26,9 +26,9 @@ pub(crate) fn claim() -> Descriptors {
 
 /// Divides the descriptors; `None` means no limit.
 ///
-/// Files that stay open get a quarter, up to 4,096. With a high limit they get a sixteenth, up to 32,768, because a
-/// write to a closed file has to open it first. As many again are reserved for the additional files of a round of
-/// writes and of current reads. Connections get the rest.
+/// Files that stay open get a quarter, up to 4,096. With a high limit they get a sixteenth, up to
+/// 32,768, because a write to a closed file has to open it first. As many again are reserved for
+/// the additional files of a round of writes and of current reads. Connections get the rest.
 fn share(granted: Option<u64>) -> Descriptors {
     let all = granted.and_then(|n| usize::try_from(n).ok()).unwrap_or(usize::MAX);
     let files = (all / 4).min(4096).max((all / 16).min(32_768)).max(16);
@@ -40,7 +40,10 @@ pub(crate) fn hint(e: &io::Error) -> String {
     let limit = getrlimit(Resource::Nofile).current;
     match (Errno::from_io_error(e), limit) {
         (Some(Errno::MFILE), Some(limit)) => {
-            format!("; this process may have {limit} files and connections open: raise that with `ulimit -n`")
+            format!(
+                "; this process may have {limit} files and connections open: raise that with \
+                 `ulimit -n`"
+            )
         }
         _ => "; the system has as many files open as it can: raise fs.file-max".to_string(),
     }
@@ -56,7 +59,10 @@ mod tests {
     fn descriptor_limits_leave_a_reserve() {
         assert_eq!(share(Some(1024)), Descriptors { files: 256, connections: 512 });
         assert_eq!(share(Some(20_000)), Descriptors { files: 4096, connections: 11_808 });
-        assert_eq!(share(Some(1 << 20)), Descriptors { files: 32_768, connections: (1 << 20) - 65_536 });
+        assert_eq!(
+            share(Some(1 << 20)),
+            Descriptors { files: 32_768, connections: (1 << 20) - 65_536 }
+        );
         assert_eq!(share(None).files, 32_768);
     }
 

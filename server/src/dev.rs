@@ -32,17 +32,18 @@ pub(crate) struct DevArgs {
     #[arg(long, value_name = "DIR", default_value = "./quipu-dev")]
     pub(crate) data_dir: PathBuf,
 
-    /// The address that clients connect to on the first broker; the other brokers use the ports after it, and brokers
-    /// connect to one another on the ports 10000 above
+    /// The address that clients connect to on the first broker; the other brokers use the ports
+    /// after it, and brokers connect to one another on the ports 10000 above
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:9092")]
     pub(crate) listen: String,
 
-    /// Set one config of all brokers; may be given more than once. Topics have three replicas unless
-    /// default.replication.factor is set
+    /// Set one config of all brokers; may be given more than once. Topics have three replicas
+    /// unless default.replication.factor is set
     #[arg(long, value_name = "NAME=VALUE")]
     pub(crate) set: Vec<String>,
 
-    /// The log level: error, warn, info, debug or trace, also for single modules, as in info,quipu_net=debug
+    /// The log level: error, warn, info, debug or trace, also for single modules, as in
+    /// info,quipu_net=debug
     #[arg(long, value_name = "LEVEL", env = "QUIPU_LOG_LEVEL", default_value = "info")]
     pub(crate) log_level: String,
 }
@@ -119,7 +120,12 @@ impl Crew {
             // The brokers are stopping already.
             Asked::Stop(_) if self.until.is_some() => {}
             Asked::Stop(name) => {
-                say(true, &format!("{name}: stopping all brokers; Ctrl-C pressed twice ends them at once"));
+                say(
+                    true,
+                    &format!(
+                        "{name}: stopping all brokers; Ctrl-C pressed twice ends them at once"
+                    ),
+                );
                 self.stop();
             }
         }
@@ -139,8 +145,8 @@ impl Crew {
         }
     }
 
-    /// Handles the end of a broker. If a user has stopped or killed it, that may be an experiment, so the others
-    /// continue.
+    /// Handles the end of a broker. If a user has stopped or killed it, that may be an experiment,
+    /// so the others continue.
     fn ended(&mut self, id: u16, status: &Result<ExitStatus, String>, command: &str) {
         let told = match status {
             Ok(status) if status.code().is_some_and(|code| code != 0) => {
@@ -153,7 +159,8 @@ impl Crew {
             say(
                 true,
                 &format!(
-                    "broker {id} has ended ({told}); the others continue. To start it again, run\n  {command}"
+                    "broker {id} has ended ({told}); the others continue. To start it again, \
+                     run\n  {command}"
                 ),
             );
         }
@@ -175,7 +182,8 @@ impl Crew {
     fn kill(&mut self, why: &str) {
         let ids: Vec<String> = self.brokers.keys().map(ToString::to_string).collect();
         self.failed.get_or_insert(format!(
-            "{why}: ended broker {} at once; nothing that was acknowledged is lost, the next start recovers",
+            "{why}: ended broker {} at once; nothing that was acknowledged is lost, the next \
+             start recovers",
             ids.join(", ")
         ));
         self.until = Some(Instant::now() + PATIENCE);

@@ -32,8 +32,8 @@ impl Generate {
                 put(String::from_utf8_lossy(&script).trim_end());
             }
             Generate::Man { dir } => {
-                if let Err(e) =
-                    std::fs::create_dir_all(&dir).and_then(|()| clap_mangen::generate_to(command, &dir))
+                if let Err(e) = std::fs::create_dir_all(&dir)
+                    .and_then(|()| clap_mangen::generate_to(command, &dir))
                 {
                     eprintln!("error: cannot write man pages to {}: {e}", dir.display());
                     return ExitCode::FAILURE;

@@ -23,18 +23,20 @@ pub(crate) use volatile::check_lasting;
 const LOCK_FILE: &str = ".lock";
 /// The file with the ids of the cluster and the broker to which the directory belongs.
 const IDENTITY_FILE: &str = "meta.properties";
-/// The length of the first line of the lock file, which contains the pid. The first release parses this many bytes as a
-/// number and ignores blanks around it.
+/// The length of the first line of the lock file, which contains the pid. The first release parses
+/// this many bytes as a number and ignores blanks around it.
 const PID_BYTES: usize = 32;
 /// The length of the lines that name the owner: the pid, and the owner token in hexadecimal digits.
 const OWNER_BYTES: usize = PID_BYTES + 33;
-/// The length of the last line. It contains the boot id of the owner's host until the owner has stopped cleanly.
+/// The length of the last line. It contains the boot id of the owner's host until the owner has
+/// stopped cleanly.
 const BOOT_BYTES: usize = 37;
-/// How long a broker on another host may need to notice that it has lost the directory. It checks once a second.
+/// How long a broker on another host may need to notice that it has lost the directory. It checks
+/// once a second.
 const TAKEOVER: Duration = Duration::from_secs(3);
 
-/// A data directory that this process owns. The locks end when the value is dropped, or when the process ends for
-/// whatever reason.
+/// A data directory that this process owns. The locks end when the value is dropped, or when the
+/// process ends for whatever reason.
 #[derive(Debug)]
 pub(crate) struct Home {
     path: PathBuf,
@@ -47,20 +49,27 @@ pub(crate) struct Home {
 }
 
 impl Home {
-    /// Creates the directory if it is missing, locks it, and writes a fresh owner token into its lock file.
+    /// Creates the directory if it is missing, locks it, and writes a fresh owner token into its
+    /// lock file.
     ///
     /// The error says what to do.
     pub(crate) fn hold(path: &Path) -> Result<Home, String> {
         make(path)?;
-        let path = path.canonicalize().map_err(|e| format!("cannot look at {}: {e}", path.display()))?;
-        let directory = File::open(&path).map_err(|e| denied("open the data directory", &path, &e))?;
+        let path =
+            path.canonicalize().map_err(|e| format!("cannot look at {}: {e}", path.display()))?;
+        let directory =
+            File::open(&path).map_err(|e| denied("open the data directory", &path, &e))?;
         match directory.try_lock() {
-            // Some network file systems cannot lock a directory. There, the lock file must be enough.
+            // Some network file systems cannot lock a directory. There, the lock file must be
+            // enough.
             Ok(()) | Err(TryLockError::Error(_)) => {}
-            Err(TryLockError::WouldBlock) => return Err(held(&path, File::open(path.join(LOCK_FILE)).ok())),
+            Err(TryLockError::WouldBlock) => {
+                return Err(held(&path, File::open(path.join(LOCK_FILE)).ok()));
+            }
         }
         let path_of_lock = path.join(LOCK_FILE);
-        let lock = open_lock(&directory).map_err(|e| denied("write to the data directory", &path, &e))?;
+        let lock =
+            open_lock(&directory).map_err(|e| denied("write to the data directory", &path, &e))?;
         match lock.try_lock() {
             Ok(()) => {}
             Err(TryLockError::WouldBlock) => return Err(held(&path, Some(lock))),
@@ -79,8 +88,9 @@ impl Home {
         Ok(home)
     }
 
-    /// Returns whether the last owner did not stop cleanly and ran on another host, or on this one before a reboot.
-    /// Such an owner may still be running: on some network file systems, locks do not reach other hosts.
+    /// Returns whether the last owner did not stop cleanly and ran on another host, or on this one
+    /// before a reboot. Such an owner may still be running: on some network file systems, locks do
+    /// not reach other hosts.
     fn was_left_elsewhere(&self) -> bool {
         let left = read(&self.lock, OWNER_BYTES + BOOT_BYTES).unwrap_or_default();
         let boot = left.get(OWNER_BYTES..).unwrap_or_default().trim();
@@ -90,8 +100,8 @@ impl Home {
     /// Gives an owner on another host time to find the new owner token and to end.
     fn take_over(&mut self) -> Result<(), String> {
         info!(
-            "the last broker in {} was not stopped in order, and ran on another host or before a reboot; waiting {} s for it \
-             to end",
+            "the last broker in {} was not stopped in order, and ran on another host or before a \
+             reboot; waiting {} s for it to end",
             self.path.display(),
             TAKEOVER.as_secs()
         );
@@ -99,7 +109,8 @@ impl Home {
         self.check()
     }
 
-    /// Records that this process has written everything, so that a start on another host need not wait for it.
+    /// Records that this process has written everything, so that a start on another host need not
+    /// wait for it.
     pub(crate) fn release(&self) {
         // If this fails, such a start waits without need, but does no harm.
         let _ = self.lock.write_all_at(boot_line("").as_bytes(), OWNER_BYTES as u64);
@@ -107,18 +118,20 @@ impl Home {
 
     /// Checks that the directory is new or belongs to the broker with this id. Writes nothing.
     ///
-    /// The storage checks this in full, but only after the lock file has been written. If the directory belongs to a
-    /// broker on another host, that broker would end because of the changed lock file.
+    /// The storage checks this in full, but only after the lock file has been written. If the
+    /// directory belongs to a broker on another host, that broker would end because of the changed
+    /// lock file.
     pub(crate) fn check_broker(path: &Path, node_id: i32) -> Result<(), String> {
         let text = fs::read_to_string(path.join(IDENTITY_FILE)).unwrap_or_default();
-        let field = |key: &str| text.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix('='));
+        let field =
+            |key: &str| text.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix('='));
         if field("crc32c").is_none() {
             return match foreign::refusal(path) {
                 Some(why) => Err(why),
                 None if text.is_empty() => Ok(()),
                 None => Err(format!(
-                    "the directory {} belongs to another program, perhaps Kafka: its {IDENTITY_FILE} has no checksum; choose another with \
-                     --data-dir",
+                    "the directory {} belongs to another program, perhaps Kafka: its \
+                     {IDENTITY_FILE} has no checksum; choose another with --data-dir",
                     path.display()
                 )),
             };
@@ -126,9 +139,10 @@ impl Home {
         let path = path.display();
         match field("node.id") {
             Some(id) if id != node_id.to_string() => Err(format!(
-                "the data directory {path} belongs to the broker with node.id {id}, not to node.id {node_id}; start this \
-                 broker with --node-id {id}, or choose another directory with --data-dir. If the volumes of two \
-                 containers are swapped, swap them back"
+                "the data directory {path} belongs to the broker with node.id {id}, not to \
+                 node.id {node_id}; start this broker with --node-id {id}, or choose another \
+                 directory with --data-dir. If the volumes of two containers are swapped, swap \
+                 them back"
             )),
             _ => Ok(()),
         }
@@ -137,7 +151,8 @@ impl Home {
     /// Returns which process uses the directory, if another one does. Writes nothing.
     pub(crate) fn in_use(path: &Path) -> Option<String> {
         let is_locked = |path: &Path| {
-            File::open(path).is_ok_and(|file| matches!(file.try_lock(), Err(TryLockError::WouldBlock)))
+            File::open(path)
+                .is_ok_and(|file| matches!(file.try_lock(), Err(TryLockError::WouldBlock)))
         };
         let lock = path.join(LOCK_FILE);
         (is_locked(path) || is_locked(&lock)).then(|| held(path, File::open(lock).ok()))
@@ -154,16 +169,22 @@ impl Home {
         Ok(Home { path: self.path.clone(), directory, lock, owner: self.owner.clone() })
     }
 
-    /// Checks that this process still owns the directory at its path, and restores a missing lock file.
+    /// Checks that this process still owns the directory at its path, and restores a missing lock
+    /// file.
     ///
-    /// On some network file systems, locks do not reach other hosts. A directory can also be moved or replaced. An
-    /// error means that the directory must not be written any more. If the check itself fails, that is no error.
+    /// On some network file systems, locks do not reach other hosts. A directory can also be moved
+    /// or replaced. An error means that the directory must not be written any more. If the check
+    /// itself fails, that is no error.
     pub(crate) fn check(&mut self) -> Result<(), String> {
         let path = self.path.display();
         match (fs::metadata(&self.path), self.directory.metadata()) {
             (Ok(there), Ok(opened)) if is_same(&there, &opened) => {}
-            (Ok(_), Ok(_)) => return Err(format!("another directory has taken the place of {path}")),
-            (Err(e), _) if matches!(e.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {
+            (Ok(_), Ok(_)) => {
+                return Err(format!("another directory has taken the place of {path}"));
+            }
+            (Err(e), _)
+                if matches!(e.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) =>
+            {
                 return Err(format!("the data directory {path} was moved or deleted"));
             }
             _ => return Ok(()),
@@ -180,25 +201,31 @@ impl Home {
         Ok(())
     }
 
-    /// Locks a lock file that has replaced the one of this process, and writes the owner into it if it is empty.
+    /// Locks a lock file that has replaced the one of this process, and writes the owner into it if
+    /// it is empty.
     fn restore(&mut self, found: File, is_empty: bool) {
         let is_own = match (found.metadata(), self.lock.metadata()) {
             (Ok(found), Ok(own)) => is_same(&found, &own),
             _ => return,
         };
         if !is_own {
-            // Another process holds this lock and is about to write itself into the file. The next check finds it.
+            // Another process holds this lock and is about to write itself into the file. The next
+            // check finds it.
             if found.try_lock().is_err() {
                 return;
             }
             self.lock = found;
         }
         if is_empty && self.sign().is_ok() {
-            warn!("the lock file {} was missing and has been restored", self.path.join(LOCK_FILE).display());
+            warn!(
+                "the lock file {} was missing and has been restored",
+                self.path.join(LOCK_FILE).display()
+            );
         }
     }
 
-    /// Writes the owner into the lock file. With a single write of a fixed length, the file always names an owner.
+    /// Writes the owner into the lock file. With a single write of a fixed length, the file always
+    /// names an owner.
     fn sign(&self) -> io::Result<()> {
         let whole = format!("{}{}", self.owner, boot_line(&boot_id()));
         self.lock.write_all_at(whole.as_bytes(), 0)?;
@@ -210,8 +237,10 @@ fn make(path: &Path) -> Result<(), String> {
     if path.is_dir() {
         return Ok(());
     }
-    let missing: Vec<&Path> =
-        path.ancestors().take_while(|part| !part.as_os_str().is_empty() && !part.exists()).collect();
+    let missing: Vec<&Path> = path
+        .ancestors()
+        .take_while(|part| !part.as_os_str().is_empty() && !part.exists())
+        .collect();
     fs::create_dir_all(path).map_err(|e| denied("create the data directory", path, &e))?;
     // The new directory entries must survive a power failure, just as the records below them.
     missing.iter().try_for_each(|made| {
@@ -220,19 +249,20 @@ fn make(path: &Path) -> Result<(), String> {
     })
 }
 
-/// Opens the lock file, and creates it if it is missing. Uses the open directory and not its path, because the path may
-/// lead to another directory by now.
+/// Opens the lock file, and creates it if it is missing. Uses the open directory and not its path,
+/// because the path may lead to another directory by now.
 fn open_lock(directory: &File) -> io::Result<File> {
     let flags = OFlags::RDWR | OFlags::CREATE | OFlags::CLOEXEC;
     Ok(File::from(openat(directory, LOCK_FILE, flags, Mode::from_raw_mode(0o666))?))
 }
 
-/// Returns the first lines of a lock file that names this process. They contain a new token, because processes on two
-/// hosts may have the same pid.
+/// Returns the first lines of a lock file that names this process. They contain a new token,
+/// because processes on two hosts may have the same pid.
 fn owner() -> Result<String, String> {
     let mut token = [0; 16];
     // Reads of up to 256 bytes are always complete and never interrupted.
-    getrandom(&mut token, GetRandomFlags::empty()).map_err(|e| format!("cannot get random bytes: {e}"))?;
+    getrandom(&mut token, GetRandomFlags::empty())
+        .map_err(|e| format!("cannot get random bytes: {e}"))?;
     let (pid, token) = (std::process::id(), u128::from_be_bytes(token));
     let owner = format!("{pid:<0$}\n{token:032x}\n", PID_BYTES - 1);
     assert_eq!(owner.len(), OWNER_BYTES, "owners have a fixed length");
@@ -271,7 +301,8 @@ fn process(owner: &str) -> String {
 fn held(path: &Path, lock: Option<File>) -> String {
     let owner = lock.and_then(|lock| read(&lock, PID_BYTES).ok()).unwrap_or_default();
     format!(
-        "the data directory {} is in use by {}; stop it first, or give this broker another one with --data-dir",
+        "the data directory {} is in use by {}; stop it first, or give this broker another one \
+         with --data-dir",
         path.display(),
         process(&owner)
     )
@@ -279,9 +310,13 @@ fn held(path: &Path, lock: Option<File>) -> String {
 
 fn denied(doing: &str, path: &Path, e: &io::Error) -> String {
     let advice = match e.kind() {
-        io::ErrorKind::PermissionDenied => "; run as a user who may, or choose another with --data-dir",
+        io::ErrorKind::PermissionDenied => {
+            "; run as a user who may, or choose another with --data-dir"
+        }
         io::ErrorKind::ReadOnlyFilesystem => "; choose one on a writable volume with --data-dir",
-        io::ErrorKind::AlreadyExists | io::ErrorKind::NotADirectory => "; a part of the path is a file",
+        io::ErrorKind::AlreadyExists | io::ErrorKind::NotADirectory => {
+            "; a part of the path is a file"
+        }
         _ => "",
     };
     format!("cannot {doing} {}: {e}{advice}", path.display())

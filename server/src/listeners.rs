@@ -1,4 +1,5 @@
-//! Parses the addresses in `listeners` and `advertised.listeners`: `NAME://host:port`, `host:port`, or just `host`.
+//! Parses the addresses in `listeners` and `advertised.listeners`: `NAME://host:port`, `host:port`,
+//! or just `host`.
 
 use std::fmt;
 
@@ -26,7 +27,9 @@ impl Endpoint {
         let (host, port) = match address.rsplit_once(':') {
             _ if is_bare(address) => (address, None),
             Some((host, port)) => (host, Some(port)),
-            None => return Err(format!("'{text}' has no host; write :{address} or HOST:{address}")),
+            None => {
+                return Err(format!("'{text}' has no host; write :{address} or HOST:{address}"));
+            }
         };
         let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
         if bare.is_none() && host.contains(':') {
@@ -42,7 +45,8 @@ impl Endpoint {
         Ok(Endpoint { name, host: host.to_string(), port })
     }
 
-    /// Returns whether the endpoint stands for all addresses of the machine. Clients cannot connect to such an address.
+    /// Returns whether the endpoint stands for all addresses of the machine. Clients cannot connect
+    /// to such an address.
     pub(crate) fn is_wildcard(&self) -> bool {
         matches!(self.host.as_str(), "" | "0.0.0.0" | "::" | "*")
     }

@@ -11,8 +11,8 @@ use crate::cli::LogFormat;
 pub(crate) fn start(level: &str, format: Option<LogFormat>) -> Result<(), String> {
     let filter = filter(level)?;
     let terminal = std::io::stderr().is_terminal();
-    // A closed standard error must not stop the broker. By default, tracing reports a failed write there too, and
-    // panics.
+    // A closed standard error must not stop the broker. By default, tracing reports a failed write
+    // there too, and panics.
     let logs = tracing_subscriber::fmt().log_internal_errors(false);
     let logs = logs.with_env_filter(filter).with_writer(std::io::stderr);
     let started = match format.unwrap_or(if terminal { LogFormat::Text } else { LogFormat::Json }) {
@@ -38,18 +38,24 @@ const FOREIGN: [(&str, &str); 8] = [
 /// A crate whose name is similar to that of a level.
 const LIKE_A_LEVEL: &str = "tracing";
 
-/// Parses a filter: levels, modules (`hyper`) and levels of modules (`quipu_net=debug`), separated by commas.
+/// Parses a filter: levels, modules (`hyper`) and levels of modules (`quipu_net=debug`), separated
+/// by commas.
 fn filter(level: &str) -> Result<EnvFilter, String> {
     // Filters for spans have their own syntax, which contains commas and equals signs.
     let parts = match level.contains('[') {
         true => Ok(level.to_string()),
-        false => {
-            level.split(',').map(directive).collect::<Result<Vec<String>, String>>().map(|all| all.join(","))
-        }
+        false => level
+            .split(',')
+            .map(directive)
+            .collect::<Result<Vec<String>, String>>()
+            .map(|all| all.join(",")),
     };
     let filter = parts.and_then(|parts| EnvFilter::try_new(parts).map_err(|e| e.to_string()));
     filter.map_err(|e| {
-        format!("--log-level {level}: {e}; expected error, warn, info, debug or trace, or by part, as in info,quipu_net=debug")
+        format!(
+            "--log-level {level}: {e}; expected error, warn, info, debug or trace, or by part, as \
+             in info,quipu_net=debug"
+        )
     })
 }
 
@@ -57,7 +63,8 @@ fn filter(level: &str) -> Result<EnvFilter, String> {
 fn directive(part: &str) -> Result<String, String> {
     let (of, word) = part.rsplit_once('=').map_or((None, part), |(of, word)| (Some(of), word));
     let word = word.trim();
-    let is_known = LEVELS.iter().any(|level| word.eq_ignore_ascii_case(level)) || word.parse::<u8>().is_ok();
+    let is_known =
+        LEVELS.iter().any(|level| word.eq_ignore_ascii_case(level)) || word.parse::<u8>().is_ok();
     let word = if word.eq_ignore_ascii_case("warning") { "warn" } else { word };
     match (of, meant(word)) {
         _ if is_known || word.is_empty() => {}
@@ -69,8 +76,8 @@ fn directive(part: &str) -> Result<String, String> {
     Ok(of.map_or_else(|| word.to_string(), |of| format!("{of}={word}")))
 }
 
-/// Returns the level that a word probably stands for. A misspelt level would otherwise count as a module, and turn off
-/// all other logs.
+/// Returns the level that a word probably stands for. A misspelt level would otherwise count as a
+/// module, and turn off all other logs.
 fn meant(word: &str) -> Option<&'static str> {
     let word = word.to_ascii_lowercase();
     let foreign = FOREIGN.iter().find(|(name, _)| *name == word).map(|(_, level)| *level);
@@ -97,7 +104,8 @@ mod tests {
 
     #[test]
     fn log_level_may_name_a_module_alone() {
-        for part in ["quipu_net", "hyper", "tokio", "mio", "h2", "tracing", "tokio::net", "rustls"] {
+        for part in ["quipu_net", "hyper", "tokio", "mio", "h2", "tracing", "tokio::net", "rustls"]
+        {
             assert_eq!(read(part), read(&format!("{part}=trace")), "{part}");
             assert!(read(&format!("info,{part}")).is_ok(), "{part}");
         }

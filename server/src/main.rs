@@ -29,8 +29,8 @@ use mimalloc::MiMalloc;
 
 use crate::cli::{Cli, Command};
 
-/// The global allocator is mimalloc, because one thread allocates the memory of a request and another one, the lane,
-/// frees it.
+/// The global allocator is mimalloc, because one thread allocates the memory of a request and
+/// another one, the lane, frees it.
 #[global_allocator]
 static ALLOCATOR: MiMalloc = MiMalloc;
 

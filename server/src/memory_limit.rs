@@ -8,13 +8,14 @@ use rustix::process::{Resource, getrlimit};
 /// The part of `RLIMIT_DATA` that stacks and the allocator reserve without using it.
 const RESERVED_BYTES: u64 = 128 << 20;
 
-/// Returns the least of the machine's memory, the limits of the process's cgroups and `RLIMIT_DATA`, in bytes. `None` if
-/// none of them is known.
+/// Returns the least of the machine's memory, the limits of the process's cgroups and
+/// `RLIMIT_DATA`, in bytes. `None` if none of them is known.
 pub(crate) fn find() -> Option<u64> {
     let read = |path: &Path| fs::read_to_string(path).ok();
 
-    let of_process =
-        getrlimit(Resource::Data).current.map(|limit| limit.saturating_sub(RESERVED_BYTES).max(limit / 4));
+    let of_process = getrlimit(Resource::Data)
+        .current
+        .map(|limit| limit.saturating_sub(RESERVED_BYTES).max(limit / 4));
 
     [of_machine(read), of_cgroups(read), of_process].into_iter().flatten().min()
 }
@@ -26,8 +27,8 @@ fn of_machine(read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
     total.split_whitespace().next()?.parse::<u64>().ok()?.checked_mul(1024)
 }
 
-/// Returns the lowest limit of the process's cgroup and its ancestors, in version 1 or 2. A container sees its own group
-/// as the root, whatever the path says.
+/// Returns the lowest limit of the process's cgroup and its ancestors, in version 1 or 2. A
+/// container sees its own group as the root, whatever the path says.
 fn of_cgroups(read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
     let groups = read(Path::new("/proc/self/cgroup"))?;
 
@@ -41,8 +42,9 @@ fn of_cgroups(read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
             _ => return None,
         };
 
-        let limits =
-            Path::new(group).ancestors().filter_map(|group| read(&Path::new(root).join(group).join(file)));
+        let limits = Path::new(group)
+            .ancestors()
+            .filter_map(|group| read(&Path::new(root).join(group).join(file)));
         limits.filter_map(|limit| limit.trim().parse::<u64>().ok()).min()
     };
     groups.lines().filter_map(limit_of).min()
@@ -53,7 +55,12 @@ mod tests {
     use super::*;
 
     fn files<'a>(files: &'a [(&str, &str)]) -> impl Fn(&Path) -> Option<String> + 'a {
-        |wanted| files.iter().find(|(path, _)| Path::new(path) == wanted).map(|(_, text)| (*text).to_owned())
+        |wanted| {
+            files
+                .iter()
+                .find(|(path, _)| Path::new(path) == wanted)
+                .map(|(_, text)| (*text).to_owned())
+        }
     }
 
     #[test]
@@ -80,6 +87,9 @@ mod tests {
 
     #[test]
     fn memory_of_the_machine_is_in_kib() {
-        assert_eq!(of_machine(files(&[("/proc/meminfo", "MemTotal:    3 kB\nMemFree: 1 kB\n")])), Some(3072));
+        assert_eq!(
+            of_machine(files(&[("/proc/meminfo", "MemTotal:    3 kB\nMemFree: 1 kB\n")])),
+            Some(3072)
+        );
     }
 }

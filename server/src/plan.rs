@@ -30,8 +30,9 @@ use protection::Protection;
 /// The variable that the container image sets.
 pub(crate) const CONTAINER: &str = "QUIPU_CONTAINER";
 
-const NO_ZOOKEEPER: &str = "zookeeper.connect is ignored, and this broker is a cluster of its own: it shares no \
-    topics with other brokers. To form one cluster, give all of them the same controller.quorum.voters";
+const NO_ZOOKEEPER: &str = "zookeeper.connect is ignored, and this broker is a cluster of its \
+                            own: it shares no topics with other brokers. To form one cluster, \
+                            give all of them the same controller.quorum.voters";
 
 /// The checked settings of a broker.
 #[derive(Debug)]
@@ -71,10 +72,12 @@ impl Draft {
     ) -> Result<Draft, Vec<String>> {
         let one = |why: String| vec![why];
         let environment: Vec<(OsString, OsString)> = environment.collect();
-        let text =
-            |(name, value): &(OsString, OsString)| Some((name.to_str()?.into(), value.to_str()?.into()));
+        let text = |(name, value): &(OsString, OsString)| {
+            Some((name.to_str()?.into(), value.to_str()?.into()))
+        };
         let variables: BTreeMap<String, String> = environment.iter().filter_map(text).collect();
-        let file = args.config.as_deref().map(from_file).transpose().map_err(one)?.unwrap_or_default();
+        let file =
+            args.config.as_deref().map(from_file).transpose().map_err(one)?.unwrap_or_default();
         let environment = from_environment(environment.into_iter()).map_err(one)?;
         let mut layers =
             vec![file, environment, from_sets(&args.set).map_err(one)?, flags(args).map_err(one)?];
@@ -88,9 +91,11 @@ impl Draft {
         let all_of_kafkas = KafkaEnvironment::read(&variables, &[]);
         let follows_advertised = in_container || all_of_kafkas.sets("advertised.listeners");
         let mut with_overridden = [all_of_kafkas.settings, layers.concat()];
-        // An overridden setting may name a variable that is not set. The others have been checked above.
+        // An overridden setting may name a variable that is not set. The others have been checked
+        // above.
         let _ = resolve(&mut with_overridden, &variables);
-        listener_names::inherit(&mut settings, &with_overridden.concat(), follows_advertised).map_err(one)?;
+        listener_names::inherit(&mut settings, &with_overridden.concat(), follows_advertised)
+            .map_err(one)?;
 
         let search = complete(&mut settings, &kafkas, in_container).map_err(one)?;
         let is_alone = search.is_none() && BrokerConfig::new(settings.clone()).is_alone();
@@ -102,7 +107,8 @@ impl Draft {
                 "--recover-quorum is for a broker of a cluster: give it --voters too".to_string()
             ));
         }
-        let start = StartOptions { new_cluster: args.new_cluster, recover_quorum: args.recover_quorum };
+        let start =
+            StartOptions { new_cluster: args.new_cluster, recover_quorum: args.recover_quorum };
         let java = JavaOptions::read(|name| variables.get(name).cloned());
         let mut protection = protect(&settings, &layers, &kafkas, java, is_alone).map_err(one)?;
         let mut without_effect = effect::without_effect(&settings, &layers, is_alone);
@@ -113,11 +119,13 @@ impl Draft {
 
     /// Returns the address of the HTTP endpoint.
     pub(crate) fn http_listen(&self) -> Result<Option<Endpoint>, String> {
-        let address = self.settings.get("quipu.http.listen").or(self.in_container.then_some(container::HTTP));
+        let address =
+            self.settings.get("quipu.http.listen").or(self.in_container.then_some(container::HTTP));
         address.filter(|at| !at.is_empty()).map(http_endpoint).transpose()
     }
 
-    /// Checks the settings and returns the plan. `found` is the result of the search, as a list of `id@host:port`.
+    /// Checks the settings and returns the plan. `found` is the result of the search, as a list of
+    /// `id@host:port`.
     pub(crate) fn plan(mut self, found: Option<&str>) -> Result<Plan, Vec<String>> {
         if let Some(voters) = found {
             kraft::adopt(&mut self.settings, voters).map_err(|why| vec![why])?;
@@ -126,7 +134,8 @@ impl Draft {
     }
 }
 
-/// Loads the security of the node. Errors in the listeners' addresses are reported later, together with all others.
+/// Loads the security of the node. Errors in the listeners' addresses are reported later, together
+/// with all others.
 fn protect(
     settings: &Settings,
     layers: &[Vec<Given>],
@@ -139,15 +148,21 @@ fn protect(
         false => doors::of_clients(settings).unwrap_or_default(),
     };
     let protection = Protection::load(settings, layers, java, &doors, is_alone)?;
-    match protection.listeners.iter().find(|(_, security)| kafkas.forbids_plaintext && security.is_open()) {
+    match protection
+        .listeners
+        .iter()
+        .find(|(_, security)| kafkas.forbids_plaintext && security.is_open())
+    {
         Some((name, _)) => Err(format!(
-            "ALLOW_PLAINTEXT_LISTENER forbids the listener {name}: secure it, or set the variable to yes"
+            "ALLOW_PLAINTEXT_LISTENER forbids the listener {name}: secure it, or set the variable \
+             to yes"
         )),
         None => Ok(protection),
     }
 }
 
-/// Adds the settings that follow from others. Returns the voters to look for, if their ids are not known.
+/// Adds the settings that follow from others. Returns the voters to look for, if their ids are not
+/// known.
 fn complete(
     settings: &mut Settings,
     kafkas: &KafkaEnvironment,

@@ -12,7 +12,8 @@ impl Scratch {
     /// Creates a directory. `name` helps to recognize what a killed test has left behind.
     pub(crate) fn new(name: &str) -> Scratch {
         let number = NEXT.fetch_add(1, Ordering::Relaxed);
-        let path = std::env::temp_dir().join(format!("quipu-{name}-{}-{number}", std::process::id()));
+        let path =
+            std::env::temp_dir().join(format!("quipu-{name}-{}-{number}", std::process::id()));
         std::fs::create_dir_all(&path).expect("a directory for temporary files");
         Scratch(path)
     }

@@ -47,8 +47,8 @@ pub(crate) fn run(args: &ServeArgs) -> ExitCode {
     }
 }
 
-/// The most threads for reads from disk, besides the workers. More would not make a disk faster, and each has a stack
-/// and may hold a megabyte.
+/// The most threads for reads from disk, besides the workers. More would not make a disk faster,
+/// and each has a stack and may hold a megabyte.
 const BLOCKING_THREADS: usize = 16;
 
 fn serve(args: &ServeArgs) -> Result<(), Vec<String>> {
@@ -73,10 +73,12 @@ fn serve(args: &ServeArgs) -> Result<(), Vec<String>> {
         .map_err(|e| one(format!("cannot start threads: {e}")))?;
     let monitoring = Monitoring::start(&draft).map_err(one)?;
     let searched = match &draft.search {
-        Some(search) => match runtime.block_on(find_voters(search, &draft.protection.peers)).map_err(one)? {
-            None => return Ok(()),
-            found => found,
-        },
+        Some(search) => {
+            match runtime.block_on(find_voters(search, &draft.protection.peers)).map_err(one)? {
+                None => return Ok(()),
+                found => found,
+            }
+        }
         None => None,
     };
     let mut plan = draft.plan(searched.as_ref().map(|(voters, _)| voters.as_str()))?;
@@ -84,8 +86,12 @@ fn serve(args: &ServeArgs) -> Result<(), Vec<String>> {
     start(args, &runtime, (&plan, monitoring), searched)
 }
 
-/// Returns the voters, and the signals, which are handled from now on. Returns `None` if a signal ends the search.
-async fn find_voters(search: &VoterSearch, security: &Security) -> Result<Option<(String, Signals)>, String> {
+/// Returns the voters, and the signals, which are handled from now on. Returns `None` if a signal
+/// ends the search.
+async fn find_voters(
+    search: &VoterSearch,
+    security: &Security,
+) -> Result<Option<(String, Signals)>, String> {
     Home::check_broker(&search.data_dir, search.node.0)?;
     let mut signals = Signals::listen()?;
     let discovery = Discovery::bind(search.node, address_of(&search.listen)?, security.clone())
@@ -109,8 +115,8 @@ fn start(
     let one = |why: String| vec![why];
     let descriptors = descriptors::claim();
     let options = node_options(plan, descriptors).map_err(one)?;
-    // Ports are bound before the data directory is opened: the same command run twice must not recover the logs of a
-    // running broker.
+    // Ports are bound before the data directory is opened: the same command run twice must not
+    // recover the logs of a running broker.
     let ports = runtime.block_on(Ports::bind(&options));
     let ports = ports.map_err(|e| {
         Home::in_use(&plan.data_dir).into_iter().chain([cannot_start(&e)]).collect::<Vec<_>>()
@@ -136,7 +142,8 @@ fn start(
             let signals = signals.map_or_else(Signals::listen, Ok)?;
             let signals = if args.stop_at_eof { signals.with_input() } else { signals };
             plan.protection.stores.await_metadata();
-            let node = Node::start_at(ports, options, store, found).await.map_err(|e| cannot_start(&e))?;
+            let node =
+                Node::start_at(ports, options, store, found).await.map_err(|e| cannot_start(&e))?;
             let http = monitoring.map(|monitoring| monitoring.watch(plan, &node)).transpose()?;
             live(plan, &held, (node, http), signals).await
         })
@@ -174,8 +181,11 @@ fn node_options(plan: &Plan, descriptors: Descriptors) -> Result<NodeOptions, St
     limits.connections = limits.connections.min(descriptors.connections);
     limits.memory_bytes = crate::memory_limit::find();
 
-    let listeners =
-        plan.listeners.iter().map(|door| listener(plan, door)).collect::<Result<Vec<_>, String>>()?;
+    let listeners = plan
+        .listeners
+        .iter()
+        .map(|door| listener(plan, door))
+        .collect::<Result<Vec<_>, String>>()?;
     let peer_listen = plan.peer_listen.as_ref().map(address_of).transpose()?;
     let [a, b, c, d, e, f, g, h, ..] = entropy()?;
     let seed = u64::from_le_bytes([a, b, c, d, e, f, g, h]);
@@ -200,7 +210,8 @@ async fn live(
         systemd::notify("STATUS=waiting for the voters to elect a controller");
         let voters: Vec<String> = plan.config.voters.keys().map(ToString::to_string).collect();
         info!(
-            "listening for other brokers at {at}; clients are answered once the voters ({}) have elected a controller",
+            "listening for other brokers at {at}; clients are answered once the voters ({}) have \
+             elected a controller",
             voters.join(", ")
         );
     }
@@ -257,7 +268,8 @@ fn tell_what_was_found(found: &Recovered) {
 fn greet(plan: &Plan, held: &Home, node: &Node, http: Option<SocketAddr>) {
     let doors = plan.listeners.iter().zip(node.local_addrs());
     let listeners: Vec<(String, String)> = doors.map(|(door, local)| shown(door, *local)).collect();
-    let cluster_id = node.status().cluster_id.expect("a broker that answers clients belongs to a cluster");
+    let cluster_id =
+        node.status().cluster_id.expect("a broker that answers clients belongs to a cluster");
     let banner = Banner {
         cluster_id: &cluster_id,
         node_id: plan.config.node_id.0,
@@ -299,8 +311,11 @@ fn address_of(endpoint: &Endpoint) -> Result<SocketAddr, String> {
 /// Returns one listener for each address that the host of a listener stands for.
 fn spread(doors: &[Door]) -> Result<Vec<Door>, String> {
     let spread = |door: &Door| -> Result<Vec<Door>, String> {
-        let at =
-            |at: SocketAddr| Endpoint { host: at.ip().to_string(), port: at.port(), ..door.listen.clone() };
+        let at = |at: SocketAddr| Endpoint {
+            host: at.ip().to_string(),
+            port: at.port(),
+            ..door.listen.clone()
+        };
         let all = addresses::of(&door.listen)?.into_iter();
         Ok(all.map(|address| Door { listen: at(address), ..door.clone() }).collect())
     };
@@ -323,11 +338,13 @@ fn cannot_start(e: &io::Error) -> String {
     match e.kind() {
         io::ErrorKind::AddrInUse => {
             format!(
-                "another process listens at {address} already; stop it, or choose another port with {flag}"
+                "another process listens at {address} already; stop it, or choose another port \
+                 with {flag}"
             )
         }
         io::ErrorKind::AddrNotAvailable => format!(
-            "{address} is no address of this machine; choose one with {flag}, and what others are told with {told}"
+            "{address} is no address of this machine; choose one with {flag}, and what others are \
+             told with {told}"
         ),
         io::ErrorKind::PermissionDenied => {
             format!("this user may not listen at {address}; choose a port above 1023 with {flag}")
@@ -346,17 +363,18 @@ fn ended(phase: Phase, node: &Node) -> String {
 fn words(phase: Phase) -> String {
     match phase {
         Phase::Dead => {
-            "the broker cannot continue after the error that is logged above; records that were not acknowledged \
-             may be lost. Remove the cause, then start the broker again"
+            "the broker cannot continue after the error that is logged above; records that were \
+             not acknowledged may be lost. Remove the cause, then start the broker again"
                 .to_string()
         }
         Phase::Broken => {
-            "an internal invariant broke, as logged above; the next start recovers what was acknowledged. Please \
-             report it"
+            "an internal invariant broke, as logged above; the next start recovers what was \
+             acknowledged. Please report it"
                 .to_string()
         }
         other => format!(
-            "the broker ended unexpectedly ({other:?}); the next start recovers what was acknowledged"
+            "the broker ended unexpectedly ({other:?}); the next start recovers what was \
+             acknowledged"
         ),
     }
 }

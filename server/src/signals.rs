@@ -19,7 +19,8 @@ pub(crate) struct Signals {
 /// A request to end the process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Asked {
-    /// A clean stop, requested by the signal of that name. It has no effect if the process is already stopping.
+    /// A clean stop, requested by the signal of that name. It has no effect if the process is
+    /// already stopping.
     Stop(&'static str),
     /// An immediate end: Ctrl-C was pressed a second time.
     End,
@@ -41,7 +42,8 @@ impl Signals {
     /// Also treats the end of standard input as a request to stop, once.
     pub(crate) fn with_input(self) -> Signals {
         let (tell, told) = oneshot::channel();
-        // The end of the process does not wait for this thread. It would wait for a read in the runtime.
+        // The end of the process does not wait for this thread. It would wait for a read in the
+        // runtime.
         std::thread::spawn(move || {
             let _ = io::copy(&mut io::stdin().lock(), &mut io::sink());
             let _ = tell.send(());
@@ -79,14 +81,15 @@ impl Signals {
         }
     }
 
-    /// Waits until Ctrl-C has been pressed twice in all. Other signals do not interrupt a clean stop.
+    /// Waits until Ctrl-C has been pressed twice in all. Other signals do not interrupt a clean
+    /// stop.
     pub(crate) async fn end(&mut self) {
         while self.next().await != Asked::End {}
     }
 }
 
-/// Returns whether the process was started with SIGHUP ignored, as by `nohup`. Also returns true if the system does not
-/// report it.
+/// Returns whether the process was started with SIGHUP ignored, as by `nohup`. Also returns true if
+/// the system does not report it.
 fn is_hang_up_ignored() -> bool {
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     is_first_signal_in(status.lines().find_map(|line| line.strip_prefix("SigIgn:")))

@@ -13,7 +13,10 @@ pub(crate) fn notify(state: &str) {
         socket.send_to_addr(state.as_bytes(), &address(&name)?)
     });
     if let Err(e) = sent {
-        tracing::warn!("cannot notify the service manager at {} (NOTIFY_SOCKET): {e}", name.display());
+        tracing::warn!(
+            "cannot notify the service manager at {} (NOTIFY_SOCKET): {e}",
+            name.display()
+        );
     }
 }
 

@@ -1,5 +1,5 @@
-//! Finds the ids of the voters in `controller.quorum.bootstrap.servers`. They are kept in the data directory, so that
-//! only the first start of a node needs all voters.
+//! Finds the ids of the voters in `controller.quorum.bootstrap.servers`. They are kept in the data
+//! directory, so that only the first start of a node needs all voters.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -34,7 +34,8 @@ pub(crate) struct VoterSearch {
 impl VoterSearch {
     /// Asks until every id is known. Returns the voters as a list of `id@host:port`.
     pub(crate) async fn run(&self, discovery: &Discovery) -> String {
-        let addresses: Vec<(&str, u16)> = self.servers.iter().map(|at| (at.host.as_str(), at.port)).collect();
+        let addresses: Vec<(&str, u16)> =
+            self.servers.iter().map(|at| (at.host.as_str(), at.port)).collect();
         let stored = fs::read_to_string(self.data_dir.join(FILE)).unwrap_or_default();
         let known = |at: &Endpoint| {
             words(&stored).find(|voter| voter.ends_with(&format!("@{at}"))).map(str::to_string)
@@ -58,8 +59,9 @@ impl VoterSearch {
             if Instant::now() >= reminder {
                 reminder += REMINDER;
                 warn!(
-                    "waiting for {}: a first start asks each of controller.quorum.bootstrap.servers for its id. Start \
-                     them, or name the ids in controller.quorum.voters",
+                    "waiting for {}: a first start asks each of \
+                     controller.quorum.bootstrap.servers for its id. Start them, or name the ids \
+                     in controller.quorum.voters",
                     missing.join(", ")
                 );
             }
@@ -68,7 +70,8 @@ impl VoterSearch {
     }
 }
 
-/// Stores the result of a search. A failure, as on a full disk, only makes the next start search again.
+/// Stores the result of a search. A failure, as on a full disk, only makes the next start search
+/// again.
 pub(crate) fn store(data_dir: &Path, voters: &str) {
     let path = data_dir.join(FILE);
     let write = || -> io::Result<()> {

@@ -1,4 +1,5 @@
-//! Tests of `quipu dev` and of clusters of `quipu serve` as processes: how they form, stop and report errors.
+//! Tests of `quipu dev` and of clusters of `quipu serve` as processes: how they form, stop and
+//! report errors.
 
 use std::io::{BufRead, BufReader, ErrorKind, Read};
 use std::net::TcpListener;
@@ -37,7 +38,15 @@ impl Place {
 
     fn dev_of(&self, nodes: &str) -> Running {
         let (listen, home) = (format!("{}:9092", self.host), self.path.to_str().unwrap());
-        Running::start(self.quipu(&["dev", "--nodes", nodes, "--listen", &listen, "--data-dir", home]))
+        Running::start(self.quipu(&[
+            "dev",
+            "--nodes",
+            nodes,
+            "--listen",
+            &listen,
+            "--data-dir",
+            home,
+        ]))
     }
 
     /// Returns the pid of a broker, from the lock file in its directory.
@@ -93,7 +102,8 @@ impl Drop for Running {
     }
 }
 
-/// Parses a line such as `1 | ... epoch 3, led by broker 2`. Returns the broker that logged it, and the leader.
+/// Parses a line such as `1 | ... epoch 3, led by broker 2`. Returns the broker that logged it, and
+/// the leader.
 fn leader_in(line: &str) -> Option<(String, String)> {
     let (by, what) = line.split_once(" | ")?;
     Some((by.to_string(), what.split_once("led by broker ")?.1.to_string()))
@@ -116,7 +126,9 @@ fn dev_cluster_elects_another_leader_and_stops_together() {
     let mut dev = place.dev();
     let leader = formed(&mut dev);
     kill_process(place.pid(&leader), Signal::KILL).unwrap();
-    dev.read_until(|line| line.contains(&format!("broker {leader} has ended (signal: 9")).then_some(()));
+    dev.read_until(|line| {
+        line.contains(&format!("broker {leader} has ended (signal: 9")).then_some(())
+    });
     let again = dev.read_until(|line| line.contains("quipu serve").then(|| line.to_string()));
     assert!(again.contains(&format!("--node-id {leader} ")), "{again}");
     let (by, next) = dev.read_until(|line| leader_in(line).filter(|(_, next)| *next != leader));
@@ -126,14 +138,15 @@ fn dev_cluster_elects_another_leader_and_stops_together() {
     assert_eq!(code, Some(0), "{rest}");
     assert!(rest.contains("SIGINT: stopping all brokers"), "{rest}");
     for id in ["1", "2", "3"].iter().filter(|id| **id != leader) {
-        let stopped =
-            |line: &str| line.starts_with(&format!("{id} | ")) && line.ends_with("everything is on disk");
+        let stopped = |line: &str| {
+            line.starts_with(&format!("{id} | ")) && line.ends_with("everything is on disk")
+        };
         assert!(rest.lines().any(stopped), "broker {id} stops in order:\n{rest}");
     }
 }
 
-/// Returns a port such that this one and the next, for clients, and the two ports 10,000 above, for brokers, are free
-/// at both loopback addresses.
+/// Returns a port such that this one and the next, for clients, and the two ports 10,000 above, for
+/// brokers, are free at both loopback addresses.
 fn four_free_ports() -> u16 {
     let is_free = |port: u16| {
         ["127.0.0.1", "::1"].iter().all(|ip| match TcpListener::bind((*ip, port)) {
@@ -150,14 +163,22 @@ fn four_free_ports() -> u16 {
 fn dev_brokers_at_localhost_form_a_cluster() {
     let (place, port) = (Place::new(), four_free_ports());
     let (listen, home) = (format!("localhost:{port}"), place.path.to_str().unwrap());
-    let mut dev =
-        Running::start(place.quipu(&["dev", "--nodes", "2", "--listen", &listen, "--data-dir", home]));
+    let mut dev = Running::start(place.quipu(&[
+        "dev",
+        "--nodes",
+        "2",
+        "--listen",
+        &listen,
+        "--data-dir",
+        home,
+    ]));
     let mut members = 0;
     dev.read_until(|line| {
         members += usize::from(line.contains("this broker belongs to the cluster"));
         (members == 2).then_some(())
     });
-    let mut ask = place.quipu(&["topic", "create", "t", "--replication-factor", "2", "--bootstrap", &listen]);
+    let mut ask =
+        place.quipu(&["topic", "create", "t", "--replication-factor", "2", "--bootstrap", &listen]);
     let told = ask.output().unwrap();
     assert!(told.status.success(), "{}", String::from_utf8_lossy(&told.stderr));
 }
@@ -204,14 +225,22 @@ fn health_names_a_stopped_broker_and_its_partitions() {
     let asked = (1..=3).find(|other| *other != id && other.to_string() != leader).unwrap();
     let bootstrap = format!("{}:{}", place.host, 9091 + asked);
     // The request is refused until all three brokers are active.
-    said(&place, &bootstrap, 0, &["topic", "create", "t", "-r", "3", "-c", "min.insync.replicas=3"]);
+    said(
+        &place,
+        &bootstrap,
+        0,
+        &["topic", "create", "t", "-r", "3", "-c", "min.insync.replicas=3"],
+    );
     let health = |code| said(&place, &bootstrap, code, &["cluster", "health"]);
     health(0);
     let held = Held::new(place.pid(silent));
     dev.read_until(|line| line.contains(&format!("broker {silent} is fenced")).then_some(()));
     let told = health(3);
-    let kinds =
-        told["problems"].as_array().unwrap().iter().map(|p| (p["kind"].as_str().unwrap(), &p["nodes"]));
+    let kinds = told["problems"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|p| (p["kind"].as_str().unwrap(), &p["nodes"]));
     let kinds: Vec<_> = kinds.collect();
     assert!(kinds.contains(&("broker_missing", &serde_json::json!([id]))), "{told}");
     drop(held);
@@ -243,12 +272,16 @@ fn dev_stops_all_brokers_if_one_cannot_start() {
     let place = Place::new();
     let second = place.path.join("2");
     let listen = format!("{}:1234", place.host);
-    let words = ["serve", "--node-id", "2", "--listen", &listen, "--data-dir", second.to_str().unwrap()];
+    let words =
+        ["serve", "--node-id", "2", "--listen", &listen, "--data-dir", second.to_str().unwrap()];
     let mut holder = Running::start(place.quipu(&words));
     holder.read_until(|line| line.contains("opened the data directory").then_some(()));
     let (code, told) = place.dev().end();
     assert_eq!(code, Some(1), "{told}");
-    assert!(told.contains("2 | error: the data directory") && told.contains("in use by process"), "{told}");
+    assert!(
+        told.contains("2 | error: the data directory") && told.contains("in use by process"),
+        "{told}"
+    );
     assert!(told.ends_with("error: broker 2 failed (exit status: 1), see above\n"), "{told}");
 }
 
@@ -257,7 +290,8 @@ fn broker_stops_when_its_parent_exits() {
     let place = Place::new();
     let listen = format!("{}:9092", place.host);
     let home = place.path.to_str().unwrap();
-    let mut command = place.quipu(&["serve", "--listen", &listen, "--data-dir", home, "--stop-at-eof"]);
+    let mut command =
+        place.quipu(&["serve", "--listen", &listen, "--data-dir", home, "--stop-at-eof"]);
     command.stdin(Stdio::piped());
     let mut broker = Running::start(command);
     broker.read_until(|line| line.contains("opened the data directory").then_some(()));
@@ -278,11 +312,13 @@ fn peer_port_in_use_is_reported_with_its_flag() {
     let _taken = std::net::TcpListener::bind(&peers).unwrap();
     let voters = format!("1@{peers},2@{}:19093", place.host);
     let home = place.path.to_str().unwrap();
-    let command = place.quipu(&["serve", "--listen", &clients, "--voters", &voters, "--data-dir", home]);
+    let command =
+        place.quipu(&["serve", "--listen", &clients, "--voters", &voters, "--data-dir", home]);
     let (code, told) = Running::start(command).end();
     assert_eq!(code, Some(1));
     let expected = format!(
-        "another process listens at {peers} already; stop it, or choose another port with --peer-listen"
+        "another process listens at {peers} already; stop it, or choose another port with \
+         --peer-listen"
     );
     assert!(told.contains(&expected), "{told}");
 }

@@ -1,4 +1,5 @@
-//! Tests of Kafka's scripts, as processes with a broker for each test. The expected output is that of Kafka 4.3.
+//! Tests of Kafka's scripts, as processes with a broker for each test. The expected output is that
+//! of Kafka 4.3.
 
 mod broker;
 
@@ -10,10 +11,16 @@ use broker::{Broker, quipu};
 use rustix::process::{Pid, Signal, kill_process};
 
 impl Broker {
-    /// Returns the arguments of `quipu` for a script's command line, in which `@` stands for this broker.
+    /// Returns the arguments of `quipu` for a script's command line, in which `@` stands for this
+    /// broker.
     fn args<'a>(&'a self, line: &'a str) -> Vec<&'a str> {
-        let expand =
-            |word| if word == "@" { vec!["--bootstrap-server", self.bootstrap.as_str()] } else { vec![word] };
+        let expand = |word| {
+            if word == "@" {
+                vec!["--bootstrap-server", self.bootstrap.as_str()]
+            } else {
+                vec![word]
+            }
+        };
         std::iter::once("kafka").chain(line.split(' ').flat_map(expand)).collect()
     }
 
@@ -30,7 +37,10 @@ impl Broker {
     }
 
     fn produce(&self, flags: &str, input: &str) {
-        assert_eq!(self.said_with(&self.args(&format!("kafka-console-producer @ {flags}")), input), "");
+        assert_eq!(
+            self.said_with(&self.args(&format!("kafka-console-producer @ {flags}")), input),
+            ""
+        );
     }
 
     fn consume(&self, flags: &str) -> String {
@@ -81,7 +91,10 @@ fn listed_scripts_run_under_their_names() {
     assert_eq!(names.lines().count(), 13);
     for name in names.lines() {
         for link in [name.to_string(), format!("bin/{name}.sh")] {
-            assert!(said(quipu().arg0(&link).arg("--help")).contains(&format!("Usage: {name} ")), "{link}");
+            assert!(
+                said(quipu().arg0(&link).arg("--help")).contains(&format!("Usage: {name} ")),
+                "{link}"
+            );
         }
     }
     assert!(said(quipu().args(["kafka", "kafka-topics", "--help"])).contains("--if-not-exists"));
@@ -90,17 +103,27 @@ fn listed_scripts_run_under_their_names() {
 #[test]
 fn topics_are_created_altered_and_deleted() {
     let broker = Broker::start();
-    assert_eq!(broker.topics("--create --topic a1 --config retention.ms=5000"), "Created topic a1.\n");
+    assert_eq!(
+        broker.topics("--create --topic a1 --config retention.ms=5000"),
+        "Created topic a1.\n"
+    );
     assert_eq!(broker.topics("--create --topic a1 --if-not-exists"), "");
     let again = broker.run_with(&broker.args("kafka-topics @ --create --topic a1"), "");
     assert_eq!(again.status.code(), Some(1));
-    assert!(again.stdout.starts_with(b"Error while executing topic command : Topic 'a1' already exists."));
+    assert!(
+        again
+            .stdout
+            .starts_with(b"Error while executing topic command : Topic 'a1' already exists.")
+    );
     broker.topics("--create --topic a2 --replica-assignment 1,1");
     broker.topics("-create -topic ba1");
     broker.topics("--alter --topic a. --partitions 3");
     let described = broker.topics("--describe --topic a1");
     assert!(described.contains("\tPartitionCount: 3\t") && described.contains("retention.ms=5000"));
-    assert!(described.ends_with("\tPartition: 2\tLeader: 1\tReplicas: 1\tIsr: 1\tElr: \tLastKnownElr: \n"));
+    assert!(
+        described
+            .ends_with("\tPartition: 2\tLeader: 1\tReplicas: 1\tIsr: 1\tElr: \tLastKnownElr: \n")
+    );
     assert_eq!(broker.topics("--describe --under-replicated-partitions"), "");
     assert_eq!(broker.topics("--describe --topic a2 --at-min-isr-partitions").lines().count(), 3);
     broker.topics("--delete --topic a.*");
@@ -112,19 +135,23 @@ fn topics_are_created_altered_and_deleted() {
 #[test]
 fn keys_headers_and_nulls_survive_a_round_trip() {
     let broker = Broker::start();
-    let parse = "--property parse.key=true --property key.separator=: --property parse.headers=true";
+    let parse =
+        "--property parse.key=true --property key.separator=: --property parse.headers=true";
     broker.produce(
         &format!("--topic t {parse} --property null.marker=N --compression-codec"),
         "a:1,b:N\tk:v:w\nN\tN:N\n",
     );
-    let print = "--property print.key=true --property print.headers=true --property print.offset=true";
+    let print =
+        "--property print.key=true --property print.headers=true --property print.offset=true";
     assert_eq!(
         broker.consume(&format!("--topic t --from-beginning --max-messages 2 {print}")),
         "Offset:0\ta:1,b:null\tk\tv:w\nOffset:1\tNO_HEADERS\tnull\tnull\n"
     );
     assert_eq!(broker.consume("--topic t --timeout-ms 200"), "", "it starts at the end");
-    let keyless =
-        broker.run_with(&broker.args("kafka-console-producer @ --topic t --property parse.key=true"), "v\n");
+    let keyless = broker.run_with(
+        &broker.args("kafka-console-producer @ --topic t --property parse.key=true"),
+        "v\n",
+    );
     assert_eq!(keyless.status.code(), Some(1));
     assert_eq!(broker.script("kafka-get-offsets @ --topic t"), "t:0:2\n");
     assert_eq!(broker.script("kafka-get-offsets @ --topic-partitions t:0-1 --time -2"), "t:0:0\n");
@@ -160,15 +187,23 @@ fn consumer_waits_for_its_topic() {
 fn active_group_is_protected_and_commits_when_terminated() {
     let broker = Broker::start();
     broker.produce("--topic t", "a\n");
-    let mut consumer =
-        broker.spawn("kafka-console-consumer @ --topic t --group g --from-beginning --timeout-ms 60000");
+    let mut consumer = broker
+        .spawn("kafka-console-consumer @ --topic t --group g --from-beginning --timeout-ms 60000");
     let mut lines = consumer.lines();
     assert_eq!(lines.next().unwrap(), "a");
-    assert_eq!(last_row(&broker.groups("--describe --group g --members"))[3..], ["console-consumer", "1"]);
-    assert_eq!(last_row(&broker.groups("--describe --group g --state"))[3..], ["range", "Stable", "1"]);
+    assert_eq!(
+        last_row(&broker.groups("--describe --group g --members"))[3..],
+        ["console-consumer", "1"]
+    );
+    assert_eq!(
+        last_row(&broker.groups("--describe --group g --state"))[3..],
+        ["range", "Stable", "1"]
+    );
     assert!(broker.groups("--delete --group g").contains("GroupNotEmptyException"));
     assert!(
-        broker.groups("--reset-offsets --group g --topic t --to-earliest --execute").contains("inactive")
+        broker
+            .groups("--reset-offsets --group g --topic t --to-earliest --execute")
+            .contains("inactive")
     );
     kill_process(Pid::from_child(&consumer.0), Signal::TERM).unwrap();
     assert_eq!(consumer.0.wait().unwrap().code(), Some(143));
@@ -205,7 +240,8 @@ fn configs_are_added_and_deleted() {
     let broker = Broker::start();
     broker.topics("--create --topic t");
     let configs = |flags: &str| broker.script(&format!("kafka-configs @ {flags}"));
-    let added = configs("--topic t --alter --add-config cleanup.policy=[compact,delete],retention.ms=5");
+    let added =
+        configs("--topic t --alter --add-config cleanup.policy=[compact,delete],retention.ms=5");
     assert_eq!(added, "Completed updating config for topic t.\n");
     configs("--topic t --alter --delete-config retention.ms");
     let described = configs("--entity-type topics --entity-name t --describe");
@@ -220,13 +256,20 @@ fn configs_are_added_and_deleted() {
 fn health_checks_see_the_broker() {
     let broker = Broker::start();
     assert!(
-        broker.script("kafka-broker-api-versions @").contains("(id: 1 rack: null isFenced: false) -> (\n")
+        broker
+            .script("kafka-broker-api-versions @")
+            .contains("(id: 1 rack: null isFenced: false) -> (\n")
     );
     assert!(broker.script("kafka-cluster cluster-id @").starts_with("Cluster ID: "));
     assert!(
-        broker.script("kafka-metadata-quorum @ describe --status").contains("LeaderId:               1\n")
+        broker
+            .script("kafka-metadata-quorum @ describe --status")
+            .contains("LeaderId:               1\n")
     );
-    assert_eq!(last_row(&broker.script("kafka-metadata-quorum @ describe --replication"))[6], "Leader");
+    assert_eq!(
+        last_row(&broker.script("kafka-metadata-quorum @ describe --replication"))[6],
+        "Leader"
+    );
     broker.script(&format!("cub kafka-ready -b {} 1 60", broker.bootstrap));
     broker.refuses(&format!("cub kafka-ready -b {} 2 0.2", broker.bootstrap), "Expected 2 brokers");
 }
@@ -234,18 +277,24 @@ fn health_checks_see_the_broker() {
 #[test]
 fn quickstart_formats_and_starts_a_broker() {
     let broker = Broker::start();
-    let file = broker
-        .file(&format!("log.dirs={}/second\nlisteners=PLAINTEXT://127.0.0.1:0\n", broker.dir.display()));
+    let file = broker.file(&format!(
+        "log.dirs={}/second\nlisteners=PLAINTEXT://127.0.0.1:0\n",
+        broker.dir.display()
+    ));
     let id = broker.script("kafka-storage random-uuid");
     assert_eq!(id.trim().len(), 22);
-    let formatted = broker.script(&format!("kafka-storage format --standalone -t {} -c {file}", id.trim()));
+    let formatted =
+        broker.script(&format!("kafka-storage format --standalone -t {} -c {file}", id.trim()));
     assert!(formatted.contains("needs no formatting"));
     let mut second = broker.spawn(&format!("kafka-server-start.sh {file} --override node.id=7"));
     let mut banner = second.lines();
-    let address = banner.find_map(|line| Some(line.strip_prefix("listening")?.trim().to_string())).unwrap();
+    let address =
+        banner.find_map(|line| Some(line.strip_prefix("listening")?.trim().to_string())).unwrap();
     broker.script(&format!("cub kafka-ready -b {address} 1 60"));
     assert!(
-        broker.script(&format!("kafka-broker-api-versions --bootstrap-server {address}")).contains("id: 7")
+        broker
+            .script(&format!("kafka-broker-api-versions --bootstrap-server {address}"))
+            .contains("id: 7")
     );
 }
 
@@ -263,7 +312,10 @@ fn unsupported_flags_and_properties_are_refused() {
         ("kafka-consumer-groups @ --reset-offsets --group g --topic t", "--to-earliest"),
         ("kafka-consumer-groups @ --delete-offsets", "does not support '--delete-offsets'"),
         ("kafka-configs @ --alter --entity-type topics --add-config a=b", "--entity-name"),
-        ("kafka-console-producer @ --topic t --producer-property transactional.id=x", "transactional.id"),
+        (
+            "kafka-console-producer @ --topic t --producer-property transactional.id=x",
+            "transactional.id",
+        ),
         ("kafka-console-consumer @ --topic t --property print.keys=true", "print.keys"),
         ("kafka-server-start -daemon file", "-daemon is not supported"),
         ("kafka-dump-log", "quipu kafka --list"),

@@ -19,7 +19,8 @@ impl Place {
     fn new() -> Place {
         static NEXT: AtomicU32 = AtomicU32::new(0);
         let number = NEXT.fetch_add(1, Ordering::Relaxed);
-        let path = std::env::temp_dir().join(format!("quipu-serve-{}-{number}", std::process::id()));
+        let path =
+            std::env::temp_dir().join(format!("quipu-serve-{}-{number}", std::process::id()));
         std::fs::create_dir_all(&path).unwrap();
         Place(path)
     }
@@ -139,7 +140,10 @@ fn broker_prints_its_banner_and_stops_cleanly() {
     let cluster = broker.told("cluster").to_string();
     let (code, logged) = broker.stop(Signal::TERM);
     assert_eq!(code, Some(0), "{logged}");
-    assert!(logged.lines().all(|line| line.starts_with('{')), "logs are JSON when nobody looks:\n{logged}");
+    assert!(
+        logged.lines().all(|line| line.starts_with('{')),
+        "logs are JSON when nobody looks:\n{logged}"
+    );
     assert!(logged.contains("everything is on disk"), "{logged}");
 
     let again = Running::start(place.serve(&["--node-id", "7"]));
@@ -151,8 +155,7 @@ fn broker_prints_its_banner_and_stops_cleanly() {
 
 #[test]
 fn config_files_of_every_kafka_generation_start_a_broker() {
-    let with_zookeeper =
-        "broker.id=7\nlisteners=PLAINTEXT://127.0.0.1:0\nzookeeper.connect=z:2181\nzookeeper.set.acl=true";
+    let with_zookeeper = "broker.id=7\nlisteners=PLAINTEXT://127.0.0.1:0\nzookeeper.connect=z:2181\nzookeeper.set.acl=true";
     let combined = "process.roles=broker,controller\nnode.id=7\ncontroller.quorum.voters=7@localhost:9093\n\
                     listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://:9093\ncontroller.listener.names=CONTROLLER\n\
                     listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL\nnum.network.threads=9";
@@ -160,8 +163,7 @@ fn config_files_of_every_kafka_generation_start_a_broker() {
                   controller.listener.names=CONTROLLER\nlisteners=PLAINTEXT://127.0.0.1:0";
     let plugins = "node.id=7\nlisteners=IN://127.0.0.1:0\nlistener.security.protocol.map=IN:PLAINTEXT\n\
                    listener.name.in.ssl.keystore.location=/k\nconfluent.license=x";
-    let oldest =
-        "broker.id=7\nhost.name=127.0.0.1\nport=0\nlog.cleanup.interval.mins=1\nenable.zookeeper=true";
+    let oldest = "broker.id=7\nhost.name=127.0.0.1\nport=0\nlog.cleanup.interval.mins=1\nenable.zookeeper=true";
     for (file, in_vain) in [
         (oldest, "enable.zookeeper, log.cleanup.interval.mins"),
         (with_zookeeper, "zookeeper.connect, zookeeper.set.acl"),
@@ -181,14 +183,16 @@ fn config_files_of_every_kafka_generation_start_a_broker() {
 #[test]
 fn missing_config_provider_variable_prevents_the_start() {
     let place = Place::new();
-    let file = "listeners=PLAINTEXT://${env:POD_IP}:0\nadvertised.listeners=PLAINTEXT://${env:NAME}:9";
+    let file =
+        "listeners=PLAINTEXT://${env:POD_IP}:0\nadvertised.listeners=PLAINTEXT://${env:NAME}:9";
     let mut command = place.serve_by(file);
     let told = refused(command.env("POD_IP", "127.0.0.1").output().unwrap());
     assert!(
         told.contains("properties:2") && told.contains("the environment variable NAME is not set"),
         "{told}"
     );
-    let broker = Running::start(std::mem::replace(command.env("NAME", "broker.example"), Command::new("")));
+    let broker =
+        Running::start(std::mem::replace(command.env("NAME", "broker.example"), Command::new("")));
     assert_eq!(broker.told("advertised"), "broker.example:9");
 }
 
@@ -196,7 +200,8 @@ fn missing_config_provider_variable_prevents_the_start() {
 fn localhost_listener_serves_every_loopback_address() {
     let place = Place::new();
     let broker = Running::start(place.serve_at("localhost:0", &[]));
-    let port = broker.told("advertised").strip_prefix("localhost:").unwrap().parse::<u16>().unwrap();
+    let port =
+        broker.told("advertised").strip_prefix("localhost:").unwrap().parse::<u16>().unwrap();
     for ip in [IpAddr::V4(Ipv4Addr::LOCALHOST), IpAddr::V6(Ipv6Addr::LOCALHOST)] {
         if TcpListener::bind((ip, 0)).is_ok() {
             TcpStream::connect((ip, port)).unwrap_or_else(|e| panic!("{ip}: {e}"));
@@ -211,10 +216,12 @@ fn data_directory_of_kafka_is_left_unchanged() {
         std::fs::create_dir(place.0.join(log)).unwrap();
         std::fs::write(place.0.join(log).join("00000000000000000000.log"), "records").unwrap();
     }
-    std::fs::write(place.0.join("meta.properties"), "#\nversion=1\ncluster.id=x\nnode.id=1\n").unwrap();
+    std::fs::write(place.0.join("meta.properties"), "#\nversion=1\ncluster.id=x\nnode.id=1\n")
+        .unwrap();
     let told = refused(place.serve(&[]).output().unwrap());
     assert!(told.contains("belongs to Apache Kafka") && told.contains("MirrorMaker 2"), "{told}");
-    let left: Vec<_> = std::fs::read_dir(&place.0).unwrap().map(|entry| entry.unwrap().file_name()).collect();
+    let left: Vec<_> =
+        std::fs::read_dir(&place.0).unwrap().map(|entry| entry.unwrap().file_name()).collect();
     assert_eq!(left.len(), 3, "{left:?}");
     assert_eq!(std::fs::read_dir(place.0.join("orders-0")).unwrap().count(), 1);
 }
@@ -263,8 +270,12 @@ fn address_in_use_is_reported_with_a_remedy() {
 #[test]
 fn wrong_settings_prevent_the_start() {
     let place = Place::new();
-    let told =
-        refused(place.serve(&["--set", "log.retension.ms=1", "--set", "num.partitions=0"]).output().unwrap());
+    let told = refused(
+        place
+            .serve(&["--set", "log.retension.ms=1", "--set", "num.partitions=0"])
+            .output()
+            .unwrap(),
+    );
     assert!(told.contains(
         "error: --set: Unknown broker config 'log.retension.ms'; did you mean 'log.retention.ms'?"
     ));
@@ -276,7 +287,8 @@ fn wrong_settings_prevent_the_start() {
     assert_eq!(std::fs::read_dir(&place.0).unwrap().count(), 0);
 }
 
-/// Writes numbered lines to a command until `is_over` is set, and 200 more after that. Returns the number of lines.
+/// Writes numbered lines to a command until `is_over` is set, and 200 more after that. Returns the
+/// number of lines.
 fn write_lines(mut to: impl Write, is_over: &AtomicBool) -> usize {
     let (mut lines, mut more) = (0, 200);
     while more > 0 {
@@ -317,7 +329,10 @@ fn second_broker_without_the_lock_file_harms_no_records() {
     let expected: String = (0..lines).map(|line| format!("{line}\n")).collect();
     assert!(String::from_utf8(read).unwrap() == expected, "all {lines} records are there");
     for told in starts.map(refused) {
-        assert!(told.contains("another process listens at") && told.contains("in use by"), "{told}");
+        assert!(
+            told.contains("another process listens at") && told.contains("in use by"),
+            "{told}"
+        );
         assert!(!told.contains("opened the data directory"), "{told}");
     }
     assert_eq!(broker.stop(Signal::TERM).0, Some(0));
@@ -360,7 +375,11 @@ fn broker_stops_when_its_directory_is_replaced() {
     std::fs::create_dir(&place.0).unwrap();
     let (code, logged) = broker.end();
     assert_eq!(code, Some(1), "{logged}");
-    assert_eq!(std::fs::read_dir(&place.0).unwrap().count(), 0, "nothing is written into the new directory");
+    assert_eq!(
+        std::fs::read_dir(&place.0).unwrap().count(),
+        0,
+        "nothing is written into the new directory"
+    );
 }
 
 #[test]

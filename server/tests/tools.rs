@@ -13,10 +13,17 @@ fn topic_is_created_described_and_deleted() {
     let made = broker.said(&["topic", "create", "orders", "-p", "3", "-c", "retention.ms=60000"]);
     assert_eq!(made, "created topic orders: 3 partitions, replication factor 1\n");
     assert!(broker.complained(&["topic", "create", "orders"]).contains("TOPIC_ALREADY_EXISTS"));
-    assert!(broker.said(&["topic", "create", "orders", "--if-not-exists"]).contains("exists already"));
-    assert!(broker.complained(&["topic", "create", "x", "-c", "retention.m=1"]).contains("retention.m"));
+    assert!(
+        broker.said(&["topic", "create", "orders", "--if-not-exists"]).contains("exists already")
+    );
+    assert!(
+        broker.complained(&["topic", "create", "x", "-c", "retention.m=1"]).contains("retention.m")
+    );
     let described = broker.said(&["topic", "describe", "orders"]);
-    assert!(described.contains("retention.ms=60000") && described.lines().count() == 6, "{described}");
+    assert!(
+        described.contains("retention.ms=60000") && described.lines().count() == 6,
+        "{described}"
+    );
     assert_eq!(broker.said(&["topic", "delete", "orders"]), "deleted topic orders\n");
     assert!(broker.complained(&["topic", "describe", "orders"]).contains("does not exist"));
     assert_eq!(broker.said(&["topic", "list", "--format", "json"]), "[]\n");
@@ -32,7 +39,10 @@ fn topic_is_altered_completely_or_not_at_all() {
     assert!(broker.said(&["topic", "describe", "t"]).contains("retention.ms=60000"));
     assert!(broker.said(&all).contains("3 partitions instead of 1"));
     let described = broker.said(&["topic", "describe", "t"]);
-    assert!(described.contains("3 partitions") && described.contains("segment.ms=70000"), "{described}");
+    assert!(
+        described.contains("3 partitions") && described.contains("segment.ms=70000"),
+        "{described}"
+    );
     assert!(!described.contains("retention.ms"), "{described}");
     for (half_wrong, why) in [
         (&["-p", "2", "-c", "segment.ms=80000"][..], "INVALID_PARTITIONS"),
@@ -40,9 +50,17 @@ fn topic_is_altered_completely_or_not_at_all() {
     ] {
         let told = broker.complained(&alter(half_wrong));
         assert!(told.contains(why), "{told}");
-        assert_eq!(broker.said(&["topic", "describe", "t"]), described, "{half_wrong:?} changed something");
+        assert_eq!(
+            broker.said(&["topic", "describe", "t"]),
+            described,
+            "{half_wrong:?} changed something"
+        );
     }
-    assert!(broker.complained(&["topic", "alter", "nope", "-p", "2"]).contains("topic nope does not exist"));
+    assert!(
+        broker
+            .complained(&["topic", "alter", "nope", "-p", "2"])
+            .contains("topic nope does not exist")
+    );
     assert!(broker.complained(&["topic", "alter", "t"]).contains("--partitions"));
 }
 
@@ -52,10 +70,16 @@ fn produce_splits_keys_like_kcat() {
     for separator in ["\\t", "\t", "\\x09"] {
         broker.said_with(&["produce", "-t", "t", "-K", separator], "k\tv\tw\n");
     }
-    assert_eq!(broker.said(&["consume", "--topic", "t", "-e", "-f", "%k=%s;"]), "k=v\tw;".repeat(3));
+    assert_eq!(
+        broker.said(&["consume", "--topic", "t", "-e", "-f", "%k=%s;"]),
+        "k=v\tw;".repeat(3)
+    );
     let of_a_spreadsheet = "k\t\"{\"\"a\"\": 1}\"\r\n";
     let warned = broker.run_with(&["produce", "u", "-K", "\\t"], of_a_spreadsheet);
-    assert!(String::from_utf8_lossy(&warned.stderr).contains("--quoted removes them"), "{warned:?}");
+    assert!(
+        String::from_utf8_lossy(&warned.stderr).contains("--quoted removes them"),
+        "{warned:?}"
+    );
     broker.said_with(&["produce", "u", "-K", "\\t", "--quoted"], of_a_spreadsheet);
     assert_eq!(broker.said(&["consume", "u", "-e", "-o", "1"]), "{\"a\": 1}\n");
 }
@@ -95,7 +119,8 @@ fn disk_below_its_reserve_is_unhealthy() {
         let output = broker.run_with(command, "");
         let told = String::from_utf8(output.stdout).unwrap();
         assert!(
-            told.contains("the disk of broker 1 is too full") && told.contains("quipu.disk.reserve.bytes"),
+            told.contains("the disk of broker 1 is too full")
+                && told.contains("quipu.disk.reserve.bytes"),
             "{told}"
         );
         assert!(!output.status.success(), "{command:?}");
@@ -108,8 +133,10 @@ fn damaged_record_is_reported() {
     broker.said_with(&["produce", "t"], &"a record of some length\n".repeat(1_000));
     assert!(broker.said(&["cluster", "health"]).starts_with("healthy"));
     let mut logs = std::fs::read_dir(&broker.dir).unwrap().map(|entry| entry.unwrap().path());
-    let log = logs.find(|path| path.file_name().unwrap().to_str().unwrap().starts_with("t-0-")).unwrap();
-    let segment = std::fs::File::options().write(true).open(log.join("00000000000000000000.log")).unwrap();
+    let log =
+        logs.find(|path| path.file_name().unwrap().to_str().unwrap().starts_with("t-0-")).unwrap();
+    let segment =
+        std::fs::File::options().write(true).open(log.join("00000000000000000000.log")).unwrap();
     segment.write_all_at(b"damage", 1_000).unwrap();
 
     let mut reader = quipu().args(["consume", "t", "-b", &broker.bootstrap]).spawn().unwrap();
@@ -133,7 +160,8 @@ fn failed_output_is_an_error() {
     for args in [&["consume", "t", "-e"][..], &["topic", "list"]] {
         let full = std::fs::File::options().write(true).open("/dev/full").unwrap();
         let mut command = quipu();
-        let ended = command.args(args).args(["-b", &broker.bootstrap]).stdout(full).output().unwrap();
+        let ended =
+            command.args(args).args(["-b", &broker.bootstrap]).stdout(full).output().unwrap();
         let told = String::from_utf8_lossy(&ended.stderr).into_owned();
         assert!(told.contains("cannot write: No space left on device"), "{args:?}: {told}");
         assert_eq!(ended.status.code(), Some(1), "{args:?}");
@@ -198,7 +226,8 @@ fn failed_commands_print_a_reason_and_return_an_error_code() {
     assert!(broker.complained(&["consume", "nope", "-e"]).contains("topic nope does not exist"));
     assert!(broker.complained(&["consume", "t", "-p", "7"]).contains("there is no partition 7"));
     assert!(broker.complained(&["consume", "t", "-g", "g", "-o", "5"]).contains("reset-offsets"));
-    let unreachable = broker.complained(&["topic", "list", "-b", "127.0.0.1:1", "--timeout", "0.5"]);
+    let unreachable =
+        broker.complained(&["topic", "list", "-b", "127.0.0.1:1", "--timeout", "0.5"]);
     assert!(unreachable.contains("127.0.0.1:1: connection refused"), "{unreachable}");
 }
 
@@ -212,15 +241,23 @@ fn cluster_describe_and_health_work() {
     }
     let told: serde_json::Value =
         serde_json::from_str(&broker.said(&["cluster", "info", "--format", "json"])).unwrap();
-    assert!(info.starts_with(&format!("cluster id         {}\n", told["cluster_id"].as_str().unwrap())));
-    assert_eq!((&told["active_controller"], &told["brokers"][0]["fenced"]), (&1.into(), &false.into()));
+    assert!(
+        info.starts_with(&format!("cluster id         {}\n", told["cluster_id"].as_str().unwrap()))
+    );
+    assert_eq!(
+        (&told["active_controller"], &told["brokers"][0]["fenced"]),
+        (&1.into(), &false.into())
+    );
     let me = &told["quorum"]["replicas"][0];
     assert_eq!(
         (&me["role"], &me["lag"], &told["quorum"]["leader"]),
         (&"leader".into(), &0.into(), &1.into())
     );
     assert_eq!(me["listeners"][0], format!("PLAINTEXT://{}", broker.bootstrap));
-    assert!(me["end_offset"].as_i64().unwrap() > 0 && me["end_offset"] == told["quorum"]["high_watermark"]);
+    assert!(
+        me["end_offset"].as_i64().unwrap() > 0
+            && me["end_offset"] == told["quorum"]["high_watermark"]
+    );
 
     assert_eq!(broker.said(&["cluster", "health"]), "healthy: 1 brokers, 2 partitions\n");
     broker.said(&["topic", "create", "few", "-c", "min.insync.replicas=2"]);
@@ -232,10 +269,14 @@ fn cluster_describe_and_health_work() {
         (&problem["kind"], &problem["partitions"][0]["topic"]),
         (&"under_min_isr".into(), &"few".into())
     );
-    let nobody = broker.run_with(&["cluster", "health", "-b", "127.0.0.1:1", "--timeout", "0.5"], "");
+    let nobody =
+        broker.run_with(&["cluster", "health", "-b", "127.0.0.1:1", "--timeout", "0.5"], "");
     let why = String::from_utf8(nobody.stderr).unwrap();
     assert_eq!((nobody.status.code(), nobody.stdout.len()), (Some(1), 0), "{why}");
-    assert!(why.contains("127.0.0.1:1: connection refused") && why.contains("--bootstrap"), "{why}");
+    assert!(
+        why.contains("127.0.0.1:1: connection refused") && why.contains("--bootstrap"),
+        "{why}"
+    );
 }
 
 #[test]
@@ -263,7 +304,10 @@ fn workers_of_a_share_group_take_each_record_once() {
         "more workers than a record has deliveries"
     );
     let described = broker.said(&["group", "describe", "workers", "--format", "json"]);
-    assert!(described.contains(r#""committed":6"#) && described.contains(r#""lag":3"#), "{described}");
+    assert!(
+        described.contains(r#""committed":6"#) && described.contains(r#""lag":3"#),
+        "{described}"
+    );
     assert_eq!(["-e", "-e"].map(work), ["7\n8\n9\n", ""]);
     broker.said(&["group", "reset-offsets", "workers", "--topic", "jobs", "--to", "7"]);
     assert_eq!(work("-e"), "8\n9\n");
@@ -271,6 +315,12 @@ fn workers_of_a_share_group_take_each_record_once() {
     broker.said(&["group", "delete", "workers"]);
     assert_eq!(work("-c1"), "1\n");
     broker.said(&["group", "reset-offsets", "readers", "--topic", "jobs", "--to", "0"]);
-    assert!(broker.complained(&["consume", "jobs", "--share", "readers"]).contains("take another group.id"));
-    assert!(broker.complained(&["consume", "nope", "--share", "workers"]).contains("does not exist"));
+    assert!(
+        broker
+            .complained(&["consume", "jobs", "--share", "readers"])
+            .contains("take another group.id")
+    );
+    assert!(
+        broker.complained(&["consume", "nope", "--share", "workers"]).contains("does not exist")
+    );
 }

@@ -1,5 +1,6 @@
-//! Handles a number of requests from frame to frame, over a disk that keeps no records. `cargo xtask test instructions`
-//! counts the instructions of two runs, and compares the cost of a request with the recorded one.
+//! Handles a number of requests from frame to frame, over a disk that keeps no records.
+//! `cargo xtask test instructions` counts the instructions of two runs, and compares the cost of a
+//! request with the recorded one.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -29,7 +30,8 @@ const CONN: ConnId = ConnId(1);
 
 fn main() -> Result<(), String> {
     let args: Vec<String> = std::env::args().skip(1).collect();
-    let numbers: Vec<usize> = args.iter().skip(1).filter_map(|number| number.parse().ok()).collect();
+    let numbers: Vec<usize> =
+        args.iter().skip(1).filter_map(|number| number.parse().ok()).collect();
     let ([size, records, requests], Some(what)) = (&numbers[..], args.first()) else {
         return Err(USAGE.to_string());
     };
@@ -42,7 +44,10 @@ fn main() -> Result<(), String> {
     }
     for _ in 0..*requests {
         let answer = process.handle(if what == "fetch" { &fetch } else { &frame });
-        assert!(answer > if what == "fetch" { size * records } else { 0 }, "the request was served");
+        assert!(
+            answer > if what == "fetch" { size * records } else { 0 },
+            "the request was served"
+        );
     }
     Ok(())
 }
@@ -98,7 +103,8 @@ impl Process {
         let to = Caller { conn: CONN, seq: self.replies.open(ask) };
         self.step(Input::Request { to, from: Arc::clone(&self.from), dialect, request });
         let (ask, answer) = self.replies.pop().expect("it is answered at once");
-        wire::encode_response(&mut self.out, ask.correlation, ask.version, &answer).expect("it has a frame");
+        wire::encode_response(&mut self.out, ask.correlation, ask.version, &answer)
+            .expect("it has a frame");
         let mut pieces = Vec::new();
         self.out.take(&mut pieces);
         pieces.iter().map(Bytes::len).sum()
@@ -123,8 +129,12 @@ impl Process {
 }
 
 fn create_topic() -> Request {
-    let topic =
-        CreatableTopic { name: "t".into(), num_partitions: 1, replication_factor: 1, ..Default::default() };
+    let topic = CreatableTopic {
+        name: "t".into(),
+        num_partitions: 1,
+        replication_factor: 1,
+        ..Default::default()
+    };
     CreateTopicsRequest { topics: vec![topic], timeout_ms: 1000, ..Default::default() }.into()
 }
 
@@ -132,8 +142,13 @@ fn produce(size: usize, records: usize) -> Request {
     let mut batch = BatchBuilder::new();
     (0..records).for_each(|_| batch.push(NOW.wall, None, Some(&vec![b'v'; size])));
     let partition = PartitionProduceData { index: 0, records: Some(batch.build().to_bytes()) };
-    let topic = TopicProduceData { name: "t".into(), partition_data: vec![partition], ..Default::default() };
-    ProduceRequest { acks: -1, timeout_ms: 1000, topic_data: vec![topic], ..Default::default() }.into()
+    let topic = TopicProduceData {
+        name: "t".into(),
+        partition_data: vec![partition],
+        ..Default::default()
+    };
+    ProduceRequest { acks: -1, timeout_ms: 1000, topic_data: vec![topic], ..Default::default() }
+        .into()
 }
 
 fn frame_of_fetch() -> Bytes {
@@ -148,8 +163,12 @@ fn frame(request: &Request) -> Bytes {
         ApiKey::Produce | ApiKey::Fetch => 12,
         key => *key.advertised().end(),
     };
-    let header =
-        RequestHeader { api_key: request.key(), version, correlation_id: 1, client_id: Some("c".into()) };
+    let header = RequestHeader {
+        api_key: request.key(),
+        version,
+        correlation_id: 1,
+        client_id: Some("c".into()),
+    };
     let (mut out, mut pieces) = (Out::new(), Vec::new());
     encode_request(&mut out, &header, request).expect("it has a frame");
     out.take(&mut pieces);

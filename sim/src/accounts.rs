@@ -22,7 +22,8 @@ pub fn salt(password: &str) -> Vec<u8> {
     format!("salt of {password}").into()
 }
 
-/// Returns a salted password. Only clients derive it, so a hash can replace PBKDF2, which takes milliseconds.
+/// Returns a salted password. Only clients derive it, so a hash can replace PBKDF2, which takes
+/// milliseconds.
 pub fn salted(scram: Scram, password: &str) -> Vec<u8> {
     scram.hmac(password.as_bytes(), &salt(password))
 }
@@ -36,7 +37,8 @@ pub struct SimRealm {
 impl SimRealm {
     /// Creates a listener with this `connections.max.reauth.ms`.
     pub fn new(reauth_ms: u64) -> SimRealm {
-        let offered = [Mechanism::Plain, Mechanism::Scram(Scram::Sha256), Mechanism::Scram(Scram::Sha512)];
+        let offered =
+            [Mechanism::Plain, Mechanism::Scram(Scram::Sha256), Mechanism::Scram(Scram::Sha512)];
 
         SimRealm { mechanisms: offered.map(|it| (it, reauth_ms as i64)) }
     }

@@ -1,4 +1,5 @@
-//! Parses record batches for the checkers, from Kafka's description of the format and without the code under test.
+//! Parses record batches for the checkers, from Kafka's description of the format and without the
+//! code under test.
 
 /// The length of a batch header in bytes.
 pub const HEADER: usize = 61;
@@ -35,7 +36,8 @@ pub struct Written {
 impl Written {
     /// Returns whether this is what compaction may have left of another batch.
     pub fn is_left_of(&self, whole: &Written) -> bool {
-        let place = |b: &Written| (b.base, b.next, b.epoch, b.producer, b.producer_epoch, b.sequence);
+        let place =
+            |b: &Written| (b.base, b.next, b.epoch, b.producer, b.producer_epoch, b.sequence);
         place(self) == place(whole) && self.count <= whole.count
     }
 }
@@ -66,9 +68,12 @@ impl Written {
 
 /// Returns the batch at the start of `bytes`, or `None` if it is incomplete.
 pub fn read(bytes: &[u8]) -> Option<Written> {
-    let i64_at = |at: usize| bytes.get(at..at + 8).map(|b| i64::from_be_bytes(b.try_into().expect("eight")));
-    let i32_at = |at: usize| bytes.get(at..at + 4).map(|b| i32::from_be_bytes(b.try_into().expect("four")));
-    let i16_at = |at: usize| bytes.get(at..at + 2).map(|b| i16::from_be_bytes(b.try_into().expect("two")));
+    let i64_at =
+        |at: usize| bytes.get(at..at + 8).map(|b| i64::from_be_bytes(b.try_into().expect("eight")));
+    let i32_at =
+        |at: usize| bytes.get(at..at + 4).map(|b| i32::from_be_bytes(b.try_into().expect("four")));
+    let i16_at =
+        |at: usize| bytes.get(at..at + 2).map(|b| i16::from_be_bytes(b.try_into().expect("two")));
     let size = usize::try_from(i32_at(8)?).ok()?.checked_add(12).filter(|size| *size >= HEADER)?;
     let whole = bytes.get(..size)?;
     if whole[16] != 2 {
@@ -102,8 +107,8 @@ pub fn read_all(bytes: &[u8]) -> Vec<Written> {
     .collect()
 }
 
-/// Returns whether every complete batch at the start of `bytes` has a correct checksum. The checksum covers all but
-/// the first 21 bytes of a batch.
+/// Returns whether every complete batch at the start of `bytes` has a correct checksum. The
+/// checksum covers all but the first 21 bytes of a batch.
 pub fn are_sound(bytes: &[u8]) -> bool {
     let mut rest = bytes;
     while let Some(batch) = read(rest) {
@@ -116,7 +121,8 @@ pub fn are_sound(bytes: &[u8]) -> bool {
     true
 }
 
-/// Computes a CRC-32C bit by bit. This is slow, but only the contents of damaged disks are checked with it.
+/// Computes a CRC-32C bit by bit. This is slow, but only the contents of damaged disks are checked
+/// with it.
 fn crc32c(bytes: &[u8]) -> u32 {
     let bit = |crc: u32| if crc & 1 == 1 { crc >> 1 ^ 0x82f6_3b78 } else { crc >> 1 };
     !bytes.iter().fold(!0, |crc, byte| (0..8).fold(crc ^ u32::from(*byte), |crc, _| bit(crc)))
@@ -128,7 +134,8 @@ pub fn hash(bytes: &[u8]) -> u64 {
     for chunk in bytes.chunks(8) {
         let mut word = [0; 8];
         word[..chunk.len()].copy_from_slice(chunk);
-        hash = (hash ^ u64::from_le_bytes(word)).wrapping_mul(0x2545_f491_4f6c_dd1d).rotate_left(29);
+        hash =
+            (hash ^ u64::from_le_bytes(word)).wrapping_mul(0x2545_f491_4f6c_dd1d).rotate_left(29);
     }
     hash
 }

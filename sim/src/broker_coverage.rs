@@ -29,7 +29,8 @@ struct UnderWay {
     rebalances: bool,
     /// The number of partitions delayed by a throttle: as leader, and as follower.
     throttled: (usize, usize),
-    /// The log end offsets found at startup, and below them the last offset acknowledged in each log since then.
+    /// The log end offsets found at startup, and below them the last offset acknowledged in each
+    /// log since then.
     found: BTreeMap<LogId, i64>,
     answered: BTreeMap<LogId, i64>,
 }
@@ -65,7 +66,10 @@ impl BrokerCoverage {
                 }
             };
             when(model.is_some_and(|g| g.end() > log.end.0), "start: a torn tail cut off");
-            when(model.is_some_and(|g| g.committed < log.end.0), "start: records that nobody acknowledged");
+            when(
+                model.is_some_and(|g| g.committed < log.end.0),
+                "start: records that nobody acknowledged",
+            );
             when(log.damage.is_some(), "start: a log offline");
             when(!log.producers.is_empty(), "start: with producers");
             if let Some((at, ..)) = &log.snapshot {
@@ -79,7 +83,8 @@ impl BrokerCoverage {
         self.brokers[server] = UnderWay { found, ..UnderWay::default() };
     }
 
-    /// Counts the operations that were interrupted when a process ended. An orderly stop counts nothing.
+    /// Counts the operations that were interrupted when a process ended. An orderly stop counts
+    /// nothing.
     pub fn ended(&mut self, server: usize, in_order: bool) {
         let was = std::mem::take(&mut self.brokers[server]);
         if in_order {
@@ -119,7 +124,9 @@ impl BrokerCoverage {
                 }
             }
             Input::Stop if !now.ready => sometimes("stop: before it was ready"),
-            Input::Stop if now.names().contains("append") => sometimes("stop: with appends under way"),
+            Input::Stop if now.names().contains("append") => {
+                sometimes("stop: with appends under way")
+            }
             Input::Cleaned { result: Err(_) } => sometimes("compaction: given up"),
             Input::Damaged { .. } => sometimes("damage: met by a fetch"),
             Input::Cleaned { .. }
@@ -181,7 +188,9 @@ impl UnderWay {
         self.requests.insert(to, key);
         match key {
             _ if !self.ready => sometimes("request: before it was ready"),
-            ApiKey::Heartbeat if self.replays > 0 => sometimes("request: heartbeat during a replay"),
+            ApiKey::Heartbeat if self.replays > 0 => {
+                sometimes("request: heartbeat during a replay")
+            }
             ApiKey::JoinGroup if self.replays > 0 => sometimes("request: join during a replay"),
             _ => {}
         }
@@ -216,7 +225,9 @@ impl UnderWay {
             Effect::Read { .. } => {}
             Effect::Look { lookup, .. } => drop(self.lookups.insert(*lookup)),
             Effect::Note(Note::Ready) => self.ready = true,
-            Effect::Identity { .. } => sometimes("broker: greets as another run, or with another directory"),
+            Effect::Identity { .. } => {
+                sometimes("broker: greets as another run, or with another directory")
+            }
             Effect::Clean(CleanerOrder::Begin(_)) => sometimes("compaction: begun"),
             Effect::Clean(CleanerOrder::Continue)
             | Effect::Note(_)
@@ -243,7 +254,9 @@ impl UnderWay {
                 "truncation"
             }
             StoreOp::Restart { .. } => noted("log: begun anew", "restart"),
-            StoreOp::Directory { .. } => noted("directory: an older copy gets another id", "directory id"),
+            StoreOp::Directory { .. } => {
+                noted("directory: an older copy gets another id", "directory id")
+            }
             StoreOp::KeepTail { .. } => noted("log: a diverged tail is kept", "diverged tail"),
             StoreOp::ForgetCrash => "crash file",
             StoreOp::Trim { log, start } => {
@@ -255,7 +268,9 @@ impl UnderWay {
                 "removal"
             }
             StoreOp::Replace { .. } => noted("compaction: segments replaced", "replacement"),
-            StoreOp::Compacted { .. } => noted("compaction: a log compacted", "end of a compaction"),
+            StoreOp::Compacted { .. } => {
+                noted("compaction: a log compacted", "end of a compaction")
+            }
             StoreOp::BeginCopy { .. } => noted("log: outdated, and copied anew", "begin of a copy"),
             StoreOp::FinishCopy { .. } => noted("log: replaced by its copy", "end of a copy"),
             StoreOp::AbandonCopy { .. } => "end of a copy",
@@ -303,8 +318,12 @@ impl UnderWay {
             }
             Response::OffsetCommit(r) => {
                 match r.topics.first().and_then(|t| t.partitions.first()).map(|p| p.error_code) {
-                    Some(ErrorCode::ILLEGAL_GENERATION) => sometimes("answer: commit of an old generation"),
-                    Some(ErrorCode::UNKNOWN_MEMBER_ID) => sometimes("answer: commit of an unknown member"),
+                    Some(ErrorCode::ILLEGAL_GENERATION) => {
+                        sometimes("answer: commit of an old generation")
+                    }
+                    Some(ErrorCode::UNKNOWN_MEMBER_ID) => {
+                        sometimes("answer: commit of an unknown member")
+                    }
                     Some(ErrorCode::REBALANCE_IN_PROGRESS) => {
                         sometimes("answer: commit while a rebalance completes");
                     }
@@ -324,13 +343,20 @@ impl UnderWay {
             for part in &topic.partition_responses {
                 match (part.error_code, named) {
                     (ErrorCode::NONE, Some(named)) => {
-                        self.acknowledged(LogId { topic: named.id, partition: part.index }, part.base_offset);
+                        self.acknowledged(
+                            LogId { topic: named.id, partition: part.index },
+                            part.base_offset,
+                        );
                     }
                     (ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER, _) => {
                         sometimes("answer: a gap in a producer's sequences");
                     }
-                    (ErrorCode::INVALID_PRODUCER_EPOCH, _) => sometimes("answer: a fenced producer epoch"),
-                    (ErrorCode::REQUEST_TIMED_OUT, _) => sometimes("answer: a produce after its time-out"),
+                    (ErrorCode::INVALID_PRODUCER_EPOCH, _) => {
+                        sometimes("answer: a fenced producer epoch")
+                    }
+                    (ErrorCode::REQUEST_TIMED_OUT, _) => {
+                        sometimes("answer: a produce after its time-out")
+                    }
                     (ErrorCode::KAFKA_STORAGE_ERROR, _) => sometimes("answer: storage error"),
                     _ => {}
                 }
@@ -338,7 +364,8 @@ impl UnderWay {
         }
     }
 
-    /// Recognises a duplicate by its offset: the offsets of a log are acknowledged in order the first time.
+    /// Recognises a duplicate by its offset: the offsets of a log are acknowledged in order the
+    /// first time.
     fn acknowledged(&mut self, log: LogId, base: i64) {
         if base < self.found.get(&log).copied().unwrap_or(0) {
             sometimes("answer: a duplicate of an earlier life");

@@ -1,4 +1,5 @@
-//! The committed metadata as the claims model it: the batches, the disks that have had each of them, and the voters.
+//! The committed metadata as the claims model it: the batches, the disks that have had each of
+//! them, and the voters.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +12,8 @@ use crate::coverage::sometimes;
 use crate::disk::SimDisk;
 use crate::log_model::{BrokerModel, LogModel};
 
-/// The committed metadata log. Its batches are those of the first broker that reported them as committed.
+/// The committed metadata log. Its batches are those of the first broker that reported them as
+/// committed.
 #[derive(Debug, Default)]
 pub struct CommittedMetadata {
     /// The committed batches, in order.
@@ -25,16 +27,18 @@ pub struct CommittedMetadata {
     looked: Vec<usize>,
     /// The voters, each with the id of its directory.
     voters: BTreeMap<usize, [u8; 16]>,
-    /// All brokers that have ever been voters. One whose disk was emptied may not know yet that it has lost its vote.
+    /// All brokers that have ever been voters. One whose disk was emptied may not know yet that it
+    /// has lost its vote.
     ever_voters: BTreeSet<usize>,
     /// The id of the directory that each broker runs in.
     directories: Vec<Option<[u8; 16]>>,
     /// The brokers whose disks have lost data, or may have, without being empty.
     pub forgot: Vec<bool>,
-    /// True once a committed batch was lost that no undamaged majority had. Anything may follow from then on.
+    /// True once a committed batch was lost that no undamaged majority had. Anything may follow
+    /// from then on.
     pub torn: bool,
-    /// The batches that a broker with a damaged disk reports as committed, each with its epoch. A majority may have
-    /// them, though not on undamaged disks.
+    /// The batches that a broker with a damaged disk reports as committed, each with its epoch. A
+    /// majority may have them, though not on undamaged disks.
     alleged: Vec<(Written, i32)>,
 }
 
@@ -61,7 +65,12 @@ impl CommittedMetadata {
     /// Creates an empty log for this many brokers.
     pub fn new(servers: usize) -> CommittedMetadata {
         let (looked, forgot) = (vec![0; servers], vec![false; servers]);
-        CommittedMetadata { looked, forgot, directories: vec![None; servers], ..CommittedMetadata::default() }
+        CommittedMetadata {
+            looked,
+            forgot,
+            directories: vec![None; servers],
+            ..CommittedMetadata::default()
+        }
     }
 
     /// Creates a log for which all brokers vote, for tests.
@@ -71,7 +80,8 @@ impl CommittedMetadata {
 
     /// Creates a log for which only the first `voters` brokers vote, for tests.
     pub fn formed_among(servers: usize, voters: usize) -> CommittedMetadata {
-        let directories: Vec<Option<[u8; 16]>> = (0..servers).map(|id| Some([id as u8; 16])).collect();
+        let directories: Vec<Option<[u8; 16]>> =
+            (0..servers).map(|id| Some([id as u8; 16])).collect();
         let ever_voters = (0..voters).collect();
         let voters = directories.iter().flatten().copied().enumerate().take(voters).collect();
         CommittedMetadata { voters, directories, ever_voters, ..CommittedMetadata::new(servers) }
@@ -82,28 +92,31 @@ impl CommittedMetadata {
         self.batches.last().map_or(0, |batch| batch.next)
     }
 
-    /// Returns the highest offset at which a snapshot may end. A leader whose disk was once damaged commits like any
-    /// other, and may take a snapshot before another broker reports the same batches as committed.
+    /// Returns the highest offset at which a snapshot may end. A leader whose disk was once damaged
+    /// commits like any other, and may take a snapshot before another broker reports the same
+    /// batches as committed.
     pub fn snapshots_end(&self) -> i64 {
         self.alleged.last().map_or(0, |(batch, _)| batch.next).max(self.end())
     }
 
-    /// Records that a broker with a damaged disk reports its log as committed up to `high`, while nothing confirms
-    /// that yet.
+    /// Records that a broker with a damaged disk reports its log as committed up to `high`, while
+    /// nothing confirms that yet.
     pub fn allege(&mut self, log: &LogModel, high: i64, epoch: i32) {
         if self.parts_ways(log, high).is_none() {
             // After a restart, the log lacks the batches that are in its snapshot.
             let trimmed = self.end()..log.batches.first().map_or(0, |first| first.base);
-            let earlier = self.alleged.iter().copied().filter(|(batch, _)| trimmed.contains(&batch.base));
+            let earlier =
+                self.alleged.iter().copied().filter(|(batch, _)| trimmed.contains(&batch.base));
 
             let voters = self.voters_of(log);
-            let there = self.beyond(log, high).take_while(|batch| self.majority_had(batch, &voters));
+            let there =
+                self.beyond(log, high).take_while(|batch| self.majority_had(batch, &voters));
             self.alleged = earlier.chain(there.map(|batch| (*batch, epoch))).collect();
         }
     }
 
-    /// Returns the batches committed before an epoch. The leader of that epoch must have them. A slow candidate may
-    /// win without batches that were committed later.
+    /// Returns the batches committed before an epoch. The leader of that epoch must have them. A
+    /// slow candidate may win without batches that were committed later.
     pub fn before(&self, epoch: i32) -> impl Iterator<Item = &Written> {
         self.batches
             .iter()
@@ -134,21 +147,23 @@ impl CommittedMetadata {
         self.forgot[server] = !emptied;
     }
 
-    /// Records the facts in batches that a broker appends. `written` holds the same batches as the checkers parse
-    /// them.
+    /// Records the facts in batches that a broker appends. `written` holds the same batches as the
+    /// checkers parse them.
     pub fn write(&mut self, batches: &[Batch], written: &[Written]) -> Result<(), String> {
         batches.iter().zip(written).try_for_each(|(batch, written)| self.write_one(batch, written))
     }
 
     fn write_one(&mut self, batch: &Batch, written: &Written) -> Result<(), String> {
         let records = Records::read_all(batch, 1 << 20).map_err(|e| e.to_string())?;
-        let facts =
-            records.into_iter().map(|r| Ok((r.offset.0, Fact::decode(&r.value.unwrap_or_default())?)));
+        let facts = records
+            .into_iter()
+            .map(|r| Ok((r.offset.0, Fact::decode(&r.value.unwrap_or_default())?)));
         self.said.insert(key(written), facts.collect::<Result<_, String>>()?);
         Ok(())
     }
 
-    /// Returns how often the committed metadata gave a partition to a leader, and how often it changed an ISR.
+    /// Returns how often the committed metadata gave a partition to a leader, and how often it
+    /// changed an ISR.
     pub fn changes(&self) -> (u64, u64) {
         let facts = self.batches.iter().flat_map(|batch| self.facts(batch));
         let changes = facts.filter_map(|(_, fact)| match fact {
@@ -171,7 +186,8 @@ impl CommittedMetadata {
         let Some(log) = model.logs.get(&LogId::METADATA) else { return };
         let from = self.looked[server].min(log.batches.len());
         let rest = &log.batches[from..];
-        let there = rest.iter().take_while(|b| log.is_durable(LogId::METADATA, b.base, disk)).count();
+        let there =
+            rest.iter().take_while(|b| log.is_durable(LogId::METADATA, b.base, disk)).count();
         self.looked[server] = from + there;
         rest[..there].iter().for_each(|batch| self.hold(server, batch));
     }
@@ -186,8 +202,8 @@ impl CommittedMetadata {
         }
     }
 
-    /// Records that a broker restarts its log after a snapshot. If a broker with a damaged disk reported batches
-    /// below that offset as committed, they now count as committed.
+    /// Records that a broker restarts its log after a snapshot. If a broker with a damaged disk
+    /// reported batches below that offset as committed, they now count as committed.
     pub fn restart(&mut self, server: usize, at: i64) {
         for (batch, epoch) in std::mem::take(&mut self.alleged) {
             match batch.base == self.end() && batch.next <= at {
@@ -226,9 +242,9 @@ impl CommittedMetadata {
         (0..self.forgot.len()).any(|server| self.forgot[server] && self.may_vote(server))
     }
 
-    /// Returns whether a majority of the voters has had a batch of this log on disk. A disk that has lost data counts
-    /// too: it may have had the batch, or its broker may have believed so. The voters are those that the last voter
-    /// change in the log names.
+    /// Returns whether a majority of the voters has had a batch of this log on disk. A disk that
+    /// has lost data counts too: it may have had the batch, or its broker may have believed so. The
+    /// voters are those that the last voter change in the log names.
     pub fn was_on_majority(&self, batch: &Written, log: &LogModel) -> bool {
         self.majority_had(batch, &self.voters_of(log))
     }
@@ -241,11 +257,13 @@ impl CommittedMetadata {
 
     fn majority_had(&self, batch: &Written, voters: &BTreeMap<usize, [u8; 16]>) -> bool {
         let held = self.held.get(&key(batch));
-        let had = |disk: &Disk| self.forgot[disk.0] || held.is_some_and(|held| held.ever.contains(disk));
+        let had =
+            |disk: &Disk| self.forgot[disk.0] || held.is_some_and(|held| held.ever.contains(disk));
         is_majority(had, voters)
     }
 
-    /// Returns whether a majority of the voters has a committed batch on disks that were not damaged since.
+    /// Returns whether a majority of the voters has a committed batch on disks that were not
+    /// damaged since.
     pub fn is_safe(&self, batch: &Written) -> bool {
         self.held
             .get(&key(batch))
@@ -270,7 +288,11 @@ impl CommittedMetadata {
     }
 
     /// Returns the batches of a log from the end of the known committed batches up to `high`.
-    fn beyond<'a>(&self, log: &'a LogModel, high: i64) -> impl Iterator<Item = &'a Written> + use<'a> {
+    fn beyond<'a>(
+        &self,
+        log: &'a LogModel,
+        high: i64,
+    ) -> impl Iterator<Item = &'a Written> + use<'a> {
         let end = self.end();
         log.batches.iter().filter(move |b| b.base >= end && b.next <= high)
     }
@@ -287,8 +309,9 @@ impl CommittedMetadata {
         self.epochs.push(epoch);
     }
 
-    /// Returns whether the batches that a broker reports as committed continue the known ones and are on undamaged
-    /// disks of a majority. Then they are committed, even if this broker's own disk was once damaged or emptied.
+    /// Returns whether the batches that a broker reports as committed continue the known ones and
+    /// are on undamaged disks of a majority. Then they are committed, even if this broker's own
+    /// disk was once damaged or emptied.
     pub fn bears_out(&self, log: &LogModel, high: i64) -> bool {
         let mut more = self.beyond(log, high).peekable();
         self.parts_ways(log, high).is_none()
@@ -296,8 +319,8 @@ impl CommittedMetadata {
             && more.all(|batch| self.is_safe(batch))
     }
 
-    /// Returns the index of the first committed batch for which this broker has a different one that it reports as
-    /// committed.
+    /// Returns the index of the first committed batch for which this broker has a different one
+    /// that it reports as committed.
     pub fn parts_ways(&self, log: &LogModel, high: i64) -> Option<usize> {
         let own = log.batches.iter().filter(|b| b.next <= high);
         own.filter_map(|b| {
@@ -323,7 +346,10 @@ mod tests {
     use super::*;
 
     fn log(hashes: &[u64]) -> LogModel {
-        LogModel::of((0..).zip(hashes).map(|(base, hash)| Written::one(base, 1, *hash)).collect(), 0)
+        LogModel::of(
+            (0..).zip(hashes).map(|(base, hash)| Written::one(base, 1, *hash)).collect(),
+            0,
+        )
     }
 
     #[test]
@@ -346,14 +372,22 @@ mod tests {
         metadata.commit(&ours, 1, 1);
         metadata.damaged(0, false);
         metadata.allege(&ours, 3, 1);
-        assert_eq!(metadata.snapshots_end(), 1, "it may have had it on its own disk, and nobody else had");
+        assert_eq!(
+            metadata.snapshots_end(),
+            1,
+            "it may have had it on its own disk, and nobody else had"
+        );
         ours.batches[1..].iter().for_each(|batch| metadata.hold(1, batch));
         metadata.allege(&ours, 3, 1);
         assert_eq!((metadata.end(), metadata.snapshots_end()), (1, 3));
         metadata.allege(&log(&[4, 2]), 2, 1);
         assert_eq!(metadata.snapshots_end(), 3, "that one has another history");
         metadata.restart(1, 2);
-        assert_eq!((metadata.end(), metadata.snapshots_end()), (2, 3), "as far as the snapshot goes");
+        assert_eq!(
+            (metadata.end(), metadata.snapshots_end()),
+            (2, 3),
+            "as far as the snapshot goes"
+        );
         assert_eq!(metadata.batches, ours.batches[..2]);
     }
 }

@@ -1,4 +1,5 @@
-//! The committed records of all partitions as the claims model them, and the replicas that must have them.
+//! The committed records of all partitions as the claims model them, and the replicas that must
+//! have them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,24 +17,26 @@ use crate::watch::Scene;
 /// The committed records of one partition.
 #[derive(Clone, Debug, Default)]
 pub struct CommittedPartition {
-    /// The batches that its leaders reported as committed, in order, each with the leader epoch at that time.
+    /// The batches that its leaders reported as committed, in order, each with the leader epoch at
+    /// that time.
     pub committed: Vec<(Written, i32)>,
     /// Its newest committed metadata.
     pub state: Option<PartitionState>,
-    /// True once all brokers of its ISR and ELR have lost their disks, or an operator has requested an unclean
-    /// election. Nothing is claimed about the partition any more.
+    /// True once all brokers of its ISR and ELR have lost their disks, or an operator has requested
+    /// an unclean election. Nothing is claimed about the partition any more.
     pub lost: bool,
     /// True once it was lost with disks, not by an unclean election.
     pub lost_with_disks: bool,
-    /// True once its topic is deleted in the newest metadata. A broker that has read of the deletion removes replicas
-    /// that other brokers still consider in sync.
+    /// True once its topic is deleted in the newest metadata. A broker that has read of the
+    /// deletion removes replicas that other brokers still consider in sync.
     pub deleted: bool,
     /// The offset below which some broker has compacted the log.
     pub compacted: i64,
 }
 
 impl CommittedPartition {
-    /// Returns whether a replica may have `found` where `written` was committed. Compaction may have left less of either.
+    /// Returns whether a replica may have `found` where `written` was committed. Compaction may
+    /// have left less of either.
     pub fn may_be(&self, written: &Written, found: Option<&Written>) -> bool {
         let is_left = |found: &Written| found.is_left_of(written) || written.is_left_of(found);
         found == Some(written) || written.next <= self.compacted && found.is_none_or(is_left)
@@ -53,16 +56,17 @@ impl CommittedPartition {
 /// The committed records of all partitions, and the losses of data on brokers' disks.
 pub struct CommittedPartitions {
     by_log: BTreeMap<LogId, CommittedPartition>,
-    /// The partitions that were lost with disks. Every step reads them, and a run may have thousands of others.
+    /// The partitions that were lost with disks. Every step reads them, and a run may have
+    /// thousands of others.
     lost_with_disks: BTreeSet<LogId>,
     looked: Vec<Offset>,
     /// The newest committed metadata position that any broker has reached.
     newest: Offset,
-    /// The incarnations under which each broker had registered before its disk was emptied. Metadata about them no
-    /// longer applies.
+    /// The incarnations under which each broker had registered before its disk was emptied.
+    /// Metadata about them no longer applies.
     emptied: Vec<BTreeSet<u64>>,
-    /// The incarnations of each broker in the metadata of any broker. They are collected, since the broker looked at
-    /// last may lag behind.
+    /// The incarnations of each broker in the metadata of any broker. They are collected, since the
+    /// broker looked at last may lag behind.
     runs: Vec<BTreeSet<u64>>,
     /// True once committed metadata was lost. Nothing is claimed about any partition then.
     pub forgot: bool,
@@ -89,7 +93,9 @@ impl CommittedPartitions {
     pub fn get(&self, log: LogId) -> Option<&CommittedPartition> {
         let is_claimed = !self.forgot && self.replicas.exposed_from(log).is_none();
 
-        self.by_log.get(&log).filter(|partition| is_claimed && !partition.lost && !partition.deleted)
+        self.by_log
+            .get(&log)
+            .filter(|partition| is_claimed && !partition.lost && !partition.deleted)
     }
 
     /// Returns whether committed records of any partition may be lost.
@@ -97,13 +103,14 @@ impl CommittedPartitions {
         self.forgot || self.impaired().next().is_some()
     }
 
-    /// Returns the partitions that have had a committed record without an intact replica, or only emptied disks in sync.
+    /// Returns the partitions that have had a committed record without an intact replica, or only
+    /// emptied disks in sync.
     pub fn impaired(&self) -> impl Iterator<Item = LogId> + '_ {
         self.lost_with_disks().chain(self.replicas.exposed())
     }
 
-    /// Returns whether the metadata of the broker in `scene` still refers to the disk that `server` had before it was
-    /// emptied.
+    /// Returns whether the metadata of the broker in `scene` still refers to the disk that `server`
+    /// had before it was emptied.
     pub fn means_emptied(&self, scene: &Scene<'_>, server: usize) -> bool {
         let registered = scene.broker.image().brokers().get(&id(server));
         registered.is_some_and(|r| self.emptied[server].contains(&r.incarnation))
@@ -117,8 +124,10 @@ impl CommittedPartitions {
             state.isr.iter().chain(&state.elr).any(|b| (*b == id(server)) != other)
         };
         for (log, partition) in &mut self.by_log {
-            let alone =
-                partition.state.as_ref().is_none_or(|state| keeps(state, false) && !keeps(state, true));
+            let alone = partition
+                .state
+                .as_ref()
+                .is_none_or(|state| keeps(state, false) && !keeps(state, true));
             partition.lost_with_disks |= alone;
             partition.lost |= alone;
             self.lost_with_disks.extend(alone.then_some(*log));
@@ -149,7 +158,9 @@ impl CommittedPartitions {
                     self.replicas.removed(*log, scene.server)
                 }
                 StoreOp::BeginCopy { log } => self.replicas.set_copying(*log, scene.server, true),
-                StoreOp::AbandonCopy { log } => self.replicas.set_copying(*log, scene.server, false),
+                StoreOp::AbandonCopy { log } => {
+                    self.replicas.set_copying(*log, scene.server, false)
+                }
                 _ => {}
             }
         }
@@ -174,7 +185,8 @@ impl CommittedPartitions {
         partition.committed.extend(more.map(|batch| (*batch, epoch)));
     }
 
-    /// Forgets the committed batches that a broker has compacted: whoever copies its log gets what is left of them.
+    /// Forgets the committed batches that a broker has compacted: whoever copies its log gets what
+    /// is left of them.
     fn compacted(&mut self, log: LogId, below: i64) {
         if let Some(partition) = self.by_log.get_mut(&log) {
             let end = partition.end();
@@ -188,7 +200,8 @@ impl CommittedPartitions {
         self.looked[scene.server] != scene.broker.metadata_position()
     }
 
-    /// Records the metadata that a broker has reached. `damaged` says of each broker whether its disk has lost data.
+    /// Records the metadata that a broker has reached. `damaged` says of each broker whether its
+    /// disk has lost data.
     pub fn stepped(&mut self, scene: &Scene<'_>, damaged: &[bool], trace: &Trace) {
         self.looked[scene.server] = scene.broker.metadata_position();
         for (server, runs) in self.runs.iter_mut().enumerate() {
@@ -196,28 +209,42 @@ impl CommittedPartitions {
         }
         let brokers = scene.broker.image().brokers();
         let means_emptied = |b: &BrokerId| {
-            brokers.get(b).is_some_and(|registered| self.emptied[place(*b)].contains(&registered.incarnation))
+            brokers
+                .get(b)
+                .is_some_and(|registered| self.emptied[place(*b)].contains(&registered.incarnation))
         };
         for (topic, index, state) in scene.broker.image().partitions() {
             let log = LogId { topic: topic.id, partition: index };
             let partition = self.by_log.entry(log).or_default();
-            if partition.state.as_ref().is_none_or(|known| known.partition_epoch < state.partition_epoch) {
-                // An election shows nothing about a log. A leader adds only replicas that have caught up.
+            if partition
+                .state
+                .as_ref()
+                .is_none_or(|known| known.partition_epoch < state.partition_epoch)
+            {
+                // An election shows nothing about a log. A leader adds only replicas that have
+                // caught up.
                 let before = partition.state.as_ref().filter(|before| before.leader.is_some());
-                let has_joined = |b: &&BrokerId| before.is_some_and(|before| !before.isr.contains(b));
+                let has_joined =
+                    |b: &&BrokerId| before.is_some_and(|before| !before.isr.contains(b));
                 for joined in state.isr.iter().filter(has_joined).filter(|b| !means_emptied(b)) {
                     self.replicas.joined(log, place(*joined));
                 }
 
                 let was_emptied = |b: &BrokerId| !self.emptied[place(*b)].is_empty();
                 let moved = moves(partition.state.as_ref(), state, means_emptied)
-                    || partition.state.as_ref().is_some_and(|from| was_left_alone(from, state, was_emptied));
-                let moved = moved || is_disowned(partition.state.as_ref(), state, |b| damaged[place(*b)]);
+                    || partition
+                        .state
+                        .as_ref()
+                        .is_some_and(|from| was_left_alone(from, state, was_emptied));
+                let moved =
+                    moved || is_disowned(partition.state.as_ref(), state, |b| damaged[place(*b)]);
                 partition.lost_with_disks |= moved;
                 partition.lost |= moved;
                 self.lost_with_disks.extend(moved.then_some(log));
                 partition.state = Some(state.clone());
-                trace.add(|| format!("committed: {}-{index}: {}", topic.name, partition_state(state)));
+                trace.add(|| {
+                    format!("committed: {}-{index}: {}", topic.name, partition_state(state))
+                });
             }
         }
         if scene.broker.metadata_position() >= self.newest {
@@ -231,29 +258,32 @@ impl CommittedPartitions {
         self.by_log.iter_mut().for_each(|(log, partition)| partition.deleted |= is_gone(*log));
     }
 
-    /// Records that a process has ended. The metadata of the next process is checked from the start.
+    /// Records that a process has ended. The metadata of the next process is checked from the
+    /// start.
     pub fn ended(&mut self, server: usize) {
         self.looked[server] = Offset(-1);
         self.replicas.ended(server);
     }
 }
 
-/// Returns whether a partition was created on, or moved to, only disks that had just been emptied, or whether only these
-/// are left in sync. No broker could know that yet.
+/// Returns whether a partition was created on, or moved to, only disks that had just been emptied,
+/// or whether only these are left in sync. No broker could know that yet.
 fn moves(
     from: Option<&PartitionState>,
     to: &PartitionState,
     means_emptied: impl Fn(&BrokerId) -> bool,
 ) -> bool {
-    let keeps = |state: &PartitionState| state.isr.iter().chain(&state.elr).copied().collect::<Vec<_>>();
+    let keeps =
+        |state: &PartitionState| state.isr.iter().chain(&state.elr).copied().collect::<Vec<_>>();
     let drops = from.is_none_or(|from| from.replicas.iter().any(|b| !to.replicas.contains(b)));
     let left = keeps(to);
-    let shrinks = from.is_some_and(|from| !left.is_empty() && !keeps(from).iter().all(&means_emptied));
+    let shrinks =
+        from.is_some_and(|from| !left.is_empty() && !keeps(from).iter().all(&means_emptied));
     (drops || shrinks) && left.iter().all(means_emptied)
 }
 
-/// Returns whether only an emptied disk was in sync in a state between these two. No broker shows that state if it is
-/// committed together with the registration that reports the loss.
+/// Returns whether only an emptied disk was in sync in a state between these two. No broker shows
+/// that state if it is committed together with the registration that reports the loss.
 fn was_left_alone(
     from: &PartitionState,
     to: &PartitionState,
@@ -264,8 +294,8 @@ fn was_left_alone(
     skips && to.isr.is_empty() && to.elr.is_empty() && from.isr.contains(last) && was_emptied(last)
 }
 
-/// Returns whether no replica may lead any more, after only damaged disks could: their brokers have found out that they
-/// run on older copies.
+/// Returns whether no replica may lead any more, after only damaged disks could: their brokers have
+/// found out that they run on older copies.
 fn is_disowned(
     from: Option<&PartitionState>,
     to: &PartitionState,
@@ -332,9 +362,10 @@ mod tests {
             ..PartitionState::new(&ids(&[1, 2, 3]), |_| true)
         };
         let mut partitions = CommittedPartitions::new(3);
-        partitions
-            .by_log
-            .insert(LOG, CommittedPartition { state: Some(state), ..CommittedPartition::default() });
+        partitions.by_log.insert(
+            LOG,
+            CommittedPartition { state: Some(state), ..CommittedPartition::default() },
+        );
         partitions
     }
 
@@ -359,7 +390,10 @@ mod tests {
         assert!(!moves(Some(&state(&[1, 2, 3])), &state(&[1, 2]), is_emptied));
         assert!(!moves(Some(&state(&[1])), &state(&[1]), is_emptied));
         let in_sync = |isr: &[i32]| PartitionState { isr: ids(isr), ..state(&[1, 2]) };
-        assert!(moves(Some(&in_sync(&[1, 2])), &in_sync(&[1]), is_emptied), "the other was fenced first");
+        assert!(
+            moves(Some(&in_sync(&[1, 2])), &in_sync(&[1]), is_emptied),
+            "the other was fenced first"
+        );
         assert!(!moves(Some(&in_sync(&[1, 2])), &in_sync(&[2]), is_emptied));
     }
 
@@ -367,8 +401,10 @@ mod tests {
     fn skipped_state_with_only_an_emptied_disk_counts() {
         let both = PartitionState::new(&[BrokerId(1), BrokerId(2)], |_| true);
         let is_lost = |changes, last| {
-            let (partition_epoch, last_known_elr) = (both.partition_epoch + changes, vec![BrokerId(last)]);
-            let to = PartitionState { isr: Vec::new(), partition_epoch, last_known_elr, ..both.clone() };
+            let (partition_epoch, last_known_elr) =
+                (both.partition_epoch + changes, vec![BrokerId(last)]);
+            let to =
+                PartitionState { isr: Vec::new(), partition_epoch, last_known_elr, ..both.clone() };
             was_left_alone(&both, &to, |b| *b == BrokerId(1))
         };
         assert!(is_lost(2, 1) && !is_lost(1, 1) && !is_lost(2, 2));
@@ -387,11 +423,9 @@ mod tests {
     #[test]
     fn past_epochs_are_checked_until_metadata_is_lost() {
         let mut partitions = partitions(&[1], &[]);
-        assert!(
-            partitions.get(LOG).is_some_and(|partition| partition.is_past(3)
-                && !partition.is_past(4)
-                && partition.end() == 0)
-        );
+        assert!(partitions.get(LOG).is_some_and(|partition| partition.is_past(3)
+            && !partition.is_past(4)
+            && partition.end() == 0));
         partitions.forgot = true;
         assert!(partitions.get(LOG).is_none());
     }

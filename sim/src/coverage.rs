@@ -1,5 +1,5 @@
-//! Counters of rare situations, the probes of `quipu-sim coverage`. They show which situations successful runs have
-//! reached.
+//! Counters of rare situations, the probes of `quipu-sim coverage`. They show which situations
+//! successful runs have reached.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -127,7 +127,8 @@ pub fn crossed(fault: &'static str, under_way: &'static str) {
     SEEN.with_borrow_mut(|seen| *seen.crossings.entry((fault, under_way)).or_insert(0) += 1);
 }
 
-/// Returns and resets the counts of this thread: the situations, and the faults with the operations they interrupted.
+/// Returns and resets the counts of this thread: the situations, and the faults with the operations
+/// they interrupted.
 pub fn take() -> (Counts<&'static str>, Counts<(&'static str, &'static str)>) {
     let seen = SEEN.take();
     (seen.probes, seen.crossings)

@@ -1,34 +1,39 @@
 //! A disk in memory that loses, refuses and corrupts data as a real one may.
 //!
 //! The fault model:
-//! - **Power loss** ([`SimDisk::lose_power`]): of the data written to a file since its last sync, any subset of the
-//!   512-byte sectors survives, in whatever order they were written. Independently of that, the file gets any length
-//!   that it had since then, filled up with zeros. Of the entries created, renamed or removed in a directory since
-//!   its last sync, any subset of the changes survives.
+//! - **Power loss** ([`SimDisk::lose_power`]): of the data written to a file since its last sync,
+//!   any subset of the 512-byte sectors survives, in whatever order they were written.
+//!   Independently of that, the file gets any length that it had since then, filled up with zeros.
+//!   Of the entries created, renamed or removed in a directory since its last sync, any subset of
+//!   the changes survives.
 //! - **Process kill** ([`SimDisk::restart`]): all written data survives, synced or not.
-//! - **Crash during an operation** ([`SimDisk::crash_after`]): the n-th operation that changes something fails, and
-//!   so do all after it. The n-th may be done in part: a sync of many files and directories may have synced some of
-//!   them.
-//! - **Failed sync** ([`SimDisk::fail_next_sync`]): the sync returns an error. Afterwards the pages count as clean,
-//!   though only some sectors and some directories reached the disk. The next sync succeeds, and a power loss shows
-//!   what was lost.
+//! - **Crash during an operation** ([`SimDisk::crash_after`]): the n-th operation that changes
+//!   something fails, and so do all after it. The n-th may be done in part: a sync of many files
+//!   and directories may have synced some of them.
+//! - **Failed sync** ([`SimDisk::fail_next_sync`]): the sync returns an error. Afterwards the pages
+//!   count as clean, though only some sectors and some directories reached the disk. The next sync
+//!   succeeds, and a power loss shows what was lost.
 //! - **I/O error** ([`SimDisk::fail_after`]): one operation fails and changes nothing.
-//! - **Full disk** ([`SimDisk::set_room`]): a write that exceeds the room fails after any part of it was written.
-//!   Room may become available again.
-//! - **No descriptors** ([`SimDisk::refuse_opens`]): no file can be opened or created until the fault ends.
+//! - **Full disk** ([`SimDisk::set_room`]): a write that exceeds the room fails after any part of
+//!   it was written. Room may become available again.
+//! - **No descriptors** ([`SimDisk::refuse_opens`]): no file can be opened or created until the
+//!   fault ends.
 //! - **Bit rot** ([`SimDisk::flip`]): a bit of stored data flips.
-//! - **Lost write** ([`SimDisk::betray_after`], [`SilentFault::Lost`]): a write and its sync succeed, but the data
-//!   never reaches the disk. The file has the new length, with the previous data or zeros in it. Until the power is
-//!   lost, programs read the written data from memory. A sync that succeeds without effect is this fault for each of
-//!   its writes.
-//! - **Misdirected write** ([`SilentFault::Misdirected`]): a lost write whose bytes overwrite durable data in another
-//!   file or place, sector by sector. This, too, shows only after a power loss.
-//! - **Failing reads** ([`SimDisk::fail_reads`]): one in so many reads fails, though the stored data is intact.
-//! - **Older image** ([`SimDisk::roll_back`]): the machine comes back with the data that was durable at an earlier
-//!   time.
+//! - **Lost write** ([`SimDisk::betray_after`], [`SilentFault::Lost`]): a write and its sync
+//!   succeed, but the data never reaches the disk. The file has the new length, with the previous
+//!   data or zeros in it. Until the power is lost, programs read the written data from memory. A
+//!   sync that succeeds without effect is this fault for each of its writes.
+//! - **Misdirected write** ([`SilentFault::Misdirected`]): a lost write whose bytes overwrite
+//!   durable data in another file or place, sector by sector. This, too, shows only after a power
+//!   loss.
+//! - **Failing reads** ([`SimDisk::fail_reads`]): one in so many reads fails, though the stored
+//!   data is intact.
+//! - **Older image** ([`SimDisk::roll_back`]): the machine comes back with the data that was
+//!   durable at an earlier time.
 //! - **Wiped** ([`SimDisk::wipe`]): the machine comes back with an empty disk.
 //!
-//! Slow and stalled disks are a matter of time, so the world simulates them: `Fault::SlowDisk`, `Fault::Stall`.
+//! Slow and stalled disks are a matter of time, so the world simulates them: `Fault::SlowDisk`,
+//! `Fault::Stall`.
 
 mod files;
 mod loss;
@@ -162,7 +167,8 @@ impl SimDisk {
     /// Cancels all planned failures and stops of the machine.
     pub fn calm(&self) {
         let mut world = self.lock();
-        (world.crash_at, world.syncs_left, world.fail_at, world.fail_sync) = (None, None, None, false);
+        (world.crash_at, world.syncs_left, world.fail_at, world.fail_sync) =
+            (None, None, None, false);
         (world.betray_at, world.fail_reads, world.refuses_opens) = (None, 0, false);
     }
 
@@ -172,7 +178,8 @@ impl SimDisk {
         world.room.is_some_and(|room| world.used() + 8192 > room)
     }
 
-    /// Sets whether opening a file fails, as it does when a process has reached its limit of open files.
+    /// Sets whether opening a file fails, as it does when a process has reached its limit of open
+    /// files.
     pub fn refuse_opens(&self, refuse: bool) {
         self.lock().refuses_opens = refuse;
     }
@@ -300,7 +307,11 @@ impl Disk for SimDisk {
                 node
             }
         };
-        world.files.get_mut(&node).ok_or_else(|| error(DiskErrorKind::Io, "a directory"))?.set_len(0);
+        world
+            .files
+            .get_mut(&node)
+            .ok_or_else(|| error(DiskErrorKind::Io, "a directory"))?
+            .set_len(0);
         world.done()?;
         Ok(self.handle(world, node))
     }
@@ -402,7 +413,8 @@ impl Disk for SimDisk {
         let mut world = self.lock();
         world.change()?;
         let node = world.find(from)?;
-        let (from_dir, to_dir) = (from.rsplit_once('/').map(|s| s.0), to.rsplit_once('/').map(|s| s.0));
+        let (from_dir, to_dir) =
+            (from.rsplit_once('/').map(|s| s.0), to.rsplit_once('/').map(|s| s.0));
         assert_eq!(from_dir, to_dir, "nothing is ever renamed into another directory");
         let name = to.rsplit_once('/').map_or(to, |s| s.1);
         let (dir, old) = world.parent(from)?;
@@ -434,7 +446,8 @@ impl Disk for SimDisk {
         let world = self.lock();
         world.up()?;
         let node = world.find(path)?;
-        let dir = world.dirs.get(&node).ok_or_else(|| error(DiskErrorKind::Io, "not a directory"))?;
+        let dir =
+            world.dirs.get(&node).ok_or_else(|| error(DiskErrorKind::Io, "not a directory"))?;
         let length = |node| world.files.get(node).map(|f| f.now.len() as u64);
         Ok(dir.now.iter().map(|(name, node)| (name.clone(), length(node))).collect())
     }

@@ -1,4 +1,5 @@
-//! The history of a run: what clients did and saw, as they recorded it. The history claims have no other evidence.
+//! The history of a run: what clients did and saw, as they recorded it. The history claims have no
+//! other evidence.
 
 mod losses;
 mod values;
@@ -37,7 +38,8 @@ pub struct History {
     pub sightings: Vec<Sighting>,
     /// ListOffsets lookups.
     pub lookups: Vec<OffsetLookup>,
-    /// DeleteRecords requests, in the order they were sent. Records below their offsets are no longer expected.
+    /// DeleteRecords requests, in the order they were sent. Records below their offsets are no
+    /// longer expected.
     pub trims: Vec<Trim>,
     /// Changes of the idle config of topics, in the order they were requested.
     pub alterations: Vec<Alteration>,
@@ -45,10 +47,11 @@ pub struct History {
     pub shown: Vec<Shown>,
     /// Impossible responses that administrators received.
     pub nonsense: Vec<String>,
-    /// For each partition, the offset from which on its records may be lost, because they were on a damaged disk
-    /// only.
+    /// For each partition, the offset from which on its records may be lost, because they were on a
+    /// damaged disk only.
     pub excused: BTreeMap<TopicPartition, i64>,
-    /// The records below those offsets whose commit or abort marker may be lost, each by partition and offset.
+    /// The records below those offsets whose commit or abort marker may be lost, each by partition
+    /// and offset.
     pub unmarked: BTreeSet<(TopicPartition, i64)>,
     /// The transactional ids whose partition of the transaction state is impaired.
     pub lost_coordinators: BTreeSet<String>,
@@ -60,24 +63,25 @@ pub struct History {
     pub fenced_writes: Vec<FencedWrite>,
     /// The current or last life of each client.
     pub lives: BTreeMap<usize, u64>,
-    /// The time from which producer ids may be handed out a second time, in microseconds. Two producers that share an
-    /// id take each other's records for their own.
+    /// The time from which producer ids may be handed out a second time, in microseconds. Two
+    /// producers that share an id take each other's records for their own.
     pub reissued_at: Option<Moment>,
-    /// The minimum time for which offsets of a group without members are kept, in microseconds of true time.
+    /// The minimum time for which offsets of a group without members are kept, in microseconds of
+    /// true time.
     pub offsets_kept_us: u64,
-    /// The clients that closed a connection, each with the time. The network may still deliver requests sent on that
-    /// connection.
+    /// The clients that closed a connection, each with the time. The network may still deliver
+    /// requests sent on that connection.
     pub hangups: Vec<(usize, Moment)>,
-    /// How long a client waits for a response before it closes the connection, in microseconds. Set where closed
-    /// connections are not recorded in `hangups`.
+    /// How long a client waits for a response before it closes the connection, in microseconds. Set
+    /// where closed connections are not recorded in `hangups`.
     pub hangs_up_after_us: Option<u64>,
     /// Whether there are several brokers. If so, acks=1 guarantees nothing when a leader is lost.
     pub several: bool,
     /// Whether any disk was damaged.
     #[deprecated(note = "damage excuses no run: use `is_impaired` or `has_losses`")]
     pub damaged: bool,
-    /// The partitions in which a committed record was left without an intact replica, internal ones included. They may
-    /// be unreadable. Their records may be lost only as far as `excused` says.
+    /// The partitions in which a committed record was left without an intact replica, internal ones
+    /// included. They may be unreadable. Their records may be lost only as far as `excused` says.
     pub impaired: BTreeSet<TopicPartition>,
     /// Whether committed metadata was lost, or the only broker may have lost some.
     pub lost_metadata: bool,
@@ -93,12 +97,13 @@ pub struct History {
     pub deposed_told: Vec<Moment>,
     /// The times at which deposed leaders, not yet aware of it, returned offsets.
     pub deposed_listed: Vec<Moment>,
-    /// How long partitions of the compacted topic keep deletions, in microseconds of true time; 0 if no clock can tell.
-    /// Partitions that may have lost records are left out.
+    /// How long partitions of the compacted topic keep deletions, in microseconds of true time; 0
+    /// if no clock can tell. Partitions that may have lost records are left out.
     pub deletions_kept_us: BTreeMap<TopicPartition, Moment>,
     /// Whether a cleaner completed a segment while the final reader was reading.
     pub compacted_while_read: bool,
-    /// When the cleaner of any replica first left out a record of the compacted topic, by partition and offset.
+    /// When the cleaner of any replica first left out a record of the compacted topic, by partition
+    /// and offset.
     pub cleaned_at: BTreeMap<(i32, i64), Moment>,
     /// Whether a disk misdirects writes.
     pub misdirects: bool,
@@ -164,7 +169,8 @@ pub struct Poll {
     pub by: (usize, u64),
     /// The group it reads for, if any.
     pub group: Option<String>,
-    /// A counter that grows whenever the reader chooses a new position: by an assignment, a seek or a reset.
+    /// A counter that grows whenever the reader chooses a new position: by an assignment, a seek or
+    /// a reset.
     pub run: u64,
     /// The partition.
     pub partition: TopicPartition,
@@ -232,7 +238,8 @@ pub struct Membership {
     pub member: String,
     /// The generation.
     pub generation: i32,
-    /// Whether the group had committed offsets by then. Such a group is not forgotten when its last member leaves.
+    /// Whether the group had committed offsets by then. Such a group is not forgotten when its last
+    /// member leaves.
     pub lasts: bool,
 }
 
@@ -303,8 +310,8 @@ pub struct Sighting {
 pub struct OffsetLookup {
     /// The partition.
     pub partition: TopicPartition,
-    /// The requested offset: -1 for the latest, -2 for the earliest, -3 for the record with the highest timestamp,
-    /// else a timestamp.
+    /// The requested offset: -1 for the latest, -2 for the earliest, -3 for the record with the
+    /// highest timestamp, else a timestamp.
     pub what: i64,
     /// The response: offset and timestamp.
     pub found: (i64, i64),
@@ -340,15 +347,20 @@ impl History {
         (sent.fate, sent.done_at) = (fate, at);
     }
 
-    /// Returns whether a batch of another log may be at this offset. Kafka's format does not say which log a batch
-    /// belongs to. If a disk writes a batch to the wrong place, above the recovery point, it is taken for a batch of
-    /// that log if its offset fits.
+    /// Returns whether a batch of another log may be at this offset. Kafka's format does not say
+    /// which log a batch belongs to. If a disk writes a batch to the wrong place, above the
+    /// recovery point, it is taken for a batch of that log if its offset fits.
     fn is_misplaced(&self, partition: &TopicPartition, offset: i64) -> bool {
         self.misdirects && self.excused.get(partition).is_some_and(|from| offset >= *from)
     }
 
     /// Returns the number of a record that was read, if the record is unchanged.
-    pub fn recognise(&mut self, partition: &TopicPartition, offset: i64, fetched: &Fetched) -> Option<u64> {
+    pub fn recognise(
+        &mut self,
+        partition: &TopicPartition,
+        offset: i64,
+        fetched: &Fetched,
+    ) -> Option<u64> {
         let number = number_of(fetched.record.value.as_ref(), &fetched.record.headers);
         let sent = number.and_then(|n| self.sends.get(n as usize).map(|sent| (n, sent)));
         let right = sent.is_some_and(|(n, sent)| {
@@ -362,7 +374,8 @@ impl History {
         }
         if !right {
             self.garbled.push(format!(
-                "{partition} offset {offset}: {:?} is not what anybody wrote there (value number {number:?})",
+                "{partition} offset {offset}: {:?} is not what anybody wrote there (value number \
+                 {number:?})",
                 fetched.record
             ));
             return None;
@@ -370,8 +383,8 @@ impl History {
         number
     }
 
-    /// Returns whether a commit may arrive once more, however late. That is so if its client closed a connection in
-    /// the meantime, to retry on another or to give up.
+    /// Returns whether a commit may arrive once more, however late. That is so if its client closed
+    /// a connection in the meantime, to retry on another or to give up.
     pub fn echoes(&self, commit: &Commit) -> bool {
         let meanwhile = commit.at..=commit.done_at;
         let waited = commit.done_at.saturating_sub(commit.at);
@@ -381,19 +394,21 @@ impl History {
 
     /// Records that a client was told its member id and generation in a group.
     pub fn joined(&mut self, group: &str, member: String, generation: i32) {
-        let lasts = self.commits.iter().any(|c| c.group == group && matches!(c.fate, Fate::Done(_)));
+        let lasts =
+            self.commits.iter().any(|c| c.group == group && matches!(c.fate, Fate::Done(_)));
         self.members.push(Membership { group: group.to_string(), member, generation, lasts });
     }
 
-    /// Returns the members of a group in generations before its newest one, each with the generation.
+    /// Returns the members of a group in generations before its newest one, each with the
+    /// generation.
     pub fn old_members(&self, group: &str) -> Vec<(String, i32)> {
         // A group whose offsets expire may be forgotten and start again with its first generation.
         if self.offsets_kept_us < 86_400_000_000 {
             return Vec::new();
         }
         let all = || self.members.iter().filter(|m| m.group == group);
-        // The same is true for a group without offsets whose last member has left. A member id is given out once: a
-        // member of a later generation was in no earlier one.
+        // The same is true for a group without offsets whose last member has left. A member id is
+        // given out once: a member of a later generation was in no earlier one.
         let is_old = |m: &Membership| {
             let counts = |other: &Membership| other.member == m.member || m.lasts && other.lasts;
             all().any(|other| counts(other) && other.generation > m.generation)
@@ -401,7 +416,8 @@ impl History {
         all().filter(|m| is_old(m)).map(|m| (m.member.clone(), m.generation)).collect()
     }
 
-    /// Records that the process of a client is gone. The outcome of its open requests stays unknown.
+    /// Records that the process of a client is gone. The outcome of its open requests stays
+    /// unknown.
     pub fn ended(&mut self, user: usize, at: Moment) {
         for sent in self.sends.iter_mut().rev().filter(|s| s.by.0 == user && s.fate == Fate::Open) {
             sent.done_at = at;

@@ -1,5 +1,5 @@
-//! The intact replicas of each partition, and the committed records that they hold. A partition is excused only once a
-//! committed record has no such replica left.
+//! The intact replicas of each partition, and the committed records that they hold. A partition is
+//! excused only once a committed record has no such replica left.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,11 +20,13 @@ type Exposed = BTreeMap<LogId, i64>;
 struct Holdings {
     /// The offset below which all records are committed.
     committed: i64,
-    /// For each broker, the offset below which it holds all committed records, since it was in sync up to there.
+    /// For each broker, the offset below which it holds all committed records, since it was in sync
+    /// up to there.
     held: BTreeMap<usize, i64>,
     /// The brokers whose logs were damaged, and were not copied again since.
     damaged: BTreeSet<usize>,
-    /// The brokers that have begun to copy their logs anew in this run, and have had no damage since.
+    /// The brokers that have begun to copy their logs anew in this run, and have had no damage
+    /// since.
     copying: BTreeSet<usize>,
     /// The brokers whose only damage is a lost end, which catching up repairs.
     shortened: BTreeSet<usize>,
@@ -36,7 +38,10 @@ impl Holdings {
         let best = intact.map(|(_, held)| *held).max().unwrap_or(0);
 
         if best < self.committed {
-            exposed_from.entry(log).and_modify(|before| *before = best.min(*before)).or_insert(best);
+            exposed_from
+                .entry(log)
+                .and_modify(|before| *before = best.min(*before))
+                .or_insert(best);
         }
     }
 
@@ -74,7 +79,8 @@ impl IntactReplicas {
         }
     }
 
-    /// Records that a broker begins to copy a log anew, or gives that up. A copy is complete before it joins the ISR.
+    /// Records that a broker begins to copy a log anew, or gives that up. A copy is complete before
+    /// it joins the ISR.
     pub fn set_copying(&mut self, log: LogId, server: usize, is_copying: bool) {
         let holdings = self.by_log.entry(log).or_default();
 
@@ -85,7 +91,8 @@ impl IntactReplicas {
         }
     }
 
-    /// Records that a broker's process has ended. Its next start brings back the old logs of unfinished copies.
+    /// Records that a broker's process has ended. Its next start brings back the old logs of
+    /// unfinished copies.
     pub fn ended(&mut self, server: usize) {
         for holdings in self.by_log.values_mut() {
             holdings.copying.remove(&server);
@@ -102,7 +109,8 @@ impl IntactReplicas {
         holdings.check(log, &mut self.exposed_from);
     }
 
-    /// Records that a replica's log has lost its end. It counts as damaged until a leader commits with it in sync.
+    /// Records that a replica's log has lost its end. It counts as damaged until a leader commits
+    /// with it in sync.
     pub fn shortened(&mut self, log: LogId, server: usize) {
         let was_intact = !self.is_damaged(log, server);
 
@@ -110,15 +118,16 @@ impl IntactReplicas {
         self.by_log.entry(log).or_default().shortened.extend(was_intact.then_some(server));
     }
 
-    /// Records that a start has left damage in a log, as it does with zeros below the recovery point. Only a copy
-    /// repairs that.
+    /// Records that a start has left damage in a log, as it does with zeros below the recovery
+    /// point. Only a copy repairs that.
     pub fn damage_remains(&mut self, log: LogId, server: usize) {
         if let Some(holdings) = self.by_log.get_mut(&log) {
             holdings.shortened.remove(&server);
         }
     }
 
-    /// Records that a broker has removed a log, to copy it again or because the partition has moved.
+    /// Records that a broker has removed a log, to copy it again or because the partition has
+    /// moved.
     pub fn removed(&mut self, log: LogId, server: usize) {
         let Some(holdings) = self.by_log.get_mut(&log) else { return };
 

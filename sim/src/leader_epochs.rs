@@ -1,5 +1,5 @@
-//! The newest leader epoch of every partition. It identifies deposed leaders and group coordinators, which may return
-//! old offsets until they learn of their successor.
+//! The newest leader epoch of every partition. It identifies deposed leaders and group
+//! coordinators, which may return old offsets until they learn of their successor.
 
 use std::collections::BTreeMap;
 
@@ -36,14 +36,15 @@ impl LeaderEpochs {
         }
     }
 
-    /// Returns whether a broker answers ListOffsets for a partition that another broker leads by now. Kafka does the
-    /// same: only clients that send the leader epoch they know (KIP-320) get an error.
+    /// Returns whether a broker answers ListOffsets for a partition that another broker leads by
+    /// now. Kafka does the same: only clients that send the leader epoch they know (KIP-320) get an
+    /// error.
     pub fn tells_what_was(&self, broker: &Broker, told: &ListOffsetsResponse) -> bool {
         told.topics.iter().any(|topic| {
             let known = broker.image().topic(&topic.name);
             topic.partitions.iter().filter(|slot| slot.error_code.is_none()).any(|slot| {
-                let state =
-                    known.and_then(|t| Some((t.id, t.partitions.get(slot.partition_index as usize)?)));
+                let state = known
+                    .and_then(|t| Some((t.id, t.partitions.get(slot.partition_index as usize)?)));
                 state.is_none_or(|(topic, state)| {
                     let newest = self.newest.get(&LogId { topic, partition: slot.partition_index });
                     newest.is_some_and(|newest| state.leader_epoch < *newest)
@@ -52,9 +53,9 @@ impl LeaderEpochs {
         })
     }
 
-    /// Returns whether a broker considers itself the coordinator of a group partition that another broker leads by
-    /// now. Kafka has the same weakness: its coordinator answers OffsetFetch from memory until it learns that it was
-    /// deposed.
+    /// Returns whether a broker considers itself the coordinator of a group partition that another
+    /// broker leads by now. Kafka has the same weakness: its coordinator answers OffsetFetch from
+    /// memory until it learns that it was deposed.
     pub fn is_deposed(&self, broker: &Broker) -> bool {
         let older = |(log, epoch): (LogId, LeaderEpoch)| {
             broker.leads(log) && self.newest.get(&log).is_some_and(|newest| epoch < *newest)
@@ -71,6 +72,10 @@ fn epochs(broker: &Broker) -> impl Iterator<Item = (LogId, LeaderEpoch)> {
     let shards = broker.image().topic(GROUP_OFFSETS).into_iter();
     shards.flat_map(|topic| {
         let log = move |partition: usize| LogId { topic: topic.id, partition: partition as i32 };
-        topic.partitions.iter().enumerate().map(move |(index, state)| (log(index), state.leader_epoch))
+        topic
+            .partitions
+            .iter()
+            .enumerate()
+            .map(move |(index, state)| (log(index), state.leader_epoch))
     })
 }

@@ -1,5 +1,5 @@
-//! Simulated clusters for the broker's state machine: disks, networks and clocks drawn from one seed, and claims that
-//! must hold.
+//! Simulated clusters for the broker's state machine: disks, networks and clocks drawn from one
+//! seed, and claims that must hold.
 
 pub mod accounts;
 pub mod attacks;

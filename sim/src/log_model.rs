@@ -1,5 +1,5 @@
-//! A model of each broker's logs for the claims: every batch that the broker has ordered to be written, and the
-//! offset up to which it has reported them as committed.
+//! A model of each broker's logs for the claims: every batch that the broker has ordered to be
+//! written, and the offset up to which it has reported them as committed.
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -45,16 +45,18 @@ pub struct LogModel {
     pub committed: i64,
     /// The highest log start offset so far.
     pub start: i64,
-    /// True if disk damage hit the middle of the log, or if a truncation would have split a batch. Some batches may
-    /// then differ on disk or be missing here.
+    /// True if disk damage hit the middle of the log, or if a truncation would have split a batch.
+    /// Some batches may then differ on disk or be missing here.
     pub has_hole: bool,
-    /// True if the log was truncated below its committed offset, because a leader's disk had lost those records. The
-    /// broker remembers only as many batches of each producer as an ordinary truncation can remove, and keeps the
-    /// state it remembers until the log is restarted.
+    /// True if the log was truncated below its committed offset, because a leader's disk had lost
+    /// those records. The broker remembers only as many batches of each producer as an ordinary
+    /// truncation can remove, and keeps the state it remembers until the log is restarted.
     pub rewound: bool,
-    /// The offset below which the broker has compacted the log. Batches may lack records there, or be missing.
+    /// The offset below which the broker has compacted the log. Batches may lack records there, or
+    /// be missing.
     pub compacted: i64,
-    /// The offset below which the recovery point guarantees all records, unless the disk has lost a write.
+    /// The offset below which the recovery point guarantees all records, unless the disk has lost a
+    /// write.
     pub vouched: i64,
 }
 
@@ -78,13 +80,15 @@ impl LogModel {
     }
 
     fn push(&mut self, batch: Written) {
-        let before = self.before.last().map_or(0, |b| b + self.batches.last().map_or(0, |b| b.size));
+        let before =
+            self.before.last().map_or(0, |b| b + self.batches.last().map_or(0, |b| b.size));
         self.before.push(before);
         self.batches.push(batch);
     }
 
-    /// Returns whether a truncation to this offset would split a batch. That happens only if two histories share an
-    /// epoch, after disks have lost data. The disk refuses such a truncation, and the log goes offline.
+    /// Returns whether a truncation to this offset would split a batch. That happens only if two
+    /// histories share an epoch, after disks have lost data. The disk refuses such a truncation,
+    /// and the log goes offline.
     pub fn parts_batch(&self, to: i64) -> bool {
         self.at(to).is_some_and(|batch| batch.base < to)
     }
@@ -98,8 +102,8 @@ impl LogModel {
         self.before.truncate(keep);
     }
 
-    /// Replaces the log with an empty one at `at`, which may be below the old start. The old records are no longer
-    /// expected.
+    /// Replaces the log with an empty one at `at`, which may be below the old start. The old
+    /// records are no longer expected.
     fn restart(&mut self, at: i64) {
         self.truncate(i64::MIN);
         // A crash may bring the old log back, but no more of it is committed than before.
@@ -113,8 +117,8 @@ impl LogModel {
         self.batches.get(place).filter(|b| b.base <= offset)
     }
 
-    /// Returns whether the batch that contains an offset would survive a power loss. If the broker does not sync its
-    /// disk, returns whether the batch is written.
+    /// Returns whether the batch that contains an offset would survive a power loss. If the broker
+    /// does not sync its disk, returns whether the batch is written.
     pub fn is_durable(&self, log: LogId, offset: i64, disk: &SimDisk) -> bool {
         if offset < self.compacted {
             return true;
@@ -122,7 +126,8 @@ impl LogModel {
         let place = self.batches.partition_point(|b| b.next <= offset);
         let Some(batch) = self.batches.get(place) else { return false };
         let loss = if log == LogId::METADATA { Loss::Power } else { disk.worst_loss() };
-        if let Some(found) = self.dir.get().is_none().then(|| directory(disk, loss, log)).flatten() {
+        if let Some(found) = self.dir.get().is_none().then(|| directory(disk, loss, log)).flatten()
+        {
             self.dir.set(found).expect("it was empty");
         }
         let Some(dir) = self.dir.get() else { return false };
@@ -162,10 +167,15 @@ impl BrokerModel {
         self.outdated.contains_key(&log)
     }
 
-    /// Records an effect of the broker. `written` holds the batches that it appends. `flushed` returns the flushed
-    /// offset of a log if there are several brokers: a broker may know that later records are committed, but does not
-    /// have to keep them.
-    pub fn effect(&mut self, effect: &Effect, written: &[Written], flushed: impl Fn(LogId) -> Option<i64>) {
+    /// Records an effect of the broker. `written` holds the batches that it appends. `flushed`
+    /// returns the flushed offset of a log if there are several brokers: a broker may know that
+    /// later records are committed, but does not have to keep them.
+    pub fn effect(
+        &mut self,
+        effect: &Effect,
+        written: &[Written],
+        flushed: impl Fn(LogId) -> Option<i64>,
+    ) {
         match effect {
             Effect::Store { op: StoreOp::Checkpoint { .. }, mark, lane } => {
                 let ends = self.logs.iter().map(|(id, log)| (*id, log.end())).collect();
@@ -183,16 +193,19 @@ impl BrokerModel {
         }
     }
 
-    /// Records that a lane has completed all operations up to `done`. `kept` tells whether it had room for the
-    /// recovery points.
+    /// Records that a lane has completed all operations up to `done`. `kept` tells whether it had
+    /// room for the recovery points.
     pub fn stored(&mut self, layout: LaneLayout, lane: LaneId, done: Mark, kept: bool) {
         while let Some((_, log)) =
             self.finishing.pop_front_if(|(mark, log)| layout.of_log(*log) == lane && *mark <= done)
         {
             self.outdated.retain(|of, _| *of != log || !kept);
         }
-        for (.., ends) in self.checkpoints.extract_if(.., |(of, mark, _)| *of == lane && *mark <= done) {
-            for (id, end) in ends.into_iter().filter(|(log, _)| kept && layout.of_log(*log) == lane) {
+        for (.., ends) in
+            self.checkpoints.extract_if(.., |(of, mark, _)| *of == lane && *mark <= done)
+        {
+            for (id, end) in ends.into_iter().filter(|(log, _)| kept && layout.of_log(*log) == lane)
+            {
                 if let Some(log) = self.logs.get_mut(&id) {
                     log.vouched = log.vouched.max(end);
                 }
@@ -249,8 +262,8 @@ impl BrokerModel {
         }
     }
 
-    /// Replaces the model with the logs that a start has found, as the checkers read them from the disk. `alone`:
-    /// there is no other broker that has to confirm what is committed.
+    /// Replaces the model with the logs that a start has found, as the checkers read them from the
+    /// disk. `alone`: there is no other broker that has to confirm what is committed.
     pub fn started(&mut self, disk: &SimDisk, found: &Recovered, damaged: bool, alone: bool) {
         // Without room, the recovery point of the last life still applies.
         let (files, full) = (disk.paths(), disk.is_full());
@@ -266,12 +279,17 @@ impl BrokerModel {
             let damaged = damaged || self.damaged.contains(&log.log);
             let before = self.logs.get(&log.log).filter(|_| !damaged);
             let mut model = LogModel {
-                // A start makes everything it finds durable. On a single broker that is as good as committed.
+                // A start makes everything it finds durable. On a single broker that is as good as
+                // committed.
                 committed: before.map_or(0, |b| b.committed).max(if alone { log.end.0 } else { 0 }),
                 start: log.start.0.max(before.map_or(0, |b| b.start)),
                 compacted: self.logs.get(&log.log).map_or(0, |b| b.compacted).min(log.end.0),
                 rewound: self.logs.get(&log.log).is_some_and(|b| b.rewound),
-                vouched: if full { self.logs.get(&log.log).map_or(0, |b| b.vouched) } else { log.end.0 },
+                vouched: if full {
+                    self.logs.get(&log.log).map_or(0, |b| b.vouched)
+                } else {
+                    log.end.0
+                },
                 ..LogModel::default()
             };
             let segments = segments(disk, &files, log.log);

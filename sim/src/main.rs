@@ -1,4 +1,5 @@
-//! `quipu-sim`: runs simulated clusters from many seeds, and checks the claims that must hold in each.
+//! `quipu-sim`: runs simulated clusters from many seeds, and checks the claims that must hold in
+//! each.
 
 use std::process::ExitCode;
 
@@ -6,8 +7,8 @@ use clap::Parser;
 use mimalloc::MiMalloc;
 use quipu_sim::command::Command;
 
-/// The allocator. A simulated world consists of small objects that live for microseconds; with glibc they take a
-/// seventh of the time of a sweep.
+/// The allocator. A simulated world consists of small objects that live for microseconds; with
+/// glibc they take a seventh of the time of a sweep.
 #[global_allocator]
 static ALLOCATOR: MiMalloc = MiMalloc;
 

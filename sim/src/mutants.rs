@@ -1,6 +1,8 @@
-//! Seeded bugs: each patch in `sim/mutants` plants a historical bug in a copy of the sources, which a claim must detect.
+//! Seeded bugs: each patch in `sim/mutants` plants a historical bug in a copy of the sources, which
+//! a claim must detect.
 //!
-//! A claim named in the patch detects the bug if it breaks in a seed in which nothing breaks without the bug.
+//! A claim named in the patch detects the bug if it breaks in a seed in which nothing breaks
+//! without the bug.
 
 mod check;
 mod patch;
@@ -34,7 +36,8 @@ pub struct Options {
     pub jobs: usize,
 }
 
-/// Returns the seeded bugs with these ids, or all if `ids` is empty. `root` is the root of the sources.
+/// Returns the seeded bugs with these ids, or all if `ids` is empty. `root` is the root of the
+/// sources.
 pub fn named(root: &Path, ids: &[String]) -> Result<Vec<Mutant>, String> {
     let all = patch::all(root)?;
     if let Some(unknown) = ids.iter().find(|id| !all.iter().any(|m| m.id == **id)) {
@@ -44,8 +47,8 @@ pub fn named(root: &Path, ids: &[String]) -> Result<Vec<Mutant>, String> {
     Ok(all.into_iter().filter(|m| ids.is_empty() || ids.contains(&m.id)).collect())
 }
 
-/// Draws `count` of the bugs. The text `by`, such as the name of a commit, determines the draw, so everyone gets the
-/// same.
+/// Draws `count` of the bugs. The text `by`, such as the name of a commit, determines the draw, so
+/// everyone gets the same.
 pub fn drawn(root: &Path, count: usize, by: &str) -> Result<Vec<Mutant>, String> {
     let mut all = patch::all(root)?;
     let mut rng = Rng::new(batch::hash(by.as_bytes()));
@@ -74,8 +77,8 @@ fn detect(mutant: &Mutant, workshop: &Workshop, options: &Options) -> Result<Kil
     verdict::of_seeds(mutant, &seeds, found, |seed| clean(mutant, workshop, seed))
 }
 
-/// Returns the claim that breaks in a seed without the bug, if any. The runner was built from the unchanged sources,
-/// but without the shell.
+/// Returns the claim that breaks in a seed without the bug, if any. The runner was built from the
+/// unchanged sources, but without the shell.
 fn clean(mutant: &Mutant, workshop: &Workshop, seed: u64) -> Option<String> {
     if !mutant.in_shell {
         let broken = run::run(mutant.brokers.plan(seed), false).broken;

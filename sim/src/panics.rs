@@ -1,5 +1,5 @@
-//! Keeps the message and place of a panic for the report instead of printing it at once. A panic counts as a broken
-//! claim.
+//! Keeps the message and place of a panic for the report instead of printing it at once. A panic
+//! counts as a broken claim.
 
 use std::cell::RefCell;
 
@@ -10,9 +10,11 @@ thread_local! {
 /// Stops printing panics from now on, and keeps them instead.
 pub(crate) fn keep_quiet() {
     std::panic::set_hook(Box::new(|info| {
-        let place = info.location().map(|l| format!("{}:{}", l.file(), l.line())).unwrap_or_default();
+        let place =
+            info.location().map(|l| format!("{}:{}", l.file(), l.line())).unwrap_or_default();
         STRUCK.with(|struck| {
-            *struck.borrow_mut() = Some(format!("{} at {place}", info.payload_as_str().unwrap_or("a panic")))
+            *struck.borrow_mut() =
+                Some(format!("{} at {place}", info.payload_as_str().unwrap_or("a panic")))
         });
     }));
 }

@@ -1,4 +1,5 @@
-//! Counts the rare situations of the metadata quorum: lost elections, stale leaders, truncated uncommitted records.
+//! Counts the rare situations of the metadata quorum: lost elections, stale leaders, truncated
+//! uncommitted records.
 
 use std::collections::BTreeMap;
 
@@ -61,7 +62,9 @@ impl QuorumCoverage {
                 Body::Answer(QuorumAnswer::Snapshot(_)) => {
                     sometimes("quorum: a log has lost touch with its leader's")
                 }
-                Body::Question(Question::Piece(wanted)) => self.asked_for_piece(scene.server, wanted),
+                Body::Question(Question::Piece(wanted)) => {
+                    self.asked_for_piece(scene.server, wanted)
+                }
                 _ => {}
             },
             _ => {}
@@ -89,7 +92,8 @@ impl QuorumCoverage {
         } else if led && !now.leads {
             sometimes("quorum: a leader hears of a later epoch");
         }
-        let lost = |epoch: &mut i32| *epoch < now.epoch.0 || *epoch == now.epoch.0 && now.leader.is_some();
+        let lost =
+            |epoch: &mut i32| *epoch < now.epoch.0 || *epoch == now.epoch.0 && now.leader.is_some();
         if self.stands.get(&scene.server).copied().is_some_and(|mut epoch| lost(&mut epoch)) {
             self.stands.remove(&scene.server);
             if !now.leads {

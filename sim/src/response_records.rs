@@ -1,4 +1,5 @@
-//! Fills a fetch response with records from disk, and reports failed reads to the broker, as the network shell does.
+//! Fills a fetch response with records from disk, and reports failed reads to the broker, as the
+//! network shell does.
 
 use quipu_core::broker::door::Input;
 use quipu_core::exchange::records;
@@ -8,7 +9,8 @@ use quipu_core::wire::Response;
 
 use crate::disk::SimDisk;
 
-/// Fills a response with the records that it refers to on disk. Returns the reports of failed reads for the broker.
+/// Fills a response with the records that it refers to on disk. Returns the reports of failed reads
+/// for the broker.
 pub(crate) fn fill(answer: &mut Response, reader: &Reader<SimDisk>) -> Vec<Input> {
     let mut met = Vec::new();
     records::fill(answer, |range| {

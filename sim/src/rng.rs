@@ -1,5 +1,5 @@
-//! The only source of randomness in a simulated world. A seed gives the same numbers on every machine and in every
-//! version.
+//! The only source of randomness in a simulated world. A seed gives the same numbers on every
+//! machine and in every version.
 
 use rand::{Rng as _, SeedableRng};
 use rand_xoshiro::SplitMix64;
@@ -21,8 +21,8 @@ impl Rng {
 
     /// Returns a number below `n`, or 0 if `n` is 0.
     ///
-    /// This is a plain remainder, since `rand` may change how it draws from a range, and the same seed would then
-    /// give other numbers.
+    /// This is a plain remainder, since `rand` may change how it draws from a range, and the same
+    /// seed would then give other numbers.
     pub fn below(&mut self, n: u64) -> u64 {
         if n == 0 { 0 } else { self.bits() % n }
     }

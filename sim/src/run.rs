@@ -34,8 +34,8 @@ pub struct Outcome {
     pub acknowledged: u64,
     /// The number of records read.
     pub read: u64,
-    /// The number of operations and observations of clients: records sent, polls, commits, deletions, offsets
-    /// requested and returned.
+    /// The number of operations and observations of clients: records sent, polls, commits,
+    /// deletions, offsets requested and returned.
     pub operations: u64,
     /// How often each kind of fault struck.
     pub struck: BTreeMap<&'static str, u64>,
@@ -93,14 +93,17 @@ pub fn run(plan: Plan, aloud: bool) -> Outcome {
 /// Returns why a successful run proves little. A claim holds trivially if nothing tested it.
 fn guard(world: &World) -> Option<&'static str> {
     if world.plan().users.is_empty() {
-        return (world.watch.elections() < LEAST_ELECTIONS).then_some("there were hardly any elections");
+        return (world.watch.elections() < LEAST_ELECTIONS)
+            .then_some("there were hardly any elections");
     }
     let History { sends, logs, .. } = &world.history;
     let told = sends.iter().filter(|s| s.fate != Fate::Open).count();
     let failed = sends.iter().filter(|s| matches!(s.fate, Fate::Failed | Fate::Unknown)).count();
     let read = logs.values().any(|log| log.unreadable.is_none());
     match () {
-        () if world.history.acknowledged() < LEAST_ACKNOWLEDGED => Some("hardly anything was acknowledged"),
+        () if world.history.acknowledged() < LEAST_ACKNOWLEDGED => {
+            Some("hardly anything was acknowledged")
+        }
         () if failed * 2 > told => Some("most records failed"),
         () if !read => Some("nothing could be read in the end"),
         () => None,
@@ -108,8 +111,10 @@ fn guard(world: &World) -> Option<&'static str> {
 }
 
 fn told(panic: &(dyn std::any::Any + Send)) -> String {
-    let text =
-        panic.downcast_ref::<String>().map(String::as_str).or_else(|| panic.downcast_ref::<&str>().copied());
+    let text = panic
+        .downcast_ref::<String>()
+        .map(String::as_str)
+        .or_else(|| panic.downcast_ref::<&str>().copied());
     text.unwrap_or("a panic").to_string()
 }
 
@@ -120,5 +125,6 @@ pub(crate) fn check_history(world: &World) -> Option<Broken> {
         Some(Broken { claim: claim.id, says: claim.says, story })
     });
     // If power was lost, a lost record breaks the headline claim H12.
-    broken.map(|b| if b.claim == "H1" && world.lost_power { Broken { claim: "H12", ..b } } else { b })
+    broken
+        .map(|b| if b.claim == "H1" && world.lost_power { Broken { claim: "H12", ..b } } else { b })
 }

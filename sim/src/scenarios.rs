@@ -1,8 +1,9 @@
-//! Transcripts: files that list commands and everything that happened. Those in tests/scenarios are for one broker.
-//! Those in tests/scenarios/cluster are for several brokers, and list the important events only.
+//! Transcripts: files that list commands and everything that happened. Those in tests/scenarios are
+//! for one broker. Those in tests/scenarios/cluster are for several brokers, and list the important
+//! events only.
 //!
-//! A file has a heading, then blocks: lines of commands, `----`, and the recorded output. When it is played again,
-//! the output must be the same.
+//! A file has a heading, then blocks: lines of commands, `----`, and the recorded output. When it
+//! is played again, the output must be the same.
 
 mod arguments;
 mod cluster;
@@ -73,8 +74,8 @@ impl Scenario {
         Ok(Scenario { name, path, text, cast })
     }
 
-    /// Plays the transcript, and returns its text with the new output in place of the recorded one. `heard` receives
-    /// every line as it is done. Fails if a claim breaks or something panics.
+    /// Plays the transcript, and returns its text with the new output in place of the recorded one.
+    /// `heard` receives every line as it is done. Fails if a claim breaks or something panics.
     pub fn play(&self, heard: impl FnMut(&str)) -> Result<String, Difference> {
         let played = || match self.cast {
             Cast::Alone => {
@@ -89,7 +90,8 @@ impl Scenario {
         catch_unwind(AssertUnwindSafe(played)).map_err(Difference::of_panic)
     }
 
-    /// Plays the transcript, and returns where the output differs from the recorded one; `None` if it does not.
+    /// Plays the transcript, and returns where the output differs from the recorded one; `None` if
+    /// it does not.
     pub fn departure(&self, heard: impl FnMut(&str)) -> Option<Difference> {
         match self.play(heard) {
             Ok(now) => Difference::between(&self.text, &now),
@@ -98,7 +100,11 @@ impl Scenario {
     }
 }
 
-fn play(text: &str, mut heard: impl FnMut(&str), mut perform: impl FnMut(&str) -> Vec<String>) -> String {
+fn play(
+    text: &str,
+    mut heard: impl FnMut(&str),
+    mut perform: impl FnMut(&str) -> Vec<String>,
+) -> String {
     let mut out = String::new();
     let mut commands: Vec<&str> = Vec::new();
     let mut recorded = false;

@@ -9,7 +9,8 @@ pub struct Trace {
 }
 
 impl Trace {
-    /// Creates an empty trace. If `aloud` is set, events are printed to the standard output as they happen.
+    /// Creates an empty trace. If `aloud` is set, events are printed to the standard output as they
+    /// happen.
     pub fn new(aloud: bool) -> Trace {
         Trace { hash: 0xcbf2_9ce4_8422_2325, told: 0, aloud }
     }

@@ -1,4 +1,5 @@
-//! Checks the state claims after every step of every broker, and keeps the models that they compare brokers with.
+//! Checks the state claims after every step of every broker, and keeps the models that they compare
+//! brokers with.
 
 mod losses;
 mod markers;
@@ -41,21 +42,24 @@ pub struct Scene<'a> {
     pub now: Now,
     /// The number of steps it has taken.
     pub turn: u64,
-    /// Whether any file on its disk may be damaged. The disk may then hold, and the broker may refuse, any excused data.
+    /// Whether any file on its disk may be damaged. The disk may then hold, and the broker may
+    /// refuse, any excused data.
     pub damaged: bool,
-    /// The batches that the current effect appends, parsed once for all claims. Invalid batches are left out.
+    /// The batches that the current effect appends, parsed once for all claims. Invalid batches are
+    /// left out.
     pub written: &'a [Written],
 }
 
 impl Scene<'_> {
-    /// Returns whether the files of a log on this broker, whose model this is, may ever have been damaged.
+    /// Returns whether the files of a log on this broker, whose model this is, may ever have been
+    /// damaged.
     pub fn is_damaged(&self, model: &BrokerModel, log: LogId) -> bool {
         self.damaged || model.damaged.contains(&log)
     }
 
-    /// Returns the broker's logs, each with the name of its topic and whether it is offline. If there are thousands,
-    /// which a flooding client may create, it returns them after some steps only. Otherwise the checks would take
-    /// longer than the run.
+    /// Returns the broker's logs, each with the name of its topic and whether it is offline. If
+    /// there are thousands, which a flooding client may create, it returns them after some steps
+    /// only. Otherwise the checks would take longer than the run.
     pub fn logs(&self) -> impl Iterator<Item = (&Log, &str, bool)> {
         let all = self.broker.logs();
         let count = all.size_hint().0;
@@ -93,8 +97,8 @@ pub struct Watch {
     quorum_coverage: QuorumCoverage,
     claims: Vec<Box<dyn Claim>>,
     broker_coverage: BrokerCoverage,
-    /// Whether each broker's disk was damaged. The broker may then refuse stored records, but never return wrong
-    /// ones.
+    /// Whether each broker's disk was damaged. The broker may then refuse stored records, but never
+    /// return wrong ones.
     pub damaged: Vec<bool>,
     /// Whether the damage of each disk may go beyond the logs in [`BrokerModel::damaged`].
     pub damaged_anywhere: Vec<bool>,
@@ -104,21 +108,23 @@ pub struct Watch {
     pub applied: BTreeSet<&'static str>,
     /// The number of steps checked.
     pub steps: u64,
-    /// The deletions from the start of logs since the caller last took them: each partition with its new log start
-    /// offset.
+    /// The deletions from the start of logs since the caller last took them: each partition with
+    /// its new log start offset.
     pub removed: Vec<(TopicPartition, i64)>,
-    /// For each transactional record of the compacted ledger, the highest offset at which its marker was written.
+    /// For each transactional record of the compacted ledger, the highest offset at which its
+    /// marker was written.
     pub markers: BTreeMap<TopicPartition, BTreeMap<i64, i64>>,
     leader_epochs: LeaderEpochs,
-    /// Whether a deposed coordinator has returned committed offsets since the caller last reset this.
+    /// Whether a deposed coordinator has returned committed offsets since the caller last reset
+    /// this.
     pub deposed_told: bool,
     /// Whether a deposed leader has returned offsets since the caller last reset this.
     pub deposed_listed: bool,
 }
 
 impl Watch {
-    /// Watches the brokers with these disks. They may forget a producer after it was silent for `silent_ms`
-    /// milliseconds.
+    /// Watches the brokers with these disks. They may forget a producer after it was silent for
+    /// `silent_ms` milliseconds.
     pub fn new(trace: Trace, disks: Vec<SimDisk>, silent_ms: i64) -> Watch {
         let servers = disks.len();
         Watch {
@@ -173,7 +179,8 @@ impl Watch {
 
     /// Checks the claims before a broker's process opens its log directory.
     pub fn starting(&mut self, server: usize, disk: &SimDisk) {
-        let verdicts = self.claims.iter_mut().map(|c| (c.id(), c.says(), c.starting(server, disk))).collect();
+        let verdicts =
+            self.claims.iter_mut().map(|c| (c.id(), c.says(), c.starting(server, disk))).collect();
         self.judge(verdicts);
     }
 
@@ -231,7 +238,8 @@ impl Watch {
 
         for effect in effects {
             self.told(scene, effect, &mut verdicts);
-            // The commit that shows a loss of metadata is followed by its consequences in the same step.
+            // The commit that shows a loss of metadata is followed by its consequences in the same
+            // step.
             if may_lose && self.metadata.torn {
                 self.note_losses(scene);
             }
@@ -303,8 +311,8 @@ impl Watch {
                 verdicts.push((c.id(), c.says(), verdict));
             }
         }
-        // This is checked now and not when the response is sent: it may have to wait for another one on its
-        // connection.
+        // This is checked now and not when the response is sent: it may have to wait for another
+        // one on its connection.
         match effect {
             Effect::Reply { response: Response::OffsetFetch(_), .. } => {
                 self.deposed_told |= self.leader_epochs.is_deposed(scene.broker);
@@ -323,14 +331,22 @@ impl Watch {
     fn told_of_metadata(&mut self, scene: &Scene<'_>, effect: &Effect, verdicts: &mut Vec<Judged>) {
         let log = self.models[scene.server].logs.get(&LogId::METADATA);
         match (effect, log) {
-            (Effect::Store { op: StoreOp::Append { log: LogId::METADATA, batches, .. }, .. }, _) => {
+            (
+                Effect::Store { op: StoreOp::Append { log: LogId::METADATA, batches, .. }, .. },
+                _,
+            ) => {
                 let wrote = self.metadata.write(batches, scene.written);
                 verdicts.push(("M6", "the metadata image matches the metadata log", wrote));
             }
-            (Effect::Store { op: StoreOp::Truncate { log: LogId::METADATA, to }, .. }, Some(log)) => {
+            (
+                Effect::Store { op: StoreOp::Truncate { log: LogId::METADATA, to }, .. },
+                Some(log),
+            ) => {
                 self.metadata.cut(scene.server, log, to.0);
             }
-            (Effect::Identity { directory, .. }, _) => self.metadata.renamed(scene.server, *directory),
+            (Effect::Identity { directory, .. }, _) => {
+                self.metadata.renamed(scene.server, *directory)
+            }
             (Effect::Store { op: StoreOp::Restart { log: LogId::METADATA, at, .. }, .. }, _) => {
                 self.metadata.restart(scene.server, at.0);
             }
@@ -348,8 +364,11 @@ impl Watch {
     /// Checks the claims against a response just before a broker sends it, with all its records.
     pub fn sending(&mut self, scene: &Scene<'_>, answer: &Response) {
         let model = &self.models[scene.server];
-        let verdicts =
-            self.claims.iter_mut().map(|c| (c.id(), c.says(), c.sending(scene, model, answer))).collect();
+        let verdicts = self
+            .claims
+            .iter_mut()
+            .map(|c| (c.id(), c.says(), c.sending(scene, model, answer)))
+            .collect();
         self.judge(verdicts);
     }
 

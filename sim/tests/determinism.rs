@@ -1,5 +1,5 @@
-//! Checks that a plan always gives the same story, in one process and in two, and that a world with chance of its own
-//! is detected. The suite's step `determinism` does this with many seeds.
+//! Checks that a plan always gives the same story, in one process and in two, and that a world with
+//! chance of its own is detected. The suite's step `determinism` does this with many seeds.
 
 use std::collections::hash_map::RandomState;
 use std::hash::BuildHasher;

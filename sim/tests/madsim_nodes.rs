@@ -1,5 +1,5 @@
-//! Runs whole nodes and real clients on madsim with `quipu-sim shell`: each seed in its own process, and every tenth
-//! one twice.
+//! Runs whole nodes and real clients on madsim with `quipu-sim shell`: each seed in its own
+//! process, and every tenth one twice.
 #![cfg(madsim)]
 
 use std::process::Command;
@@ -9,8 +9,10 @@ const SEEDS: u64 = 20;
 
 #[test]
 fn whole_nodes_keep_every_claim_and_are_deterministic() {
-    let told = |name: &str| std::env::var(name).ok().map(|value| value.parse::<u64>().expect("a number"));
-    let (first, count) = (told("MADSIM_TEST_SEED").unwrap_or(1), told("MADSIM_TEST_NUM").unwrap_or(SEEDS));
+    let told =
+        |name: &str| std::env::var(name).ok().map(|value| value.parse::<u64>().expect("a number"));
+    let (first, count) =
+        (told("MADSIM_TEST_SEED").unwrap_or(1), told("MADSIM_TEST_NUM").unwrap_or(SEEDS));
     let mut simulator = Command::new(env!("CARGO_BIN_EXE_quipu-sim"));
     simulator.arg("shell");
     if count == 1 {

@@ -1,5 +1,5 @@
-//! The links between brokers on madsim: two brokers exchange messages, are cut off from one another, and exchange
-//! messages again. Then one of them is killed and comes back.
+//! The links between brokers on madsim: two brokers exchange messages, are cut off from one
+//! another, and exchange messages again. Then one of them is killed and comes back.
 #![cfg(madsim)]
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,14 +24,15 @@ type Numbers = Arc<Mutex<BTreeMap<BrokerId, Vec<u64>>>>;
 /// How often each broker sends a message.
 const BEAT: Duration = Duration::from_millis(50);
 const CUT: Duration = Duration::from_secs(30);
-/// How long it may take until everything is as before: the waits between attempts to connect, an attempt that is under
-/// way, and some reserve.
+/// How long it may take until everything is as before: the waits between attempts to connect, an
+/// attempt that is under way, and some reserve.
 const RECOVERY: Duration = Duration::from_secs(10);
 
 #[madsim::test]
 async fn brokers_talk_again_when_a_cut_has_healed_and_when_one_of_them_was_killed() {
     let (world, heard) = (Handle::current(), Numbers::default());
-    // The numbers of a broker's later runs are higher, so a number that comes twice is a message that came twice.
+    // The numbers of a broker's later runs are higher, so a number that comes twice is a message
+    // that came twice.
     let lives = Arc::new(Mutex::new(0));
     let nodes: Vec<NodeHandle> = [1, 2].map(|id| node(&world, id, &heard, &lives)).into();
     sleep(RECOVERY).await;
@@ -73,8 +74,10 @@ async fn assert_both_hear(heard: &Numbers, when: &str) {
 
 fn node(world: &Handle, id: i32, heard: &Numbers, lives: &Arc<Mutex<u64>>) -> NodeHandle {
     let (heard, lives) = (Arc::clone(heard), Arc::clone(lives));
-    let machine =
-        world.create_node().name(format!("broker {id}")).ip(format!("10.0.0.{id}").parse().unwrap());
+    let machine = world
+        .create_node()
+        .name(format!("broker {id}"))
+        .ip(format!("10.0.0.{id}").parse().unwrap());
     machine.init(move || talk(BrokerId(id), Arc::clone(&heard), Arc::clone(&lives))).build()
 }
 
@@ -118,14 +121,17 @@ async fn talk(id: BrokerId, heard: Numbers, lives: Arc<Mutex<u64>>) {
 fn say(number: u64) -> PeerMessage {
     let mut batch = BatchBuilder::new();
     batch.push(Timestamp(1_600_000_000_000), None, Some(number.to_string().as_bytes()));
-    let body = Body::Answer(QuorumAnswer::Records { batches: vec![batch.build()], high: Offset(0) });
+    let body =
+        Body::Answer(QuorumAnswer::Records { batches: vec![batch.build()], high: Offset(0) });
     PeerMessage::Quorum(Message { correlation: number, epoch: LeaderEpoch(1), body })
 }
 
 /// Returns the number of a message, and checks that its batch contains it too.
 fn number(message: &PeerMessage) -> u64 {
     let PeerMessage::Quorum(message) = message else { panic!("not of the quorum: {message:?}") };
-    let Body::Answer(QuorumAnswer::Records { batches, .. }) = &message.body else { panic!("other words") };
+    let Body::Answer(QuorumAnswer::Records { batches, .. }) = &message.body else {
+        panic!("other words")
+    };
     let value = message.correlation.to_string();
     assert!(batches[0].body().windows(value.len()).any(|bytes| bytes == value.as_bytes()));
     message.correlation

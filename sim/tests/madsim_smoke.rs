@@ -1,5 +1,5 @@
-//! The real shell on madsim: a node serves a client over simulated TCP, is killed and starts again, and the record is
-//! still there.
+//! The real shell on madsim: a node serves a client over simulated TCP, is killed and starts again,
+//! and the record is still there.
 #![cfg(madsim)]
 
 use std::net::SocketAddr;
@@ -42,7 +42,10 @@ async fn a_record_that_was_acknowledged_is_there_after_the_node_was_killed() {
     world.restart(machine.id());
 
     let records = client.spawn(read()).await.unwrap();
-    assert!(records.windows(8).any(|bytes| bytes == b"the knot"), "the record is gone: {records:?}");
+    assert!(
+        records.windows(8).any(|bytes| bytes == b"the knot"),
+        "the record is gone: {records:?}"
+    );
 }
 
 /// Runs a node until it is killed.
@@ -53,8 +56,9 @@ async fn serve(disk: SimDisk) {
         node_id: 1,
         directory_id: [7; 16],
     };
-    let (store, found) = Store::open(disk, StoreOptions::default(), &identity, Timestamp(1_600_000_000_000))
-        .expect("a log directory");
+    let (store, found) =
+        Store::open(disk, StoreOptions::default(), &identity, Timestamp(1_600_000_000_000))
+            .expect("a log directory");
     let config = BrokerConfig::default();
     let limits = Limits::of(&config);
     let advertised = Some(("10.0.0.1".to_owned(), 9092));
@@ -119,12 +123,17 @@ async fn write(value: &str) -> i64 {
 
 async fn read() -> Vec<u8> {
     let mut connection = Connection::open().await;
-    let partition = FetchPartition { fetch_offset: 0, partition_max_bytes: 1 << 20, ..Default::default() };
+    let partition =
+        FetchPartition { fetch_offset: 0, partition_max_bytes: 1 << 20, ..Default::default() };
     let request = FetchRequest {
         max_wait_ms: 1000,
         min_bytes: 1,
         max_bytes: 1 << 20,
-        topics: vec![FetchTopic { topic: "t".to_owned(), partitions: vec![partition], ..Default::default() }],
+        topics: vec![FetchTopic {
+            topic: "t".to_owned(),
+            partitions: vec![partition],
+            ..Default::default()
+        }],
         ..Default::default()
     };
     let Response::Fetch(fetched) = connection.call(request.into(), 11).await else {
@@ -157,15 +166,20 @@ impl Connection {
     }
 
     async fn call(&mut self, request: Request, version: i16) -> Response {
-        let header =
-            RequestHeader { api_key: request.key(), version, correlation_id: self.next, client_id: None };
+        let header = RequestHeader {
+            api_key: request.key(),
+            version,
+            correlation_id: self.next,
+            client_id: None,
+        };
         self.next += 1;
         let mut out = Out::new();
         wire::encode_request(&mut out, &header, &request).unwrap();
         self.stream.write_all(&out.take_joined()).await.unwrap();
         self.stream.flush().await.unwrap();
         let frame = timeout(PATIENCE, self.frame()).await.expect("an answer in time");
-        let (correlation_id, response) = wire::decode_response(header.api_key, version, &frame).unwrap();
+        let (correlation_id, response) =
+            wire::decode_response(header.api_key, version, &frame).unwrap();
         assert_eq!(correlation_id, header.correlation_id);
         response
     }

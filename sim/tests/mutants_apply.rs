@@ -1,6 +1,6 @@
-//! Checks that every seeded bug can still be planted, so that a change of the code that it patches does not go
-//! unnoticed. Also checks that the workshop plants the bug that it is given, removes it again, and refuses a patch that
-//! changes nothing.
+//! Checks that every seeded bug can still be planted, so that a change of the code that it patches
+//! does not go unnoticed. Also checks that the workshop plants the bug that it is given, removes it
+//! again, and refuses a patch that changes nothing.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -14,8 +14,8 @@ fn root() -> &'static Path {
 
 #[test]
 fn every_planted_bug_applies() {
-    // Reading the bugs is the first half of the test: a head that lacks something or names an unknown claim is an
-    // error.
+    // Reading the bugs is the first half of the test: a head that lacks something or names an
+    // unknown claim is an error.
     if let Err(why) = mutants::check_apply(root()) {
         panic!("seeded bugs are to be brought up to date:\n{why}");
     }
@@ -29,7 +29,9 @@ fn planted_bugs_are_found_by_id() {
     };
     assert_eq!(named(&["F02", "C01"]).expect("both are there"), ["C01", "F02"]);
     assert!(named(&[]).expect("the list of seeded bugs").len() >= 22);
-    assert!(named(&["C01", "X99"]).is_err_and(|why| why.contains("no seeded bug X99; there are A01")));
+    assert!(
+        named(&["C01", "X99"]).is_err_and(|why| why.contains("no seeded bug X99; there are A01"))
+    );
 }
 
 #[test]
@@ -38,7 +40,8 @@ fn commit_draws_the_same_bugs_every_time() {
     let ids = |all: Vec<Mutant>| all.into_iter().map(|m| m.id).collect::<BTreeSet<_>>();
     assert_eq!(draw("0123abc"), draw("0123abc"));
     assert_eq!(ids(draw("0123abc")).len(), 3);
-    let over_time: BTreeSet<String> = (0..300).flat_map(|n| ids(draw(&format!("commit {n}")))).collect();
+    let over_time: BTreeSet<String> =
+        (0..300).flat_map(|n| ids(draw(&format!("commit {n}")))).collect();
     let all = mutants::named(root(), &[]).expect("all");
     assert_eq!(over_time, ids(all), "each bug has its turn");
     assert_eq!(mutants::drawn(root(), 1_000, "x").expect("all").len(), over_time.len());
@@ -78,10 +81,12 @@ impl Bench {
     /// Returns a patch that replaces a line of `src/a.rs`.
     fn patch(&self, from: &str, to: &str) -> Mutant {
         let head = "# source: x\n# cause: x\n# symptom: x\n# checkers: S1\n";
-        let change =
-            format!("--- a/src/a.rs\n+++ b/src/a.rs\n@@ -1,3 +1,3 @@\n one\n-{from}\n+{to}\n three\n");
+        let change = format!(
+            "--- a/src/a.rs\n+++ b/src/a.rs\n@@ -1,3 +1,3 @@\n one\n-{from}\n+{to}\n three\n"
+        );
         let path = self.target.join("X01-a-bug.patch");
-        std::fs::write(&path, format!("{head}diff --git a/src/a.rs b/src/a.rs\n{change}")).expect("a patch");
+        std::fs::write(&path, format!("{head}diff --git a/src/a.rs b/src/a.rs\n{change}"))
+            .expect("a patch");
         Mutant::read(&path).expect("a seeded bug")
     }
 }
@@ -106,9 +111,15 @@ fn patch_without_effect_is_refused() {
     let bench = Bench::new("mutants-refused");
     let workshop = bench.open();
     assert!(
-        workshop.plant(&bench.patch("two", "two")).is_err_and(|why| why.contains("src/a.rs has not changed"))
+        workshop
+            .plant(&bench.patch("two", "two"))
+            .is_err_and(|why| why.contains("src/a.rs has not changed"))
     );
-    assert!(workshop.plant(&bench.patch("four", "4")).is_err_and(|why| why.contains("cannot be applied")));
+    assert!(
+        workshop
+            .plant(&bench.patch("four", "4"))
+            .is_err_and(|why| why.contains("cannot be applied"))
+    );
 }
 
 #[test]
@@ -124,8 +135,11 @@ fn copy_updates_only_changed_files() {
     assert_eq!(bench.planted("src/a.rs").as_deref(), Some("one\ntwo\nthree\n"));
     assert_eq!(bench.planted("src/b.rs").as_deref(), Some("new\n"));
     assert_eq!(bench.planted("src/c.rs"), None);
-    let changed =
-        || std::fs::metadata(bench.target.join("mutants/tree/src/b.rs")).and_then(|m| m.modified()).ok();
+    let changed = || {
+        std::fs::metadata(bench.target.join("mutants/tree/src/b.rs"))
+            .and_then(|m| m.modified())
+            .ok()
+    };
     let before = changed();
     bench.open();
     assert_eq!(changed(), before);

@@ -1,12 +1,15 @@
-//! Chaos test: injects one fault after the other into a cluster under load, which must recover each time.
+//! Chaos test: injects one fault after the other into a cluster under load, which must recover each
+//! time.
 //!
-//! The faults: `kill -9` of a broker that leads partitions, of the active controller, or of all three brokers at once;
-//! a broker that is paused for 10 s with its connections open; a clean restart; a broker that is killed and loses its
-//! disk. A killed broker is started again either soon or only after the others have taken over, as the seed decides.
-//! The cluster has recovered when every broker is alive, in sync for all partitions, and a voter again.
+//! The faults: `kill -9` of a broker that leads partitions, of the active controller, or of all
+//! three brokers at once; a broker that is paused for 10 s with its connections open; a clean
+//! restart; a broker that is killed and loses its disk. A killed broker is started again either
+//! soon or only after the others have taken over, as the seed decides. The cluster has recovered
+//! when every broker is alive, in sync for all partitions, and a voter again.
 //!
-//! Acknowledgements are timed with librdkafka. The Java client and franz-go write and read at the same time, with their
-//! default configs. Each client also copies a topic in transactions, exactly once.
+//! Acknowledgements are timed with librdkafka. The Java client and franz-go write and read at the
+//! same time, with their default configs. Each client also copies a topic in transactions, exactly
+//! once.
 
 use std::time::{Duration, Instant};
 
@@ -44,8 +47,14 @@ struct Row {
 }
 
 impl Fault {
-    const ALL: [Fault; 6] =
-        [Fault::KillLeader, Fault::KillController, Fault::Pause, Fault::Restart, Fault::KillAll, Fault::Wipe];
+    const ALL: [Fault; 6] = [
+        Fault::KillLeader,
+        Fault::KillController,
+        Fault::Pause,
+        Fault::Restart,
+        Fault::KillAll,
+        Fault::Wipe,
+    ];
 
     fn name(self) -> &'static str {
         match self {
@@ -59,8 +68,9 @@ impl Fault {
     }
 }
 
-/// Injects one fault of each kind in random order, then random ones until `minutes` are over. Panics if a record is
-/// lost, duplicated or reordered, if a reader resumes at a wrong offset, or if the cluster does not recover.
+/// Injects one fault of each kind in random order, then random ones until `minutes` are over.
+/// Panics if a record is lost, duplicated or reordered, if a reader resumes at a wrong offset, or
+/// if the cluster does not recover.
 pub fn run(minutes: u64, seed: u64) {
     println!("chaos: at least {minutes} minutes, seed {seed}");
     let installed = install();
@@ -91,7 +101,11 @@ fn strike(trial: &mut Trial, fault: Fault, rows: &mut [Row]) {
     let view = trial.calm();
     let victims = victims(trial, fault, &view);
     let at = trial.elapsed().as_secs_f64();
-    println!("chaos: {at:6.1} s: {} ({victims:?}; the controller is {})", fault.name(), view.controller);
+    println!(
+        "chaos: {at:6.1} s: {} ({victims:?}; the controller is {})",
+        fault.name(),
+        view.controller
+    );
     trial.load.pulse.mark();
     let struck = Instant::now();
     inflict(trial, fault, &victims);
@@ -104,7 +118,8 @@ fn strike(trial: &mut Trial, fault: Fault, rows: &mut [Row]) {
         worst.as_secs_f64(),
         whole.as_secs_f64()
     );
-    let row = &mut rows[Fault::ALL.iter().position(|known| *known == fault).expect("all are listed")];
+    let row =
+        &mut rows[Fault::ALL.iter().position(|known| *known == fault).expect("all are listed")];
     row.silences.extend(outages.iter().map(|outage| outage.longest));
     row.whole.push(whole);
 }
@@ -147,8 +162,8 @@ fn inflict(trial: &mut Trial, fault: Fault, victims: &[i32]) {
     }
 }
 
-/// Waits before killed brokers are started again: half of the time only for a moment, else until the other brokers have
-/// taken over, if they can.
+/// Waits before killed brokers are started again: half of the time only for a moment, else until
+/// the other brokers have taken over, if they can.
 fn stay_down(trial: &mut Trial, fault: Fault) {
     let moment = Duration::from_millis(trial.rng.random_range(0..1_000));
     if fault != Fault::KillAll && trial.rng.random_bool(0.5) {
@@ -158,7 +173,10 @@ fn stay_down(trial: &mut Trial, fault: Fault) {
 }
 
 fn report(rows: &[Row]) {
-    println!("\n{:<27}{:>6}{:>11}{:>10}{:>11}{:>10}", "fault", "count", "silent", "worst", "whole", "worst");
+    println!(
+        "\n{:<27}{:>6}{:>11}{:>10}{:>11}{:>10}",
+        "fault", "count", "silent", "worst", "whole", "worst"
+    );
     for (fault, row) in Fault::ALL.iter().zip(rows) {
         let [silent, silent_worst] = [50, 100].map(|percent| row.silences.seconds(percent));
         let [whole, whole_worst] = [50, 100].map(|percent| row.whole.seconds(percent));
@@ -169,6 +187,7 @@ fn report(rows: &[Row]) {
         );
     }
     println!(
-        "silent: the longest time without an acknowledgement, of every partition; whole: from the signal until all are in sync again; medians\n"
+        "silent: the longest time without an acknowledgement, of every partition; whole: from the \
+         signal until all are in sync again; medians\n"
     );
 }

@@ -1,4 +1,5 @@
-//! A client in a process of its own that reports its events as lines, and the directory that keeps these lines.
+//! A client in a process of its own that reports its events as lines, and the directory that keeps
+//! these lines.
 
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Write};
@@ -41,7 +42,8 @@ impl Drop for Logs {
     }
 }
 
-/// Appends a line with the time of day (UTC), as the brokers' logs have it. One write, because threads share files.
+/// Appends a line with the time of day (UTC), as the brokers' logs have it. One write, because
+/// threads share files.
 pub fn note(mut file: &File, line: &str) {
     let ms = now_ms() % 86_400_000;
     let (hours, minutes, seconds) = (ms / 3_600_000, ms / 60_000 % 60, ms / 1_000 % 60);
@@ -68,7 +70,11 @@ impl ClientProcess {
     ) -> ClientProcess {
         let (log, lines) = (format!("{name}.log"), logs.file(&format!("{name}.lines")));
         let mut command = Command::new(words[0]);
-        command.args(&words[1..]).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(logs.file(&log));
+        command
+            .args(&words[1..])
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(logs.file(&log));
         let mut child = command.spawn().unwrap_or_else(|error| panic!("{}: {error}", words[0]));
         let output = child.stdout.take().expect("its output is a pipe");
         let watch = std::thread::spawn(move || {
@@ -78,7 +84,12 @@ impl ClientProcess {
                 take(&line);
             }
         });
-        ClientProcess { name: name.to_string(), child, watch: Some(watch), errors: logs.0.join(log) }
+        ClientProcess {
+            name: name.to_string(),
+            child,
+            watch: Some(watch),
+            errors: logs.0.join(log),
+        }
     }
 
     /// Returns the file with what the client logged.
@@ -90,14 +101,19 @@ impl ClientProcess {
     pub fn runs(&mut self) {
         let ended = self.child.try_wait().expect("a child can be asked");
         if let Some(status) = ended {
-            panic!("{} has ended by itself: {status}; it logged {}", self.name, self.errors.display());
+            panic!(
+                "{} has ended by itself: {status}; it logged {}",
+                self.name,
+                self.errors.display()
+            );
         }
     }
 
     /// Writes a line to the client's standard input.
     pub fn say(&mut self, line: &str) {
         let input = self.child.stdin.as_mut().expect("it was not asked to end");
-        writeln!(input, "{line}").unwrap_or_else(|error| panic!("{} does not listen: {error}", self.name));
+        writeln!(input, "{line}")
+            .unwrap_or_else(|error| panic!("{} does not listen: {error}", self.name));
     }
 
     /// Closes the client's standard input, which asks it to end.

@@ -1,4 +1,5 @@
-//! A cluster of three brokers. Each is a process that a test can kill, pause, stop, or start again with an empty disk.
+//! A cluster of three brokers. Each is a process that a test can kill, pause, stop, or start again
+//! with an empty disk.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -15,8 +16,8 @@ pub const BROKERS: [i32; 3] = [1, 2, 3];
 /// The timeout until every broker is back and in sync.
 const WHOLE: Duration = Duration::from_secs(180);
 
-/// A cluster. Dropping it kills the brokers and removes their directory. If the test fails, it keeps the directory and
-/// prints its path.
+/// A cluster. Dropping it kills the brokers and removes their directory. If the test fails, it
+/// keeps the directory and prints its path.
 #[derive(Debug)]
 pub struct Cluster {
     directory: PathBuf,
@@ -24,7 +25,8 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Starts three brokers with these `name=value` configs in addition to the defaults, and waits until they form a cluster.
+    /// Starts three brokers with these `name=value` configs in addition to the defaults, and waits
+    /// until they form a cluster.
     pub fn start(configs: &[&str]) -> Cluster {
         Cluster::start_from(None, configs)
     }
@@ -38,7 +40,8 @@ impl Cluster {
         let voters: Vec<String> =
             BROKERS.iter().zip(peers).map(|(id, address)| format!("{id}@{address}")).collect();
         let broker = |(place, id): (usize, &i32)| {
-            let (id, client, peer) = (id.to_string(), clients[place].to_string(), peers[place].to_string());
+            let (id, client, peer) =
+                (id.to_string(), clients[place].to_string(), peers[place].to_string());
             let home = directory.join(&id).to_string_lossy().into_owned();
             let flags = [
                 ["--node-id", &id],
@@ -51,7 +54,8 @@ impl Cluster {
             let sets = configs.iter().map(|config| ["--set", config]);
             let words = std::iter::once("serve").chain(flags.into_iter().chain(sets).flatten());
             let log = directory.join(format!("broker-{id}.log"));
-            let mut process = Process::new(clients[place], words.map(str::to_string).collect(), log);
+            let mut process =
+                Process::new(clients[place], words.map(str::to_string).collect(), log);
             process.binary = binary.map(Path::to_path_buf);
             process
         };
@@ -64,7 +68,8 @@ impl Cluster {
 
     /// Returns the addresses of all brokers for clients, as `HOST:PORT,...`.
     pub fn bootstrap(&self) -> String {
-        let all: Vec<String> = self.brokers.iter().map(|broker| broker.address().to_string()).collect();
+        let all: Vec<String> =
+            self.brokers.iter().map(|broker| broker.address().to_string()).collect();
         all.join(",")
     }
 
@@ -76,11 +81,13 @@ impl Cluster {
 
     /// Removes the data directory of a broker that is not running.
     pub fn empty(&mut self, id: i32) {
-        fs::remove_dir_all(self.directory.join(id.to_string())).expect("a data directory can be removed");
+        fs::remove_dir_all(self.directory.join(id.to_string()))
+            .expect("a data directory can be removed");
     }
 
-    /// Waits until all brokers agree on the active controller and on all leaders, and every replica is in sync. Returns
-    /// the state that they agree on. Panics if that takes too long or a broker has ended by itself.
+    /// Waits until all brokers agree on the active controller and on all leaders, and every replica
+    /// is in sync. Returns the state that they agree on. Panics if that takes too long or a broker
+    /// has ended by itself.
     pub fn whole(&mut self) -> View {
         let started = Instant::now();
         loop {
@@ -91,7 +98,8 @@ impl Cluster {
             }
             let views: Vec<Option<View>> =
                 self.brokers.iter().map(|broker| View::ask(broker.address())).collect();
-            let is_whole = |view: &View| view.is_whole(&BROKERS) && BROKERS.contains(&view.controller);
+            let is_whole =
+                |view: &View| view.is_whole(&BROKERS) && BROKERS.contains(&view.controller);
             match &views[..] {
                 [Some(first), others @ ..]
                     if is_whole(first)
@@ -131,6 +139,9 @@ impl Drop for Cluster {
                 broker.last_lines(10)
             );
         }
-        eprintln!("\nThe logs and the data of all brokers are kept in {}", self.directory.display());
+        eprintln!(
+            "\nThe logs and the data of all brokers are kept in {}",
+            self.directory.display()
+        );
     }
 }

@@ -1,7 +1,9 @@
-//! A member of an exactly-once pipeline of librdkafka. It copies records in transactions that also commit their offsets.
+//! A member of an exactly-once pipeline of librdkafka. It copies records in transactions that also
+//! commit their offsets.
 //!
-//! Errors are handled as librdkafka's documentation recommends: retriable calls are repeated, an abortable error aborts the
-//! transaction and seeks to the committed offsets, and after a fatal error there is a new producer.
+//! Errors are handled as librdkafka's documentation recommends: retriable calls are repeated, an
+//! abortable error aborts the transaction and seeks to the committed offsets, and after a fatal
+//! error there is a new producer.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -105,7 +107,11 @@ impl Copier {
             match self.transaction(&batch, turn) {
                 Ok(true) => self.route.tell(&format!("committed {} {}", self.name, ranges(&batch))),
                 Ok(false) => {
-                    self.route.tell(&format!("aborted {} {} on purpose", self.name, ranges(&batch)));
+                    self.route.tell(&format!(
+                        "aborted {} {} on purpose",
+                        self.name,
+                        ranges(&batch)
+                    ));
                     self.rewind()?;
                 }
                 Err(error) => {
@@ -119,12 +125,14 @@ impl Copier {
         Ok(())
     }
 
-    /// Returns whether another member's producer has been initialized with the same transactional id.
+    /// Returns whether another member's producer has been initialized with the same transactional
+    /// id.
     fn is_fenced(&self) -> bool {
         self.slot.ready.load(Ordering::SeqCst) > self.number
     }
 
-    /// Collects the places of the next records. A rebalance resets the positions, so records from before it are dropped.
+    /// Collects the places of the next records. A rebalance resets the positions, so records from
+    /// before it are dropped.
     fn collect(&self) -> Vec<(i32, i64)> {
         let (mut batch, end) = (Vec::new(), Instant::now() + COLLECTING);
         let rebalances = || self.consumer.context().rebalances.load(Ordering::SeqCst);
@@ -137,7 +145,8 @@ impl Copier {
             match polled {
                 Some(Ok(message)) => batch.push((message.partition(), message.offset())),
                 Some(Err(error)) if is_reset(&error) => {
-                    self.route.tell(&format!("fault {} has no committed offset: {error}", self.name));
+                    self.route
+                        .tell(&format!("fault {} has no committed offset: {error}", self.name));
                 }
                 Some(Err(_)) | None => {}
             }
@@ -152,7 +161,8 @@ impl Copier {
         let mut next = BTreeMap::new();
         for place in batch {
             let value = copy(*place, aborts);
-            let record = BaseRecord::<(), str>::to(&self.route.output).partition(place.0).payload(&value);
+            let record =
+                BaseRecord::<(), str>::to(&self.route.output).partition(place.0).payload(&value);
             self.producer.send(record).map_err(|(error, _)| error)?;
             next.insert((self.route.scene.topic.clone(), place.0), Offset::Offset(place.1 + 1));
         }
@@ -173,7 +183,8 @@ impl Copier {
         Ok(!aborts)
     }
 
-    /// If the member is being replaced, waits until the successor has fenced it. Returns whether that is so.
+    /// If the member is being replaced, waits until the successor has fenced it. Returns whether
+    /// that is so.
     fn await_successor(&self) -> bool {
         let end = Instant::now() + LIMIT;
         while self.slot.newest.load(Ordering::SeqCst) > self.number && !self.is_fenced() {
@@ -186,9 +197,11 @@ impl Copier {
         self.is_fenced()
     }
 
-    /// Aborts the transaction, with a new producer if the old one cannot do it. Returns false if the member was replaced.
+    /// Aborts the transaction, with a new producer if the old one cannot do it. Returns false if
+    /// the member was replaced.
     fn recovered(&mut self, error: &KafkaError) -> KafkaResult<bool> {
-        let abortable = matches!(error, KafkaError::Transaction(error) if error.txn_requires_abort());
+        let abortable =
+            matches!(error, KafkaError::Transaction(error) if error.txn_requires_abort());
         if !abortable || persist(|| self.producer.abort_transaction(CALL)).is_err() {
             match producer(&self.slot, self.number, &self.route)? {
                 Some(new) => self.producer = new,
@@ -203,11 +216,13 @@ impl Copier {
     fn rewind(&self) -> KafkaResult<()> {
         let end = Instant::now() + LIMIT;
         loop {
-            let sought = self.consumer.committed(CALL).and_then(|committed| match committed.count() {
-                0 => Ok(committed),
-                _ => self.consumer.seek_partitions(committed, CALL),
-            });
-            let failed = sought.and_then(|list| list.elements().iter().try_for_each(|each| each.error()));
+            let sought =
+                self.consumer.committed(CALL).and_then(|committed| match committed.count() {
+                    0 => Ok(committed),
+                    _ => self.consumer.seek_partitions(committed, CALL),
+                });
+            let failed =
+                sought.and_then(|list| list.elements().iter().try_for_each(|each| each.error()));
             if failed.is_ok() || Instant::now() > end {
                 return failed;
             }
@@ -238,18 +253,20 @@ fn consumer(route: &Route) -> BaseConsumer<Watch> {
     consumer
 }
 
-/// Initializes a producer for the `number`th member of the slot. This aborts or completes the last transaction of its
-/// transactional id. Returns `None` if the member was replaced.
+/// Initializes a producer for the `number`th member of the slot. This aborts or completes the last
+/// transaction of its transactional id. Returns `None` if the member was replaced.
 fn producer(slot: &Slot, number: usize, route: &Route) -> KafkaResult<Option<Sender>> {
     let _guard = slot.initializing.lock().expect("no thread panics with the lock");
     if slot.newest.load(Ordering::SeqCst) > number {
         return Ok(None);
     }
-    let mut config = config(&route.scene.bootstrap, &[("transactional.id", &slot.id), ("debug", "eos")]);
+    let mut config =
+        config(&route.scene.bootstrap, &[("transactional.id", &slot.id), ("debug", "eos")]);
     config.set("transaction.timeout.ms", "20000").set_log_level(RDKafkaLogLevel::Debug);
 
-    // If the group's coordinator was missing from the metadata, librdkafka waits in `send_offsets_to_transaction` until
-    // any connection opens or closes, and ignores the timeout. Closing idle connections ends that wait.
+    // If the group's coordinator was missing from the metadata, librdkafka waits in
+    // `send_offsets_to_transaction` until any connection opens or closes, and ignores the timeout.
+    // Closing idle connections ends that wait.
     config.set("connections.max.idle.ms", "5000");
 
     let producer: Sender = config.create_with_context(Watch::new(route))?;

@@ -1,6 +1,8 @@
-//! The check of an exactly-once pipeline: each partition of its output has the input's records, each once and in order.
+//! The check of an exactly-once pipeline: each partition of its output has the input's records,
+//! each once and in order.
 //!
-//! The value of an output record names the place of its input record and what the transaction was meant to become.
+//! The value of an output record names the place of its input record and what the transaction was
+//! meant to become.
 
 use std::time::Instant;
 
@@ -19,8 +21,8 @@ pub fn copy((partition, number): (i32, i64), aborts: bool) -> String {
     format!("{partition}:{number}{}", if aborts { ABORTED } else { ":committed" })
 }
 
-/// Reads the committed records of an output partition. Waits up to a minute for `count` of them, and reads on to the last
-/// stable offset.
+/// Reads the committed records of an output partition. Waits up to a minute for `count` of them,
+/// and reads on to the last stable offset.
 pub fn committed(bootstrap: &str, topic: &str, (partition, count): (usize, usize)) -> Vec<String> {
     let configs = [("isolation.level", "read_committed"), ("enable.partition.eof", "true")];
     let consumer = consumer(bootstrap, "reads-without-a-group", &configs);
@@ -31,7 +33,9 @@ pub fn committed(bootstrap: &str, topic: &str, (partition, count): (usize, usize
     while Instant::now() < end {
         match consumer.poll(PATIENCE / 60) {
             Some(Ok(message)) => {
-                values.push(String::from_utf8_lossy(message.payload().unwrap_or_default()).into_owned());
+                values.push(
+                    String::from_utf8_lossy(message.payload().unwrap_or_default()).into_owned(),
+                );
                 end = Instant::now() + PATIENCE;
             }
             Some(Err(KafkaError::PartitionEOF(_))) if values.len() >= count => break,
@@ -41,14 +45,16 @@ pub fn committed(bootstrap: &str, topic: &str, (partition, count): (usize, usize
     values
 }
 
-/// Compares an output partition with an input partition that has `count` records. Returns a text for each difference.
+/// Compares an output partition with an input partition that has `count` records. Returns a text
+/// for each difference.
 pub fn differences((partition, count): (usize, usize), output: &[String]) -> Vec<String> {
     let (mut wrong, mut seen, mut highest) = (Vec::new(), vec![false; count], 0);
     for value in output {
         let number = match place(value.as_bytes()) {
             Some((of, number)) if of == partition && number < count => number,
             _ => {
-                wrong.push(format!("partition {partition}: `{value}` is not a record of its input"));
+                wrong
+                    .push(format!("partition {partition}: `{value}` is not a record of its input"));
                 continue;
             }
         };
@@ -63,7 +69,8 @@ pub fn differences((partition, count): (usize, usize), output: &[String]) -> Vec
         highest = highest.max(number);
     }
     let missing = (0..count).filter(|number| !seen[*number]);
-    wrong.extend(missing.map(|number| format!("partition {partition}: record {number} is missing")));
+    wrong
+        .extend(missing.map(|number| format!("partition {partition}: record {number} is missing")));
     wrong
 }
 
@@ -95,12 +102,16 @@ mod tests {
 
     #[test]
     fn reordered_records_are_found() {
-        assert_eq!(check(&[0, 2, 1]), ["partition 1: record 1 is reordered: it comes after record 2"]);
+        assert_eq!(
+            check(&[0, 2, 1]),
+            ["partition 1: record 1 is reordered: it comes after record 2"]
+        );
     }
 
     #[test]
     fn aborted_and_foreign_records_are_found() {
-        let output = [copy((1, 0), true), copy((1, 0), false), copy((0, 1), false), copy((1, 1), false)];
+        let output =
+            [copy((1, 0), true), copy((1, 0), false), copy((0, 1), false), copy((1, 1), false)];
         let wrong = [
             "partition 1: record 0 is from an aborted transaction",
             "partition 1: `0:1:committed` is not a record of its input",

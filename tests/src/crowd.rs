@@ -1,5 +1,6 @@
-//! Measures how a broker handles many connections: thousands that are idle, a thousand of them writing, then all
-//! writing at once. The test prints figures. It fails only if a client is refused, disconnected or never served again.
+//! Measures how a broker handles many connections: thousands that are idle, a thousand of them
+//! writing, then all writing at once. The test prints figures. It fails only if a client is
+//! refused, disconnected or never served again.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -24,9 +25,11 @@ const PARTITIONS: i32 = 16;
 const TOPIC: &str = "crowd";
 /// Version 9, which is a flexible one.
 const PRODUCE: i16 = 9;
-/// The number of connections from each loopback address. A broker accepts at most a thousand from one address.
+/// The number of connections from each loopback address. A broker accepts at most a thousand from
+/// one address.
 const OF_AN_ADDRESS: usize = 900;
-/// How long each load lasts. After the overload, the broker must be back at its usual rate within `PATIENCE`.
+/// How long each load lasts. After the overload, the broker must be back at its usual rate within
+/// `PATIENCE`.
 const LOAD: Duration = Duration::from_secs(10);
 const PATIENCE: Duration = Duration::from_secs(60);
 const LOOK: Duration = Duration::from_millis(250);
@@ -42,7 +45,8 @@ struct Crowd {
 pub fn run(silent: usize) {
     let server = Server::start(&[&format!("max.connections={}", 2 * (silent + BUSY))]);
     Admin::new(server.bootstrap()).create(TOPIC, PARTITIONS, &[]).expect("a topic of its own");
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
+    let runtime =
+        tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
     runtime.expect("a runtime").block_on(bear(&server, silent));
 }
 
@@ -63,16 +67,28 @@ async fn bear(server: &Server, silent: usize) {
 
     turn.send_replace(BUSY);
     let usual = rate(&crowd, LOAD).await;
-    println!("{BUSY} of them write: {usual:.0} records a second, {} MiB", server.resident_bytes() >> 20);
+    println!(
+        "{BUSY} of them write: {usual:.0} records a second, {} MiB",
+        server.resident_bytes() >> 20
+    );
     turn.send_replace(all);
     let most = rate(&crowd, LOAD).await;
-    println!("all of them write: {most:.0} records a second, {} MiB", server.resident_bytes() >> 20);
+    println!(
+        "all of them write: {most:.0} records a second, {} MiB",
+        server.resident_bytes() >> 20
+    );
     turn.send_replace(BUSY);
     let begun = Instant::now();
     while rate(&crowd, LOOK).await < 0.9 * usual {
-        assert!(begun.elapsed() < PATIENCE, "after an overload it does not come back to {usual:.0} a second");
+        assert!(
+            begun.elapsed() < PATIENCE,
+            "after an overload it does not come back to {usual:.0} a second"
+        );
     }
-    println!("{BUSY} of them again: nine tenths of what it was after {:.2} s", begun.elapsed().as_secs_f64());
+    println!(
+        "{BUSY} of them again: nine tenths of what it was after {:.2} s",
+        begun.elapsed().as_secs_f64()
+    );
     turn.send_replace(0);
     drop(turn);
     for client in clients {
@@ -90,7 +106,9 @@ async fn rate(crowd: &Crowd, during: Duration) -> f64 {
 async fn connect(server: SocketAddr, number: usize) -> TcpStream {
     let host = 2 + (number / OF_AN_ADDRESS) as u8;
     let socket = TcpSocket::new_v4().expect("a socket");
-    socket.bind((Ipv4Addr::new(127, 0, 0, host), 0).into()).expect("the loopback has many addresses");
+    socket
+        .bind((Ipv4Addr::new(127, 0, 0, host), 0).into())
+        .expect("the loopback has many addresses");
     let stream = socket
         .connect(server)
         .await
@@ -111,10 +129,9 @@ async fn live(crowd: Arc<Crowd>, mut stream: TcpStream, number: usize) {
         }
         if is_busy {
             stream.write_all(&request).await.expect("nobody is cut off");
-            let length = stream
-                .read_u32()
-                .await
-                .expect("each request is answered; if not, `ulimit -n` may be below twice the connections");
+            let length = stream.read_u32().await.expect(
+                "each request is answered; if not, `ulimit -n` may be below twice the connections",
+            );
             answer.resize(length as usize, 0);
             stream.read_exact(&mut answer).await.expect("answers are whole");
             check(&answer);
@@ -138,7 +155,8 @@ fn request(index: i32) -> Bytes {
         }],
     };
     let client_id = Some("crowd".to_string());
-    let header = RequestHeader { api_key: ApiKey::Produce, version: PRODUCE, correlation_id: 1, client_id };
+    let header =
+        RequestHeader { api_key: ApiKey::Produce, version: PRODUCE, correlation_id: 1, client_id };
     let mut out = Out::new();
     wire::encode_request(&mut out, &header, &request.into()).expect("it can be written");
     out.take_joined()

@@ -1,8 +1,10 @@
-//! Failover test: measures how long partitions have no leader after their leader was killed, stopped or paused.
+//! Failover test: measures how long partitions have no leader after their leader was killed,
+//! stopped or paused.
 //!
-//! The test measures what a client sees: the time from the signal to the first acknowledgement of a record that was sent after
-//! it, and the longest time without an acknowledgement. Both are those of the slowest partition that the broker led. During a
-//! clean shutdown, a broker still acknowledges while it hands over its partitions, so there the second figure matters.
+//! The test measures what a client sees: the time from the signal to the first acknowledgement of a
+//! record that was sent after it, and the longest time without an acknowledgement. Both are those
+//! of the slowest partition that the broker led. During a clean shutdown, a broker still
+//! acknowledges while it hands over its partitions, so there the second figure matters.
 
 use std::time::Duration;
 
@@ -94,19 +96,23 @@ impl Stroke {
     fn fall(&self, trial: &mut Trial, witness: &Witness, row: &mut Row) {
         let name = self.way.name();
         let (victim, view) = victim(trial, self.way);
-        let [led, witnessed] = [&trial.scene.topic, &witness.topic].map(|topic| view.led_by(victim, topic));
+        let [led, witnessed] =
+            [&trial.scene.topic, &witness.topic].map(|topic| view.led_by(victim, topic));
         trial.load.pulse.mark();
         self.strike(trial, victim, &led, witness);
         let outages = trial.over(name);
-        let slowest = |what: fn(&Outage) -> Duration| led.iter().map(|one| what(&outages[*one])).max();
+        let slowest =
+            |what: fn(&Outage) -> Duration| led.iter().map(|one| what(&outages[*one])).max();
         let next = slowest(|outage| outage.answered.unwrap_or_default()).unwrap_or_default();
         let silent = slowest(|outage| outage.longest).unwrap_or_default();
         // `None` if the broker led none of the witness's partitions.
         let seen = witness.answered(&witnessed);
-        let seen_text = seen.map_or("nothing".to_owned(), |seen| format!("{:.2} s", seen.as_secs_f64()));
+        let seen_text =
+            seen.map_or("nothing".to_owned(), |seen| format!("{:.2} s", seen.as_secs_f64()));
         let (next_s, silent_s, round) = (next.as_secs_f64(), silent.as_secs_f64(), self.round);
         println!(
-            "failover: {round:3}: {name:<28} next after {next_s:.2} s, silent for {silent_s:.2} s; the witness: {seen_text}"
+            "failover: {round:3}: {name:<28} next after {next_s:.2} s, silent for {silent_s:.2} \
+             s; the witness: {seen_text}"
         );
         row.next.push(next);
         row.silent.push(silent);
@@ -143,15 +149,16 @@ impl Stroke {
     }
 }
 
-/// Chooses the broker, and returns it with the current state of the cluster. If no suitable broker leads a partition, a
-/// clean restart of another broker moves the leaders.
+/// Chooses the broker, and returns it with the current state of the cluster. If no suitable broker
+/// leads a partition, a clean restart of another broker moves the leaders.
 fn victim(trial: &mut Trial, way: Way) -> (i32, View) {
     for _ in 0..TRIES {
         let view = trial.calm();
         if let Some(victim) = way.victims(&view, &trial.scene.topic).choose(&mut trial.rng) {
             return (*victim, view);
         }
-        let leaders = BROKERS.into_iter().filter(|id| !view.led_by(*id, &trial.scene.topic).is_empty());
+        let leaders =
+            BROKERS.into_iter().filter(|id| !view.led_by(*id, &trial.scene.topic).is_empty());
         let leaders: Vec<i32> = leaders.collect();
         let leader = *leaders.choose(&mut trial.rng).expect("somebody leads");
         let broker = trial.cluster.broker(leader);
@@ -165,11 +172,22 @@ fn victim(trial: &mut Trial, way: Way) -> (i32, View) {
 fn report(rows: &[Row]) {
     println!(
         "\n{:<29}{:>6}{:>20}{:>10}{:>10}{:>14}{:>10}{:>10}{:>14}{:>10}{:>10}",
-        "", "count", "next ack: median", "p95", "max", "silent", "p95", "max", "witness", "p95", "max"
+        "",
+        "count",
+        "next ack: median",
+        "p95",
+        "max",
+        "silent",
+        "p95",
+        "max",
+        "witness",
+        "p95",
+        "max"
     );
     for (way, row) in WAYS.iter().zip(rows) {
         let [next, next_95, next_max] = [50, 95, 100].map(|percent| row.next.seconds(percent));
-        let [silent, silent_95, silent_max] = [50, 95, 100].map(|percent| row.silent.seconds(percent));
+        let [silent, silent_95, silent_max] =
+            [50, 95, 100].map(|percent| row.silent.seconds(percent));
         let [seen, seen_95, seen_max] = [50, 95, 100].map(|percent| row.seen.seconds(percent));
         println!(
             "{:<29}{:>6}{next:>20}{next_95:>10}{next_max:>10}{silent:>14}{silent_95:>10}{silent_max:>10}{seen:>14}{seen_95:>10}{seen_max:>10}",
@@ -178,6 +196,8 @@ fn report(rows: &[Row]) {
         );
     }
     println!(
-        "of the slowest partition that the broker led: from the signal to the first acknowledgement of a record sent after it; longest time without any; the first again as a client sees it that has no backoff, after the end of who stopped in order\n"
+        "of the slowest partition that the broker led: from the signal to the first \
+         acknowledgement of a record sent after it; longest time without any; the first again as \
+         a client sees it that has no backoff, after the end of who stopped in order\n"
     );
 }

@@ -17,8 +17,8 @@ impl Figures {
         self.0.len()
     }
 
-    /// Returns the shortest duration that at least `percent` percent of all durations do not exceed. Returns `None` if
-    /// there are no durations.
+    /// Returns the shortest duration that at least `percent` percent of all durations do not
+    /// exceed. Returns `None` if there are no durations.
     pub fn percentile(&self, percent: usize) -> Option<Duration> {
         let mut sorted = self.0.clone();
         sorted.sort_unstable();

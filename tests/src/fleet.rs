@@ -1,4 +1,5 @@
-//! Brokers that a test starts with different flags each time, as operators do, and the `quipu` command line against them.
+//! Brokers that a test starts with different flags each time, as operators do, and the `quipu`
+//! command line against them.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -15,7 +16,8 @@ use crate::view::View;
 /// The timeout of everything that a test waits for.
 pub const PATIENCE: Duration = Duration::from_secs(120);
 
-/// Brokers 1, 2, 3... of one test. Dropping the fleet kills them and removes their directory, unless the test fails.
+/// Brokers 1, 2, 3... of one test. Dropping the fleet kills them and removes their directory,
+/// unless the test fails.
 #[derive(Debug)]
 pub struct Fleet {
     directory: PathBuf,
@@ -69,8 +71,8 @@ impl Fleet {
         self.directory.join(id.to_string())
     }
 
-    /// Starts a broker with these flags and does not wait for it. Adds `--data-dir` if it is missing, and
-    /// `--peer-listen` if there are `--voters`.
+    /// Starts a broker with these flags and does not wait for it. Adds `--data-dir` if it is
+    /// missing, and `--peer-listen` if there are `--voters`.
     pub fn start(&mut self, id: i32, flags: &[&str]) {
         self.start_in(id, flags, &[]);
     }
@@ -112,11 +114,13 @@ impl Fleet {
 
     /// Returns everything that a broker has printed since its last start.
     pub fn log(&self, id: i32) -> String {
-        let log = fs::read(self.members[place(id)].process.log()).expect("the broker's log can be read");
+        let log =
+            fs::read(self.members[place(id)].process.log()).expect("the broker's log can be read");
         String::from_utf8_lossy(&log).into_owned()
     }
 
-    /// Waits until a broker has ended by itself, and returns its exit status. Returns `None` if it answers clients instead.
+    /// Waits until a broker has ended by itself, and returns its exit status. Returns `None` if it
+    /// answers clients instead.
     pub fn refusal(&mut self, id: i32) -> Option<ExitStatus> {
         let started = Instant::now();
         loop {
@@ -147,11 +151,13 @@ impl Fleet {
     /// Waits until exactly these brokers are alive, agree, and have every replica in sync.
     pub fn in_sync(&mut self, ids: &[i32]) -> View {
         self.agree("all replicas are in sync", ids, |view| {
-            view.brokers == ids && view.partitions.values().all(|at| at.leader >= 0 && at.isr == at.replicas)
+            view.brokers == ids
+                && view.partitions.values().all(|at| at.leader >= 0 && at.isr == at.replicas)
         })
     }
 
-    /// Waits until these brokers all describe the same cluster and `is_so` is true for it. Returns that description.
+    /// Waits until these brokers all describe the same cluster and `is_so` is true for it. Returns
+    /// that description.
     pub fn agree(&mut self, what: &str, ids: &[i32], is_so: impl Fn(&View) -> bool) -> View {
         let started = Instant::now();
         loop {
@@ -219,14 +225,18 @@ impl Drop for Fleet {
         for (member, id) in self.members.iter().zip(1..) {
             eprintln!("\nbroker {id}, the end of its last log:\n{}", member.process.last_lines(10));
         }
-        eprintln!("\nThe logs and the data of all brokers are kept in {}", self.directory.display());
+        eprintln!(
+            "\nThe logs and the data of all brokers are kept in {}",
+            self.directory.display()
+        );
     }
 }
 
 /// Copies `from` over `to` as `cp -a from/. to/` does: files that exist only in `to` are kept.
 pub fn copy_over(from: &Path, to: &Path) {
     fs::create_dir_all(to).expect("a directory can be made");
-    let status = Command::new("cp").arg("-a").arg(from.join(".")).arg(to).status().expect("cp starts");
+    let status =
+        Command::new("cp").arg("-a").arg(from.join(".")).arg(to).status().expect("cp starts");
     assert!(status.success(), "{} cannot be copied to {}", from.display(), to.display());
 }
 

@@ -1,4 +1,5 @@
-//! Clients other than librdkafka. Each runs in its own process, writes to its own topic and reads it in a group.
+//! Clients other than librdkafka. Each runs in its own process, writes to its own topic and reads
+//! it in a group.
 
 use std::path::Path;
 use std::process::Command;
@@ -14,7 +15,8 @@ use crate::story::log;
 /// The names of the clients for tests/clients/run.
 const NAMES: [&str; 2] = ["java", "franz-go"];
 
-/// The pause between the rounds of a client. A round is five records to every partition, which gives 300 records a second.
+/// The pause between the rounds of a client. A round is five records to every partition, which
+/// gives 300 records a second.
 const PAUSE_MS: &str = "100";
 
 /// The timeout until a client writes and reads. A JVM starts slowly on a busy machine.
@@ -45,7 +47,8 @@ impl Installed {
     }
 }
 
-/// All clients that are installed on this machine. Dropping this kills them. Their logs are kept if the test fails.
+/// All clients that are installed on this machine. Dropping this kills them. Their logs are kept if
+/// the test fails.
 #[derive(Debug)]
 pub struct Foreign {
     clients: Vec<Client>,
@@ -62,8 +65,9 @@ struct Client {
     commits: usize,
 }
 
-/// Installs and builds the clients, once for each of their versions. Skips a client whose runtime is missing, and
-/// prints the reason. With CI set, a missing runtime is a failure of tests/clients/run, and this function panics.
+/// Installs and builds the clients, once for each of their versions. Skips a client whose runtime
+/// is missing, and prints the reason. With CI set, a missing runtime is a failure of
+/// tests/clients/run, and this function panics.
 pub fn install() -> Vec<Installed> {
     NAMES.iter().filter_map(|name| installed(name)).collect()
 }
@@ -73,7 +77,8 @@ fn installed(name: &'static str) -> Option<Installed> {
     let asked = Command::new("python3").arg(runner).args(["--print-chaos", name]).output();
     let (why, skipped) = match &asked {
         Ok(output) if output.status.success() => {
-            let words = String::from_utf8_lossy(&output.stdout).lines().map(str::to_string).collect();
+            let words =
+                String::from_utf8_lossy(&output.stdout).lines().map(str::to_string).collect();
             return Some(Installed { name, words });
         }
         Ok(output) => (
@@ -88,8 +93,8 @@ fn installed(name: &'static str) -> Option<Installed> {
 }
 
 impl Foreign {
-    /// Starts each client with its own group and topic, which has this number of partitions with three replicas each.
-    /// Waits until each client writes to and reads from every partition.
+    /// Starts each client with its own group and topic, which has this number of partitions with
+    /// three replicas each. Waits until each client writes to and reads from every partition.
     pub fn start(bootstrap: &str, partitions: usize, clients: &[Installed]) -> Foreign {
         let logs = Logs::create("quipu-foreign");
         let start = |client: &Installed| {
@@ -106,8 +111,9 @@ impl Foreign {
         foreign
     }
 
-    /// Checks the clients after a fault, and panics if one of them has seen a violation. In each group that has
-    /// committed since the last call, a new member replaces another and fetches the committed offsets.
+    /// Checks the clients after a fault, and panics if one of them has seen a violation. In each
+    /// group that has committed since the last call, a new member replaces another and fetches the
+    /// committed offsets.
     pub fn over(&mut self) {
         for client in &mut self.clients {
             client.faultless();
@@ -115,7 +121,8 @@ impl Foreign {
         }
     }
 
-    /// Lets each client end cleanly, checks what it was told against the log of its topic, and prints what was proved.
+    /// Lets each client end cleanly, checks what it was told against the log of its topic, and
+    /// prints what was proved.
     pub fn finish(mut self) {
         self.clients.iter_mut().for_each(|client| client.process.ask_to_end());
         self.clients.iter_mut().for_each(Client::finish);
@@ -126,7 +133,8 @@ impl Client {
     fn start(installed: &Installed, scene: Scene, logs: &Logs) -> Client {
         let ledger = Arc::new(Mutex::new(Ledger::new(scene.partitions)));
         let (shared, partitions) = (Arc::clone(&ledger), scene.partitions.to_string());
-        let arguments = ["chaos", &scene.bootstrap, &scene.topic, &scene.group, &partitions, PAUSE_MS];
+        let arguments =
+            ["chaos", &scene.bootstrap, &scene.topic, &scene.group, &partitions, PAUSE_MS];
         let take = move |line: &str| shared.lock().expect("nobody panics with the lock").take(line);
         let process = installed.start(&arguments, logs, take);
         Client { name: installed.name, scene, process, ledger, commits: 0 }
@@ -138,12 +146,14 @@ impl Client {
 
     fn faultless(&mut self) {
         self.process.runs();
-        // The guard must be dropped before the panic: the watching thread still uses the lock, and must not find it poisoned.
+        // The guard must be dropped before the panic: the watching thread still uses the lock, and
+        // must not find it poisoned.
         let faults = self.ledger().faults_of_a_writer();
         self.none(&faults, &[]);
     }
 
-    /// Panics with the first faults that the client reported and the first that its log has, if there are any.
+    /// Panics with the first faults that the client reported and the first that its log has, if
+    /// there are any.
     fn none(&self, seen: &[String], held: &[String]) {
         let first = |faults: &[String]| faults[..faults.len().min(5)].to_vec();
         assert!(

@@ -1,4 +1,5 @@
-//! Short functions over librdkafka: create topics, send records, collect acknowledgements, read partitions.
+//! Short functions over librdkafka: create topics, send records, collect acknowledgements, read
+//! partitions.
 
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -27,8 +28,8 @@ pub struct Record {
     pub value: Option<Vec<u8>>,
     /// The headers, in order.
     pub headers: Vec<(String, Option<Vec<u8>>)>,
-    /// The timestamp, in ms since 1970. When a record is sent, `None` means the current time. Records that were read
-    /// always have `None`.
+    /// The timestamp, in ms since 1970. When a record is sent, `None` means the current time.
+    /// Records that were read always have `None`.
     pub stamp: Option<i64>,
 }
 
@@ -66,7 +67,8 @@ impl Admin {
         Admin { client, runtime: runtime.expect("a runtime can be made") }
     }
 
-    /// Creates a topic with one replica of each partition. Returns the server's error if it refuses.
+    /// Creates a topic with one replica of each partition. Returns the server's error if it
+    /// refuses.
     pub fn create(
         &self,
         name: &str,
@@ -76,7 +78,8 @@ impl Admin {
         self.create_replicated(name, (partitions, 1), configs)
     }
 
-    /// Creates a topic with this number of partitions and of replicas of each. Returns the server's error if it refuses.
+    /// Creates a topic with this number of partitions and of replicas of each. Returns the server's
+    /// error if it refuses.
     pub fn create_replicated(
         &self,
         name: &str,
@@ -86,8 +89,8 @@ impl Admin {
         self.make(NewTopic::new(name, partitions, TopicReplication::Fixed(replicas)), configs)
     }
 
-    /// Creates a topic with one partition for each list of broker ids, which get its replicas. Returns the server's
-    /// error if it refuses.
+    /// Creates a topic with one partition for each list of broker ids, which get its replicas.
+    /// Returns the server's error if it refuses.
     pub fn create_placed(
         &self,
         name: &str,
@@ -113,24 +116,32 @@ impl Admin {
 
     /// Deletes a topic. Returns the server's error if it refuses.
     pub fn delete(&self, name: &str) -> Result<(), RDKafkaErrorCode> {
-        let results = self.runtime.block_on(self.client.delete_topics(&[name], &AdminOptions::new()));
+        let results =
+            self.runtime.block_on(self.client.delete_topics(&[name], &AdminOptions::new()));
         results.expect("the server answers").remove(0).map(|_| ()).map_err(|(_, code)| code)
     }
 
     /// Returns the names of all topics with their numbers of partitions.
     pub fn topics(&self) -> Vec<(String, usize)> {
-        let metadata = self.client.inner().fetch_metadata(None, PATIENCE).expect("the server answers");
-        metadata.topics().iter().map(|topic| (topic.name().into(), topic.partitions().len())).collect()
+        let metadata =
+            self.client.inner().fetch_metadata(None, PATIENCE).expect("the server answers");
+        metadata
+            .topics()
+            .iter()
+            .map(|topic| (topic.name().into(), topic.partitions().len()))
+            .collect()
     }
 
     /// Returns a group's state and its number of members, or `None` if the group is unknown.
     pub fn group(&self, name: &str) -> Option<(String, usize)> {
-        let found = self.client.inner().fetch_group_list(Some(name), PATIENCE).expect("the server answers");
+        let found =
+            self.client.inner().fetch_group_list(Some(name), PATIENCE).expect("the server answers");
         found.groups().first().map(|group| (group.state().into(), group.members().len()))
     }
 }
 
-/// The result of sending one record: its partition and offset, or the reason why it was not accepted.
+/// The result of sending one record: its partition and offset, or the reason why it was not
+/// accepted.
 pub type Delivery = Result<(i32, i64), KafkaError>;
 
 /// The acknowledgements of a producer, each with the number that its record was sent with.
@@ -190,15 +201,23 @@ where
     loop {
         match sender.send(queued) {
             Ok(()) => return,
-            Err((KafkaError::MessageProduction(RDKafkaErrorCode::QueueFull), back)) => queued = back,
+            Err((KafkaError::MessageProduction(RDKafkaErrorCode::QueueFull), back)) => {
+                queued = back
+            }
             Err((error, _)) => panic!("librdkafka does not take record {number}: {error}"),
         }
         std::thread::sleep(Duration::from_millis(5));
     }
 }
 
-/// Sends records and waits until each is acknowledged. Returns the results in the order in which the records were sent.
-pub fn send_all(bootstrap: &str, topic: &str, more: &[(&str, &str)], records: &[Record]) -> Vec<Delivery> {
+/// Sends records and waits until each is acknowledged. Returns the results in the order in which
+/// the records were sent.
+pub fn send_all(
+    bootstrap: &str,
+    topic: &str,
+    more: &[(&str, &str)],
+    records: &[Record],
+) -> Vec<Delivery> {
     let (sender, acks) = sender(bootstrap, more);
     for (number, record) in records.iter().enumerate() {
         send(&sender, topic, record, number);
@@ -211,14 +230,25 @@ pub fn send_all(bootstrap: &str, topic: &str, more: &[(&str, &str)], records: &[
 }
 
 /// Creates a consumer that commits only when a test asks for it.
-pub fn consumer(bootstrap: &str, group: &str, more: &[(&str, &str)]) -> BaseConsumer<DefaultConsumerContext> {
+pub fn consumer(
+    bootstrap: &str,
+    group: &str,
+    more: &[(&str, &str)],
+) -> BaseConsumer<DefaultConsumerContext> {
     let mut config = config(bootstrap, more);
     config.set("group.id", group).set("enable.auto.commit", "false").set("check.crcs", "true");
     config.create().expect("the consumer's configs are right")
 }
 
-/// Reads `count` records of one partition, starting at `first`, with their offsets. Returns fewer if the time runs out.
-pub fn read(bootstrap: &str, topic: &str, partition: i32, first: Offset, count: usize) -> Vec<(i64, Record)> {
+/// Reads `count` records of one partition, starting at `first`, with their offsets. Returns fewer
+/// if the time runs out.
+pub fn read(
+    bootstrap: &str,
+    topic: &str,
+    partition: i32,
+    first: Offset,
+    count: usize,
+) -> Vec<(i64, Record)> {
     let consumer = consumer(bootstrap, "reads-without-a-group", &[("fetch.wait.max.ms", "100")]);
     let mut assignment = TopicPartitionList::new();
     assignment.add_partition_offset(topic, partition, first).expect("an offset can be assigned");
@@ -244,11 +274,16 @@ pub fn poll(
     out
 }
 
-/// Leaves the group before the consumer is dropped. Records that arrive meanwhile are passed to `take`.
+/// Leaves the group before the consumer is dropped. Records that arrive meanwhile are passed to
+/// `take`.
 ///
-/// Without this, dropping a consumer during a rebalance can block for ever: rust-rdkafka answers the rebalance of a
-/// group that librdkafka has already closed. A consumer without a subscription gets no rebalance.
-pub fn leave<C: ConsumerContext>(consumer: BaseConsumer<C>, mut take: impl FnMut(&BorrowedMessage<'_>)) {
+/// Without this, dropping a consumer during a rebalance can block for ever: rust-rdkafka answers
+/// the rebalance of a group that librdkafka has already closed. A consumer without a subscription
+/// gets no rebalance.
+pub fn leave<C: ConsumerContext>(
+    consumer: BaseConsumer<C>,
+    mut take: impl FnMut(&BorrowedMessage<'_>),
+) {
     consumer.unsubscribe();
     let end = Instant::now() + PATIENCE;
     while consumer.assignment().is_ok_and(|owned| owned.count() > 0) && Instant::now() < end {
@@ -260,7 +295,8 @@ pub fn leave<C: ConsumerContext>(consumer: BaseConsumer<C>, mut take: impl FnMut
 
 fn record_of(message: &impl Message) -> Record {
     let headers = message.headers().map_or_else(Vec::new, |headers| {
-        let one = |header: Header<'_, &[u8]>| (header.key.to_string(), header.value.map(<[u8]>::to_vec));
+        let one =
+            |header: Header<'_, &[u8]>| (header.key.to_string(), header.value.map(<[u8]>::to_vec));
         headers.iter().map(one).collect()
     });
     Record {

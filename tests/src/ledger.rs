@@ -1,4 +1,5 @@
-//! Checks the lines that a client in another process prints, and compares them with the log of its topic at the end.
+//! Checks the lines that a client in another process prints, and compares them with the log of its
+//! topic at the end.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -8,19 +9,21 @@ use crate::scene::Place;
 /// How long a partition may go without an acknowledgement. After that, the client counts as stuck.
 const SILENCE: Duration = Duration::from_secs(120);
 
-/// What one client has printed. The client writes to one topic and reads it in one group, whose committed offsets are 0
-/// at first.
+/// What one client has printed. The client writes to one topic and reads it in one group, whose
+/// committed offsets are 0 at first.
 #[derive(Debug)]
 pub struct Ledger {
     accounts: Vec<Account>,
-    /// By member and partition, the next offset that the member reads. It is reset when the partition is assigned again.
+    /// By member and partition, the next offset that the member reads. It is reset when the
+    /// partition is assigned again.
     positions: BTreeMap<(usize, usize), i64>,
-    /// By member and partition, the offset below which the member must not resume: the offset that was committed when
-    /// the partition was assigned to it, or that it has committed since.
+    /// By member and partition, the offset below which the member must not resume: the offset that
+    /// was committed when the partition was assigned to it, or that it has committed since.
     ///
-    /// Later commits of other members do not count. A member that was removed from the group while its coordinator
-    /// stood still learns of it only after it has fetched the committed offsets. Neither its assignment nor that fetch
-    /// is fenced (Kafka: `validateOffsetFetch` of `ClassicGroup` requires no member or generation). Its commits are.
+    /// Later commits of other members do not count. A member that was removed from the group while
+    /// its coordinator stood still learns of it only after it has fetched the committed offsets.
+    /// Neither its assignment nor that fetch is fenced (Kafka: `validateOffsetFetch` of
+    /// `ClassicGroup` requires no member or generation). Its commits are.
     floors: BTreeMap<(usize, usize), i64>,
     again: i64,
     assignments: usize,
@@ -66,7 +69,16 @@ impl Ledger {
         };
         let accounts = (0..partitions).map(account).collect();
         let (positions, floors, faults) = (BTreeMap::new(), BTreeMap::new(), Vec::new());
-        Ledger { accounts, positions, floors, again: 0, assignments: 0, commits: 0, refusals: 0, faults }
+        Ledger {
+            accounts,
+            positions,
+            floors,
+            again: 0,
+            assignments: 0,
+            commits: 0,
+            refusals: 0,
+            faults,
+        }
     }
 
     /// Processes one line. tests/clients/java/Chaos.java lists the lines and their meaning.
@@ -90,11 +102,13 @@ impl Ledger {
             // The client retries by itself until its coordinator or a leader is back.
             "waits" => {}
             "acked" => {
-                let (partition, number) = (self.partition(parts.next()?)?, parts.next()?.parse().ok()?);
+                let (partition, number) =
+                    (self.partition(parts.next()?)?, parts.next()?.parse().ok()?);
                 self.acked(partition, number, parts.next()?.parse().ok()?);
             }
             "failed" => {
-                let (partition, number) = (self.partition(parts.next()?)?, parts.next()?.parse().ok()?);
+                let (partition, number) =
+                    (self.partition(parts.next()?)?, parts.next()?.parse().ok()?);
                 self.accounts[partition].failed.insert(number);
                 self.faults.push(line.to_string());
             }
@@ -103,12 +117,14 @@ impl Ledger {
                 self.accounts[partition].sent = Some(parts.next()?.parse().ok()?);
             }
             "read" => {
-                let (member, partition) = (parts.next()?.parse().ok()?, self.partition(parts.next()?)?);
+                let (member, partition) =
+                    (parts.next()?.parse().ok()?, self.partition(parts.next()?)?);
                 let (from, to) = parts.next()?.split_once('-')?;
                 self.read((member, partition), from.parse().ok()?, to.parse().ok()?);
             }
             "committed" => {
-                let (member, partition) = (parts.next()?.parse().ok()?, self.partition(parts.next()?)?);
+                let (member, partition) =
+                    (parts.next()?.parse().ok()?, self.partition(parts.next()?)?);
                 self.committed((member, partition), parts.next()?.parse().ok()?);
             }
             _ => return None,
@@ -142,13 +158,14 @@ impl Ledger {
         account.longest = account.longest.max(account.silence());
         account.last = Some(Instant::now());
         if let Some(before) = account.acked.insert(number, offset) {
-            self.faults
-                .push(format!("{partition}:{number} was acknowledged at {before} and again at {offset}"));
+            self.faults.push(format!(
+                "{partition}:{number} was acknowledged at {before} and again at {offset}"
+            ));
         }
     }
 
-    /// Records that a member has read the offsets `from..=to`. The client has checked that each record's value names
-    /// its offset.
+    /// Records that a member has read the offsets `from..=to`. The client has checked that each
+    /// record's value names its offset.
     fn read(&mut self, (member, partition): (usize, usize), from: i64, to: i64) {
         let account = &mut self.accounts[partition];
         let (next, floor) = (account.next, self.floors.get(&(member, partition)).copied());
@@ -157,9 +174,12 @@ impl Ledger {
             self.faults.push(format!("partition {partition}: {next} to {from} were never read"));
         }
         match floor {
-            None => self.faults.push(format!("partition {partition}: member {member} reads it unassigned")),
+            None => self
+                .faults
+                .push(format!("partition {partition}: member {member} reads it unassigned")),
             Some(floor) if before != Some(from) && from < floor => {
-                let what = format!("member {member} resumed at {from}, but {floor} was committed before");
+                let what =
+                    format!("member {member} resumed at {from}, but {floor} was committed before");
                 self.faults.push(format!("partition {partition}: {what}"));
             }
             Some(_) => {}
@@ -168,11 +188,13 @@ impl Ledger {
         account.next = next.max(to + 1);
     }
 
-    /// Returns the faults so far of a client that is still writing, including partitions without acknowledgements.
+    /// Returns the faults so far of a client that is still writing, including partitions without
+    /// acknowledgements.
     pub fn faults_of_a_writer(&self) -> Vec<String> {
         let silent = |(partition, account): (usize, &Account)| {
             let silence = account.silence();
-            (silence > SILENCE).then(|| format!("partition {partition} acknowledged nothing for {silence:?}"))
+            (silence > SILENCE)
+                .then(|| format!("partition {partition} acknowledged nothing for {silence:?}"))
         };
         let silences = self.accounts.iter().enumerate().filter_map(silent);
         self.faults.iter().cloned().chain(silences).collect()
@@ -188,8 +210,8 @@ impl Ledger {
         &self.faults
     }
 
-    /// Compares what the client was told with the log of a partition, and returns the differences. `log` has for each
-    /// offset the place that the record's value names.
+    /// Compares what the client was told with the log of a partition, and returns the differences.
+    /// `log` has for each offset the place that the record's value names.
     pub fn against(&self, partition: usize, log: &[Option<Place>]) -> Vec<String> {
         let account = &self.accounts[partition];
         let Some(sent) = account.sent else {
@@ -203,7 +225,9 @@ impl Ledger {
                     if let Some(first) = lies.insert(number, offset as i64) {
                         wrong.push(format!("{partition}:{number} lies at {first} and at {offset}"));
                     } else if highest > Some(number) {
-                        wrong.push(format!("{partition}:{number} lies at {offset}, after {highest:?}"));
+                        wrong.push(format!(
+                            "{partition}:{number} lies at {offset}, after {highest:?}"
+                        ));
                     }
                     highest = highest.max(Some(number));
                 }
@@ -212,9 +236,12 @@ impl Ledger {
         }
         for (number, offset) in &account.acked {
             match lies.get(number) {
-                None => wrong.push(format!("{partition}:{number} was acknowledged at {offset} and is lost")),
+                None => wrong
+                    .push(format!("{partition}:{number} was acknowledged at {offset} and is lost")),
                 Some(found) if *offset != -1 && found != offset => {
-                    wrong.push(format!("{partition}:{number} was acknowledged at {offset}, lies at {found}"));
+                    wrong.push(format!(
+                        "{partition}:{number} was acknowledged at {offset}, lies at {found}"
+                    ));
                 }
                 Some(_) => {}
             }
@@ -224,7 +251,11 @@ impl Ledger {
             wrong.push(format!("partition {partition}: {sent} were sent, {answered} answered"));
         }
         if account.next != log.len() as i64 {
-            wrong.push(format!("partition {partition}: read up to {} of {}", account.next, log.len()));
+            wrong.push(format!(
+                "partition {partition}: read up to {} of {}",
+                account.next,
+                log.len()
+            ));
         }
         wrong
     }
@@ -238,8 +269,9 @@ impl Ledger {
         let longest = self.accounts.iter().map(|account| account.longest).max().unwrap_or_default();
         let Ledger { again, assignments, commits, refusals, .. } = self;
         let text = format!(
-            "{sent} records, {acked} acknowledged, silent for {:.2} s at most; {read} read and {again} of them again, \
-             {assignments} assignments, {commits} commits acknowledged and {refusals} not",
+            "{sent} records, {acked} acknowledged, silent for {:.2} s at most; {read} read and \
+             {again} of them again, {assignments} assignments, {commits} commits acknowledged and \
+             {refusals} not",
             longest.as_secs_f64()
         );
         (text, *commits)
@@ -270,23 +302,38 @@ mod tests {
     #[test]
     fn expelled_reader_may_resume_at_its_committed_offset() {
         let begun = ["assigned 1 0", "read 1 0 0-9", "committed 1 0 5", "assigned 2 0"];
-        let expelled =
-            ["assigned 1 0", "read 1 0 5-14", "committed 1 0 15", "read 2 0 5-14", "read 2 0 15-19"];
+        let expelled = [
+            "assigned 1 0",
+            "read 1 0 5-14",
+            "committed 1 0 15",
+            "read 2 0 5-14",
+            "read 2 0 15-19",
+        ];
         let ledger = told(&[&begun[..], &expelled].concat());
         assert_eq!((ledger.faults().len(), ledger.again), (0, 15));
         let back = ["committed 2 0 20", "read 2 0 15-19"];
         let ledger = told(&[&begun[..], &expelled, &back].concat());
-        assert_eq!(ledger.faults(), ["partition 0: member 2 resumed at 15, but 20 was committed before"]);
+        assert_eq!(
+            ledger.faults(),
+            ["partition 0: member 2 resumed at 15, but 20 was committed before"]
+        );
         assert_eq!(told(&["read 1 0 0-4"]).faults(), ["partition 0: member 1 reads it unassigned"]);
     }
 
     #[test]
     fn unreadable_lines_and_failures_are_errors() {
-        let lines =
-            ["failed 0 3 timed out", "acked 2 0 0", "read 1 0 x-y", "fault no place to resume", "assigned"];
+        let lines = [
+            "failed 0 3 timed out",
+            "acked 2 0 0",
+            "read 1 0 x-y",
+            "fault no place to resume",
+            "assigned",
+        ];
         assert_eq!(told(&lines).faults(), lines);
         assert!(
-            told(&["uncommitted 1 it moves", "waits 1 for it", "lost 1 ", "assigned 1 "]).faults().is_empty()
+            told(&["uncommitted 1 it moves", "waits 1 for it", "lost 1 ", "assigned 1 "])
+                .faults()
+                .is_empty()
         );
         let twice = told(&["acked 0 0 0", "acked 0 0 7"]);
         assert_eq!(twice.faults(), ["0:0 was acknowledged at 0 and again at 7"]);
@@ -294,8 +341,14 @@ mod tests {
 
     #[test]
     fn acknowledged_record_is_in_the_log_once_at_its_offset() {
-        let acked =
-            ["acked 1 0 0", "acked 1 1 -1", "acked 1 2 2", "assigned 1 1", "read 1 1 0-2", "sent 1 3"];
+        let acked = [
+            "acked 1 0 0",
+            "acked 1 1 -1",
+            "acked 1 2 2",
+            "assigned 1 1",
+            "read 1 1 0-2",
+            "sent 1 3",
+        ];
         let against = |numbers: &[usize]| {
             let log: Vec<Option<Place>> = numbers.iter().map(|number| Some((1, *number))).collect();
             let wrong = told(&acked).against(1, &log);
@@ -318,6 +371,9 @@ mod tests {
         assert!(!ledger.begun());
         let wrong = ["partition 0: 2 were sent, 1 answered", "partition 0: read up to 0 of 1"];
         assert_eq!(ledger.against(0, &[Some((0, 0))]), wrong);
-        assert_eq!(ledger.against(1, &[]), ["partition 1: the client did not say how many it sent"]);
+        assert_eq!(
+            ledger.against(1, &[]),
+            ["partition 1: the client did not say how many it sent"]
+        );
     }
 }

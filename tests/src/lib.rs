@@ -1,4 +1,5 @@
-//! The library of all integration tests: server processes, functions over librdkafka, checks that no record is lost.
+//! The library of all integration tests: server processes, functions over librdkafka, checks that
+//! no record is lost.
 
 pub mod addresses;
 pub mod chaos;

@@ -24,7 +24,8 @@ impl Line {
         Ok(Line { socket, correlation_id: 0 })
     }
 
-    /// Sends a request and returns the response. After an error, the connection can no longer be used.
+    /// Sends a request and returns the response. After an error, the connection can no longer be
+    /// used.
     pub fn ask(&mut self, request: &Request, version: i16) -> io::Result<Response> {
         self.correlation_id += 1;
         let header = RequestHeader {
@@ -35,7 +36,8 @@ impl Line {
         };
         let broken = |what: String| io::Error::new(io::ErrorKind::InvalidData, what);
         let mut out = Out::new();
-        wire::encode_request(&mut out, &header, request).map_err(|error| broken(format!("{error:?}")))?;
+        wire::encode_request(&mut out, &header, request)
+            .map_err(|error| broken(format!("{error:?}")))?;
         self.socket.write_all(&out.take_joined())?;
         let mut length = [0; 4];
         self.socket.read_exact(&mut length)?;

@@ -1,4 +1,5 @@
-//! A load: an idempotent producer with `acks=all` that writes to all partitions in turn, as fast as it gets acknowledgements.
+//! A load: an idempotent producer with `acks=all` that writes to all partitions in turn, as fast as
+//! it gets acknowledgements.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,8 +12,8 @@ use crate::kafka::{PATIENCE, Record, config, send, until};
 use crate::pulse::Pulse;
 use crate::scene::{Scene, value};
 
-/// The number of records of one partition that may wait for their acknowledgements. Without this limit, a partition
-/// without a leader would fill the queue that all partitions share.
+/// The number of records of one partition that may wait for their acknowledgements. Without this
+/// limit, a partition without a leader would fill the queue that all partitions share.
 const BACKLOG: usize = 300;
 
 /// The rate of a load: bursts with pauses between them.
@@ -36,14 +37,16 @@ pub struct Load {
 impl Load {
     /// Starts to write to the scene's topic.
     pub fn start(scene: &Scene, pace: Pace, configs: &[(&str, &str)]) -> Load {
-        let mut config = config(&scene.bootstrap, &[("enable.idempotence", "true"), ("acks", "all")]);
+        let mut config =
+            config(&scene.bootstrap, &[("enable.idempotence", "true"), ("acks", "all")]);
         config.set("linger.ms", "2").set("batch.num.messages", "50").set("retry.backoff.ms", "20");
         config.set("queue.buffering.max.messages", "4000").set("message.timeout.ms", "300000");
         for (name, value) in configs {
             config.set(*name, *value);
         }
         let pulse = Pulse::new(scene.partitions);
-        let sender = config.create_with_context(pulse.clone()).expect("the producer's configs are right");
+        let sender =
+            config.create_with_context(pulse.clone()).expect("the producer's configs are right");
         let stop = Arc::new(AtomicBool::new(false));
         let (stopped, shared, scene) = (Arc::clone(&stop), pulse.clone(), scene.clone());
         let thread = std::thread::spawn(move || {
@@ -61,13 +64,17 @@ impl Load {
         Load { pulse, stop, thread }
     }
 
-    /// Waits until `more` further records are acknowledged. A round without acknowledged records would prove nothing.
+    /// Waits until `more` further records are acknowledged. A round without acknowledged records
+    /// would prove nothing.
     pub fn progress(&self, more: usize, round: usize) {
         let goal = self.pulse.count() + more;
-        until(&format!("{more} acknowledgements in round {round}"), PATIENCE, || self.pulse.count() >= goal);
+        until(&format!("{more} acknowledgements in round {round}"), PATIENCE, || {
+            self.pulse.count() >= goal
+        });
     }
 
-    /// Stops the load and waits for the last acknowledgement. Returns by partition the number of records that were sent.
+    /// Stops the load and waits for the last acknowledgement. Returns by partition the number of
+    /// records that were sent.
     pub fn finish(self) -> Vec<usize> {
         self.stop.store(true, Ordering::Relaxed);
         self.thread.join().expect("the load's thread ends well");
@@ -78,7 +85,11 @@ impl Load {
             faults.len(),
             &faults[..faults.len().min(3)]
         );
-        assert_eq!(self.pulse.count(), sent.iter().sum::<usize>(), "every record is acknowledged once");
+        assert_eq!(
+            self.pulse.count(),
+            sent.iter().sum::<usize>(),
+            "every record is acknowledged once"
+        );
         sent
     }
 }

@@ -32,7 +32,8 @@ pub struct Route {
 impl Route {
     /// Creates the route of members that run until they are told to stop.
     pub fn new(scene: &Scene, output: &str, tally: Arc<Mutex<Tally>>, log: Arc<File>) -> Route {
-        let (scene, output, stop) = (scene.clone(), output.to_string(), Arc::new(AtomicBool::new(false)));
+        let (scene, output, stop) =
+            (scene.clone(), output.to_string(), Arc::new(AtomicBool::new(false)));
         Route { scene, output, tally, stop, log }
     }
 

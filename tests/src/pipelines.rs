@@ -1,4 +1,5 @@
-//! The exactly-once pipelines of the chaos test. In each, two members of a group copy the same input to an output topic.
+//! The exactly-once pipelines of the chaos test. In each, two members of a group copy the same
+//! input to an output topic.
 
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
@@ -21,7 +22,8 @@ const PARTITIONS: usize = 4;
 /// 300 records a second.
 const PACE: Pace = Pace { burst: 6, pause: Duration::from_millis(20) };
 
-/// The timeout until a pipeline commits its first transaction, and until it has copied the whole input.
+/// The timeout until a pipeline commits its first transaction, and until it has copied the whole
+/// input.
 const PROGRESS: Duration = Duration::from_secs(180);
 
 /// The producer of the input, and all pipelines.
@@ -42,7 +44,8 @@ struct Pipeline {
     runner: Runner,
 }
 
-/// What runs the members of a pipeline: threads of this process for librdkafka, else a process of its own.
+/// What runs the members of a pipeline: threads of this process for librdkafka, else a process of
+/// its own.
 #[derive(Debug)]
 enum Runner {
     Threads(Members),
@@ -50,8 +53,8 @@ enum Runner {
 }
 
 impl Pipelines {
-    /// Starts to write the input and to copy it with librdkafka and with `clients`. Waits until each pipeline has committed
-    /// a transaction.
+    /// Starts to write the input and to copy it with librdkafka and with `clients`. Waits until
+    /// each pipeline has committed a transaction.
     pub fn start(bootstrap: &str, clients: &[Installed]) -> Pipelines {
         let logs = Logs::create("quipu-pipelines");
         let input = Scene::open(bootstrap, "pipeline", (PARTITIONS, 3));
@@ -59,10 +62,14 @@ impl Pipelines {
         let mut all = vec![Pipeline::start(None, &input, &logs)];
         all.extend(clients.iter().map(|client| Pipeline::start(Some(client), &input, &logs)));
         for pipeline in &mut all {
-            until(&format!("the pipeline of {} commits a transaction", pipeline.client), PROGRESS, || {
-                pipeline.faultless();
-                pipeline.tally().begun()
-            });
+            until(
+                &format!("the pipeline of {} commits a transaction", pipeline.client),
+                PROGRESS,
+                || {
+                    pipeline.faultless();
+                    pipeline.tally().begun()
+                },
+            );
         }
         Pipelines { load, all, _logs: logs }
     }
@@ -72,7 +79,8 @@ impl Pipelines {
         self.all.iter_mut().for_each(Pipeline::faultless);
     }
 
-    /// Completes the input, lets the pipelines copy all of it, and checks their outputs and committed offsets.
+    /// Completes the input, lets the pipelines copy all of it, and checks their outputs and
+    /// committed offsets.
     pub fn finish(mut self) {
         let sent = self.load.finish();
         self.all.iter_mut().for_each(|pipeline| pipeline.catch_up(&sent));
@@ -86,7 +94,8 @@ impl Pipeline {
         let client = installed.map_or("librdkafka", |installed| installed.name);
         let name = format!("pipeline-{client}");
         let (scene, output) = (input.for_group(&name), unique(&name));
-        let made = Admin::new(&input.bootstrap).create_replicated(&output, (PARTITIONS as i32, 3), &[]);
+        let made =
+            Admin::new(&input.bootstrap).create_replicated(&output, (PARTITIONS as i32, 3), &[]);
         made.expect("a new topic is created");
         let tally = Arc::new(Mutex::new(Tally::default()));
         let shared = Arc::clone(&tally);
@@ -97,7 +106,9 @@ impl Pipeline {
             }
             Some(installed) => {
                 let arguments = ["pipeline", &scene.bootstrap, &scene.topic, &output, &scene.group];
-                let take = move |line: &str| shared.lock().expect("nobody panics with the lock").take(line);
+                let take = move |line: &str| {
+                    shared.lock().expect("nobody panics with the lock").take(line)
+                };
                 Runner::Process(installed.start(&arguments, logs, take))
             }
         };
@@ -117,7 +128,8 @@ impl Pipeline {
 
     /// Panics if the members have reported a fault.
     fn unreported(&self) {
-        // The guard must be dropped before the panic: the members still use the lock, and must not find it poisoned.
+        // The guard must be dropped before the panic: the members still use the lock, and must not
+        // find it poisoned.
         let faults = self.tally().faults.clone();
         self.none(&faults);
     }
@@ -125,7 +137,11 @@ impl Pipeline {
     /// Panics with the first faults, if there are any.
     fn none(&self, faults: &[String]) {
         let (client, first) = (self.client, &faults[..faults.len().min(10)]);
-        assert!(faults.is_empty(), "pipeline of {client}: {} faults, the first: {first:#?}", faults.len());
+        assert!(
+            faults.is_empty(),
+            "pipeline of {client}: {} faults, the first: {first:#?}",
+            faults.len()
+        );
     }
 
     /// Waits until the group has committed the end of the input.
@@ -153,11 +169,13 @@ impl Pipeline {
         let mut list = TopicPartitionList::new();
         list.add_partition_range(topic, 0, PARTITIONS as i32 - 1);
         let committed = consumer(bootstrap, group, &[]).committed_offsets(list, PATIENCE);
-        let committed = committed.unwrap_or_else(|error| panic!("{group} has no committed offsets: {error}"));
+        let committed =
+            committed.unwrap_or_else(|error| panic!("{group} has no committed offsets: {error}"));
         committed.elements().iter().map(|element| element.offset()).collect()
     }
 
-    /// Ends the members, then checks the output and once more the committed offsets. Prints what was proved.
+    /// Ends the members, then checks the output and once more the committed offsets. Prints what
+    /// was proved.
     fn finish(&mut self, sent: &[usize]) {
         match &mut self.runner {
             Runner::Threads(members) => members.end(),
@@ -169,9 +187,15 @@ impl Pipeline {
         }
         self.unreported();
         let output = |place| committed(&self.scene.bootstrap, &self.output, place);
-        let wrong = sent.iter().copied().enumerate().flat_map(|place| differences(place, &output(place)));
+        let wrong =
+            sent.iter().copied().enumerate().flat_map(|place| differences(place, &output(place)));
         self.none(&wrong.collect::<Vec<_>>());
-        assert_eq!(self.offsets(), ends(sent), "pipeline of {}: the committed offsets", self.client);
+        assert_eq!(
+            self.offsets(),
+            ends(sent),
+            "pipeline of {}: the committed offsets",
+            self.client
+        );
         let (client, tally) = (self.client, self.tally());
         assert!(
             tally.is_complete(),

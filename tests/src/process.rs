@@ -1,4 +1,5 @@
-//! A `quipu serve` process that a test can start, kill, pause and stop. Its output goes to one file across all starts.
+//! A `quipu serve` process that a test can start, kill, pause and stop. Its output goes to one file
+//! across all starts.
 
 use std::fs::File;
 use std::io::{BufReader, Read};
@@ -27,8 +28,8 @@ pub struct Process {
 }
 
 impl Process {
-    /// Creates a process that is not running yet. It will listen for clients at `address`, get `arguments` and write
-    /// its output to `log`.
+    /// Creates a process that is not running yet. It will listen for clients at `address`, get
+    /// `arguments` and write its output to `log`.
     pub fn new(address: SocketAddr, arguments: Vec<String>, log: PathBuf) -> Process {
         Process { address, arguments, environment: Vec::new(), binary: None, log, child: None }
     }
@@ -61,7 +62,11 @@ impl Process {
     /// Starts the process and does not wait for it.
     pub fn spawn(&mut self) {
         assert!(self.child.is_none(), "the server runs already");
-        let log = File::options().create(true).append(true).open(&self.log).expect("the log can be opened");
+        let log = File::options()
+            .create(true)
+            .append(true)
+            .open(&self.log)
+            .expect("the log can be opened");
         let errors = log.try_clone().expect("the log's handle can be doubled");
         let binary = match &self.binary {
             Some(path) => path,
@@ -86,8 +91,10 @@ impl Process {
     /// Returns the resident memory of the process, as the system counts it.
     pub fn resident_bytes(&self) -> u64 {
         let id = self.child.as_ref().expect("the server runs").id();
-        let status = std::fs::read_to_string(format!("/proc/{id}/status")).expect("Linux tells of processes");
-        let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).expect("it has memory");
+        let status = std::fs::read_to_string(format!("/proc/{id}/status"))
+            .expect("Linux tells of processes");
+        let line =
+            status.lines().find_map(|line| line.strip_prefix("VmRSS:")).expect("it has memory");
         line.trim().trim_end_matches(" kB").parse::<u64>().expect("a number") * 1024
     }
 
@@ -103,19 +110,27 @@ impl Process {
         self.signal(Signal::TERM);
     }
 
-    /// Waits for the end of a shutdown that was requested before. Panics if the process fails or does not end in time.
+    /// Waits for the end of a shutdown that was requested before. Panics if the process fails or
+    /// does not end in time.
     pub fn wait_for_end(&mut self) {
         let asked = Instant::now();
         let status = loop {
             match self.ended() {
                 Some(status) => break status,
                 None if asked.elapsed() > PATIENCE => {
-                    panic!("the server was asked to stop {PATIENCE:?} ago:\n{}", self.last_lines(40))
+                    panic!(
+                        "the server was asked to stop {PATIENCE:?} ago:\n{}",
+                        self.last_lines(40)
+                    )
                 }
                 None => std::thread::sleep(Duration::from_millis(5)),
             }
         };
-        assert!(status.success(), "asked to stop, it ended with {status}:\n{}", self.last_lines(40));
+        assert!(
+            status.success(),
+            "asked to stop, it ended with {status}:\n{}",
+            self.last_lines(40)
+        );
         self.child = None;
     }
 
@@ -145,7 +160,8 @@ impl Process {
         lines[lines.len().saturating_sub(count)..].join("\n")
     }
 
-    /// Kills the process if it is running, and ignores errors: the test is over, and this only cleans up.
+    /// Kills the process if it is running, and ignores errors: the test is over, and this only
+    /// cleans up.
     pub fn end(&mut self) {
         if let Some(mut child) = self.child.take() {
             let _ = child.kill();
@@ -177,8 +193,10 @@ fn binary() -> &'static Path {
 /// Builds the server, because `cargo test` does not build the binaries of other packages.
 fn build() -> PathBuf {
     let cargo = std::env::var("CARGO").unwrap_or_else(|_| "cargo".into());
-    let status =
-        Command::new(cargo).args(["build", "--quiet", "-p", "quipu"]).status().expect("cargo starts");
+    let status = Command::new(cargo)
+        .args(["build", "--quiet", "-p", "quipu"])
+        .status()
+        .expect("cargo starts");
     assert!(status.success(), "the server does not build");
     let test = std::env::current_exe().expect("a test knows where it lies");
     // target/debug/deps/test-0123 -> target/debug/quipu

@@ -1,4 +1,5 @@
-//! The acknowledgements of a load: how many there are, and how long each partition went without one.
+//! The acknowledgements of a load: how many there are, and how long each partition went without
+//! one.
 
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
@@ -38,10 +39,11 @@ struct Beat {
 /// The outage of one partition since the mark.
 #[derive(Clone, Copy, Debug)]
 pub struct Outage {
-    /// The longest time without an acknowledgement. The time since the last acknowledgement before the mark counts, and
-    /// so does the time from the last acknowledgement until now.
+    /// The longest time without an acknowledgement. The time since the last acknowledgement before
+    /// the mark counts, and so does the time from the last acknowledgement until now.
     pub longest: Duration,
-    /// The time from the mark to the first acknowledgement of a record that was sent after it. `None` if there is none yet.
+    /// The time from the mark to the first acknowledgement of a record that was sent after it.
+    /// `None` if there is none yet.
     pub answered: Option<Duration>,
 }
 
@@ -57,11 +59,16 @@ impl Pulse {
             longest: Duration::ZERO,
             answered: None,
         };
-        Pulse(Arc::new(Mutex::new(State { marked: now, beats: vec![beat; partitions], faults: Vec::new() })))
+        Pulse(Arc::new(Mutex::new(State {
+            marked: now,
+            beats: vec![beat; partitions],
+            faults: Vec::new(),
+        })))
     }
 
-    /// Counts a record that is about to be given to librdkafka, and returns its sequence number in the partition.
-    /// Returns `None` while `backlog` records of the partition wait for their acknowledgements.
+    /// Counts a record that is about to be given to librdkafka, and returns its sequence number in
+    /// the partition. Returns `None` while `backlog` records of the partition wait for their
+    /// acknowledgements.
     pub fn next(&self, partition: usize, backlog: usize) -> Option<usize> {
         let beat = &mut self.state().beats[partition];
         if beat.sent - beat.acknowledged >= backlog {
@@ -90,8 +97,9 @@ impl Pulse {
         }
     }
 
-    /// Counts only records that are sent from now on as sent after the mark. A record that was acknowledged while a
-    /// signal was being delivered does not show that the partition works again.
+    /// Counts only records that are sent from now on as sent after the mark. A record that was
+    /// acknowledged while a signal was being delivered does not show that the partition works
+    /// again.
     pub fn only_from_here(&self) {
         for beat in &mut self.state().beats {
             (beat.sent_before, beat.answered) = (beat.sent, None);
@@ -101,13 +109,15 @@ impl Pulse {
     /// Returns the outage of each partition since the mark.
     pub fn outages(&self) -> Vec<Outage> {
         let state = self.state();
-        let outage =
-            |beat: &Beat| Outage { longest: beat.longest.max(beat.last.elapsed()), answered: beat.answered };
+        let outage = |beat: &Beat| Outage {
+            longest: beat.longest.max(beat.last.elapsed()),
+            answered: beat.answered,
+        };
         state.beats.iter().map(outage).collect()
     }
 
-    /// Returns the faults so far: records that were given up, acknowledgements with a wrong offset, fatal errors of the
-    /// producer.
+    /// Returns the faults so far: records that were given up, acknowledgements with a wrong offset,
+    /// fatal errors of the producer.
     pub fn faults(&self) -> Vec<String> {
         self.state().faults.clone()
     }
@@ -127,7 +137,8 @@ impl State {
         if sequence >= beat.sent_before {
             beat.answered.get_or_insert(now - marked);
         }
-        // librdkafka gets no offset when the broker reports a batch as a duplicate. The readers check where it is.
+        // librdkafka gets no offset when the broker reports a batch as a duplicate. The readers
+        // check where it is.
         if offset >= 0 && offset != sequence as i64 {
             self.faults.push(format!("{partition}:{sequence} was acknowledged at offset {offset}"));
         }
@@ -136,7 +147,8 @@ impl State {
 
 impl ClientContext for Pulse {
     fn error(&self, error: KafkaError, reason: &str) {
-        // Other errors also show in the delivery results of records. An unreachable broker is not a fault.
+        // Other errors also show in the delivery results of records. An unreachable broker is not a
+        // fault.
         if error.rdkafka_error_code() == Some(RDKafkaErrorCode::Fatal) {
             self.state().faults.push(format!("the producer cannot go on: {error}: {reason}"));
         }
@@ -151,7 +163,9 @@ impl ProducerContext for Pulse {
         match result {
             Ok(message) => state.beat((message.partition() as usize, message.offset()), sequence),
             Err((error, message)) => {
-                state.faults.push(format!("{}:{sequence} was given up: {error}", message.partition()));
+                state
+                    .faults
+                    .push(format!("{}:{sequence} was given up: {error}", message.partition()));
             }
         }
     }

@@ -1,4 +1,5 @@
-//! Members of a consumer group. They check every record that they read, and the offset at which they resume.
+//! Members of a consumer group. They check every record that they read, and the offset at which
+//! they resume.
 
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
@@ -38,9 +39,10 @@ struct Positions {
 struct Position {
     /// The next offset that the member reads. It is reset when partitions are revoked.
     next: Option<i64>,
-    /// The member must not resume below this offset. It is the offset that was committed when the partition was last
-    /// assigned to the member, or that the member itself has committed since. Later commits of other members do not
-    /// count: a member that was removed from the group while its coordinator stood still learns of it late.
+    /// The member must not resume below this offset. It is the offset that was committed when the
+    /// partition was last assigned to the member, or that the member itself has committed since.
+    /// Later commits of other members do not count: a member that was removed from the group while
+    /// its coordinator stood still learns of it late.
     floor: i64,
 }
 
@@ -48,10 +50,14 @@ impl ClientContext for Positions {}
 
 impl ConsumerContext for Positions {
     fn pre_rebalance(&self, _: &BaseConsumer<Positions>, rebalance: &Rebalance<'_>) {
-        for (partition, known) in self.all.lock().expect("nobody panics here").iter_mut().enumerate() {
+        for (partition, known) in
+            self.all.lock().expect("nobody panics here").iter_mut().enumerate()
+        {
             match rebalance {
                 Rebalance::Revoke(_) => known.next = None,
-                Rebalance::Assign(_) => known.floor = self.group.committed[partition].load(Ordering::SeqCst),
+                Rebalance::Assign(_) => {
+                    known.floor = self.group.committed[partition].load(Ordering::SeqCst)
+                }
                 Rebalance::Error(_) => {}
             }
         }
@@ -76,11 +82,13 @@ impl Reader {
         config.set("heartbeat.interval.ms", "300").set("fetch.wait.max.ms", "100");
         let all = Arc::new(Mutex::new(vec![Position::default(); scene.partitions]));
         let positions = Positions { group: Arc::clone(progress), all };
-        let consumer: Member =
-            config.create_with_context(positions.clone()).expect("the consumer's configs are right");
+        let consumer: Member = config
+            .create_with_context(positions.clone())
+            .expect("the consumer's configs are right");
         consumer.subscribe(&[&scene.topic]).expect("a subscription is taken");
         let stop = Arc::new(AtomicBool::new(false));
-        let (stopped, shared, topic) = (Arc::clone(&stop), Arc::clone(progress), scene.topic.clone());
+        let (stopped, shared, topic) =
+            (Arc::clone(&stop), Arc::clone(progress), scene.topic.clone());
         let thread = std::thread::spawn(move || {
             let mut last = Instant::now();
             while !stopped.load(Ordering::Relaxed) {
@@ -102,24 +110,33 @@ impl Reader {
         Reader { stop, thread }
     }
 
-    /// Stops the reader without a last commit. The next owner of its partitions reads some records again, and must miss none.
+    /// Stops the reader without a last commit. The next owner of its partitions reads some records
+    /// again, and must miss none.
     pub fn crash(self) {
         self.stop.store(true, Ordering::Relaxed);
         self.thread.join().expect("a reader's thread ends well");
     }
 }
 
-/// Returns whether the server lost the group's position: it has no committed offset, or one that is not in its log.
+/// Returns whether the server lost the group's position: it has no committed offset, or one that is
+/// not in its log.
 pub fn is_reset(error: &KafkaError) -> bool {
     error.rdkafka_error_code() == Some(RDKafkaErrorCode::AutoOffsetReset)
 }
 
 impl Progress {
-    /// Creates the progress of a group whose committed offsets are 0 in each of `partitions` partitions.
+    /// Creates the progress of a group whose committed offsets are 0 in each of `partitions`
+    /// partitions.
     pub fn new(partitions: usize) -> Progress {
         let zeros = || (0..partitions).map(|_| AtomicI64::new(0)).collect();
         let (again, commits) = (AtomicUsize::new(0), AtomicUsize::new(0));
-        Progress { next: zeros(), committed: zeros(), again, commits, faults: Mutex::new(Vec::new()) }
+        Progress {
+            next: zeros(),
+            committed: zeros(),
+            again,
+            commits,
+            faults: Mutex::new(Vec::new()),
+        }
     }
 
     /// Returns the number of commits that the server has acknowledged.
@@ -127,7 +144,8 @@ impl Progress {
         self.commits.load(Ordering::Relaxed)
     }
 
-    /// Returns the number of records that were read again, because a reader had stopped before it committed them.
+    /// Returns the number of records that were read again, because a reader had stopped before it
+    /// committed them.
     pub fn again(&self) -> usize {
         self.again.load(Ordering::Relaxed)
     }
@@ -142,8 +160,8 @@ impl Progress {
         self.faults.lock().expect("nobody panics here").clone()
     }
 
-    /// Checks one record: it is at the offset that its value names, no record before it was skipped, and the reader did
-    /// not resume below a committed offset.
+    /// Checks one record: it is at the offset that its value names, no record before it was
+    /// skipped, and the reader did not resume below a committed offset.
     fn take(&self, message: &BorrowedMessage<'_>, positions: &Positions) {
         let (partition, offset) = (message.partition() as usize, message.offset());
         let said = place(message.payload().unwrap_or_default());
@@ -160,7 +178,9 @@ impl Progress {
         }
         // A record that does not follow the previous one shows where the member resumed.
         if before != Some(offset) && offset < floor {
-            self.fault(format!("partition {partition}: resumed at {offset}, but {floor} was committed"));
+            self.fault(format!(
+                "partition {partition}: resumed at {offset}, but {floor} was committed"
+            ));
         }
         if offset < next {
             self.again.fetch_add(1, Ordering::Relaxed);
@@ -175,11 +195,12 @@ impl Progress {
         for (partition, Position { next, .. }) in known.iter().enumerate() {
             if let Some(next) = next {
                 let next = Offset::Offset(*next);
-                list.add_partition_offset(topic, partition as i32, next).expect("an offset can be listed");
+                list.add_partition_offset(topic, partition as i32, next)
+                    .expect("an offset can be listed");
             }
         }
-        // A commit may fail while the server is down or the group rebalances. It is not acknowledged then, so nothing
-        // is recorded.
+        // A commit may fail while the server is down or the group rebalances. It is not
+        // acknowledged then, so nothing is recorded.
         if list.count() > 0 && consumer.commit(&list, CommitMode::Sync).is_ok() {
             self.commits.fetch_add(1, Ordering::Relaxed);
             let mut all = positions.all.lock().expect("nobody panics here");

@@ -1,7 +1,9 @@
-//! The topic and the consumer group of a test. Each record's value names the place that the record must have.
+//! The topic and the consumer group of a test. Each record's value names the place that the record
+//! must have.
 //!
-//! The value begins with `partition:sequence`. If no record is lost, duplicated or reordered, the sequence number of
-//! every record equals its offset. So a single record is enough to notice a fault.
+//! The value begins with `partition:sequence`. If no record is lost, duplicated or reordered, the
+//! sequence number of every record equals its offset. So a single record is enough to notice a
+//! fault.
 
 use rdkafka::consumer::{CommitMode, Consumer};
 use rdkafka::{Offset, TopicPartitionList};
@@ -22,10 +24,12 @@ pub struct Scene {
 }
 
 impl Scene {
-    /// Creates the topic with this number of partitions and of replicas of each, and commits offset 0 for the group.
+    /// Creates the topic with this number of partitions and of replicas of each, and commits offset
+    /// 0 for the group.
     pub fn open(bootstrap: &str, name: &str, (partitions, replicas): (usize, i32)) -> Scene {
         let (topic, group) = (unique(name), unique(&format!("{name}-group")));
-        let made = Admin::new(bootstrap).create_replicated(&topic, (partitions as i32, replicas), &[]);
+        let made =
+            Admin::new(bootstrap).create_replicated(&topic, (partitions as i32, replicas), &[]);
         made.expect("a new topic is created");
         let scene = Scene { bootstrap: bootstrap.to_string(), topic, group, partitions };
         scene.place_at_start();
@@ -39,7 +43,8 @@ impl Scene {
         scene
     }
 
-    /// Commits offset 0 in every partition. The group then always has a committed offset, and resuming without one is a fault.
+    /// Commits offset 0 in every partition. The group then always has a committed offset, and
+    /// resuming without one is a fault.
     fn place_at_start(&self) {
         let mut list = TopicPartitionList::new();
         for partition in 0..self.partitions {
@@ -47,7 +52,8 @@ impl Scene {
                 .expect("an offset can be listed");
         }
         let consumer = consumer(&self.bootstrap, &self.group, &[]);
-        // The first commit on a server creates the offsets topic, whose partitions may not have a leader yet.
+        // The first commit on a server creates the offsets topic, whose partitions may not have a
+        // leader yet.
         until("an empty group's offsets are set", PATIENCE, || {
             consumer.commit(&list, CommitMode::Sync).is_ok()
         });
@@ -62,7 +68,8 @@ pub fn value(partition: usize, sequence: usize) -> String {
 /// The place that a record must have: partition and sequence number.
 pub type Place = (usize, usize);
 
-/// Parses the place that a record's value names. Returns `None` if the record was not written by these tests.
+/// Parses the place that a record's value names. Returns `None` if the record was not written by
+/// these tests.
 pub fn place(value: &[u8]) -> Option<Place> {
     let mut parts = std::str::from_utf8(value).ok()?.split(':');
     let mut part = || parts.next()?.parse().ok();

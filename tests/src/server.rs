@@ -1,4 +1,5 @@
-//! A single server for one test, with its own port and data directory. The test can kill it and start it again.
+//! A single server for one test, with its own port and data directory. The test can kill it and
+//! start it again.
 
 use std::fs;
 use std::path::PathBuf;
@@ -19,13 +20,15 @@ pub struct Server {
 impl Server {
     /// Starts a server with these `name=value` configs in addition to the defaults.
     ///
-    /// If `TESTS_BOOTSTRAP=HOST:PORT` is set, the tests use the server that is running there, and `configs` are
-    /// ignored. This way, the tests can also run against Apache Kafka.
+    /// If `TESTS_BOOTSTRAP=HOST:PORT` is set, the tests use the server that is running there, and
+    /// `configs` are ignored. This way, the tests can also run against Apache Kafka.
     pub fn start(configs: &[&str]) -> Server {
         let directory = directory("quipu-test");
         let address = addresses::free(1)[0];
-        let own =
-            [format!("listeners=PLAINTEXT://{address}"), format!("log.dirs={}/data", directory.display())];
+        let own = [
+            format!("listeners=PLAINTEXT://{address}"),
+            format!("log.dirs={}/data", directory.display()),
+        ];
         let sets = own.into_iter().chain(configs.iter().map(|config| (*config).to_string()));
         let sets = sets.flat_map(|set| ["--set".to_string(), set]);
         let arguments = std::iter::once("serve".to_string()).chain(sets).collect();
@@ -44,7 +47,8 @@ impl Server {
         &self.bootstrap
     }
 
-    /// Starts the server again, with the same port and data. Returns how long it took to accept connections.
+    /// Starts the server again, with the same port and data. Returns how long it took to accept
+    /// connections.
     pub fn again(&mut self) -> Duration {
         self.process.start()
     }

@@ -33,8 +33,8 @@ struct Verdict {
 }
 
 impl Story<'_> {
-    /// Reads every partition and checks that it has exactly the records that were sent, once and in order. Panics with
-    /// all differences.
+    /// Reads every partition and checks that it has exactly the records that were sent, once and in
+    /// order. Panics with all differences.
     pub fn log_is_exact(&self) {
         let Scene { bootstrap, topic, .. } = self.scene;
         let log = |partition| log(bootstrap, topic, partition);
@@ -43,10 +43,14 @@ impl Story<'_> {
             .map(|partition| (partition, judge(partition)))
             .filter(|(_, verdict)| *verdict != Verdict::default())
             .collect();
-        assert!(wrong.is_empty(), "partitions whose records are lost, doubled or reordered: {wrong:#?}");
+        assert!(
+            wrong.is_empty(),
+            "partitions whose records are lost, doubled or reordered: {wrong:#?}"
+        );
     }
 
-    /// Waits until the group has read everything, then stops its readers. Panics if they have seen a fault.
+    /// Waits until the group has read everything, then stops its readers. Panics if they have seen
+    /// a fault.
     pub fn readers_saw_everything(&self, readers: Vec<Reader>, progress: &Progress) {
         until("the group reads to the end", PATIENCE, || {
             progress.next().iter().zip(self.sent).all(|(next, sent)| next >= sent)
@@ -63,11 +67,13 @@ impl Story<'_> {
     }
 }
 
-/// Reads a partition up to the high watermark. Returns for each record the place that its value names.
+/// Reads a partition up to the high watermark. Returns for each record the place that its value
+/// names.
 pub fn log(bootstrap: &str, topic: &str, partition: usize) -> Vec<Option<Place>> {
     let consumer = consumer(bootstrap, "watermarks", &[]);
     let marks = consumer.fetch_watermarks(topic, partition as i32, PATIENCE);
-    let (low, high) = marks.unwrap_or_else(|error| panic!("partition {partition} has no end: {error}"));
+    let (low, high) =
+        marks.unwrap_or_else(|error| panic!("partition {partition} has no end: {error}"));
     assert_eq!(low, 0, "partition {partition} begins later");
     let mut found = Vec::new();
     while found.len() < high as usize {
@@ -75,7 +81,9 @@ pub fn log(bootstrap: &str, topic: &str, partition: usize) -> Vec<Option<Place>>
         let piece = read(bootstrap, topic, partition as i32, Offset::Offset(next as i64), count);
         let is_whole = piece.iter().map(|(offset, _)| *offset as usize).eq(next..next + count);
         assert!(is_whole, "partition {partition}: {count} records from {next} on cannot be read");
-        found.extend(piece.iter().map(|(_, record)| place(record.value.as_deref().unwrap_or_default())));
+        found.extend(
+            piece.iter().map(|(_, record)| place(record.value.as_deref().unwrap_or_default())),
+        );
     }
     found
 }
@@ -106,15 +114,23 @@ fn judge((partition, sent): (usize, usize), log: &[Option<Place>]) -> Verdict {
 
 #[test]
 fn lost_duplicate_and_reordered_records_are_counted() {
-    let log = |sequences: &[usize]| sequences.iter().map(|sequence| Some((1, *sequence))).collect::<Vec<_>>();
+    let log = |sequences: &[usize]| {
+        sequences.iter().map(|sequence| Some((1, *sequence))).collect::<Vec<_>>()
+    };
     assert_eq!(judge((1, 3), &log(&[0, 1, 2])), Verdict::default());
     let lost = Verdict { lost: 1, ..Verdict::default() };
     assert_eq!(judge((1, 3), &log(&[0, 1])), lost);
     let first = Some((1, Some((1, 2))));
     assert_eq!(judge((1, 3), &log(&[0, 2])), Verdict { first, ..lost });
-    assert_eq!(judge((1, 3), &log(&[0, 2, 1])), Verdict { reordered: 1, first, ..Verdict::default() });
+    assert_eq!(
+        judge((1, 3), &log(&[0, 2, 1])),
+        Verdict { reordered: 1, first, ..Verdict::default() }
+    );
     let first = Some((2, Some((1, 1))));
-    assert_eq!(judge((1, 3), &log(&[0, 1, 1, 2])), Verdict { doubled: 1, first, ..Verdict::default() });
+    assert_eq!(
+        judge((1, 3), &log(&[0, 1, 1, 2])),
+        Verdict { doubled: 1, first, ..Verdict::default() }
+    );
     let strange = [Some((0, 0)), None];
     let found = judge((1, 0), &strange);
     assert_eq!((found.foreign, found.first), (2, Some((0, Some((0, 0))))));

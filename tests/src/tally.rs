@@ -44,15 +44,22 @@ impl Tally {
 impl fmt::Display for Tally {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Tally { committed, aborted, replaced, .. } = self;
-        write!(out, "{committed} transactions committed and {aborted} aborted, {replaced} members replaced")
+        write!(
+            out,
+            "{committed} transactions committed and {aborted} aborted, {replaced} members replaced"
+        )
     }
 }
 
 #[test]
 fn events_are_counted_and_other_lines_are_faults() {
     let mut tally = Tally::default();
-    let events =
-        ["committed 0.1 0:0-6,1:0-0", "committed 1.1 2:0-1", "aborted 0.1 0:7-9 on purpose", "replaced 0.1"];
+    let events = [
+        "committed 0.1 0:0-6,1:0-0",
+        "committed 1.1 2:0-1",
+        "aborted 0.1 0:7-9 on purpose",
+        "replaced 0.1",
+    ];
     events.iter().for_each(|line| tally.take(line));
     assert!(tally.is_complete() && tally.faults.is_empty());
     assert_eq!(tally.to_string(), "2 transactions committed and 1 aborted, 1 members replaced");

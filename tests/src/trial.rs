@@ -1,4 +1,5 @@
-//! A cluster under load, and a consumer group that checks the records. The chaos, failover and upgrade tests are based on it.
+//! A cluster under load, and a consumer group that checks the records. The chaos, failover and
+//! upgrade tests are based on it.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -34,8 +35,9 @@ const CONFIGS: [&str; 5] = [
     "group.initial.rebalance.delay.ms=100",
 ];
 
-/// The timeouts of the producer, shorter than librdkafka's defaults. With those, the producer waits half a minute for a
-/// paused broker, although another broker may already lead. That would hide how long the cluster takes.
+/// The timeouts of the producer, shorter than librdkafka's defaults. With those, the producer waits
+/// half a minute for a paused broker, although another broker may already lead. That would hide how
+/// long the cluster takes.
 const PRODUCER: [(&str, &str); 2] = [("request.timeout.ms", "1000"), ("socket.timeout.ms", "1000")];
 
 /// 2,000 records a second, so that times without acknowledgements are measured to a few ms.
@@ -64,7 +66,8 @@ impl Trial {
         Trial::start_from(None, name, seed)
     }
 
-    /// Starts the cluster with brokers of this binary, the load and the readers. `None` is the binary under test.
+    /// Starts the cluster with brokers of this binary, the load and the readers. `None` is the
+    /// binary under test.
     pub fn start_from(binary: Option<&Path>, name: &str, seed: u64) -> Trial {
         let cluster = Cluster::start_from(binary, &CONFIGS);
         let scene = Scene::open(&cluster.bootstrap(), name, (PARTITIONS, 3));
@@ -80,8 +83,9 @@ impl Trial {
         self.started.elapsed()
     }
 
-    /// Waits until all replicas are in sync and every partition acknowledges records, and then for a random time. Every
-    /// second call also waits for a commit of the group. After the other calls, the group may still be rebalancing.
+    /// Waits until all replicas are in sync and every partition acknowledges records, and then for
+    /// a random time. Every second call also waits for a commit of the group. After the other
+    /// calls, the group may still be rebalancing.
     pub fn calm(&mut self) -> View {
         let view = self.cluster.whole();
         self.load.pulse.mark();
@@ -118,12 +122,14 @@ impl Trial {
         }
     }
 
-    /// Waits until the cluster has recovered from a fault. Returns the outage of each partition since the mark.
+    /// Waits until the cluster has recovered from a fault. Returns the outage of each partition
+    /// since the mark.
     pub fn over(&mut self, when: &str) -> Vec<Outage> {
         self.cluster.whole();
         self.all_answered(when);
         let outages = self.load.pulse.outages();
-        // An existing librdkafka member continues at its own position. Only a new member fetches the committed offsets.
+        // An existing librdkafka member continues at its own position. Only a new member fetches
+        // the committed offsets.
         let (next, new) = (self.strikes % READERS, Reader::start(&self.scene, &self.progress));
         std::mem::replace(&mut self.readers[next], new).crash();
         self.faultless();
@@ -149,10 +155,16 @@ impl Trial {
         story.log_is_exact();
         story.readers_saw_everything(readers, &progress);
         let (all, consumed) = (sent.iter().sum::<usize>(), progress.next().iter().sum::<usize>());
-        let (again, commits, took) = (progress.again(), progress.commits(), started.elapsed().as_secs());
-        println!("{name}: {all} records in {took} s, all acknowledged once: 0 lost, 0 doubled, 0 reordered");
+        let (again, commits, took) =
+            (progress.again(), progress.commits(), started.elapsed().as_secs());
+        println!(
+            "{name}: {all} records in {took} s, all acknowledged once: 0 lost, 0 doubled, 0 \
+             reordered"
+        );
         println!("{name}: {consumed} consumed, {again} of them again after a reader had crashed");
-        println!("{name}: {commits} commits acknowledged, every resume at or after the last of them");
+        println!(
+            "{name}: {commits} commits acknowledged, every resume at or after the last of them"
+        );
         drop(cluster);
     }
 }

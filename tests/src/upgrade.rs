@@ -1,4 +1,5 @@
-//! Rolling upgrade test: replaces the brokers of a cluster under load by another build, one after the other.
+//! Rolling upgrade test: replaces the brokers of a cluster under load by another build, one after
+//! the other.
 
 use std::fs;
 use std::path::Path;
@@ -19,12 +20,18 @@ const RECORDS: usize = 100;
 /// How long the cluster may take to raise its feature level after the last broker is replaced.
 const RAISING: Duration = Duration::from_secs(60);
 
-/// Starts a cluster of the `old` binary and replaces it by the binary under test. Panics if a record is lost, duplicated
-/// or reordered, if the group does not resume where it committed, or if the feature level does not become the newest.
+/// Starts a cluster of the `old` binary and replaces it by the binary under test. Panics if a
+/// record is lost, duplicated or reordered, if the group does not resume where it committed, or if
+/// the feature level does not become the newest.
 pub fn run(old: &Path, seed: u64) {
     let new = Path::new(quipu().get_program()).to_path_buf();
-    let is_same = fs::read(old).expect("the old server") == fs::read(new).expect("the server under test");
-    assert!(!is_same, "{} is the server under test: start from a build of another commit", old.display());
+    let is_same =
+        fs::read(old).expect("the old server") == fs::read(new).expect("the server under test");
+    assert!(
+        !is_same,
+        "{} is the server under test: start from a build of another commit",
+        old.display()
+    );
 
     let mut trial = Trial::start_from(Some(old), "upgrade", seed);
     let mut longest = Duration::ZERO;
@@ -42,7 +49,10 @@ pub fn run(old: &Path, seed: u64) {
         let outages = trial.over("after an upgrade");
         let silent = outages.iter().map(|outage| outage.longest).max().unwrap_or_default();
         let was = if view.controller == id { ", the active controller," } else { "" };
-        println!("upgrade: broker {id}{was} is replaced; silent for {:.2} s at most", silent.as_secs_f64());
+        println!(
+            "upgrade: broker {id}{was} is replaced; silent for {:.2} s at most",
+            silent.as_secs_f64()
+        );
         longest = longest.max(silent);
         created.push(create(&trial.scene.bootstrap));
     }
@@ -66,7 +76,8 @@ fn await_newest_level(trial: &mut Trial) {
     println!("upgrade: the feature level is {}", FeatureLevel::NEWEST);
 }
 
-/// Kills and starts one broker after the other, so that each recovers from files that both versions have written.
+/// Kills and starts one broker after the other, so that each recovers from files that both versions
+/// have written.
 fn crash_each_broker(trial: &mut Trial) {
     for id in BROKERS {
         trial.calm();
@@ -79,7 +90,8 @@ fn crash_each_broker(trial: &mut Trial) {
     }
 }
 
-/// Chooses the broker to replace next. The active controller is the second one, so that each version leads the other once.
+/// Chooses the broker to replace next. The active controller is the second one, so that each
+/// version leads the other once.
 fn next(left: &mut Vec<i32>, controller: i32) -> i32 {
     let is_first = left.len() == BROKERS.len();
     let place = left.iter().position(|id| (*id == controller) != is_first);
@@ -100,7 +112,11 @@ fn create(bootstrap: &str) -> String {
 fn check(bootstrap: &str, topic: &str) {
     let found = read(bootstrap, topic, 0, Offset::Beginning, RECORDS);
     let found: Vec<Record> = found.into_iter().map(|(_, record)| record).collect();
-    assert!(found == records(), "{topic}: {} of {RECORDS} records are read, or others", found.len());
+    assert!(
+        found == records(),
+        "{topic}: {} of {RECORDS} records are read, or others",
+        found.len()
+    );
 }
 
 fn records() -> Vec<Record> {

@@ -1,4 +1,5 @@
-//! The cluster as one broker describes it: the active controller, the leaders and the in-sync replicas.
+//! The cluster as one broker describes it: the active controller, the leaders and the in-sync
+//! replicas.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -26,7 +27,8 @@ const API_VERSIONS: i16 = 3;
 /// The cluster as one broker knows it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct View {
-    /// The active controller. A broker that knows no controller names itself, so trust this only if all brokers agree.
+    /// The active controller. A broker that knows no controller names itself, so trust this only if
+    /// all brokers agree.
     pub controller: i32,
     /// The ids of the brokers that are alive, in ascending order.
     pub brokers: Vec<i32>,
@@ -48,33 +50,39 @@ pub struct Place {
 impl View {
     /// Returns what the broker at this address knows, or `None` if it does not answer in time.
     pub fn ask(address: SocketAddr) -> Option<View> {
-        let request =
-            MetadataRequest { topics: None, allow_auto_topic_creation: false, ..Default::default() };
+        let request = MetadataRequest {
+            topics: None,
+            allow_auto_topic_creation: false,
+            ..Default::default()
+        };
         match call(address, request.into(), METADATA) {
             Ok(Response::Metadata(told)) => Some(View::of(told)),
             _ => None,
         }
     }
 
-    /// Asks the leader of the metadata quorum, at this address, for the voters whose log end offset it knows. Returns
-    /// their ids in ascending order.
+    /// Asks the leader of the metadata quorum, at this address, for the voters whose log end offset
+    /// it knows. Returns their ids in ascending order.
     pub fn voters(address: SocketAddr) -> Option<Vec<i32>> {
         let voters = View::electorate(address)?;
         Some(voters.into_iter().filter(|(_, end)| *end >= 0).map(|(id, _)| id).collect())
     }
 
-    /// Asks the leader of the metadata quorum, at this address, for all voters. Returns their ids in ascending order,
-    /// each with its log end offset, or -1 if that is unknown.
+    /// Asks the leader of the metadata quorum, at this address, for all voters. Returns their ids
+    /// in ascending order, each with its log end offset, or -1 if that is unknown.
     pub fn electorate(address: SocketAddr) -> Option<Vec<(i32, i64)>> {
         let partitions = vec![DescribeQuorumRequestPartition { partition_index: 0 }];
         let topic_name = "__cluster_metadata".to_owned();
-        let request =
-            DescribeQuorumRequest { topics: vec![DescribeQuorumRequestTopic { topic_name, partitions }] };
-        let Ok(Response::DescribeQuorum(told)) = call(address, request.into(), DESCRIBE_QUORUM) else {
+        let request = DescribeQuorumRequest {
+            topics: vec![DescribeQuorumRequestTopic { topic_name, partitions }],
+        };
+        let Ok(Response::DescribeQuorum(told)) = call(address, request.into(), DESCRIBE_QUORUM)
+        else {
             return None;
         };
         let quorum = told.topics.into_iter().flat_map(|topic| topic.partitions).next()?;
-        let voters = quorum.current_voters.iter().map(|voter| (voter.replica_id, voter.log_end_offset));
+        let voters =
+            quorum.current_voters.iter().map(|voter| (voter.replica_id, voter.log_end_offset));
         let mut voters: Vec<(i32, i64)> = voters.collect();
         voters.sort_unstable();
         Some(voters)
@@ -82,13 +90,16 @@ impl View {
 
     /// Returns the feature level of the cluster as the broker at this address knows it.
     pub fn feature_level(address: SocketAddr) -> Option<FeatureLevel> {
-        let request =
-            ApiVersionsRequest { client_software_name: "tests".into(), client_software_version: "1".into() };
+        let request = ApiVersionsRequest {
+            client_software_name: "tests".into(),
+            client_software_version: "1".into(),
+        };
         let Ok(Response::ApiVersions(told)) = call(address, request.into(), API_VERSIONS) else {
             return None;
         };
 
-        let feature = told.finalized_features.iter().find(|feature| feature.name == "quipu.feature.level")?;
+        let feature =
+            told.finalized_features.iter().find(|feature| feature.name == "quipu.feature.level")?;
         u16::try_from(feature.max_version_level).ok().map(FeatureLevel)
     }
 
@@ -109,7 +120,8 @@ impl View {
         View { controller: told.controller_id, brokers, partitions }
     }
 
-    /// Returns whether exactly these brokers are alive, and every partition has a leader and all of them in sync.
+    /// Returns whether exactly these brokers are alive, and every partition has a leader and all of
+    /// them in sync.
     pub fn is_whole(&self, brokers: &[i32]) -> bool {
         let is_whole = |place: &Place| place.leader >= 0 && place.isr == brokers;
         self.brokers == brokers && self.partitions.values().all(is_whole)
@@ -118,7 +130,10 @@ impl View {
     /// Returns the partitions of a topic that this broker leads.
     pub fn led_by(&self, broker: i32, topic: &str) -> Vec<usize> {
         let of_topic = self.partitions.iter().filter(|((name, _), _)| name == topic);
-        of_topic.filter(|(_, place)| place.leader == broker).map(|((_, index), _)| *index as usize).collect()
+        of_topic
+            .filter(|(_, place)| place.leader == broker)
+            .map(|((_, index), _)| *index as usize)
+            .collect()
     }
 }
 

@@ -1,8 +1,9 @@
-//! Measures failover without a client library: for each partition, a simple client writes one record after the other.
+//! Measures failover without a client library: for each partition, a simple client writes one
+//! record after the other.
 //!
-//! The clients have no backoff, no batches and no state between records, and ask every broker for the leader after each
-//! error. They therefore measure how long the cluster takes. With a producer library, the result would include the time
-//! that the library takes.
+//! The clients have no backoff, no batches and no state between records, and ask every broker for
+//! the leader after each error. They therefore measure how long the cluster takes. With a producer
+//! library, the result would include the time that the library takes.
 
 use std::io;
 use std::net::SocketAddr;
@@ -13,7 +14,9 @@ use std::time::{Duration, Instant};
 
 use quipu_core::record::BatchBuilder;
 use quipu_core::time::Timestamp;
-use quipu_core::wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
+use quipu_core::wire::messages::metadata::{
+    MetadataRequest, MetadataRequestTopic, MetadataResponse,
+};
 use quipu_core::wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use quipu_core::wire::{ErrorCode, Request, Response};
 
@@ -22,8 +25,8 @@ use crate::line::Line;
 
 /// The timeout for asking a broker who leads. It is short, because a paused broker does not answer.
 const PATIENCE: Duration = Duration::from_millis(50);
-/// The timeout for the acknowledgement of a record. After it, the client looks for the leader again and sends the
-/// record again. Two paused brokers cost no more than the two timeouts together.
+/// The timeout for the acknowledgement of a record. After it, the client looks for the leader again
+/// and sends the record again. Two paused brokers cost no more than the two timeouts together.
 const RECORD_PATIENCE: Duration = Duration::from_millis(150);
 /// The pause between two records, and before the client looks for a leader again.
 const PAUSE: Duration = Duration::from_millis(5);
@@ -49,7 +52,8 @@ struct Shared {
 #[derive(Debug)]
 struct Mark {
     at: Instant,
-    /// By partition, the time from the mark to the first acknowledgement of a record that was sent after it.
+    /// By partition, the time from the mark to the first acknowledgement of a record that was sent
+    /// after it.
     answered: Vec<Option<Duration>>,
 }
 
@@ -60,11 +64,13 @@ impl Shared {
 }
 
 impl Witness {
-    /// Creates a topic of this many partitions, each with a replica on all three brokers, and starts to write to it.
+    /// Creates a topic of this many partitions, each with a replica on all three brokers, and
+    /// starts to write to it.
     pub fn start(brokers: &[SocketAddr], partitions: usize) -> Witness {
         let topic = unique("witness");
         let names: Vec<String> = brokers.iter().map(SocketAddr::to_string).collect();
-        let made = Admin::new(&names.join(",")).create_replicated(&topic, (partitions as i32, 3), &[]);
+        let made =
+            Admin::new(&names.join(",")).create_replicated(&topic, (partitions as i32, 3), &[]);
         made.expect("a new topic is created");
         let mark = Mark { at: Instant::now(), answered: vec![None; partitions] };
         let shared = Arc::new(Shared { stop: AtomicBool::new(false), marked: Mutex::new(mark) });
@@ -84,11 +90,13 @@ impl Witness {
         mark.answered.fill(None);
     }
 
-    /// Returns the time from the mark to the first acknowledgement of the slowest of these partitions. Returns `None`
-    /// if one of them has no acknowledgement yet, or if `partitions` is empty.
+    /// Returns the time from the mark to the first acknowledgement of the slowest of these
+    /// partitions. Returns `None` if one of them has no acknowledgement yet, or if `partitions` is
+    /// empty.
     pub fn answered(&self, partitions: &[usize]) -> Option<Duration> {
         let mark = self.shared.mark();
-        let answered: Option<Vec<Duration>> = partitions.iter().map(|one| mark.answered[*one]).collect();
+        let answered: Option<Vec<Duration>> =
+            partitions.iter().map(|one| mark.answered[*one]).collect();
         answered?.into_iter().max()
     }
 
@@ -152,7 +160,8 @@ impl Client {
             ..Default::default()
         };
         let timeout_ms = 30_000;
-        ProduceRequest { transactional_id: None, acks: -1, timeout_ms, topic_data: vec![topic] }.into()
+        ProduceRequest { transactional_id: None, acks: -1, timeout_ms, topic_data: vec![topic] }
+            .into()
     }
 
     /// Asks all brokers, and returns the leader of the newest epoch that any of them knows.
@@ -160,11 +169,14 @@ impl Client {
         let topic = MetadataRequestTopic { name: Some(self.topic.clone()), ..Default::default() };
         let topics = Some(vec![topic]);
         let request: Request =
-            MetadataRequest { topics, allow_auto_topic_creation: false, ..Default::default() }.into();
-        let ask = |broker: &SocketAddr| match Line::open(*broker, PATIENCE).ok()?.ask(&request, METADATA) {
-            Ok(Response::Metadata(told)) => self.told(&told),
-            _ => None,
-        };
+            MetadataRequest { topics, allow_auto_topic_creation: false, ..Default::default() }
+                .into();
+        let ask =
+            |broker: &SocketAddr| match Line::open(*broker, PATIENCE).ok()?.ask(&request, METADATA)
+            {
+                Ok(Response::Metadata(told)) => self.told(&told),
+                _ => None,
+            };
         let newest = self.brokers.iter().filter_map(ask).max_by_key(|(epoch, _)| *epoch)?;
         newest.1
     }
@@ -172,7 +184,8 @@ impl Client {
     /// Returns the leader epoch, and the leader's address if there is a leader.
     fn told(&self, told: &MetadataResponse) -> Option<(i32, Option<SocketAddr>)> {
         let mut partitions = told.topics.first()?.partitions.iter();
-        let partition = partitions.find(|found| found.partition_index as usize == self.partition)?;
+        let partition =
+            partitions.find(|found| found.partition_index as usize == self.partition)?;
         let leader = told.brokers.iter().find(|broker| broker.node_id == partition.leader_id);
         let at = leader.and_then(|broker| format!("{}:{}", broker.host, broker.port).parse().ok());
         Some((partition.leader_epoch, at))

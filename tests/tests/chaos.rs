@@ -1,5 +1,5 @@
-//! Chaos test of three brokers under load. `CHAOS_MINUTES` sets how long it runs (0: one fault of each kind), and
-//! `CHAOS_SEED` repeats the random choices of a run.
+//! Chaos test of three brokers under load. `CHAOS_MINUTES` sets how long it runs (0: one fault of
+//! each kind), and `CHAOS_SEED` repeats the random choices of a run.
 
 use quipu_tests::environment::number;
 use quipu_tests::kafka::now_ms;

@@ -1,5 +1,5 @@
-//! Measures how a broker handles thousands of connections. `CROWD_SILENT` sets how many are idle, besides those that
-//! write (100 by default).
+//! Measures how a broker handles thousands of connections. `CROWD_SILENT` sets how many are idle,
+//! besides those that write (100 by default).
 
 use quipu_tests::environment::number;
 

@@ -1,4 +1,5 @@
-//! A broker whose process runs out of file descriptors. The limit is per process, so this test is alone in its process.
+//! A broker whose process runs out of file descriptors. The limit is per process, so this test is
+//! alone in its process.
 
 #[allow(dead_code, reason = "shared with the tests beside it, which use all of it")]
 #[path = "net/client.rs"]
@@ -13,7 +14,8 @@ use client::Client;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use server::Server;
 
-/// The number of free descriptors. It is odd, and each connection takes two in this process, so the last one is not accepted.
+/// The number of free descriptors. It is odd, and each connection takes two in this process, so the
+/// last one is not accepted.
 const FREE: u64 = 41;
 
 #[test]
@@ -22,8 +24,10 @@ fn connection_without_a_free_descriptor_is_accepted_later() {
     let mut honest = Client::connect(server.address);
     honest.create_topic("t");
     let before = getrlimit(Resource::Nofile);
-    setrlimit(Resource::Nofile, Rlimit { current: Some(limit_that_leaves(FREE)), ..before }).unwrap();
-    let mut crowd: Vec<TcpStream> = std::iter::from_fn(|| TcpStream::connect(server.address).ok()).collect();
+    setrlimit(Resource::Nofile, Rlimit { current: Some(limit_that_leaves(FREE)), ..before })
+        .unwrap();
+    let mut crowd: Vec<TcpStream> =
+        std::iter::from_fn(|| TcpStream::connect(server.address).ok()).collect();
     let open = |crowd: &[TcpStream]| crowd.len() as u64 + 1;
     server.wait_until("all descriptors are taken", |counts| {
         counts.connections_open - 1 + crowd.len() as u64 == FREE
@@ -38,9 +42,10 @@ fn connection_without_a_free_descriptor_is_accepted_later() {
     assert_eq!(Client::connect(server.address).produce("t", b"and new ones"), 1);
 }
 
-/// Returns the limit with which `free` more descriptors can be opened. The limit applies to descriptor numbers, and the
-/// system always assigns the lowest free one.
+/// Returns the limit with which `free` more descriptors can be opened. The limit applies to
+/// descriptor numbers, and the system always assigns the lowest free one.
 fn limit_that_leaves(free: u64) -> u64 {
-    let is_free = |number: &u64| std::fs::symlink_metadata(format!("/proc/self/fd/{number}")).is_err();
+    let is_free =
+        |number: &u64| std::fs::symlink_metadata(format!("/proc/self/fd/{number}")).is_err();
     (0..).filter(is_free).nth(free as usize - 1).expect("numbers do not end") + 1
 }

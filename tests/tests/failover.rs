@@ -1,5 +1,6 @@
-//! Measures how long failover takes in a cluster of three brokers under load. `FAILOVER_ROUNDS` sets the number of
-//! rounds (1 by default), and `FAILOVER_SEED` repeats the random choices of a run.
+//! Measures how long failover takes in a cluster of three brokers under load. `FAILOVER_ROUNDS`
+//! sets the number of rounds (1 by default), and `FAILOVER_SEED` repeats the random choices of a
+//! run.
 
 use quipu_tests::environment::number;
 use quipu_tests::kafka::now_ms;

@@ -1,8 +1,9 @@
 //! `kill -9` under load: an idempotent producer and a consumer group continue after every restart.
 //!
-//! Each record's value names its offset (see `scene`). The consumers commit while they read, so each must resume at an
-//! offset that they had committed, or were committing when the server was killed. `KILL9_ROUNDS` sets the number of
-//! kills (3 by default), and `KILL9_SEED` repeats the waiting times of a run.
+//! Each record's value names its offset (see `scene`). The consumers commit while they read, so
+//! each must resume at an offset that they had committed, or were committing when the server was
+//! killed. `KILL9_ROUNDS` sets the number of kills (3 by default), and `KILL9_SEED` repeats the
+//! waiting times of a run.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -37,7 +38,8 @@ fn kill_loses_no_acknowledged_records() {
     let mut recoveries = Vec::new();
     for round in 0..rounds {
         load.progress(PROGRESS, round);
-        // Every second kill waits for a commit, so that the group is stable. At the others, it may still be rebalancing.
+        // Every second kill waits for a commit, so that the group is stable. At the others, it may
+        // still be rebalancing.
         let commits = progress.commits();
         if round % 2 == 0 {
             until("a commit", PATIENCE, || progress.commits() > commits);
@@ -49,7 +51,8 @@ fn kill_loses_no_acknowledged_records() {
         let started = Instant::now();
         until("a first acknowledgement", PATIENCE, || load.pulse.count() > before);
         recoveries.push((opened, opened + started.elapsed()));
-        // An existing librdkafka member continues at its own position. Only a new member fetches the committed offsets.
+        // An existing librdkafka member continues at its own position. Only a new member fetches
+        // the committed offsets.
         std::mem::replace(&mut readers[round % 2], join()).crash();
     }
     load.progress(PROGRESS, rounds);
@@ -72,10 +75,12 @@ fn report(recoveries: &[(Duration, Duration)], sent: usize, progress: &Progress)
         (progress.next().iter().sum::<usize>(), progress.again(), progress.commits());
     println!("kill9: {} kills, {sent} records sent, all acknowledged once", recoveries.len());
     println!(
-        "kill9: 0 lost, 0 doubled, 0 reordered; {consumed} consumed, {again} of them again after a restart"
+        "kill9: 0 lost, 0 doubled, 0 reordered; {consumed} consumed, {again} of them again after \
+         a restart"
     );
     println!("kill9: {commits} commits acknowledged, every resume at or after the last of them");
     println!(
-        "kill9: ready after {slowest_open} ms at most; first acknowledgement after {median} ms (median), {most} ms (most)"
+        "kill9: ready after {slowest_open} ms at most; first acknowledgement after {median} ms \
+         (median), {most} ms (most)"
     );
 }

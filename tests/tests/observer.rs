@@ -1,4 +1,5 @@
-//! Three voters and a fourth broker that joins later without a vote, as real processes with librdkafka.
+//! Three voters and a fourth broker that joins later without a vote, as real processes with
+//! librdkafka.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,7 +23,8 @@ fn peer_addresses() -> Vec<String> {
 
 fn start(id: i32, peers: &[String]) -> Server {
     let own = &peers[id as usize - 1];
-    let voters: Vec<String> = VOTERS.iter().map(|id| format!("{id}@{}", peers[*id as usize - 1])).collect();
+    let voters: Vec<String> =
+        VOTERS.iter().map(|id| format!("{id}@{}", peers[*id as usize - 1])).collect();
     Server::start(&[
         &format!("node.id={id}"),
         &format!("quipu.voters={}", voters.join(",")),
@@ -30,7 +32,8 @@ fn start(id: i32, peers: &[String]) -> Server {
     ])
 }
 
-/// The cluster as one broker describes it: the brokers, and the leader and the in-sync replicas of a topic's partitions.
+/// The cluster as one broker describes it: the brokers, and the leader and the in-sync replicas of
+/// a topic's partitions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct View {
     brokers: Vec<i32>,
@@ -44,7 +47,9 @@ fn admin(of: &Server) -> Admin {
 }
 
 fn view(of: &Admin, topic: &str) -> View {
-    let Ok(told) = of.inner().fetch_metadata(None, Duration::from_secs(5)) else { return View::default() };
+    let Ok(told) = of.inner().fetch_metadata(None, Duration::from_secs(5)) else {
+        return View::default();
+    };
     let mut brokers: Vec<i32> = told.brokers().iter().map(|broker| broker.id()).collect();
     brokers.sort_unstable();
     let topics = told.topics().iter().filter(|found| found.name() == topic);
@@ -53,7 +58,10 @@ fn view(of: &Admin, topic: &str) -> View {
         isr.sort_unstable();
         (p.id(), (p.leader(), isr))
     };
-    View { brokers, partitions: topics.flat_map(|topic| topic.partitions()).map(partition).collect() }
+    View {
+        brokers,
+        partitions: topics.flat_map(|topic| topic.partitions()).map(partition).collect(),
+    }
 }
 
 fn create(at: &Admin, topic: &str, on: &[&[i32]]) {
@@ -76,8 +84,9 @@ fn observer_keeps_serving_whichever_voter_dies() {
     // The fourth broker accepts requests that the active controller decides, as any broker does.
     let (topic, at_fourth) = (unique("observer"), admin(&fourth));
     create(&at_fourth, &topic, &[&[FOURTH, 1, 2], &[1, FOURTH, 3]]);
-    let leads =
-        |view: &View, leaders: [i32; 2]| view.partitions.values().map(|(leader, _)| *leader).eq(leaders);
+    let leads = |view: &View, leaders: [i32; 2]| {
+        view.partitions.values().map(|(leader, _)| *leader).eq(leaders)
+    };
     until("it leads", PATIENCE, || leads(&view(&at_fourth, &topic), [FOURTH, 1]));
     let numbered = |from: usize| -> Vec<Record> {
         (from..from + 40).map(|n| Record::of(n as i32 % 2, format!("{n}"))).collect()
@@ -91,9 +100,14 @@ fn observer_keeps_serving_whichever_voter_dies() {
     voters[0].kill();
     let is_without_first = |view: &View| {
         view.brokers == [2, 3, FOURTH]
-            && view.partitions.values().all(|(leader, isr)| isr.contains(leader) && !isr.contains(&1))
+            && view
+                .partitions
+                .values()
+                .all(|(leader, isr)| isr.contains(leader) && !isr.contains(&1))
     };
-    until("others have followed a dead voter", PATIENCE, || is_without_first(&view(&at_fourth, &topic)));
+    until("others have followed a dead voter", PATIENCE, || {
+        is_without_first(&view(&at_fourth, &topic))
+    });
     send(40);
     voters[0].again();
     let is_whole = |view: &View| view.partitions.values().all(|(_, isr)| isr.len() == 3);
@@ -113,7 +127,8 @@ fn observer_keeps_serving_whichever_voter_dies() {
             .into_iter()
             .filter_map(|(_, record)| String::from_utf8(record.value.unwrap_or_default()).ok())
             .collect();
-        let sent: Vec<String> = (0..80).filter(|n| n % 2 == partition).map(|n| n.to_string()).collect();
+        let sent: Vec<String> =
+            (0..80).filter(|n| n % 2 == partition).map(|n| n.to_string()).collect();
         assert_eq!(values, sent, "partition {partition}");
     }
 }

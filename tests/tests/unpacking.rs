@@ -1,4 +1,5 @@
-//! Many clients send batches of some kilobytes that decompress to 100 MB. The broker accepts all of them in bounded memory.
+//! Many clients send batches of some kilobytes that decompress to 100 MB. The broker accepts all of
+//! them in bounded memory.
 
 use std::time::Duration;
 
@@ -16,18 +17,20 @@ const PATIENCE: Duration = Duration::from_secs(120);
 /// The memory limit: the documented 256 MiB for decompression, and what a broker uses in any case.
 const MOST_BYTES: u64 = 400 << 20;
 
-/// Returns a batch with one record of zeros, in a zstd frame with a window of 128 MiB. A Java producer with
-/// `compression.zstd.level=22` writes such frames.
+/// Returns a batch with one record of zeros, in a zstd frame with a window of 128 MiB. A Java
+/// producer with `compression.zstd.level=22` writes such frames.
 fn squeezed(blocks: usize) -> Batch {
     const BLOCK: usize = 128 << 10;
     let block = |kind: usize, size: usize, last: bool| {
         ((size << 3 | kind << 1 | usize::from(last)) as u32).to_le_bytes()[..3].to_vec()
     };
     let varint = |value: usize| {
-        let sevens = (0..5).map(|i| (value << 1 >> (7 * i) & 0x7f) as u8 | 0x80).collect::<Vec<_>>();
+        let sevens =
+            (0..5).map(|i| (value << 1 >> (7 * i) & 0x7f) as u8 | 0x80).collect::<Vec<_>>();
         [&sevens[..4], &[sevens[4] & 0x7f]].concat()
     };
-    // The record begins with attributes, deltas and a null key. The zeros are the value and, after it, the header count.
+    // The record begins with attributes, deltas and a null key. The zeros are the value and, after
+    // it, the header count.
     let value = blocks * BLOCK - 1;
     let head = [&[0, 0, 0, 1][..], &varint(value)].concat();
     let record = [varint(head.len() + value + 1), head].concat();
@@ -54,10 +57,17 @@ fn squeezed(blocks: usize) -> Batch {
 
 fn produce(server: &Server, batch: &Batch) -> ErrorCode {
     let partition = PartitionProduceData { index: 0, records: Some(batch.to_bytes()) };
-    let topic =
-        TopicProduceData { name: "squeezed".into(), partition_data: vec![partition], ..Default::default() };
-    let request =
-        ProduceRequest { acks: 1, timeout_ms: 60_000, topic_data: vec![topic], ..Default::default() };
+    let topic = TopicProduceData {
+        name: "squeezed".into(),
+        partition_data: vec![partition],
+        ..Default::default()
+    };
+    let request = ProduceRequest {
+        acks: 1,
+        timeout_ms: 60_000,
+        topic_data: vec![topic],
+        ..Default::default()
+    };
     let address = server.bootstrap().parse().expect("an address");
     let mut line = Line::open(address, PATIENCE).expect("a connection");
     let Ok(Response::Produce(answer)) = line.ask(&request.into(), 9) else { panic!("no answer") };
@@ -71,7 +81,8 @@ fn highly_compressed_batches_use_bounded_memory() {
     let batch = squeezed(960);
     assert!(batch.size() < 8_192);
     let most = std::thread::scope(|scope| {
-        let clients: Vec<_> = (0..CLIENTS).map(|_| scope.spawn(|| produce(&server, &batch))).collect();
+        let clients: Vec<_> =
+            (0..CLIENTS).map(|_| scope.spawn(|| produce(&server, &batch))).collect();
         let mut most = 0;
         while clients.iter().any(|client| !client.is_finished()) {
             most = server.resident_bytes().max(most);
@@ -84,5 +95,9 @@ fn highly_compressed_batches_use_bounded_memory() {
     });
     assert!(most > 100 << 20, "the window was used: {most} bytes");
     assert!(most < MOST_BYTES, "{CLIENTS} clients took {most} bytes");
-    assert_eq!(produce(&server, &squeezed(1_025)), ErrorCode::MESSAGE_TOO_LARGE, "more than 128 MiB");
+    assert_eq!(
+        produce(&server, &squeezed(1_025)),
+        ErrorCode::MESSAGE_TOO_LARGE,
+        "more than 128 MiB"
+    );
 }

@@ -14,7 +14,8 @@ struct Counting;
 static IN_USE: AtomicUsize = AtomicUsize::new(0);
 static PEAK: AtomicUsize = AtomicUsize::new(0);
 
-// SAFETY: every call goes to the system's allocator unchanged; the counters are not part of the contract.
+// SAFETY: every call goes to the system's allocator unchanged; the counters are not part of the
+// contract.
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         PEAK.fetch_max(IN_USE.fetch_add(layout.size(), Relaxed) + layout.size(), Relaxed);
@@ -40,11 +41,12 @@ fn peak(work: impl FnOnce()) -> usize {
     PEAK.load(Relaxed) - before
 }
 
-/// The bytes that any frame may cost: the first reservation for one array at each level of nesting, and error values.
+/// The bytes that any frame may cost: the first reservation for one array at each level of nesting,
+/// and error values.
 const BASE: usize = 96 * 1024;
 
-/// The bytes that each byte of the frame may cost. An element of the widest structure takes only a few bytes on the
-/// wire, and counts twice, because arrays grow by doubling.
+/// The bytes that each byte of the frame may cost. An element of the widest structure takes only a
+/// few bytes on the wire, and counts twice, because arrays grow by doubling.
 const PER_BYTE: usize = 128;
 
 fn frame(key: i16, version: i16, rest: &[u8]) -> Bytes {
@@ -97,8 +99,8 @@ fn check_peers(claims: &[Vec<u8>]) {
             }
         }
         check_peer([&claim[..], &vec![1; 64 * 1024]].concat());
-        // The claim is the length of the list of successors. Before it are an empty list of sizes, the correlation
-        // number and the epoch.
+        // The claim is the length of the list of successors. Before it are an empty list of sizes,
+        // the correlation number and the epoch.
         check_peer(header(&[b"\x00\x00\x01\x02\x00\x02", &claim[..], &[2; 1000]].concat()));
     }
 }
@@ -115,5 +117,9 @@ fn check(key: ApiKey, version: i16, frame: &Bytes) {
     let request = peak(|| drop(decode_request(frame)));
     assert!(request <= limit, "{key} {version}: a request of {} bytes cost {request}", frame.len());
     let response = peak(|| drop(decode_response(key, version, &frame.slice(4..))));
-    assert!(response <= limit, "{key} {version}: a response of {} bytes cost {response}", frame.len());
+    assert!(
+        response <= limit,
+        "{key} {version}: a response of {} bytes cost {response}",
+        frame.len()
+    );
 }

@@ -12,11 +12,15 @@ const ONE_BUG: Duration = Duration::from_secs(60);
 /// More bugs than there are, so that all are planted, in an order that depends on the commit.
 const ALL: usize = 10_000;
 
-/// Plants one bug after the other until the time is over. The last bug does not count if it is still running then.
+/// Plants one bug after the other until the time is over. The last bug does not count if it is
+/// still running then.
 pub(crate) fn plant(time: Duration) -> (Tally, Outcome) {
     if ONE_BUG > time {
-        let why =
-            format!("a bug takes about {} s, but there were only {} s", ONE_BUG.as_secs(), time.as_secs());
+        let why = format!(
+            "a bug takes about {} s, but there were only {} s",
+            ONE_BUG.as_secs(),
+            time.as_secs()
+        );
         return (Tally::default(), Outcome::Skipped(why));
     }
     let (mut seen, mut unseen) = (0, Vec::new());
@@ -41,7 +45,8 @@ pub(crate) fn plant(time: Duration) -> (Tally, Outcome) {
     (tally, outcome)
 }
 
-/// Parses a row of the table that `quipu-sim mutants` prints. Returns the id of the bug and whether it was detected.
+/// Parses a row of the table that `quipu-sim mutants` prints. Returns the id of the bug and whether
+/// it was detected.
 fn judged(row: &str) -> Option<(&str, bool)> {
     let id = row.strip_prefix("| ")?.split(' ').next()?;
     let numbered = id.starts_with(|first: char| first.is_ascii_uppercase())
@@ -52,10 +57,13 @@ fn judged(row: &str) -> Option<(&str, bool)> {
 
 #[test]
 fn bug_table_rows_are_parsed() {
-    let seen = "| A05 | stale-diverging-answer | M4              | M4      | 28           | 29     |";
-    let unseen = "| C17 | a-name                 | S1 H1           | NOBODY  |              |        |";
+    let seen =
+        "| A05 | stale-diverging-answer | M4              | M4      | 28           | 29     |";
+    let unseen =
+        "| C17 | a-name                 | S1 H1           | NOBODY  |              |        |";
     assert_eq!([judged(seen), judged(unseen)], [Some(("A05", true)), Some(("C17", false))]);
-    for other in ["| id  | bug  | meant to see it |", "| --- | ---- |", "A05: before, P1 broke", ""] {
+    for other in ["| id  | bug  | meant to see it |", "| --- | ---- |", "A05: before, P1 broke", ""]
+    {
         assert_eq!(judged(other), None, "{other}");
     }
 }

@@ -7,7 +7,8 @@ use crate::process::{cargo, root};
 
 /// Returns the directory in which cargo builds.
 pub(crate) fn target() -> PathBuf {
-    std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root().join("target"), |dir| root().join(dir))
+    std::env::var_os("CARGO_TARGET_DIR")
+        .map_or_else(|| root().join("target"), |dir| root().join(dir))
 }
 
 /// Returns the path of the server that the suite tests, as [`server`] builds it.
@@ -20,7 +21,8 @@ pub(crate) fn released_server() -> PathBuf {
     target().join("release").join("quipu")
 }
 
-/// Returns the path of the server without optimizations. Cargo builds it for the server's own integration tests.
+/// Returns the path of the server without optimizations. Cargo builds it for the server's own
+/// integration tests.
 pub(crate) fn debug_server() -> PathBuf {
     target().join("debug").join("quipu")
 }
@@ -40,8 +42,9 @@ pub(crate) fn simulator() -> Command {
     ])
 }
 
-/// Builds the server in the simulator's profile, so that core and its dependencies are compiled once for both. A release build
-/// takes minutes longer: it optimizes every package as much as this profile optimizes core, and also across packages.
+/// Builds the server in the simulator's profile, so that core and its dependencies are compiled
+/// once for both. A release build takes minutes longer: it optimizes every package as much as this
+/// profile optimizes core, and also across packages.
 pub(crate) fn server() -> Command {
     cargo(&["build", "--profile", "sim", "-p", "quipu", "--locked"])
 }

@@ -13,13 +13,15 @@ const USED_BY: [(&str, &str); 2] = [("tests/scenarios", "quipu-sim"), ("server",
 /// Files that affect the build of every package.
 const BUILDS_ALL: [&str; 3] = ["Cargo.toml", "Cargo.lock", ".cargo/config.toml"];
 
-/// Integration tests that run whenever their package is affected, because they cover a lot in a few seconds.
+/// Integration tests that run whenever their package is affected, because they cover a lot in a few
+/// seconds.
 const WIDE: [&str; 4] = ["tidy", "port", "scenarios", SERVER];
 
 /// Cargo builds the server together with this test. End-to-end tests need it.
 const SERVER: &str = "serve";
 
-/// The package of the end-to-end tests. Most take longer than ten seconds, so each runs only when its own files have changed.
+/// The package of the end-to-end tests. Most take longer than ten seconds, so each runs only when
+/// its own files have changed.
 const END_TO_END: &str = "quipu-tests";
 
 /// The changed files, and what they are compared with.
@@ -29,8 +31,8 @@ pub(crate) struct Changes {
 }
 
 impl Changes {
-    /// Returns the uncommitted changes. If there are none, returns what the branch has changed since it left `main`, or
-    /// the last commit if this is `main`.
+    /// Returns the uncommitted changes. If there are none, returns what the branch has changed
+    /// since it left `main`, or the last commit if this is `main`.
     pub(crate) fn read() -> Result<Changes, String> {
         let untracked = ["ls-files", "--others", "--exclude-standard"];
         let files = [git(&["diff", "--name-only", "HEAD"])?, git(&untracked)?].concat();
@@ -71,8 +73,11 @@ impl Packages {
         let metadata: Value =
             serde_json::from_str(&text).map_err(|error| format!("cargo metadata: {error}"))?;
         let packages = metadata["packages"].as_array().into_iter().flatten();
-        let read = packages.map(|package| Package::read(package, metadata["workspace_root"].as_str()?));
-        read.collect::<Option<_>>().map(Packages).ok_or_else(|| "cargo metadata cannot be read".into())
+        let read =
+            packages.map(|package| Package::read(package, metadata["workspace_root"].as_str()?));
+        read.collect::<Option<_>>()
+            .map(Packages)
+            .ok_or_else(|| "cargo metadata cannot be read".into())
     }
 
     /// Returns the packages that contain a changed file or use one.
@@ -88,7 +93,8 @@ impl Packages {
             .collect()
     }
 
-    /// Returns the package that contains a file. Packages may contain others, so this is the innermost one.
+    /// Returns the package that contains a file. Packages may contain others, so this is the
+    /// innermost one.
     fn owner(&self, file: &str) -> Option<&str> {
         let file = [file.to_string()];
         let around = self.0.iter().filter(|(_, package)| has_any(&file, &package.directory));
@@ -99,7 +105,8 @@ impl Packages {
     pub(crate) fn affected(&self, changed: &BTreeSet<String>) -> BTreeSet<String> {
         let mut affected = changed.clone();
         while let Some((name, _)) = self.0.iter().find(|(name, package)| {
-            !affected.contains(*name) && package.dependencies.iter().any(|one| affected.contains(one))
+            !affected.contains(*name)
+                && package.dependencies.iter().any(|one| affected.contains(one))
         }) {
             affected.insert(name.clone());
         }
@@ -114,8 +121,10 @@ impl Packages {
         for (name, package) in self.0.iter().filter(|(name, _)| affected.contains(*name)) {
             let all = changed.contains(name) && name != END_TO_END;
             let own = |test: &str| has_any(files, &format!("{}/tests/{test}", package.directory));
-            let wanted =
-                package.tests.iter().filter(|test| all || WIDE.contains(&test.as_str()) || own(test));
+            let wanted = package
+                .tests
+                .iter()
+                .filter(|test| all || WIDE.contains(&test.as_str()) || own(test));
             chosen.extend(wanted.cloned());
         }
         if affected.contains(END_TO_END) {
@@ -148,7 +157,8 @@ impl Package {
 /// Returns whether one of the files is `path`, with or without `.rs`, or is below it.
 fn has_any(files: &[String], path: &str) -> bool {
     files.iter().any(|file| {
-        file.strip_prefix(path).is_some_and(|rest| rest.is_empty() || rest == ".rs" || rest.starts_with('/'))
+        file.strip_prefix(path)
+            .is_some_and(|rest| rest.is_empty() || rest == ".rs" || rest.starts_with('/'))
     })
 }
 

@@ -1,7 +1,8 @@
-//! The dependency check: licences, sources, banned crates, and crates that the binary contains in two versions.
+//! The dependency check: licences, sources, banned crates, and crates that the binary contains in
+//! two versions.
 //!
-//! It reads `cargo metadata` itself, so that it needs no tool that a new machine lacks. Security advisories need a
-//! database from outside, and have a step of their own.
+//! It reads `cargo metadata` itself, so that it needs no tool that a new machine lacks. Security
+//! advisories need a database from outside, and have a step of their own.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,15 +34,21 @@ const NOT_SHIPPED: [(&str, &str); 6] = [
 ];
 
 /// Crates that the binary contains in two versions, with the reason. The list may only shrink.
-const TWICE: [(&str, &str); 1] =
-    [("embedded-io", "behind weak features of postcard: cargo resolves both versions and builds neither")];
+const TWICE: [(&str, &str); 1] = [(
+    "embedded-io",
+    "behind weak features of postcard: cargo resolves both versions and builds neither",
+)];
 
 /// Checks all dependencies. The error lists every violation.
 pub(crate) fn check() -> Result<String, String> {
     let all = metadata(&[])?;
-    // What a release build really links: the dependencies for this platform, without `--cfg madsim`.
+    // What a release build really links: the dependencies for this platform, without
+    // `--cfg madsim`.
     let platform = output(crate::process::command("rustc", &["-vV"]))?;
-    let host = platform.lines().find_map(|line| line.strip_prefix("host: ")).ok_or("rustc names no host")?;
+    let host = platform
+        .lines()
+        .find_map(|line| line.strip_prefix("host: "))
+        .ok_or("rustc names no host")?;
     let here = metadata(&["--filter-platform", host])?;
     let mut wrong = Vec::new();
     let packages = array(&all, "packages")?;
@@ -55,10 +62,15 @@ pub(crate) fn check() -> Result<String, String> {
         }
         if versions.len() > 1 && !TWICE.iter().any(|(known, _)| known == name) {
             let versions: Vec<&str> = versions.iter().map(String::as_str).collect();
-            wrong.push(format!("the binary contains several versions of {name}: {}", versions.join(" and ")));
+            wrong.push(format!(
+                "the binary contains several versions of {name}: {}",
+                versions.join(" and ")
+            ));
         }
     }
-    for (name, _) in TWICE.iter().filter(|(name, _)| shipped.get(*name).is_none_or(|found| found.len() < 2)) {
+    for (name, _) in
+        TWICE.iter().filter(|(name, _)| shipped.get(*name).is_none_or(|found| found.len() < 2))
+    {
         wrong.push(format!("{name} has only one version now: remove it from the list TWICE"));
     }
     if wrong.is_empty() {
@@ -79,7 +91,8 @@ fn array<'a>(value: &'a Value, key: &str) -> Result<&'a Vec<Value>, String> {
     value[key].as_array().ok_or_else(|| format!("cargo metadata has no `{key}`"))
 }
 
-/// Checks the source and the licence of one package, and the direct dependencies of our own packages.
+/// Checks the source and the licence of one package, and the direct dependencies of our own
+/// packages.
 fn judge(package: &Value, wrong: &mut Vec<String>) {
     let name = package["name"].as_str().unwrap_or("?");
     let version = package["version"].as_str().unwrap_or("?");
@@ -93,7 +106,9 @@ fn judge(package: &Value, wrong: &mut Vec<String>) {
     }
     match package["source"].as_str() {
         Some(REGISTRY) => {}
-        Some(other) => wrong.push(format!("{name} {version} comes from {other}, not from crates.io")),
+        Some(other) => {
+            wrong.push(format!("{name} {version} comes from {other}, not from crates.io"))
+        }
         None => {
             for dependency in package["dependencies"].as_array().into_iter().flatten() {
                 let used = dependency["name"].as_str().unwrap_or("?");
@@ -105,8 +120,8 @@ fn judge(package: &Value, wrong: &mut Vec<String>) {
     }
 }
 
-/// Returns every crate that is linked into the binary `quipu`, with its versions. Only normal dependencies count, not
-/// build dependencies, and not macros with their own dependencies.
+/// Returns every crate that is linked into the binary `quipu`, with its versions. Only normal
+/// dependencies count, not build dependencies, and not macros with their own dependencies.
 fn shipped(metadata: &Value) -> Result<BTreeMap<String, BTreeSet<String>>, String> {
     let packages: BTreeMap<&str, &Value> = array(metadata, "packages")?
         .iter()
@@ -142,7 +157,9 @@ fn shipped(metadata: &Value) -> Result<BTreeMap<String, BTreeSet<String>>, Strin
 }
 
 fn is_normal(edge: &Value) -> bool {
-    edge["dep_kinds"].as_array().is_some_and(|kinds| kinds.iter().any(|kind| kind["kind"].is_null()))
+    edge["dep_kinds"]
+        .as_array()
+        .is_some_and(|kinds| kinds.iter().any(|kind| kind["kind"].is_null()))
 }
 
 fn is_macro(package: &Value) -> bool {
@@ -166,9 +183,14 @@ mod tests {
 
     #[test]
     fn package_needs_an_accepted_licence_and_registry() {
-        assert_eq!(offences(json!({"name": "a", "version": "1", "license": "MIT", "source": REGISTRY})), 0);
         assert_eq!(
-            offences(json!({"name": "a", "version": "1", "license": "GPL-3.0", "source": REGISTRY})),
+            offences(json!({"name": "a", "version": "1", "license": "MIT", "source": REGISTRY})),
+            0
+        );
+        assert_eq!(
+            offences(
+                json!({"name": "a", "version": "1", "license": "GPL-3.0", "source": REGISTRY})
+            ),
             1
         );
         assert_eq!(offences(json!({"name": "a", "version": "1", "source": "git+https://x"})), 2);

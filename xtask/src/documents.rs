@@ -1,4 +1,5 @@
-//! Checks what becomes outdated in documents: links to files and headings, and commands of `cargo xtask`.
+//! Checks what becomes outdated in documents: links to files and headings, and commands of
+//! `cargo xtask`.
 
 use std::fs;
 use std::path::Path;
@@ -8,14 +9,20 @@ use crate::steps::STEPS;
 
 /// Checks every Markdown file that git knows. The error lists what is wrong.
 pub(crate) fn check() -> Result<String, String> {
-    let listed = output(command("git", &["ls-files", "--cached", "--others", "--exclude-standard", "*.md"]))?;
+    let listed = output(command(
+        "git",
+        &["ls-files", "--cached", "--others", "--exclude-standard", "*.md"],
+    ))?;
     let names: Vec<&str> = listed.lines().filter(|name| root().join(name).exists()).collect();
     let mut wrong = Vec::new();
     for name in &names {
-        let text = fs::read_to_string(root().join(name)).map_err(|error| format!("{name}: {error}"))?;
+        let text =
+            fs::read_to_string(root().join(name)).map_err(|error| format!("{name}: {error}"))?;
         for (at, line) in text.lines().enumerate() {
             let dead = links(line).filter_map(|link| dead_link(&root().join(name), link));
-            wrong.extend(dead.chain(unknown_step(line)).map(|why| format!("{name}:{}: {why}", at + 1)));
+            wrong.extend(
+                dead.chain(unknown_step(line)).map(|why| format!("{name}:{}: {why}", at + 1)),
+            );
         }
     }
     if wrong.is_empty() {
@@ -30,7 +37,8 @@ fn links(line: &str) -> impl Iterator<Item = &str> {
     line.split("](").skip(1).filter_map(|rest| rest.split(')').next())
 }
 
-/// Returns why a link in the document `from` is dead, or `None` if it is not. Links to other hosts are not followed.
+/// Returns why a link in the document `from` is dead, or `None` if it is not. Links to other hosts
+/// are not followed.
 fn dead_link(from: &Path, link: &str) -> Option<String> {
     if link.contains("://") || link.starts_with("mailto:") {
         return None;
@@ -40,13 +48,13 @@ fn dead_link(from: &Path, link: &str) -> Option<String> {
     if !target.exists() {
         return Some(format!("`{link}` leads to no file"));
     }
-    let known =
-        heading.is_empty() || fs::read_to_string(target).is_ok_and(|text| has_heading(&text, heading));
+    let known = heading.is_empty()
+        || fs::read_to_string(target).is_ok_and(|text| has_heading(&text, heading));
     (!known).then(|| format!("`{link}` leads to no heading"))
 }
 
-/// Returns whether a heading has this anchor. Anchors are formed as on GitHub: lower case, hyphens for blanks, no other
-/// punctuation.
+/// Returns whether a heading has this anchor. Anchors are formed as on GitHub: lower case, hyphens
+/// for blanks, no other punctuation.
 fn has_heading(text: &str, anchor: &str) -> bool {
     let anchors = text.lines().filter(|line| line.starts_with('#')).map(|line| {
         let kept = line.trim_start_matches('#').trim().to_lowercase();
@@ -61,8 +69,10 @@ fn unknown_step(line: &str) -> Option<String> {
     let rest = line.split_once("cargo xtask test ")?.1;
     let name = rest.split(|c: char| !c.is_ascii_alphanumeric()).next()?;
     // Two or more blanks separate an explanation, and capitals stand for any name.
-    let is_name = !name.is_empty() && name != "quick" && name.chars().all(|c| !c.is_ascii_uppercase());
-    (is_name && !STEPS.iter().any(|step| step.name == name)).then(|| format!("no step is called `{name}`"))
+    let is_name =
+        !name.is_empty() && name != "quick" && name.chars().all(|c| !c.is_ascii_uppercase());
+    (is_name && !STEPS.iter().any(|step| step.name == name))
+        .then(|| format!("no step is called `{name}`"))
 }
 
 #[test]
@@ -73,7 +83,9 @@ fn links_are_found_in_a_line() {
 #[test]
 fn headings_have_githubs_anchors() {
     let text = "# Coming from Apache Kafka\n## `log.dirs`: where, and how?\n";
-    assert!(has_heading(text, "coming-from-apache-kafka") && has_heading(text, "logdirs-where-and-how"));
+    assert!(
+        has_heading(text, "coming-from-apache-kafka") && has_heading(text, "logdirs-where-and-how")
+    );
     assert!(!has_heading(text, "log"));
 }
 
@@ -82,12 +94,16 @@ fn links_to_missing_files_and_headings_are_found() {
     let from = root().join("README.md");
     assert_eq!(dead_link(&from, "ARCHITECTURE.md"), None);
     assert_eq!(dead_link(&from, "https://kafka.apache.org/nowhere"), None);
-    assert!(dead_link(&from, "no-such.md").is_some() && dead_link(&from, "#no-such-heading").is_some());
+    assert!(
+        dead_link(&from, "no-such.md").is_some() && dead_link(&from, "#no-such-heading").is_some()
+    );
 }
 
 #[test]
 fn named_steps_must_exist() {
     assert_eq!(unknown_step("cargo xtask test attacks       the same"), None);
     assert_eq!(unknown_step("cargo xtask test                  # everything"), None);
-    assert!(unknown_step("run `cargo xtask test atacks`").is_some_and(|why| why.contains("`atacks`")));
+    assert!(
+        unknown_step("run `cargo xtask test atacks`").is_some_and(|why| why.contains("`atacks`"))
+    );
 }

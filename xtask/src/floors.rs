@@ -1,5 +1,5 @@
-//! A search of `cargo xtask prove`: a fixed range of seeds must keep its worth. Claims must apply in enough of them, and
-//! the probes must be hit.
+//! A search of `cargo xtask prove`: a fixed range of seeds must keep its worth. Claims must apply
+//! in enough of them, and the probes must be hit.
 
 use std::ops::Range;
 use std::time::Duration;

@@ -1,5 +1,5 @@
-//! Counts the instructions of a request with valgrind. The count hardly depends on the machine or on its load, so it
-//! shows a change that makes the broker slower.
+//! Counts the instructions of a request with valgrind. The count hardly depends on the machine or
+//! on its load, so it shows a change that makes the broker slower.
 
 use std::fs;
 use std::process::{Command, Stdio};
@@ -11,7 +11,8 @@ const RECORDED: &str = "tests/bench/instructions.txt";
 const PROGRAM: &str = "target/sim/examples/request_cost";
 /// How many requests two runs handle. Their difference excludes the start of the broker.
 const REQUESTS: [u64; 2] = [100, 600];
-/// How much more than recorded is allowed, in percent. Another processor may have other variants of some functions.
+/// How much more than recorded is allowed, in percent. Another processor may have other variants of
+/// some functions.
 const TOLERANCE: u64 = 10;
 
 /// Returns the command of the step, or why it cannot run.
@@ -24,11 +25,13 @@ pub(crate) fn step() -> Result<Command, String> {
 
 /// Compares the counts with the recorded ones.
 pub(crate) fn check() -> Result<(), String> {
-    let text = fs::read_to_string(root().join(RECORDED)).map_err(|error| format!("{RECORDED}: {error}"))?;
+    let text = fs::read_to_string(root().join(RECORDED))
+        .map_err(|error| format!("{RECORDED}: {error}"))?;
     let mut wrong = Vec::new();
     for line in text.lines().filter(|line| !line.starts_with('#')) {
-        let recorded = parse(line)
-            .ok_or_else(|| format!("{RECORDED}: `{line}` is no `produce|fetch RECORDS x BYTES = NUMBER`"))?;
+        let recorded = parse(line).ok_or_else(|| {
+            format!("{RECORDED}: `{line}` is no `produce|fetch RECORDS x BYTES = NUMBER`")
+        })?;
         let [few, many] = REQUESTS.map(|requests| count(&recorded, requests));
         let each = many?.saturating_sub(few?) / (REQUESTS[1] - REQUESTS[0]);
         println!("{}: {each} instructions, {} recorded", recorded.request, recorded.instructions);
@@ -44,7 +47,8 @@ pub(crate) fn check() -> Result<(), String> {
 
 struct Recorded<'a> {
     request: &'a str,
-    /// The arguments of the program: what to ask for, the size of a record, and the number of records.
+    /// The arguments of the program: what to ask for, the size of a record, and the number of
+    /// records.
     arguments: [&'a str; 3],
     instructions: u64,
 }
@@ -53,15 +57,21 @@ fn parse(line: &str) -> Option<Recorded<'_>> {
     let (request, instructions) = line.split_once(" = ")?;
     let words: Vec<&str> = request.split(' ').collect();
     let [what, records, "x", bytes] = words[..] else { return None };
-    Some(Recorded { request, arguments: [what, bytes, records], instructions: instructions.parse().ok()? })
+    Some(Recorded {
+        request,
+        arguments: [what, bytes, records],
+        instructions: instructions.parse().ok()?,
+    })
 }
 
 fn count(of: &Recorded<'_>, requests: u64) -> Result<u64, String> {
-    let mut valgrind = command("valgrind", &["--tool=callgrind", "--callgrind-out-file=/dev/null", PROGRAM]);
+    let mut valgrind =
+        command("valgrind", &["--tool=callgrind", "--callgrind-out-file=/dev/null", PROGRAM]);
     valgrind.args(of.arguments).arg(requests.to_string()).stdout(Stdio::null());
     let out = valgrind.output().map_err(|error| format!("cannot start valgrind: {error}"))?;
     let said = String::from_utf8_lossy(&out.stderr);
-    let collected = said.lines().find_map(|line| line.split_once("Collected : ")?.1.trim().parse().ok());
+    let collected =
+        said.lines().find_map(|line| line.split_once("Collected : ")?.1.trim().parse().ok());
     collected
         .filter(|_| out.status.success())
         .ok_or_else(|| format!("{PROGRAM} failed under valgrind:\n{said}"))

@@ -49,13 +49,18 @@ fn one(words: &mut Words<'_>) -> Result<bool, String> {
     match words.next() {
         Some("(") => {
             let verdict = either(words)?;
-            if words.next() == Some(")") { Ok(verdict) } else { Err("a parenthesis is not closed".into()) }
+            if words.next() == Some(")") {
+                Ok(verdict)
+            } else {
+                Err("a parenthesis is not closed".into())
+            }
         }
         Some(")" | "OR" | "AND" | "WITH") | None => Err("a licence is missing".into()),
         Some(name) => {
             let mut licence = name.to_string();
             if words.next_if_eq(&"WITH").is_some() {
-                licence += &format!(" WITH {}", words.next().ok_or("an exception is missing after WITH")?);
+                licence +=
+                    &format!(" WITH {}", words.next().ok_or("an exception is missing after WITH")?);
             }
             Ok(ACCEPTED.contains(&licence.as_str()))
         }

@@ -1,4 +1,5 @@
-//! Runs one command: shows its output line by line, counts the tests that it reports, and kills it at its time limit.
+//! Runs one command: shows its output line by line, counts the tests that it reports, and kills it
+//! at its time limit.
 
 use std::io::{BufRead, BufReader};
 use std::os::unix::process::CommandExt;
@@ -26,11 +27,14 @@ impl Tally {
         self.skipped += other.skipped;
     }
 
-    /// Parses the last line of a test runner: `test result: ..` from libtest, or `checks: ..` from our own scripts.
+    /// Parses the last line of a test runner: `test result: ..` from libtest, or `checks: ..` from
+    /// our own scripts.
     fn read(line: &str) -> Option<Tally> {
-        let counts = line.strip_prefix("test result: ").or_else(|| line.strip_prefix("checks: "))?;
+        let counts =
+            line.strip_prefix("test result: ").or_else(|| line.strip_prefix("checks: "))?;
         let number = |word: &str| {
-            let mut words = counts.split([' ', ';', ',', '.']).filter(|part| !part.is_empty()).peekable();
+            let mut words =
+                counts.split([' ', ';', ',', '.']).filter(|part| !part.is_empty()).peekable();
             while let Some(part) = words.next() {
                 if words.peek() == Some(&word) {
                     return part.parse().unwrap_or(0);
@@ -59,13 +63,16 @@ pub(crate) fn command(program: &str, args: &[&str]) -> Command {
     command.args(args).current_dir(root()).stdin(Stdio::null());
     // The variables that cargo sets for xtask must not affect the builds that xtask starts.
     let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
-    for name in names.filter(|name| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_")) {
+    for name in
+        names.filter(|name| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_"))
+    {
         command.env_remove(name);
     }
     command
 }
 
-/// Returns the same command at the lowest priority, so that it uses only the processor time that others leave.
+/// Returns the same command at the lowest priority, so that it uses only the processor time that
+/// others leave.
 pub(crate) fn gently(patient: &Command) -> Command {
     let mut gentle = command("nice", &["-n", "19"]);
     gentle.arg(patient.get_program()).args(patient.get_args());
@@ -96,13 +103,15 @@ pub(crate) fn run(command: Command, limit: Duration) -> (Tally, Result<(), Strin
     let result = match ending {
         Ending::Succeeded => Ok(()),
         Ending::Failed(why) => Err(why),
-        Ending::Stopped => Err(format!("{name} was still running after {} s and was ended", limit.as_secs())),
+        Ending::Stopped => {
+            Err(format!("{name} was still running after {} s and was ended", limit.as_secs()))
+        }
     };
     (tally, result)
 }
 
-/// Runs a command until it ends or reaches its time limit. `heard` gets each line of output, and returns by how much
-/// the line extends the limit.
+/// Runs a command until it ends or reaches its time limit. `heard` gets each line of output, and
+/// returns by how much the line extends the limit.
 pub(crate) fn follow(
     mut command: Command,
     limit: Duration,
@@ -111,7 +120,9 @@ pub(crate) fn follow(
     let name = name_of(&command);
     let mut child = match command.stdout(Stdio::piped()).process_group(0).spawn() {
         Ok(child) => child,
-        Err(error) => return (Tally::default(), Ending::Failed(format!("cannot start {name}: {error}"))),
+        Err(error) => {
+            return (Tally::default(), Ending::Failed(format!("cannot start {name}: {error}")));
+        }
     };
     let (more, extensions) = mpsc::channel();
     let group = child.id();
@@ -140,7 +151,8 @@ pub(crate) fn follow(
     (tally, ending)
 }
 
-/// Kills the process group at its time limit and returns true. Returns false if the command ended before.
+/// Kills the process group at its time limit and returns true. Returns false if the command ended
+/// before.
 fn kill_at_limit(group: u32, limit: Duration, extensions: &mpsc::Receiver<Duration>) -> bool {
     let mut until = Instant::now() + limit;
     loop {
@@ -148,7 +160,8 @@ fn kill_at_limit(group: u32, limit: Duration, extensions: &mpsc::Receiver<Durati
             Ok(longer) => until += longer,
             Err(mpsc::RecvTimeoutError::Disconnected) => return false,
             Err(mpsc::RecvTimeoutError::Timeout) => {
-                // Kill the whole group, so that servers and clients that a script started end with it.
+                // Kill the whole group, so that servers and clients that a script started end with
+                // it.
                 let _ = Command::new("kill").args(["-9", "--", &format!("-{group}")]).status();
                 return true;
             }
@@ -159,12 +172,15 @@ fn kill_at_limit(group: u32, limit: Duration, extensions: &mpsc::Receiver<Durati
 /// Runs a command and returns its standard output. Fails if the command fails.
 pub(crate) fn output(mut command: Command) -> Result<String, String> {
     let name = name_of(&command);
-    let out =
-        command.stderr(Stdio::inherit()).output().map_err(|error| format!("cannot start {name}: {error}"))?;
+    let out = command
+        .stderr(Stdio::inherit())
+        .output()
+        .map_err(|error| format!("cannot start {name}: {error}"))?;
     if !out.status.success() {
         return Err(format!("{name} ended with {}", out.status));
     }
-    String::from_utf8(out.stdout).map_err(|error| format!("{name} printed bytes that are not text: {error}"))
+    String::from_utf8(out.stdout)
+        .map_err(|error| format!("{name} printed bytes that are not text: {error}"))
 }
 
 fn name_of(command: &Command) -> String {
@@ -189,8 +205,8 @@ mod tests {
 
     #[test]
     fn results_of_test_runners_are_counted() {
-        let libtest =
-            "test result: ok. 12 passed; 0 failed; 3 ignored; 0 measured; 0 filtered out; finished in 0.1s";
+        let libtest = "test result: ok. 12 passed; 0 failed; 3 ignored; 0 measured; 0 filtered \
+                       out; finished in 0.1s";
         assert_eq!(Tally::read(libtest), Some(Tally { passed: 12, failed: 0, skipped: 3 }));
         let ours = "checks: 7 passed, 2 failed, 1 skipped";
         assert_eq!(Tally::read(ours), Some(Tally { passed: 7, failed: 2, skipped: 1 }));
@@ -217,7 +233,10 @@ mod tests {
         let slow = || command("sh", &["-c", "echo found; sleep 1"]);
         let longer = |line: &str| Duration::from_secs(if line == "found" { 20 } else { 0 });
         assert_eq!(follow(slow(), Duration::from_millis(300), longer).1, Ending::Succeeded);
-        assert_eq!(follow(slow(), Duration::from_millis(300), |_| Duration::ZERO).1, Ending::Stopped);
+        assert_eq!(
+            follow(slow(), Duration::from_millis(300), |_| Duration::ZERO).1,
+            Ending::Stopped
+        );
     }
 
     #[test]

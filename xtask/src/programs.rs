@@ -18,9 +18,11 @@ pub(crate) struct Program {
     pub(crate) path: PathBuf,
 }
 
-/// Builds these integration tests, and all unit tests if `units` is true. Cargo builds only those that have changed.
+/// Builds these integration tests, and all unit tests if `units` is true. Cargo builds only those
+/// that have changed.
 pub(crate) fn build(units: bool, integration: &[String]) -> Result<Vec<Program>, String> {
-    // `--workspace` gives the dependencies the same features as in the whole suite, so that they are built only once.
+    // `--workspace` gives the dependencies the same features as in the whole suite, so that they
+    // are built only once.
     let mut build = cargo(&["test", "--workspace", "--locked", "--no-run"]);
     build.args(["--message-format", "json-render-diagnostics"]);
     build.args(if units { &["--lib", "--bins"][..] } else { &[] });
@@ -28,8 +30,8 @@ pub(crate) fn build(units: bool, integration: &[String]) -> Result<Vec<Program>,
     Ok(output(build)?.lines().filter_map(program).collect())
 }
 
-/// Lets test programs run three tests per processor, unless the environment sets a number. End-to-end tests mostly wait
-/// for brokers that time out.
+/// Lets test programs run three tests per processor, unless the environment sets a number.
+/// End-to-end tests mostly wait for brokers that time out.
 pub(crate) fn set_threads(tests: &mut Command) {
     if std::env::var_os("RUST_TEST_THREADS").is_none() {
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
@@ -58,7 +60,8 @@ fn test_programs_are_read_from_cargos_messages() {
             "profile":{{"test":{test}}},"executable":{executable}}}"#
         )
     };
-    let tidy = Program { name: "tidy".into(), directory: "/q/core".into(), path: "/q/tidy-1".into() };
+    let tidy =
+        Program { name: "tidy".into(), directory: "/q/core".into(), path: "/q/tidy-1".into() };
     assert_eq!(program(&message(true, r#""/q/tidy-1""#)), Some(tidy));
     assert_eq!(program(&message(true, "null")), None);
     assert_eq!(program(&message(false, r#""/q/quipu""#)), None);

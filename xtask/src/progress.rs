@@ -1,4 +1,5 @@
-//! Shows the progress of several steps: a heading when a step begins, and the running steps every 30 s.
+//! Shows the progress of several steps: a heading when a step begins, and the running steps every
+//! 30 s.
 
 use std::sync::{Mutex, MutexGuard, mpsc};
 use std::time::{Duration, Instant};
@@ -40,7 +41,11 @@ impl Progress {
     /// Prints how long a step took, and returns it.
     pub(crate) fn end(&self, name: &str) -> Duration {
         let mut state = self.state();
-        let at = state.running.iter().position(|(running, _)| running == name).expect("the step has begun");
+        let at = state
+            .running
+            .iter()
+            .position(|(running, _)| running == name)
+            .expect("the step has begun");
         let took = state.running.remove(at).1.elapsed();
         println!("--- {name} took {:.1} s", took.as_secs_f64());
         took
@@ -70,7 +75,11 @@ impl Progress {
             .collect();
         let done = state.begun - running.len();
         let after = words(self.elapsed());
-        format!("{done} of {} steps done after {after}; running: {}", self.steps, running.join(", "))
+        format!(
+            "{done} of {} steps done after {after}; running: {}",
+            self.steps,
+            running.join(", ")
+        )
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

@@ -1,4 +1,5 @@
-//! `cargo xtask prove`: searches without an end share a number of minutes, and each reports how far it came.
+//! `cargo xtask prove`: searches without an end share a number of minutes, and each reports how far
+//! it came.
 
 use std::time::{Duration, Instant};
 
@@ -23,16 +24,21 @@ struct Search {
     run: fn(Duration) -> (Tally, Outcome),
 }
 
-/// The searches, in the order in which they run. Time that a search does not use goes to those after it. The sweeps are
-/// last, because they can use any amount of time.
+/// The searches, in the order in which they run. Time that a search does not use goes to those
+/// after it. The sweeps are last, because they can use any amount of time.
 const SEARCHES: [Search; 8] = [
     search("floors", "how often claims apply, on a fixed range of seeds", 20, |_| floors::check()),
-    search("chaos", "three brokers with real clients, one fault of each kind per round", 10, |time| {
-        seeds::search(Taker::Chaos, time)
-    }),
+    search(
+        "chaos",
+        "three brokers with real clients, one fault of each kind per round",
+        10,
+        |time| seeds::search(Taker::Chaos, time),
+    ),
     search("fuzz", "every fuzz target, for equal times", 15, fuzz::search),
     search("mutants", "known bugs that the simulator must detect", 25, bugs::plant),
-    search("madsim", "seeds of whole nodes on madsim", 10, |time| seeds::search(Taker::Madsim, time)),
+    search("madsim", "seeds of whole nodes on madsim", 10, |time| {
+        seeds::search(Taker::Madsim, time)
+    }),
     search("sim5", "seeds of five brokers", 15, |time| seeds::search(Taker::Sweep("5"), time)),
     search("sim3", "seeds of three brokers", 20, |time| seeds::search(Taker::Sweep("3"), time)),
     search("sim", "seeds of one broker", 20, |time| seeds::search(Taker::Sweep("1"), time)),
@@ -53,9 +59,13 @@ const BUILD_LIMIT: Duration = Duration::from_secs(3600);
 /// Runs `cargo xtask prove --minutes N`. The builds come first and do not count.
 pub(crate) fn prove(args: &[&str]) -> Result<(), String> {
     let minutes = minutes(args)?;
-    for build in
-        [builds::server(), builds::simulator(), CHAOS.build(), simulators::madsim_build(), fuzz::build()]
-    {
+    for build in [
+        builds::server(),
+        builds::simulator(),
+        CHAOS.build(),
+        simulators::madsim_build(),
+        fuzz::build(),
+    ] {
         run(build, BUILD_LIMIT).1?;
     }
     let progress = Progress::of(SEARCHES.len());
@@ -63,7 +73,11 @@ pub(crate) fn prove(args: &[&str]) -> Result<(), String> {
     let lines = progress.shown(|| {
         let shared = |(at, search)| {
             let left = until.saturating_duration_since(Instant::now());
-            perform(search, share(left, SEARCHES[at..].iter().map(|search| search.weight)), &progress)
+            perform(
+                search,
+                share(left, SEARCHES[at..].iter().map(|search| search.weight)),
+                &progress,
+            )
         };
         SEARCHES.iter().enumerate().map(shared).collect::<Vec<Line>>()
     });

@@ -1,4 +1,5 @@
-//! `cargo xtask test quick`: checks the changed files, and builds and tests the affected packages, in about a minute.
+//! `cargo xtask test quick`: checks the changed files, and builds and tests the affected packages,
+//! in about a minute.
 
 use std::time::Duration;
 
@@ -11,8 +12,8 @@ use crate::report::{self, Line};
 use crate::steps::STEPS;
 use crate::suite::{judged, perform};
 
-/// The random searches among the unit tests of core's packages, with the sources that each tests. They take three
-/// quarters of the time of these unit tests.
+/// The random searches among the unit tests of core's packages, with the sources that each tests.
+/// They take three quarters of the time of these unit tests.
 const SEARCHES: [(&str, &str); 4] = [
     ("tests::storm", "core/client/"),
     ("cluster::tests::random", "core/src/cluster/"),
@@ -36,7 +37,9 @@ pub(crate) fn run() -> Result<(), String> {
     let lints = if files.iter().any(|file| is_test(file)) { "clippy" } else { "warnings" };
     checks.extend((!affected.is_empty()).then_some(lints));
     let mut tests = programs::build(!affected.is_empty(), &packages.tests(&files))?;
-    tests.retain(|program| program.name == "tidy" || affected.contains(packages.at(&program.directory)));
+    tests.retain(|program| {
+        program.name == "tidy" || affected.contains(packages.at(&program.directory))
+    });
 
     let progress = Progress::of(checks.len() + tests.len());
     let lines = progress.shown(|| {

@@ -1,4 +1,5 @@
-//! The table of all steps, the closing line `N passed, N failed`, and the names of the steps that failed.
+//! The table of all steps, the closing line `N passed, N failed`, and the names of the steps that
+//! failed.
 
 use std::time::Duration;
 
@@ -11,7 +12,8 @@ pub(crate) enum Outcome {
     Passed,
     /// The step failed, with the reason.
     Failed(String),
-    /// Something that the step needs is not on this machine, such as Kafka's message definitions. The table says so.
+    /// Something that the step needs is not on this machine, such as Kafka's message definitions.
+    /// The table says so.
     Skipped(String),
 }
 
@@ -34,11 +36,13 @@ pub(crate) fn finish(lines: &[Line], together: Duration) -> Result<(), String> {
     if failed.is_empty() { Ok(()) } else { Err(format!("failed: {}", failed.join(", "))) }
 }
 
-/// Returns the table of all steps. The total is the time from start to end. It is less than the sum of the steps,
-/// because some run at the same time.
+/// Returns the table of all steps. The total is the time from start to end. It is less than the sum
+/// of the steps, because some run at the same time.
 fn table(lines: &[Line], together: Duration) -> String {
-    let mut out =
-        format!("\n{:<14} {:<8} {:>7} {:>7} {:>8}  note\n", "step", "result", "tests", "failed", "seconds");
+    let mut out = format!(
+        "\n{:<14} {:<8} {:>7} {:>7} {:>8}  note\n",
+        "step", "result", "tests", "failed", "seconds"
+    );
     for line in lines {
         let (word, note) = match &line.outcome {
             Outcome::Passed => ("passed", ""),
@@ -48,9 +52,19 @@ fn table(lines: &[Line], together: Duration) -> String {
         let Tally { passed, failed, .. } = line.tally;
         let seconds = line.took.as_secs_f64();
         let name = &line.name;
-        out += &format!("{name:<14} {word:<8} {:>7} {failed:>7} {seconds:>8.1}  {note}\n", passed + failed);
+        out += &format!(
+            "{name:<14} {word:<8} {:>7} {failed:>7} {seconds:>8.1}  {note}\n",
+            passed + failed
+        );
     }
-    out + &format!("{:<14} {:<8} {:>7} {:>7} {:>8.1}\n", "total", "", "", "", together.as_secs_f64())
+    out + &format!(
+        "{:<14} {:<8} {:>7} {:>7} {:>8.1}\n",
+        "total",
+        "",
+        "",
+        "",
+        together.as_secs_f64()
+    )
 }
 
 /// Returns `N passed, N failed` for all tests. A step without tests counts as one test.

@@ -13,13 +13,16 @@ const COMPILE: &str = "import sys; compile(open(sys.argv[1]).read(), sys.argv[1]
 const INTERPRETERS: [(&str, &[&str]); 3] =
     [("bash", &["-n"]), ("python3", &["-c", COMPILE]), ("node", &["--check"])];
 
-/// Checks every script that git knows. The interpreters print what is wrong, and the error names the files.
+/// Checks every script that git knows. The interpreters print what is wrong, and the error names
+/// the files.
 pub(crate) fn check() -> Result<String, String> {
-    let listed = output(command("git", &["ls-files", "--cached", "--others", "--exclude-standard"]))?;
+    let listed =
+        output(command("git", &["ls-files", "--cached", "--others", "--exclude-standard"]))?;
     let (mut checked, mut wrong, mut missing) = (0, Vec::new(), Vec::new());
     for (interpreter, arguments) in INTERPRETERS {
-        let scripts =
-            listed.lines().filter(|name| interpreter_of(name, &first_line(name)) == Some(interpreter));
+        let scripts = listed
+            .lines()
+            .filter(|name| interpreter_of(name, &first_line(name)) == Some(interpreter));
         if !exists(interpreter, &["--version"]) {
             missing.push(interpreter);
             continue;
@@ -58,7 +61,10 @@ fn interpreter_of(name: &str, first_line: &str) -> Option<&'static str> {
         Some("js") => Some("node"),
         Some(_) => None,
         None if !first_line.starts_with("#!") => None,
-        None => INTERPRETERS.iter().map(|(name, _)| *name).find(|name| first_line.trim_end().ends_with(name)),
+        None => INTERPRETERS
+            .iter()
+            .map(|(name, _)| *name)
+            .find(|name| first_line.trim_end().ends_with(name)),
     }
 }
 
@@ -67,5 +73,8 @@ fn scripts_are_found_by_extension_or_first_line() {
     assert_eq!(interpreter_of("tests/clients/server.py", ""), Some("python3"));
     assert_eq!(interpreter_of("tests/clients/run", "#!/usr/bin/env python3\n"), Some("python3"));
     assert_eq!(interpreter_of(".ci/run", "#!/usr/bin/env bash\n"), Some("bash"));
-    assert_eq!([interpreter_of("LICENSE", "Apache\n"), interpreter_of("core/lib.rs", "")], [None, None]);
+    assert_eq!(
+        [interpreter_of("LICENSE", "Apache\n"), interpreter_of("core/lib.rs", "")],
+        [None, None]
+    );
 }

@@ -1,7 +1,8 @@
-//! The searches of `cargo xtask prove` that run one batch of seeds after the other until their time is over.
+//! The searches of `cargo xtask prove` that run one batch of seeds after the other until their time
+//! is over.
 //!
-//! A batch has as many seeds as should finish in time. So no batch has to be killed, and no failure is lost. A batch
-//! that takes many times longer than planned hangs, which is a failure.
+//! A batch has as many seeds as should finish in time. So no batch has to be killed, and no failure
+//! is lost. A batch that takes many times longer than planned hangs, which is a failure.
 
 use std::ops::Range;
 use std::process::Command;
@@ -16,7 +17,8 @@ use crate::tools::CHAOS;
 /// The simulator or test that runs the seeds.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Taker {
-    /// A cluster of real processes under real clients. A seed is a round with one fault of each kind.
+    /// A cluster of real processes under real clients. A seed is a round with one fault of each
+    /// kind.
     Chaos,
     /// Whole nodes on madsim.
     Madsim,
@@ -31,8 +33,8 @@ struct Batch {
     planned: Duration,
 }
 
-/// The longest duration to plan for a batch. With longer batches, less time is lost at their ends. With shorter ones,
-/// the progress shows sooner.
+/// The longest duration to plan for a batch. With longer batches, less time is lost at their ends.
+/// With shorter ones, the progress shows sooner.
 const LONGEST: Duration = Duration::from_secs(30);
 
 /// No batch begins with less time than this left.
@@ -44,12 +46,17 @@ const HANGS: u32 = 10;
 /// The additional time for `quipu-sim` to shrink a failing plan.
 const SHRINKING: Duration = Duration::from_secs(600);
 
-/// Runs seeds for this time, starting with the first one that the commit selects. The tally counts the seeds.
+/// Runs seeds for this time, starting with the first one that the commit selects. The tally counts
+/// the seeds.
 pub(crate) fn search(taker: Taker, time: Duration) -> (Tally, Outcome) {
     let (began, first) = (Instant::now(), first_drawn());
     let mut batch = taker.first_batch();
     if batch.planned > time {
-        let why = format!("it needs about {} s, but had only {} s", batch.planned.as_secs(), time.as_secs());
+        let why = format!(
+            "it needs about {} s, but had only {} s",
+            batch.planned.as_secs(),
+            time.as_secs()
+        );
         return (Tally::default(), Outcome::Skipped(why));
     }
     let (mut done, mut proved) = (0, 0);
@@ -60,21 +67,28 @@ pub(crate) fn search(taker: Taker, time: Duration) -> (Tally, Outcome) {
             Ok(passed) => proved += passed,
             Err(why) => {
                 let why = format!("{why}; to repeat: {}", taker.again(&seeds));
-                return (Tally { passed: done as usize, failed: 1, skipped: 0 }, Outcome::Failed(why));
+                return (
+                    Tally { passed: done as usize, failed: 1, skipped: 0 },
+                    Outcome::Failed(why),
+                );
             }
         }
         done += batch.seeds;
         batch = taker.next_batch(done, began.elapsed(), time);
     }
     println!("seeds {first}..{} were taken", first + done);
-    let outcome =
-        if proved > 0 { Outcome::Passed } else { Outcome::Failed("no seed proved anything".into()) };
+    let outcome = if proved > 0 {
+        Outcome::Passed
+    } else {
+        Outcome::Failed("no seed proved anything".into())
+    };
     (Tally { passed: done as usize, failed: 0, skipped: 0 }, outcome)
 }
 
 /// Runs these seeds and returns how many checks passed.
 fn take(taker: Taker, seeds: &Range<u64>, limit: Duration) -> Result<usize, String> {
-    let longer = |line: &str| if line.starts_with("CLAIM BROKEN") { SHRINKING } else { Duration::ZERO };
+    let longer =
+        |line: &str| if line.starts_with("CLAIM BROKEN") { SHRINKING } else { Duration::ZERO };
     match follow(taker.command(seeds), limit, longer) {
         (Tally { failed: 0, passed, .. }, Ending::Succeeded) => Ok(passed),
         (Tally { failed, .. }, Ending::Succeeded) => Err(format!("{failed} checks failed")),
@@ -102,7 +116,8 @@ impl Taker {
             Taker::Chaos => format!("CHAOS_SEED={start} cargo xtask chaos 0"),
             Taker::Madsim => format!("cargo xtask madsim --seeds {start}..{end}"),
             Taker::Sweep(brokers) => format!(
-                "cargo run --profile sim -p quipu-sim -- sweep --brokers {brokers} --seeds {start}..{end}"
+                "cargo run --profile sim -p quipu-sim -- sweep --brokers {brokers} --seeds \
+                 {start}..{end}"
             ),
         }
     }
@@ -116,8 +131,8 @@ impl Taker {
         Batch { seeds, planned: Duration::from_secs(seconds) }
     }
 
-    /// Returns a batch with as many seeds as should finish in time, judging by the seeds so far. Returns an empty batch
-    /// if the time is almost over.
+    /// Returns a batch with as many seeds as should finish in time, judging by the seeds so far.
+    /// Returns an empty batch if the time is almost over.
     fn next_batch(self, done: u64, spent: Duration, time: Duration) -> Batch {
         let left = time.saturating_sub(spent);
         let pace = spent.as_secs_f64() / done as f64;

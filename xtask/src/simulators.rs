@@ -1,4 +1,5 @@
-//! Commands of the two simulators, `quipu-sim` and the shell on madsim, and the seeds that a commit selects for them.
+//! Commands of the two simulators, `quipu-sim` and the shell on madsim, and the seeds that a commit
+//! selects for them.
 
 use std::fs;
 use std::ops::Range;
@@ -6,8 +7,8 @@ use std::process::Command;
 
 use crate::process::{cargo, command, output, root};
 
-/// Returns the first seed that this commit selects. Everybody who tests a commit runs the same seeds, and each commit
-/// runs others.
+/// Returns the first seed that this commit selects. Everybody who tests a commit runs the same
+/// seeds, and each commit runs others.
 pub(crate) fn first_drawn() -> u64 {
     commit().and_then(|hash| u64::from_str_radix(hash.get(..7)?, 16).ok()).unwrap_or(0)
 }
@@ -37,8 +38,8 @@ fn written(seeds: &Range<u64>) -> String {
     format!("{}..{}", seeds.start, seeds.end)
 }
 
-/// Plants up to `count` historical bugs that this commit selects, one after the other, in a copy of the sources. A
-/// claim of the simulator must detect each.
+/// Plants up to `count` historical bugs that this commit selects, one after the other, in a copy of
+/// the sources. A claim of the simulator must detect each.
 pub(crate) fn mutants(count: usize) -> Command {
     let by = commit().unwrap_or_else(|| "no commit".into());
     simulator(&["mutants", "--drawn", &count.to_string(), "--by", &by])
@@ -46,7 +47,8 @@ pub(crate) fn mutants(count: usize) -> Command {
 
 /// Returns the command that runs `quipu-sim` with these arguments.
 pub(crate) fn simulator(arguments: &[&str]) -> Command {
-    let mut command = cargo(&["run", "--profile", "sim", "--locked", "--quiet", "-p", "quipu-sim", "--"]);
+    let mut command =
+        cargo(&["run", "--profile", "sim", "--locked", "--quiet", "-p", "quipu-sim", "--"]);
     command.args(arguments);
     command
 }
@@ -65,7 +67,8 @@ fn simtest() -> Command {
     for name in madsim_tests() {
         command.args(["--test", &name]);
     }
-    // RUSTFLAGS would replace the flags of the alias, and the tests would be built without the simulator.
+    // RUSTFLAGS would replace the flags of the alias, and the tests would be built without the
+    // simulator.
     command.env_remove("RUSTFLAGS");
     command
 }
@@ -77,13 +80,18 @@ pub(crate) fn madsim_build() -> Command {
     command
 }
 
-/// Returns the names of the files in sim/tests that contain `cfg(madsim)`. In an ordinary build each of them is empty.
+/// Returns the names of the files in sim/tests that contain `cfg(madsim)`. In an ordinary build
+/// each of them is empty.
 pub(crate) fn madsim_tests() -> Vec<String> {
     let Ok(entries) = fs::read_dir(root().join("sim/tests")) else { return Vec::new() };
     let mut names: Vec<String> = entries
         .filter_map(Result::ok)
-        .filter(|entry| fs::read_to_string(entry.path()).is_ok_and(|text| text.contains("#![cfg(madsim)]")))
-        .filter_map(|entry| entry.path().file_stem().map(|stem| stem.to_string_lossy().into_owned()))
+        .filter(|entry| {
+            fs::read_to_string(entry.path()).is_ok_and(|text| text.contains("#![cfg(madsim)]"))
+        })
+        .filter_map(|entry| {
+            entry.path().file_stem().map(|stem| stem.to_string_lossy().into_owned())
+        })
         .collect();
     names.sort();
     names

@@ -19,7 +19,8 @@ pub(crate) struct Step {
     /// What it proves, or what it builds.
     pub(crate) says: &'static str,
     pub(crate) limit_minutes: u64,
-    /// The fewest tests that must pass. A step that succeeds with fewer has tested nothing, and fails.
+    /// The fewest tests that must pass. A step that succeeds with fewer has tested nothing, and
+    /// fails.
     pub(crate) least_tests: usize,
     pub(crate) work: Work,
     pub(crate) turn: Turn,
@@ -42,14 +43,16 @@ pub(crate) enum Turn {
     Build,
     /// After the builds, one at a time: these steps run servers, or wait for one build directory.
     Test,
-    /// At the same time as the steps of `Test`, at the lowest priority: these steps need only processors.
+    /// At the same time as the steps of `Test`, at the lowest priority: these steps need only
+    /// processors.
     Beside,
-    /// Never: the step runs only when it is named. It is too slow for every run, or other steps cover it.
+    /// Never: the step runs only when it is named. It is too slow for every run, or other steps
+    /// cover it.
     Named,
 }
 
-/// The number of seeds for one, three and five simulated brokers in every run of the suite. `cargo xtask prove` runs as
-/// many as fit into its time.
+/// The number of seeds for one, three and five simulated brokers in every run of the suite.
+/// `cargo xtask prove` runs as many as fit into its time.
 const FEW_SEEDS: u64 = 40;
 
 /// The number of seeds for whole nodes on madsim in every run of the suite.
@@ -58,7 +61,8 @@ const FEW_SHELL_SEEDS: u64 = 20;
 /// The number of seeds that two processes run and compare.
 const COMPARED_SEEDS: u64 = 60;
 
-/// The numbers of seeds for one, three and five simulated brokers in the steps that run only when named.
+/// The numbers of seeds for one, three and five simulated brokers in the steps that run only when
+/// named.
 const SWEPT_SEEDS: [u64; 3] = [600, 300, 120];
 
 /// The number of seeds on madsim in the step that runs only when named.
@@ -70,25 +74,61 @@ const PLANTED_BUGS: usize = 3;
 /// The steps, in the order in which they run.
 pub(crate) const STEPS: &[Step] = &[
     step(Turn::Build, "fmt", "rustfmt would change nothing", Work::Command(fmt)),
-    step(Turn::Build, "dependencies", "licences, sources, banned crates", Work::Check(dependencies::check)),
-    step(Turn::Build, "advisories", "no dependency has a known vulnerability", Work::Possible(advisories)),
-    step(Turn::Build, "documents", "links and commands in documents exist", Work::Check(documents::check)),
+    step(
+        Turn::Build,
+        "dependencies",
+        "licences, sources, banned crates",
+        Work::Check(dependencies::check),
+    ),
+    step(
+        Turn::Build,
+        "advisories",
+        "no dependency has a known vulnerability",
+        Work::Possible(advisories),
+    ),
+    step(
+        Turn::Build,
+        "documents",
+        "links and commands in documents exist",
+        Work::Check(documents::check),
+    ),
     step(Turn::Build, "scripts", "scripts have no syntax error", Work::Check(scripts::check)),
     step(Turn::Build, "workspace", "a build of every test", Work::Command(builds::tests)),
-    step(Turn::Build, "simulator", "an optimized build of the simulator", Work::Command(builds::simulator)),
+    step(
+        Turn::Build,
+        "simulator",
+        "an optimized build of the simulator",
+        Work::Command(builds::simulator),
+    ),
     step(Turn::Build, "server", "an optimized build of the server", Work::Command(builds::server)),
-    step(Turn::Build, "nodes", "a build of the shell on madsim", Work::Command(simulators::madsim_build)),
+    step(
+        Turn::Build,
+        "nodes",
+        "a build of the shell on madsim",
+        Work::Command(simulators::madsim_build),
+    ),
     step(Turn::Test, "clippy", "no warning in any target", Work::Command(clippy)),
     step(Turn::Test, "ruff", "no warning in Python files", Work::Command(ruff)),
     step(Turn::Named, "warnings", "no warning outside of tests", Work::Command(warnings)),
     step(Turn::Named, "core", "core's unit tests", Work::Command(core)).counts(1),
     step(Turn::Named, "tidy", "the house rules", Work::Command(tidy)).counts(10),
     step(Turn::Test, "tests", "every test of the workspace", Work::Command(tests)).counts(50),
-    step(Turn::Test, "clients", "real clients against the server", Work::Command(clients)).counts(20),
-    step(Turn::Test, "logins", "certificates, keystores, mapping rules and JAAS", Work::Command(logins))
-        .counts(160),
-    step(Turn::Named, "kafka-logins", "the same cases against Apache Kafka", Work::Command(kafka_logins))
-        .counts(90),
+    step(Turn::Test, "clients", "real clients against the server", Work::Command(clients))
+        .counts(20),
+    step(
+        Turn::Test,
+        "logins",
+        "certificates, keystores, mapping rules and JAAS",
+        Work::Command(logins),
+    )
+    .counts(160),
+    step(
+        Turn::Named,
+        "kafka-logins",
+        "the same cases against Apache Kafka",
+        Work::Command(kafka_logins),
+    )
+    .counts(90),
     step(
         Turn::Test,
         "protections",
@@ -105,20 +145,51 @@ pub(crate) const STEPS: &[Step] = &[
     )
     .counts(6),
     step(Turn::Test, "wire", "our wire tables against Kafka's definitions", Work::Possible(wire)),
-    step(Turn::Beside, "seeds", "one, three and five simulated brokers, a few seeds", Work::Command(seeds))
-        .counts(FEW_SEEDS as usize / 2),
-    step(Turn::Beside, "shell", "whole nodes on madsim, a few seeds", Work::Command(shell)).counts(1),
-    step(Turn::Beside, "attacks", "each field of each request at every boundary", Work::Command(attacks))
-        .counts(80_000),
-    step(Turn::Beside, "pinned", "plans that once broke a simulated cluster", Work::Command(pinned))
-        .counts(5),
-    step(Turn::Beside, "perf", "simulated throughput and latency are as recorded", Work::Command(perf))
-        .counts(10),
-    step(Turn::Beside, "determinism", "a seed has one history, in two processes", Work::Command(determinism))
-        .counts(40),
+    step(
+        Turn::Beside,
+        "seeds",
+        "one, three and five simulated brokers, a few seeds",
+        Work::Command(seeds),
+    )
+    .counts(FEW_SEEDS as usize / 2),
+    step(Turn::Beside, "shell", "whole nodes on madsim, a few seeds", Work::Command(shell))
+        .counts(1),
+    step(
+        Turn::Beside,
+        "attacks",
+        "each field of each request at every boundary",
+        Work::Command(attacks),
+    )
+    .counts(80_000),
+    step(
+        Turn::Beside,
+        "pinned",
+        "plans that once broke a simulated cluster",
+        Work::Command(pinned),
+    )
+    .counts(5),
+    step(
+        Turn::Beside,
+        "perf",
+        "simulated throughput and latency are as recorded",
+        Work::Command(perf),
+    )
+    .counts(10),
+    step(
+        Turn::Beside,
+        "determinism",
+        "a seed has one history, in two processes",
+        Work::Command(determinism),
+    )
+    .counts(40),
     step(Turn::Beside, "lints", "no warning in what only madsim builds", Work::Command(lints)),
-    step(Turn::Beside, "planted", "the sources compile with each known bug", Work::Command(planted))
-        .counts(90),
+    step(
+        Turn::Beside,
+        "planted",
+        "the sources compile with each known bug",
+        Work::Command(planted),
+    )
+    .counts(90),
     step(
         Turn::Beside,
         "instructions",
@@ -129,11 +200,13 @@ pub(crate) const STEPS: &[Step] = &[
     step(Turn::Named, "acls", "responses under ACLs, next to Apache Kafka's", Work::Command(acls))
         .counts(20_000),
     step(Turn::Named, "sim", "one simulated broker, 600 seeds", Work::Command(sim)).counts(400),
-    step(Turn::Named, "sim3", "three simulated brokers, 300 seeds", Work::Command(sim3)).counts(200),
+    step(Turn::Named, "sim3", "three simulated brokers, 300 seeds", Work::Command(sim3))
+        .counts(200),
     step(Turn::Named, "sim5", "five simulated brokers, 120 seeds", Work::Command(sim5)).counts(70),
     step(Turn::Named, "mutants", "three known bugs are detected", Work::Command(mutants))
         .counts(PLANTED_BUGS),
-    step(Turn::Named, "madsim", "whole nodes on madsim, 100 seeds", Work::Command(madsim)).counts(1),
+    step(Turn::Named, "madsim", "whole nodes on madsim, 100 seeds", Work::Command(madsim))
+        .counts(1),
     step(
         Turn::Named,
         "chaos",
@@ -141,7 +214,12 @@ pub(crate) const STEPS: &[Step] = &[
         Work::Command(chaos),
     )
     .counts(1),
-    step(Turn::Named, "upgrade", "a rolling upgrade from the last release", Work::Check(upgrade::step)),
+    step(
+        Turn::Named,
+        "upgrade",
+        "a rolling upgrade from the last release",
+        Work::Check(upgrade::step),
+    ),
 ];
 
 const fn step(turn: Turn, name: &'static str, says: &'static str, work: Work) -> Step {
@@ -178,9 +256,9 @@ fn clippy() -> Command {
 
 /// Installs the linter for Python beside the builds, and runs it as `ruff.toml` says.
 fn ruff() -> Command {
-    let script = "python3 -m venv --clear target/ruff \
-                  && target/ruff/bin/python -m pip install --quiet --disable-pip-version-check ruff==0.14.0 \
-                  && target/ruff/bin/python -m ruff check --no-cache";
+    let script = "python3 -m venv --clear target/ruff && target/ruff/bin/python -m pip install \
+                  --quiet --disable-pip-version-check ruff==0.14.0 && target/ruff/bin/python -m \
+                  ruff check --no-cache";
 
     command("bash", &["-c", script])
 }
@@ -194,14 +272,31 @@ fn warnings() -> Command {
 fn lints() -> Command {
     let madsim = "target.'cfg(all())'.rustflags=['--cfg=madsim']";
     let packages = ["-p", "quipu-net", "-p", "quipu-sim", "--all-targets", "--locked"];
-    let mut command =
-        cargo(&["clippy", "--config", madsim, "--target-dir", "target/madsim", "--profile", "madsim"]);
+    let mut command = cargo(&[
+        "clippy",
+        "--config",
+        madsim,
+        "--target-dir",
+        "target/madsim",
+        "--profile",
+        "madsim",
+    ]);
     command.args(packages).args(["--", "-D", "warnings"]).env_remove("RUSTFLAGS");
     command
 }
 
 fn core() -> Command {
-    cargo(&["test", "-p", "quipu-protocol", "-p", "quipu-client", "-p", "quipu-core", "--lib", "--locked"])
+    cargo(&[
+        "test",
+        "-p",
+        "quipu-protocol",
+        "-p",
+        "quipu-client",
+        "-p",
+        "quipu-core",
+        "--lib",
+        "--locked",
+    ])
 }
 
 fn tidy() -> Command {
@@ -270,8 +365,8 @@ fn madsim() -> Command {
     simulators::madsim(&drawn(SHELL_SEEDS))
 }
 
-/// Compares our wire tables with Kafka's message definitions. Those are beside the repository on its authors' machines.
-/// The project does not need them.
+/// Compares our wire tables with Kafka's message definitions. Those are beside the repository on
+/// its authors' machines. The project does not need them.
 fn wire() -> Result<Command, String> {
     let check = root().join("../shared/check-wire");
     if !check.exists() {
@@ -290,7 +385,10 @@ fn logins() -> Command {
 }
 
 fn protections() -> Command {
-    command("python3", &["tests/logins/protections.py", "--binary", &tested_server().to_string_lossy()])
+    command(
+        "python3",
+        &["tests/logins/protections.py", "--binary", &tested_server().to_string_lossy()],
+    )
 }
 
 fn kafka_logins() -> Command {
@@ -304,7 +402,8 @@ fn acls() -> Command {
 /// Builds and tests the packages. Only a developer's machine may lack what that needs.
 fn packages() -> Result<Command, String> {
     let is_root = output(command("id", &["-u"])).is_ok_and(|id| id.trim() == "0");
-    let has_tools = ["podman-compose", "buildah", "debootstrap"].iter().all(|tool| exists(tool, &["--help"]));
+    let has_tools =
+        ["podman-compose", "buildah", "debootstrap"].iter().all(|tool| exists(tool, &["--help"]));
     if !(is_root && has_tools) && std::env::var_os("CI").is_none() {
         return Err("it needs root, podman-compose, buildah and debootstrap".into());
     }

@@ -1,4 +1,5 @@
-//! `cargo xtask test`: runs the steps, builds first, and checks how each ends and how many tests it ran.
+//! `cargo xtask test`: runs the steps, builds first, and checks how each ends and how many tests it
+//! ran.
 
 use std::process::Command;
 use std::time::Duration;
@@ -18,7 +19,8 @@ pub(crate) fn list() -> Result<(), String> {
     Ok(())
 }
 
-/// Runs the named steps. Without names, runs the whole suite. With `quick`, runs what the changed files affect.
+/// Runs the named steps. Without names, runs the whole suite. With `quick`, runs what the changed
+/// files affect.
 pub(crate) fn run(names: &[&str]) -> Result<(), String> {
     if names == ["quick"] {
         return quick::run();
@@ -39,7 +41,8 @@ fn chosen(names: &[&str]) -> Result<Vec<&'static Step>, String> {
     Ok(STEPS.iter().filter(wanted).collect())
 }
 
-/// Runs the builds, then the tests one at a time. Steps that need only processors run at the same time as the tests.
+/// Runs the builds, then the tests one at a time. Steps that need only processors run at the same
+/// time as the tests.
 fn perform_all(steps: &[&Step], progress: &Progress) -> Vec<Line> {
     let perform_those = |wanted: fn(Turn) -> bool| {
         let those = steps.iter().filter(|step| wanted(step.turn));
@@ -85,8 +88,12 @@ pub(crate) fn perform(step: &Step, progress: &Progress) -> Line {
     Line { name: step.name.into(), outcome, tally, took: progress.end(step.name) }
 }
 
-/// Turns a success into a failure if fewer than `least` tests passed, if a test failed, or if a test was skipped in CI.
-pub(crate) fn judged((tally, result): (Tally, Result<(), String>), least: usize) -> (Tally, Outcome) {
+/// Turns a success into a failure if fewer than `least` tests passed, if a test failed, or if a
+/// test was skipped in CI.
+pub(crate) fn judged(
+    (tally, result): (Tally, Result<(), String>),
+    least: usize,
+) -> (Tally, Outcome) {
     let Tally { passed, failed, skipped } = tally;
     let outcome = match result {
         Err(why) => Outcome::Failed(why),
@@ -124,7 +131,9 @@ mod tests {
         let suite = named(&[]);
         assert!(["clippy", "tests", "seeds", "planted"].iter().all(|name| suite.contains(name)));
         assert!(
-            ["sim", "sim3", "sim5", "mutants", "madsim", "chaos"].iter().all(|name| !suite.contains(name))
+            ["sim", "sim3", "sim5", "mutants", "madsim", "chaos"]
+                .iter()
+                .all(|name| !suite.contains(name))
         );
     }
 

@@ -11,10 +11,12 @@ use crate::simulators;
 /// The time limit of each tool: a working day.
 const LIMIT: Duration = Duration::from_secs(8 * 3600);
 
-/// Prints the wire tables. This is an example of core, so that xtask itself builds without core. The example is built
-/// with the whole workspace, so that it shares all compiled dependencies with the tests.
+/// Prints the wire tables. This is an example of core, so that xtask itself builds without core.
+/// The example is built with the whole workspace, so that it shares all compiled dependencies with
+/// the tests.
 pub(crate) fn wire_schema() -> Result<(), String> {
-    run(cargo(&["build", "--quiet", "--workspace", "--locked", "--example", "wire_schema"]), LIMIT).1?;
+    run(cargo(&["build", "--quiet", "--workspace", "--locked", "--example", "wire_schema"]), LIMIT)
+        .1?;
     let example = target().join("debug/examples/wire_schema");
     run(command(&example.to_string_lossy(), &[]), LIMIT).1
 }
@@ -28,7 +30,12 @@ pub(crate) fn madsim(args: &[&str]) -> Result<(), String> {
             (seed, seed + 1)
         }
         ["--seeds", range] => seeds(range)?,
-        other => return Err(format!("madsim takes `--seed N` or `--seeds A..B`, not `{}`", other.join(" "))),
+        other => {
+            return Err(format!(
+                "madsim takes `--seed N` or `--seeds A..B`, not `{}`",
+                other.join(" ")
+            ));
+        }
     };
     if simulators::madsim_tests().is_empty() {
         return Err("sim/tests has no file with `#![cfg(madsim)]`: nothing to run".into());
@@ -46,7 +53,8 @@ fn seeds(range: &str) -> Result<(u64, u64), String> {
     }
 }
 
-/// Builds the server for release, then runs a script of the repository with the path of the server as the value of `flag`.
+/// Builds the server for release, then runs a script of the repository with the path of the server
+/// as the value of `flag`.
 pub(crate) fn script(path: &str, flag: &str, args: &[&str]) -> Result<(), String> {
     if !root().join(path).exists() {
         return Err(format!("{path} does not exist in this checkout"));
@@ -63,7 +71,8 @@ pub(crate) fn package(args: &[&str]) -> Result<(), String> {
     run(command("python3", &[&["server/packaging/build"], args].concat()), LIMIT).1
 }
 
-/// A long test of the server in real processes that is also a command. It takes a number from an environment variable.
+/// A long test of the server in real processes that is also a command. It takes a number from an
+/// environment variable.
 pub(crate) struct Ordeal {
     test: &'static str,
     variable: &'static str,
@@ -71,20 +80,25 @@ pub(crate) struct Ordeal {
 }
 
 /// Kills one server with `kill -9` again and again. The number is that of the rounds.
-pub(crate) const KILL9: Ordeal = Ordeal { test: "kill9", variable: "KILL9_ROUNDS", unless_told: 50 };
+pub(crate) const KILL9: Ordeal =
+    Ordeal { test: "kill9", variable: "KILL9_ROUNDS", unless_told: 50 };
 
-/// Injects every fault into a cluster of three. The number is that of the minutes; 0 is one fault of each kind.
-pub(crate) const CHAOS: Ordeal = Ordeal { test: "chaos", variable: "CHAOS_MINUTES", unless_told: 10 };
+/// Injects every fault into a cluster of three. The number is that of the minutes; 0 is one fault
+/// of each kind.
+pub(crate) const CHAOS: Ordeal =
+    Ordeal { test: "chaos", variable: "CHAOS_MINUTES", unless_told: 10 };
 
 /// Measures how long failover takes. The number is that of the rounds.
-pub(crate) const FAILOVER: Ordeal = Ordeal { test: "failover", variable: "FAILOVER_ROUNDS", unless_told: 50 };
+pub(crate) const FAILOVER: Ordeal =
+    Ordeal { test: "failover", variable: "FAILOVER_ROUNDS", unless_told: 50 };
 
 /// Opens thousands of connections. The number is that of the idle ones.
-pub(crate) const CROWD: Ordeal = Ordeal { test: "crowd", variable: "CROWD_SILENT", unless_told: 10_000 };
+pub(crate) const CROWD: Ordeal =
+    Ordeal { test: "crowd", variable: "CROWD_SILENT", unless_told: 10_000 };
 
 impl Ordeal {
-    /// Returns the command that builds the test without running it. `--workspace` gives the test the same features as
-    /// all other tests.
+    /// Returns the command that builds the test without running it. `--workspace` gives the test
+    /// the same features as all other tests.
     pub(crate) fn build(&self) -> Command {
         cargo(&["test", "--workspace", "--test", self.test, "--locked", "--no-run"])
     }

@@ -23,8 +23,9 @@ impl Aborted {
         Aborted { ahead, open: BTreeSet::new() }
     }
 
-    /// Returns true if users must not see a batch: it holds control records, or belongs to an aborted transaction.
-    /// Call this for all batches in order. For a control batch, `marker` is its first record.
+    /// Returns true if users must not see a batch: it holds control records, or belongs to an
+    /// aborted transaction. Call this for all batches in order. For a control batch, `marker` is
+    /// its first record.
     pub(crate) fn hides(&mut self, header: &BatchHeader, marker: Option<&Record>) -> bool {
         while self.ahead.last().is_some_and(|(first, _)| *first <= header.last_offset()) {
             if let Some((_, id)) = self.ahead.pop() {
@@ -41,8 +42,8 @@ impl Aborted {
     }
 }
 
-/// Returns true if a control record aborts a transaction. Its key consists of a version and the type 0
-/// (`ControlRecordType`).
+/// Returns true if a control record aborts a transaction. Its key consists of a version and the
+/// type 0 (`ControlRecordType`).
 fn is_abort(record: &Record) -> bool {
     record.key.as_deref().is_some_and(|key| key.get(2..4) == Some(&[0, 0]))
 }
@@ -75,7 +76,10 @@ mod tests {
     #[test]
     fn aborted_transactions_are_hidden() {
         let mut aborted = Aborted::new([(ProducerId(7), Offset(10))].into_iter());
-        assert!(!aborted.hides(&header(7, 5, false), None), "an earlier transaction of the same producer");
+        assert!(
+            !aborted.hides(&header(7, 5, false), None),
+            "an earlier transaction of the same producer"
+        );
         assert!(aborted.hides(&header(7, 10, false), None));
         assert!(!aborted.hides(&header(8, 11, false), None), "another producer");
         assert!(aborted.hides(&header(7, 12, true), Some(&marker(0))), "markers are never shown");

@@ -12,7 +12,8 @@ pub struct Address {
 }
 
 impl Address {
-    /// Converts an address from a response, where ports are 32-bit numbers. Returns `None` if the port is invalid.
+    /// Converts an address from a response, where ports are 32-bit numbers. Returns `None` if the
+    /// port is invalid.
     pub(crate) fn of(host: &str, port: i32) -> Option<Address> {
         Some(Address { host: host.to_string(), port: u16::try_from(port).ok()? })
     }
@@ -31,8 +32,8 @@ impl fmt::Display for Address {
 impl std::str::FromStr for Address {
     type Err = String;
 
-    /// Parses `host:port`, `[v6]:port` or `host` alone, for which the port is 9092. A listener such as
-    /// `PLAINTEXT://host:port` is accepted, too.
+    /// Parses `host:port`, `[v6]:port` or `host` alone, for which the port is 9092. A listener such
+    /// as `PLAINTEXT://host:port` is accepted, too.
     fn from_str(text: &str) -> Result<Address, String> {
         let bad = || format!("'{text}' is not host:port");
         let text = text.trim();
@@ -73,6 +74,8 @@ mod tests {
         assert_eq!(read(" PLAINTEXT://a:1"), Ok(("a".into(), 1)));
         assert!(read("SSL://a:1").is_err_and(|why| why.contains("does not speak SSL")));
         assert!(read("9092").is_err_and(|why| why.contains("write HOST:9092")));
-        assert!(read("localhost:port").is_err() && read(":9092").is_err() && read("a:70000").is_err());
+        assert!(
+            read("localhost:port").is_err() && read(":9092").is_err() && read("a:70000").is_err()
+        );
     }
 }

@@ -1,4 +1,5 @@
-//! Single requests of the user. Each is sent to the broker that must answer it, retried while that is safe, and answered once.
+//! Single requests of the user. Each is sent to the broker that must answer it, retried while that
+//! is safe, and answered once.
 
 use quipu_protocol::time::Instant;
 use quipu_protocol::wire::{Request, Response};
@@ -38,7 +39,14 @@ enum Way {
 }
 
 impl Calls {
-    pub(crate) fn begin(&mut self, net: &Net, tag: u64, target: Target, request: Request, timeout_ms: i64) {
+    pub(crate) fn begin(
+        &mut self,
+        net: &Net,
+        tag: u64,
+        target: Target,
+        request: Request,
+        timeout_ms: i64,
+    ) {
         let deadline = net.now.mono.after_ms(timeout_ms);
         let not_before = net.now.mono;
         self.open.push(Call {
@@ -53,7 +61,12 @@ impl Calls {
         });
     }
 
-    pub(crate) fn pump(&mut self, net: &mut Net, cluster: &mut Cluster, coordinators: &mut Coordinators) {
+    pub(crate) fn pump(
+        &mut self,
+        net: &mut Net,
+        cluster: &mut Cluster,
+        coordinators: &mut Coordinators,
+    ) {
         // Calls are not moved, because each contains its whole request.
         self.open.retain_mut(|call| call.pump(net, cluster, coordinators));
     }
@@ -80,7 +93,9 @@ impl Calls {
                 }
                 _ => finish(net, call.tag, Ok(response)),
             },
-            Err(Lost::Unsupported(text)) => finish(net, call.tag, Err(CallError::Unsupported(text))),
+            Err(Lost::Unsupported(text)) => {
+                finish(net, call.tag, Err(CallError::Unsupported(text)))
+            }
             Err(lost @ (Lost::Unknown(_) | Lost::NotSent(_))) => {
                 if let Some(what) = coordinated(&call.target) {
                     coordinators.doubt(&what);
@@ -102,7 +117,12 @@ impl Calls {
 
 impl Call {
     /// Sends the call if it is due. Returns false once the call has ended.
-    fn pump(&mut self, net: &mut Net, cluster: &mut Cluster, coordinators: &mut Coordinators) -> bool {
+    fn pump(
+        &mut self,
+        net: &mut Net,
+        cluster: &mut Cluster,
+        coordinators: &mut Coordinators,
+    ) -> bool {
         if self.deadline <= net.now.mono {
             finish(net, self.tag, Err(self.too_late()));
             return false;
@@ -122,7 +142,12 @@ impl Call {
         true
     }
 
-    fn way(&mut self, net: &mut Net, cluster: &mut Cluster, coordinators: &mut Coordinators) -> Way {
+    fn way(
+        &mut self,
+        net: &mut Net,
+        cluster: &mut Cluster,
+        coordinators: &mut Coordinators,
+    ) -> Way {
         match &self.target {
             Target::Any => Way::To(net.any()),
             Target::Controller | Target::Broker(_) if !cluster.is_known() => {
@@ -187,7 +212,8 @@ impl Call {
     /// Returns the error of a call that has timed out. A response that arrives later is dropped.
     fn too_late(&mut self) -> CallError {
         let changes = !only_reads(self.request.key());
-        let failure = self.last.take().unwrap_or_else(|| Failure::local("no broker answered in time"));
+        let failure =
+            self.last.take().unwrap_or_else(|| Failure::local("no broker answered in time"));
         if self.asking.is_some() && changes {
             CallError::Unknown(failure)
         } else {

@@ -1,4 +1,5 @@
-//! The client's metadata cache: brokers, topics and leaders. It is refreshed when it is old or has proved wrong.
+//! The client's metadata cache: brokers, topics and leaders. It is refreshed when it is old or has
+//! proved wrong.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -79,8 +80,8 @@ impl Cluster {
         self.stale = true;
     }
 
-    /// Removes a broker as the leader of a partition and fetches metadata again. Nothing is sent for the partition
-    /// until metadata names a leader.
+    /// Removes a broker as the leader of a partition and fetches metadata again. Nothing is sent
+    /// for the partition until metadata names a leader.
     pub(crate) fn depose(&mut self, of: &TopicPartition, broker: BrokerId) {
         self.stale = true;
         let known = self.topics.get_mut(&of.topic).and_then(|t| t.leaders.get_mut(&of.partition));
@@ -119,7 +120,8 @@ impl Cluster {
 
     /// Returns the state of a topic that was added with [`Cluster::want`].
     pub(crate) fn known(&self, net: &Net, topic: &str) -> Known {
-        let waited = self.wanted.get(topic).map_or(0, |w| net.now.mono.since(w.since).as_millis() as i64);
+        let waited =
+            self.wanted.get(topic).map_or(0, |w| net.now.mono.since(w.since).as_millis() as i64);
         let patient = waited < net.settings.unknown_topic_timeout_ms;
         match self.topics.get(topic) {
             Some(t) if !t.leaders.is_empty() => {
@@ -141,8 +143,8 @@ impl Cluster {
         self.wanted.get(topic).map(|w| w.since.after_ms(net.settings.unknown_topic_timeout_ms))
     }
 
-    /// Applies a broker's hint about the current leader of a partition (KIP-951). `addr` is the leader's address, if
-    /// the hint contains it.
+    /// Applies a broker's hint about the current leader of a partition (KIP-951). `addr` is the
+    /// leader's address, if the hint contains it.
     pub(crate) fn hint(
         &mut self,
         net: &mut Net,
@@ -212,10 +214,12 @@ impl Cluster {
                 self.learn(net, r);
             }
             Ok(Response::Metadata(r)) => self.failed(Failure::broker(r.error_code, "metadata")),
-            Ok(_) => self.failed(Failure::local("a broker sent the wrong response to a metadata request")),
+            Ok(_) => self
+                .failed(Failure::local("a broker sent the wrong response to a metadata request")),
             Err(lost) => self.failed(Failure::local(lost.text())),
         }
-        // Each request waits longer than the one before. A period without requests resets the back-off.
+        // Each request waits longer than the one before. A period without requests resets the
+        // back-off.
         let wait = net.backoff().wait_ms(self.attempts);
         let peace = self.fetched.is_some_and(|at| {
             net.now.mono.since(at).as_millis() as i64 > 10 * net.settings.retry_backoff_max_ms
@@ -231,7 +235,8 @@ impl Cluster {
     }
 
     fn learn(&mut self, net: &mut Net, r: MetadataResponse) {
-        let address = |host: String, port: i32| Some(Address { host, port: u16::try_from(port).ok()? });
+        let address =
+            |host: String, port: i32| Some(Address { host, port: u16::try_from(port).ok()? });
         let brokers: BTreeMap<BrokerId, Address> = r
             .brokers
             .into_iter()
@@ -242,11 +247,13 @@ impl Cluster {
             net.set_addresses(brokers);
         }
         for topic in r.topics {
-            if let Some(name) = topic.name.clone().filter(|n| self.wanted.contains_key(n.as_str())) {
+            if let Some(name) = topic.name.clone().filter(|n| self.wanted.contains_key(n.as_str()))
+            {
                 self.learn_topic(net, name.into(), topic);
             }
         }
-        self.attempts = if self.wanted.keys().any(|t| self.lacks_leader(t)) { self.attempts } else { 0 };
+        self.attempts =
+            if self.wanted.keys().any(|t| self.lacks_leader(t)) { self.attempts } else { 0 };
     }
 
     fn learn_topic(&mut self, net: &Net, name: Arc<str>, found: MetadataResponseTopic) {
@@ -257,8 +264,8 @@ impl Cluster {
             }
         }
         let old = self.topics.remove(&name).filter(|t| t.id == found.topic_id);
-        // While a topic is being created or its leaders are elected, responses may carry an error for a moment. The
-        // previous metadata stays in use.
+        // While a topic is being created or its leaders are elected, responses may carry an error
+        // for a moment. The previous metadata stays in use.
         let keep = found.error_code.retriable()
             && found.partitions.is_empty()
             && old.as_ref().is_some_and(|t| t.error.is_none());
@@ -267,16 +274,19 @@ impl Cluster {
             return;
         }
         let leaders = found.partitions.iter().filter(|p| p.partition_index >= 0).map(|p| {
-            let broker = (p.leader_id >= 0).then_some(BrokerId(p.leader_id)).filter(|b| net.knows(*b));
+            let broker =
+                (p.leader_id >= 0).then_some(BrokerId(p.leader_id)).filter(|b| net.knows(*b));
             let new = Leader { broker, epoch: p.leader_epoch };
-            // Brokers may send outdated metadata. Within the same topic, a leader epoch never goes back.
+            // Brokers may send outdated metadata. Within the same topic, a leader epoch never goes
+            // back.
             let known = old.as_ref().and_then(|t| t.leaders.get(&p.partition_index));
             (
                 p.partition_index,
                 known.filter(|k| k.epoch > new.epoch && new.epoch >= 0).copied().unwrap_or(new),
             )
         });
-        let topic = Topic { id: found.topic_id, error: found.error_code, leaders: leaders.collect() };
+        let topic =
+            Topic { id: found.topic_id, error: found.error_code, leaders: leaders.collect() };
         self.topics.insert(name, topic);
     }
 

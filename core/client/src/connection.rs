@@ -1,4 +1,5 @@
-//! One connection to a broker: it is opened, versions are negotiated, and then requests wait for their responses.
+//! One connection to a broker: it is opened, versions are negotiated, and then requests wait for
+//! their responses.
 
 use std::collections::VecDeque;
 
@@ -66,7 +67,8 @@ impl Link {
             return Vec::new();
         }
         let waiting = std::mem::take(&mut self.waiting);
-        let (over, rest): (Vec<_>, Vec<_>) = waiting.into_iter().partition(|(_, _, until)| *until <= now);
+        let (over, rest): (Vec<_>, Vec<_>) =
+            waiting.into_iter().partition(|(_, _, until)| *until <= now);
         self.waiting = rest.into();
         over.into_iter().map(|(id, ask, _)| (id, ask)).collect()
     }
@@ -94,7 +96,9 @@ impl Link {
     /// Matches a frame with the oldest request in flight, by its correlation id.
     pub(crate) fn hear(&mut self, frame: &[u8]) -> Heard {
         let Some(head) = frame.first_chunk::<4>() else {
-            return Heard::Astray("the broker sent a frame that is too short for a response".into());
+            return Heard::Astray(
+                "the broker sent a frame that is too short for a response".into(),
+            );
         };
         let correlation = i32::from_be_bytes(*head);
         match self.in_flight.front() {
@@ -103,7 +107,10 @@ impl Link {
                 None => Heard::Stale,
             },
             // Correlation ids only grow, until they wrap after 2^31 requests.
-            _ if correlation >= 0 && correlation < self.next_correlation && !self.awaits(correlation) => {
+            _ if correlation >= 0
+                && correlation < self.next_correlation
+                && !self.awaits(correlation) =>
+            {
                 Heard::Stale
             }
             _ => Heard::Astray(format!("the broker answered request {correlation} out of order")),

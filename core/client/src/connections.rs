@@ -1,4 +1,5 @@
-//! The connections of a client. Requests are sent to their broker in a suitable version, and their results are collected.
+//! The connections of a client. Requests are sent to their broker in a suitable version, and their
+//! results are collected.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -103,8 +104,8 @@ impl Net {
         self.ask(Ask::new(peer, Line::Main, owner, request, timeout_ms))
     }
 
-    /// Sends a request, or keeps it until its connection is ready. Each request is answered by one [`Done`]. A
-    /// Produce request with acks=0 is done once it has been handed to the connection.
+    /// Sends a request, or keeps it until its connection is ready. Each request is answered by one
+    /// [`Done`]. A Produce request with acks=0 is done once it has been handed to the connection.
     pub(crate) fn ask(&mut self, ask: Ask) -> AskId {
         let id = AskId(self.next_ask);
         self.next_ask += 1;
@@ -115,7 +116,11 @@ impl Net {
                     Peer::Broker(id) => format!("broker {id} is not in the cluster's metadata"),
                     Peer::Bootstrap(_) => "there is no such bootstrap server".to_string(),
                 };
-                self.done.push_back(Done { ask: id, owner: ask.owner, result: Err(Lost::NotSent(text)) });
+                self.done.push_back(Done {
+                    ask: id,
+                    owner: ask.owner,
+                    result: Err(Lost::NotSent(text)),
+                });
             }
         }
         id
@@ -182,10 +187,9 @@ impl Net {
 
     /// Returns any broker: preferably one with a ready connection, otherwise the next in turn.
     pub(crate) fn any(&self) -> Peer {
-        let ready = self
-            .links
-            .values()
-            .find(|l| l.is_ready() && l.line == Line::Main && self.address(l.peer) == Some(&l.addr));
+        let ready = self.links.values().find(|l| {
+            l.is_ready() && l.line == Line::Main && self.address(l.peer) == Some(&l.addr)
+        });
         if let Some(link) = ready {
             return link.peer;
         }
@@ -206,17 +210,31 @@ impl Net {
         let version = match versions.choose(key, newest_version(&ask.request).min(newest)) {
             Ok(version) => version,
             Err(text) => {
-                return self.done.push_back(Done { ask: id, owner, result: Err(Lost::Unsupported(text)) });
+                return self.done.push_back(Done {
+                    ask: id,
+                    owner,
+                    result: Err(Lost::Unsupported(text)),
+                });
             }
         };
         let correlation = link.take_correlation();
-        let chunks = match frame::encode(&ask.request, version, correlation, &self.settings.client_id) {
+        let chunks = match frame::encode(
+            &ask.request,
+            version,
+            correlation,
+            &self.settings.client_id,
+        ) {
             Ok(chunks) => chunks,
             Err(error) => {
                 let text = format!(
-                    "{error}, in version {version} of {key}, the newest that the broker and this client support"
+                    "{error}, in version {version} of {key}, the newest that the broker and this \
+                     client support"
                 );
-                return self.done.push_back(Done { ask: id, owner, result: Err(Lost::Unsupported(text)) });
+                return self.done.push_back(Done {
+                    ask: id,
+                    owner,
+                    result: Err(Lost::Unsupported(text)),
+                });
             }
         };
         link.used = self.now.mono;
@@ -245,8 +263,14 @@ impl Net {
             Ok(chunks) => {
                 link.state = State::Negotiating;
                 let deadline = self.now.mono.after_ms(self.settings.request_timeout_ms);
-                let sent =
-                    Sent { ask: id, owner: Owner::Link, key: request.key(), version, correlation, deadline };
+                let sent = Sent {
+                    ask: id,
+                    owner: Owner::Link,
+                    key: request.key(),
+                    version,
+                    correlation,
+                    deadline,
+                };
                 link.in_flight.push_back(sent);
                 self.out.push(ClientEffect::Send { conn, chunks });
             }
@@ -260,7 +284,9 @@ impl Net {
         let Some(link) = self.links.get_mut(&conn) else { return };
         link.used = self.now.mono;
         match link.hear(&frame) {
-            Heard::Answer(sent) if sent.owner == Owner::Link => self.heard_versions(conn, &sent, frame),
+            Heard::Answer(sent) if sent.owner == Owner::Link => {
+                self.heard_versions(conn, &sent, frame)
+            }
             Heard::Answer(sent) => self.heard(conn, &sent, frame),
             Heard::Stale => {}
             Heard::Astray(why) => self.astray(conn, &why),
@@ -268,7 +294,8 @@ impl Net {
     }
 
     fn heard(&mut self, conn: ConnId, sent: &Sent, frame: Bytes) {
-        let unreadable = |error| Lost::Unknown(format!("the broker's response cannot be read: {error}"));
+        let unreadable =
+            |error| Lost::Unknown(format!("the broker's response cannot be read: {error}"));
         let result = frame::decode(sent.key, sent.version, &frame).map_err(unreadable);
         let broken = result.is_err();
         self.done.push_back(Done { ask: sent.ask, owner: sent.owner, result });
@@ -277,7 +304,8 @@ impl Net {
         }
     }
 
-    /// Reports that a broker has broken the protocol, and closes the connection, because nothing on it can be trusted.
+    /// Reports that a broker has broken the protocol, and closes the connection, because nothing on
+    /// it can be trusted.
     fn astray(&mut self, conn: ConnId, why: &str) {
         if let Some(link) = self.links.get(&conn).filter(|link| link.is_ready()) {
             self.event(Event::Astray { addr: link.addr.clone(), why: why.to_string() });
@@ -285,8 +313,8 @@ impl Net {
         self.close(conn, why);
     }
 
-    /// Handles an ApiVersions response. If the broker does not support the version of the request, it answers in
-    /// version 0 with error 35, and the client tries an older version.
+    /// Handles an ApiVersions response. If the broker does not support the version of the request,
+    /// it answers in version 0 with error 35, and the client tries an older version.
     fn heard_versions(&mut self, conn: ConnId, sent: &Sent, frame: Bytes) {
         let answered_in = if frame::is_unsupported(&frame) { 0 } else { sent.version };
         match frame::decode(sent.key, answered_in, &frame) {
@@ -308,9 +336,10 @@ impl Net {
                 self.close(conn, &format!("the broker refused ApiVersions: {}", r.error_code))
             }
             Ok(_) => self.close(conn, "the broker sent the wrong response to ApiVersions"),
-            Err(error) => {
-                self.close(conn, &format!("the broker does not seem to speak Kafka's protocol: {error}"))
-            }
+            Err(error) => self.close(
+                conn,
+                &format!("the broker does not seem to speak Kafka's protocol: {error}"),
+            ),
         }
     }
 
@@ -329,7 +358,8 @@ impl Net {
             self.routes.remove(&(link.peer, link.line));
         }
         let addr = link.addr.clone();
-        // A broker may accept connections and close them at each request, as while its disk is stalled.
+        // A broker may accept connections and close them at each request, as while its disk is
+        // stalled.
         if !link.is_ready() || !link.in_flight.is_empty() {
             self.turn = self.turn.wrapping_add(1);
         }
@@ -351,7 +381,8 @@ impl Net {
         self.disconnected(conn, why);
     }
 
-    /// Fails requests that could not be sent in time, and closes connections that have timed out or been idle for too long.
+    /// Fails requests that could not be sent in time, and closes connections that have timed out or
+    /// been idle for too long.
     pub(crate) fn expire(&mut self) {
         let now = self.now.mono;
         for link in self.links.values_mut() {
@@ -364,8 +395,12 @@ impl Net {
             l.is_ready() && l.in_flight.is_empty() && l.used.after_ms(self.settings.idle_ms) <= now
         };
         let late = |l: &Link| l.deadline().is_some_and(|d| d <= now);
-        let over: Vec<(ConnId, bool)> =
-            self.links.iter().filter(|(_, l)| late(l) || idle(l)).map(|(c, l)| (*c, l.is_ready())).collect();
+        let over: Vec<(ConnId, bool)> = self
+            .links
+            .iter()
+            .filter(|(_, l)| late(l) || idle(l))
+            .map(|(c, l)| (*c, l.is_ready()))
+            .collect();
         for (conn, ready) in over {
             let why = if ready {
                 "no answer within the request timeout"

@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use quipu_protocol::ids::BrokerId;
 use quipu_protocol::time::Instant;
 use quipu_protocol::wire::Response;
-use quipu_protocol::wire::messages::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
+use quipu_protocol::wire::messages::find_coordinator::{
+    FindCoordinatorRequest, FindCoordinatorResponse,
+};
 
 use super::address::Address;
 use super::connections::Net;
@@ -76,7 +78,9 @@ impl Coordinators {
     }
 
     pub(crate) fn answered(&mut self, net: &mut Net, done: Done) {
-        let Some((what, search)) = self.searches.iter_mut().find(|(_, s)| s.asking == Some(done.ask)) else {
+        let Some((what, search)) =
+            self.searches.iter_mut().find(|(_, s)| s.asking == Some(done.ask))
+        else {
             return;
         };
         search.asking = None;
@@ -103,13 +107,17 @@ fn read(r: FindCoordinatorResponse, what: &Coordinated) -> Result<(BrokerId, Add
     let (_, key, kind) = what.key();
     // Old versions do not repeat the key, but they carry only one.
     let Some(found) = r.coordinators.into_iter().find(|c| c.key == *key || c.key.is_empty()) else {
-        return Err(Failure::local(format!("a broker sent the coordinator of another {kind} than {key}")));
+        return Err(Failure::local(format!(
+            "a broker sent the coordinator of another {kind} than {key}"
+        )));
     };
     if found.error_code.is_err() {
         return Err(Failure::broker(found.error_code, format_args!("coordinator of {kind} {key}")));
     }
     match u16::try_from(found.port) {
-        Ok(port) if found.node_id >= 0 => Ok((BrokerId(found.node_id), Address { host: found.host, port })),
+        Ok(port) if found.node_id >= 0 => {
+            Ok((BrokerId(found.node_id), Address { host: found.host, port }))
+        }
         _ => Err(Failure::local(format!("{kind} {key} has no coordinator at the moment"))),
     }
 }

@@ -68,10 +68,12 @@ pub enum ClientEffect {
     Event(Event),
 }
 
-/// A command of the user. The user chooses each `tag`. The event that answers the command contains the same tag.
+/// A command of the user. The user chooses each `tag`. The event that answers the command contains
+/// the same tag.
 #[derive(Debug)]
 pub enum Command {
-    /// Start a producer, or change the settings of a running one. Ignored while records are in progress.
+    /// Start a producer, or change the settings of a running one. Ignored while records are in
+    /// progress.
     Producer(ProducerSettings),
     /// Write a record. Answered exactly once, by [`Event::Produced`].
     Produce {
@@ -88,8 +90,8 @@ pub enum Command {
     Assign(Vec<(TopicPartition, Start)>),
     /// Continue reading a partition from another position.
     Seek(TopicPartition, Start),
-    /// Fetch records. Each leader is asked once, and its records are delivered as [`Event::Records`]. Without a poll
-    /// nothing is fetched, which gives the user back-pressure.
+    /// Fetch records. Each leader is asked once, and its records are delivered as
+    /// [`Event::Records`]. Without a poll nothing is fetched, which gives the user back-pressure.
     Poll,
     /// Join a consumer group. The group then assigns partitions, and the consumer reads them.
     Join(MemberSettings),
@@ -105,7 +107,8 @@ pub enum Command {
         /// The tag of the answer.
         tag: u64,
     },
-    /// Leave the group, after a last commit if automatic commits are enabled. Answered by [`Event::Left`].
+    /// Leave the group, after a last commit if automatic commits are enabled. Answered by
+    /// [`Event::Left`].
     Leave,
     /// Send a single request. Answered exactly once, by [`Event::Answered`].
     Call {
@@ -134,12 +137,13 @@ pub enum Event {
     Records {
         /// The partition.
         partition: TopicPartition,
-        /// The records. Empty if all fetched records lie below the position or are hidden from users.
+        /// The records. Empty if all fetched records lie below the position or are hidden from
+        /// users.
         records: Vec<Fetched>,
         /// The offset from which the consumer continues.
         next: Offset,
-        /// The high watermark, or the last stable offset if only committed records are read. `None` if the leader
-        /// does not know it yet, as after an election.
+        /// The high watermark, or the last stable offset if only committed records are read. `None`
+        /// if the leader does not know it yet, as after an election.
         end: Option<Offset>,
     },
     /// The position of a partition has been looked up, and reading starts there.
@@ -167,11 +171,13 @@ pub enum Event {
     },
     /// The group has assigned partitions to this member.
     Assigned(Assigned),
-    /// The group has revoked partitions. Records that are not marked as processed by now go to other members.
+    /// The group has revoked partitions. Records that are not marked as processed by now go to
+    /// other members.
     Revoked {
         /// The partitions.
         partitions: Vec<TopicPartition>,
-        /// Whether the partitions are already lost. Other members may be reading them, and commits are refused.
+        /// Whether the partitions are already lost. Other members may be reading them, and commits
+        /// are refused.
         lost: bool,
     },
     /// The outcome of a commit.
@@ -192,7 +198,8 @@ pub enum Event {
         /// The response, or the reason why there is none.
         result: Result<wire::Response, CallError>,
     },
-    /// A broker has sent a response that is out of order or cannot be decoded. The client closes the connection and retries.
+    /// A broker has sent a response that is out of order or cannot be decoded. The client closes
+    /// the connection and retries.
     Astray {
         /// The broker's address.
         addr: Address,
@@ -243,7 +250,8 @@ pub struct NewRecord {
     pub value: Option<Bytes>,
     /// The headers, in order. Keys may repeat.
     pub headers: Vec<RecordHeader>,
-    /// The timestamp, which must not be negative. `None` stands for the time at which the client gets the record.
+    /// The timestamp, which must not be negative. `None` stands for the time at which the client
+    /// gets the record.
     pub timestamp: Option<Timestamp>,
 }
 
@@ -342,7 +350,8 @@ impl fmt::Display for Failure {
 pub struct Placed {
     /// The partition.
     pub partition: TopicPartition,
-    /// The record's offset, or `None` if the broker does not return it (acks=0, or a very late duplicate).
+    /// The record's offset, or `None` if the broker does not return it (acks=0, or a very late
+    /// duplicate).
     pub offset: Option<Offset>,
     /// The record's timestamp. With LogAppendTime it is the broker's.
     pub timestamp: Timestamp,

@@ -25,7 +25,8 @@ pub(crate) fn decode(key: ApiKey, version: i16, frame: &Bytes) -> Result<Respons
     decode_response(key, version, frame).map(|(_, response)| response)
 }
 
-/// Returns true if an ApiVersions response carries UNSUPPORTED_VERSION. Such a response is in version 0 (KIP-511).
+/// Returns true if an ApiVersions response carries UNSUPPORTED_VERSION. Such a response is in
+/// version 0 (KIP-511).
 pub(crate) fn is_unsupported(frame: &[u8]) -> bool {
     frame.get(4..6) == Some(&ErrorCode::UNSUPPORTED_VERSION.0.to_be_bytes()[..])
 }

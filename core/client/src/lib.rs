@@ -1,8 +1,8 @@
 //! A Kafka client as one deterministic machine, without sockets, clock or randomness of its own.
 //!
-//! It works with any Kafka broker. The command line drives it over sockets, and simulations drive it directly. A
-//! [`Client`] manages connections and the cluster's metadata. It can send single requests, and act as a producer, a
-//! consumer and a member of a consumer group.
+//! It works with any Kafka broker. The command line drives it over sockets, and simulations drive
+//! it directly. A [`Client`] manages connections and the cluster's metadata. It can send single
+//! requests, and act as a producer, a consumer and a member of a consumer group.
 
 #![forbid(unsafe_code)]
 
@@ -34,12 +34,13 @@ mod versions;
 pub use address::Address;
 pub use cluster::metadata_of;
 pub use door::{
-    Assigned, CallError, ClientEffect, ClientInput, Command, Event, Failure, Fetched, NewRecord, Outcome,
-    Placed, Reset, Start, Target, TopicPartition,
+    Assigned, CallError, ClientEffect, ClientInput, Command, Event, Failure, Fetched, NewRecord,
+    Outcome, Placed, Reset, Start, Target, TopicPartition,
 };
 pub use machine::Client;
 pub use member::assign::Strategy;
 pub use partitioner::murmur2;
 pub use settings::{
-    Acks, ClientSettings, ConsumerSettings, Isolation, MemberSettings, Partitioner, ProducerSettings,
+    Acks, ClientSettings, ConsumerSettings, Isolation, MemberSettings, Partitioner,
+    ProducerSettings,
 };

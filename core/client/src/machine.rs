@@ -1,4 +1,5 @@
-//! The client machine: processes each input to the end, and names the time at which it must be woken.
+//! The client machine: processes each input to the end, and names the time at which it must be
+//! woken.
 
 use quipu_protocol::time::{Instant, Now};
 
@@ -57,7 +58,8 @@ impl Client {
         out.append(&mut self.net.out);
     }
 
-    /// Returns the time at which [`Client::step`] must be called with `Wake`, unless there is another input before.
+    /// Returns the time at which [`Client::step`] must be called with `Wake`, unless there is
+    /// another input before.
     pub fn next_wake(&self) -> Option<Instant> {
         self.net.next_wake()
     }
@@ -99,8 +101,12 @@ impl Client {
             Command::Commit { tag } => match &mut self.member {
                 Some(member) => member.commit(net, tag),
                 None => {
-                    let failure = Failure::local("cannot commit offsets: this client is not in a group");
-                    net.event(Event::Committed { tag: Some(tag), outcome: Outcome::Failed(failure) });
+                    let failure =
+                        Failure::local("cannot commit offsets: this client is not in a group");
+                    net.event(Event::Committed {
+                        tag: Some(tag),
+                        outcome: Outcome::Failed(failure),
+                    });
                 }
             },
             Command::Leave => match &mut self.member {
@@ -127,7 +133,8 @@ impl Client {
     }
 
     fn deliver(&mut self, done: Done) {
-        let (net, cluster, coordinators) = (&mut self.net, &mut self.cluster, &mut self.coordinators);
+        let (net, cluster, coordinators) =
+            (&mut self.net, &mut self.cluster, &mut self.coordinators);
         match done.owner {
             Owner::Link => {}
             Owner::Cluster => cluster.answered(net, done),
@@ -145,7 +152,8 @@ impl Client {
     }
 
     fn pump(&mut self) {
-        let (net, cluster, coordinators) = (&mut self.net, &mut self.cluster, &mut self.coordinators);
+        let (net, cluster, coordinators) =
+            (&mut self.net, &mut self.cluster, &mut self.coordinators);
         net.forget_wake();
         if let Some(member) = &mut self.member {
             let consumer = &mut self.consumer;

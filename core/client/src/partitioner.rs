@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use super::random::draw;
 use super::settings::Partitioner;
 
-/// The state of a partitioner: the round-robin counters, and the current partition of each topic for records without a key.
+/// The state of a partitioner: the round-robin counters, and the current partition of each topic
+/// for records without a key.
 #[derive(Debug)]
 pub(crate) struct Placement {
     rule: Partitioner,
@@ -19,7 +20,8 @@ impl Placement {
         Placement { rule, seed, turns: BTreeMap::new(), sticky: BTreeMap::new() }
     }
 
-    /// Returns the partition for a record with this key. `count` is the topic's number of partitions, at least 1.
+    /// Returns the partition for a record with this key. `count` is the topic's number of
+    /// partitions, at least 1.
     pub(crate) fn choose(&mut self, topic: &str, key: Option<&[u8]>, count: i32) -> i32 {
         assert!(count > 0, "a topic has at least one partition");
         match (self.rule, key) {
@@ -32,7 +34,8 @@ impl Placement {
         }
     }
 
-    /// Moves records without a key to another partition after a batch of the topic has been closed (KIP-480).
+    /// Moves records without a key to another partition after a batch of the topic has been closed
+    /// (KIP-480).
     pub(crate) fn batch_closed(&mut self, topic: &str) {
         self.sticky.remove(topic);
     }
@@ -58,8 +61,8 @@ impl Placement {
     }
 }
 
-/// Computes the 32-bit MurmurHash2 with the seed of Kafka's Java client (`Utils.murmur2`). All clients that hash keys
-/// use the same seed.
+/// Computes the 32-bit MurmurHash2 with the seed of Kafka's Java client (`Utils.murmur2`). All
+/// clients that hash keys use the same seed.
 pub fn murmur2(bytes: &[u8]) -> u32 {
     const M: u32 = 0x5bd1_e995;
     let mut h: u32 = 0x9747_b28c ^ bytes.len() as u32;

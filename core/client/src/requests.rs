@@ -1,4 +1,5 @@
-//! What the parts of a client ask of its connections: requests with their time limits, and their results.
+//! What the parts of a client ask of its connections: requests with their time limits, and their
+//! results.
 
 use quipu_protocol::ids::BrokerId;
 use quipu_protocol::wire::{Request, Response};
@@ -12,7 +13,8 @@ pub(crate) enum Peer {
     Broker(BrokerId),
 }
 
-/// The purpose of a connection. Brokers answer in order, so requests that may wait for long have connections of their own.
+/// The purpose of a connection. Brokers answer in order, so requests that may wait for long have
+/// connections of their own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Line {
     /// Short requests, and Produce.
@@ -61,7 +63,13 @@ pub(crate) struct Ask {
 
 impl Ask {
     /// Returns a request whose time limit for being sent is the same as for its response.
-    pub(crate) fn new(peer: Peer, line: Line, owner: Owner, request: Request, timeout_ms: i64) -> Ask {
+    pub(crate) fn new(
+        peer: Peer,
+        line: Line,
+        owner: Owner,
+        request: Request,
+        timeout_ms: i64,
+    ) -> Ask {
         Ask { peer, line, owner, request, timeout_ms, patience_ms: timeout_ms }
     }
 }

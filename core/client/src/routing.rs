@@ -2,15 +2,16 @@
 
 use quipu_protocol::wire::{ApiKey, ErrorCode, Response};
 
-/// Returns the error of a response if the request has had no effect and must be sent to another broker, or again
-/// later. Returns `None` if any part of the response is a real result.
+/// Returns the error of a response if the request has had no effect and must be sent to another
+/// broker, or again later. Returns `None` if any part of the response is a real result.
 pub(crate) fn misrouted(response: &Response) -> Option<ErrorCode> {
     let codes = codes(response);
     let first = codes.first().copied()?;
     codes.iter().all(|c| asks_elsewhere(*c)).then_some(first)
 }
 
-/// Returns true if the request changes nothing, so that it can be sent again when its response is lost.
+/// Returns true if the request changes nothing, so that it can be sent again when its response is
+/// lost.
 pub(crate) fn only_reads(key: ApiKey) -> bool {
     matches!(
         key,
@@ -120,7 +121,9 @@ fn codes_of_transaction(response: &Response) -> Vec<ErrorCode> {
         }
         Response::EndTxn(r) => vec![r.error_code],
         Response::ListTransactions(r) => vec![r.error_code],
-        Response::DescribeTransactions(r) => r.transaction_states.iter().map(|t| t.error_code).collect(),
+        Response::DescribeTransactions(r) => {
+            r.transaction_states.iter().map(|t| t.error_code).collect()
+        }
         Response::DescribeProducers(r) => {
             r.topics.iter().flat_map(|t| &t.partitions).map(|p| p.error_code).collect()
         }
@@ -135,12 +138,17 @@ fn codes_of_transaction(response: &Response) -> Vec<ErrorCode> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quipu_protocol::wire::messages::create_topics::{CreatableTopicResult, CreateTopicsResponse};
+    use quipu_protocol::wire::messages::create_topics::{
+        CreatableTopicResult, CreateTopicsResponse,
+    };
 
     fn created(codes: &[ErrorCode]) -> Response {
-        let topic =
-            |error_code: &ErrorCode| CreatableTopicResult { error_code: *error_code, ..Default::default() };
-        CreateTopicsResponse { topics: codes.iter().map(topic).collect(), ..Default::default() }.into()
+        let topic = |error_code: &ErrorCode| CreatableTopicResult {
+            error_code: *error_code,
+            ..Default::default()
+        };
+        CreateTopicsResponse { topics: codes.iter().map(topic).collect(), ..Default::default() }
+            .into()
     }
 
     #[test]

@@ -1,4 +1,5 @@
-//! The client's settings. Names and defaults follow Kafka's clients where Kafka has the same setting.
+//! The client's settings. Names and defaults follow Kafka's clients where Kafka has the same
+//! setting.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +19,8 @@ pub struct ClientSettings {
     pub client_id: String,
     /// The seed for random choices and for the jitter of the back-off.
     pub seed: u64,
-    /// The time limit for a response (`request.timeout.ms`). If it passes, the connection is closed.
+    /// The time limit for a response (`request.timeout.ms`). If it passes, the connection is
+    /// closed.
     pub request_timeout_ms: i64,
     /// The time limit for opening a connection.
     pub connect_timeout_ms: i64,
@@ -28,7 +30,8 @@ pub struct ClientSettings {
     pub retry_backoff_max_ms: i64,
     /// The age at which metadata is fetched again (`metadata.max.age.ms`).
     pub metadata_max_age_ms: i64,
-    /// The time after which an idle connection is closed (`connections.max.idle.ms`). It must be shorter than the broker's.
+    /// The time after which an idle connection is closed (`connections.max.idle.ms`). It must be
+    /// shorter than the broker's.
     pub idle_ms: i64,
     /// The size limit of frames from brokers, in bytes.
     pub frame_max_bytes: usize,
@@ -36,8 +39,8 @@ pub struct ClientSettings {
     pub auto_create_topics: bool,
     /// How long the client waits for a topic that the brokers do not know.
     pub unknown_topic_timeout_ms: i64,
-    /// The newest versions that the client uses of some requests, if they are not the newest it knows. Simulations behave
-    /// like older clients with them.
+    /// The newest versions that the client uses of some requests, if they are not the newest it
+    /// knows. Simulations behave like older clients with them.
     pub newest_versions: BTreeMap<ApiKey, i16>,
 }
 
@@ -87,8 +90,8 @@ impl Acks {
 /// The rule that chooses a partition for records without one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Partitioner {
-    /// The murmur2 hash of the key, like the default of Kafka's Java client. Records without a key go to one
-    /// partition per batch (KIP-480).
+    /// The murmur2 hash of the key, like the default of Kafka's Java client. Records without a key
+    /// go to one partition per batch (KIP-480).
     KeyHash,
     /// All partitions in turn, whatever the key.
     RoundRobin,
@@ -99,13 +102,14 @@ pub enum Partitioner {
 pub struct ProducerSettings {
     /// The acknowledgements to wait for.
     pub acks: Acks,
-    /// Whether to use a producer id, so that a retried batch is written only once (`enable.idempotence`). Needs acks=all.
+    /// Whether to use a producer id, so that a retried batch is written only once
+    /// (`enable.idempotence`). Needs acks=all.
     pub idempotent: bool,
-    /// Whether a producer that is not idempotent retries a batch that may already be in the log. The batch may then
-    /// be written twice.
+    /// Whether a producer that is not idempotent retries a batch that may already be in the log.
+    /// The batch may then be written twice.
     pub repeat_unknown: bool,
-    /// The maximum number of batches in flight per partition (`max.in.flight.requests.per.connection`). At most 5
-    /// with idempotence, and always 1 without.
+    /// The maximum number of batches in flight per partition
+    /// (`max.in.flight.requests.per.connection`). At most 5 with idempotence, and always 1 without.
     pub max_in_flight: usize,
     /// How long a batch waits for more records (`linger.ms`).
     pub linger_ms: i64,
@@ -113,13 +117,15 @@ pub struct ProducerSettings {
     pub batch_bytes: usize,
     /// The size limit of a request (`max.request.size`). Larger records are refused.
     pub request_max_bytes: usize,
-    /// The size limit of all records that are not acknowledged yet (`buffer.memory`). Records beyond it are refused.
+    /// The size limit of all records that are not acknowledged yet (`buffer.memory`). Records
+    /// beyond it are refused.
     pub buffer_bytes: usize,
     /// The compression of batches (`compression.type`).
     pub codec: Codec,
     /// The rule that chooses a partition for records without one.
     pub partitioner: Partitioner,
-    /// The time limit for a record from its acceptance to its acknowledgement (`delivery.timeout.ms`).
+    /// The time limit for a record from its acceptance to its acknowledgement
+    /// (`delivery.timeout.ms`).
     pub delivery_timeout_ms: i64,
 }
 
@@ -165,8 +171,8 @@ pub struct ConsumerSettings {
     pub partition_max_bytes: i32,
     /// What to do if a position does not exist (`auto.offset.reset`).
     pub reset: Reset,
-    /// The client's rack (`client.rack`). The leader may tell the client to read from a follower in the same rack
-    /// (KIP-392). Empty for none.
+    /// The client's rack (`client.rack`). The leader may tell the client to read from a follower in
+    /// the same rack (KIP-392). Empty for none.
     pub rack: String,
 }
 
@@ -195,14 +201,15 @@ pub struct MemberSettings {
     pub instance: Option<String>,
     /// The supported assignors, in order of preference (`partition.assignment.strategy`).
     pub strategies: Vec<Strategy>,
-    /// The time without a heartbeat after which the coordinator removes the member (`session.timeout.ms`).
+    /// The time without a heartbeat after which the coordinator removes the member
+    /// (`session.timeout.ms`).
     pub session_timeout_ms: i32,
     /// The interval between heartbeats (`heartbeat.interval.ms`).
     pub heartbeat_ms: i64,
     /// How long the coordinator waits for the member in a rebalance (`max.poll.interval.ms`).
     pub rebalance_timeout_ms: i32,
-    /// The interval at which processed offsets are committed (`auto.commit.interval.ms`). With `None`, they are committed
-    /// only by [`Command::Commit`](super::Command::Commit).
+    /// The interval at which processed offsets are committed (`auto.commit.interval.ms`). With
+    /// `None`, they are committed only by [`Command::Commit`](super::Command::Commit).
     pub auto_commit_ms: Option<i64>,
 }
 

@@ -1,6 +1,8 @@
-//! A member of a share group (KIP-932). It names one request at a time, which its user sends as a call.
+//! A member of a share group (KIP-932). It names one request at a time, which its user sends as a
+//! call.
 //!
-//! It asks the leaders in turn. It thus never holds more records than its user has asked for, which would use up their deliveries.
+//! It asks the leaders in turn. It thus never holds more records than its user has asked for, which
+//! would use up their deliveries.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,8 +14,8 @@ use quipu_protocol::wire::messages::describe_share_group_offsets::{
 use quipu_protocol::wire::messages::fetch;
 use quipu_protocol::wire::messages::metadata::MetadataResponse;
 use quipu_protocol::wire::messages::share_fetch::{
-    AcknowledgementBatch, FetchPartition, FetchTopic, ForgottenTopic, PartitionData, ShareFetchRequest,
-    ShareFetchResponse,
+    AcknowledgementBatch, FetchPartition, FetchTopic, ForgottenTopic, PartitionData,
+    ShareFetchRequest, ShareFetchResponse,
 };
 use quipu_protocol::wire::messages::share_group_heartbeat::{
     ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse,
@@ -69,7 +71,8 @@ pub struct ShareConsumer {
     /// `None` while they must be asked for.
     leaders: Option<BTreeMap<LogId, (BrokerId, TopicPartition)>>,
     sessions: BTreeMap<BrokerId, Session>,
-    /// The leader that was asked last, and whether the request acknowledges, while it is not answered.
+    /// The leader that was asked last, and whether the request acknowledges, while it is not
+    /// answered.
     asked: (Option<BrokerId>, Option<bool>),
     /// The fetches in a row that brought nothing.
     idle: usize,
@@ -89,7 +92,8 @@ impl ShareConsumer {
         ShareConsumer { beat, ..ShareConsumer::default() }
     }
 
-    /// Returns the next request, which acquires at most `room` records. `None` means to ask again a little later.
+    /// Returns the next request, which acquires at most `room` records. `None` means to ask again a
+    /// little later.
     pub fn next_request(&mut self, now: Instant, room: i32) -> Option<(Target, Request)> {
         if now < self.pauses_until {
             return None;
@@ -100,13 +104,19 @@ impl ShareConsumer {
             return Some((Target::Any, metadata_of(self.beat.subscribed_topic_names.as_deref())));
         };
         let led = self.assigned.iter().filter_map(|log| Some((leaders.get(log)?.0, *log)));
-        let owed = self.sessions.iter().filter(|(_, session)| !session.unsent.is_empty()).map(|(id, _)| *id);
+        let owed = self
+            .sessions
+            .iter()
+            .filter(|(_, session)| !session.unsent.is_empty())
+            .map(|(id, _)| *id);
         let all: BTreeSet<BrokerId> = led.clone().map(|(id, _)| id).chain(owed).collect();
         let next = *all.iter().find(|id| Some(**id) > self.asked.0).or(all.first())?;
-        let mut request = self.fetch(next, led.filter(|(id, _)| *id == next).map(|(_, log)| log).collect());
+        let mut request =
+            self.fetch(next, led.filter(|(id, _)| *id == next).map(|(_, log)| log).collect());
         if !request.is_renew_ack {
             // A leader without records must not hold up those that have some.
-            request.max_wait_ms = if self.idle + 1 < all.len() { 1 } else { WAIT_MS / all.len() as i32 };
+            request.max_wait_ms =
+                if self.idle + 1 < all.len() { 1 } else { WAIT_MS / all.len() as i32 };
             (request.max_records, request.batch_size, request.min_bytes, request.max_bytes) =
                 (room, room, 1, 1 << 20);
         }
@@ -133,7 +143,8 @@ impl ShareConsumer {
         let mut unsent = std::mem::take(&mut session.unsent);
         self.asked = (Some(leader), Some(!unsent.is_empty()));
         let is_renew_ack = unsent.values().flatten().any(|(_, how)| *how == Acknowledgement::Renew);
-        let known: BTreeSet<LogId> = session.partitions.iter().chain(unsent.keys()).copied().collect();
+        let known: BTreeSet<LogId> =
+            session.partitions.iter().chain(unsent.keys()).copied().collect();
         unsent.extend(wanted.difference(&known).map(|log| (*log, BTreeMap::new())));
         let forgotten = known
             .difference(&wanted)
@@ -180,7 +191,9 @@ impl ShareConsumer {
     ) -> Result<Vec<Delivery>, Failure> {
         let asked = self.asked.0.zip(self.asked.1.take());
         match (result, asked) {
-            (Ok(Response::ShareGroupHeartbeat(r)), _) if r.error_code.is_none() => self.joined(now, r),
+            (Ok(Response::ShareGroupHeartbeat(r)), _) if r.error_code.is_none() => {
+                self.joined(now, r)
+            }
             (Ok(Response::Metadata(r)), _) => self.leaders = Some(leaders(&r)),
             (Ok(Response::ShareFetch(r)), Some((leader, _))) if r.error_code.is_none() => {
                 return self.fetched(leader, r);
@@ -206,7 +219,9 @@ impl ShareConsumer {
             Ok(_) | Err(CallError::Unknown(_)) => return Ok(()),
         };
         match code {
-            ErrorCode::UNKNOWN_MEMBER_ID | ErrorCode::FENCED_MEMBER_EPOCH => self.beat.member_epoch = 0,
+            ErrorCode::UNKNOWN_MEMBER_ID | ErrorCode::FENCED_MEMBER_EPOCH => {
+                self.beat.member_epoch = 0
+            }
             _ if code.is_none() || code.retriable() => {}
             _ => {
                 return Err(Failure {
@@ -222,16 +237,19 @@ impl ShareConsumer {
         (self.beat.member_epoch, self.beats_at) =
             (r.member_epoch, now.after_ms(r.heartbeat_interval_ms.into()));
         if let Some(all) = r.assignment {
-            let each = all
-                .topic_partitions
-                .iter()
-                .flat_map(|t| t.partitions.iter().map(|&partition| LogId { topic: t.topic_id, partition }));
+            let each = all.topic_partitions.iter().flat_map(|t| {
+                t.partitions.iter().map(|&partition| LogId { topic: t.topic_id, partition })
+            });
             self.assigned = each.collect();
         }
         self.leaders.take_if(|known| !self.assigned.iter().all(|log| known.contains_key(log)));
     }
 
-    fn fetched(&mut self, leader: BrokerId, r: ShareFetchResponse) -> Result<Vec<Delivery>, Failure> {
+    fn fetched(
+        &mut self,
+        leader: BrokerId,
+        r: ShareFetchResponse,
+    ) -> Result<Vec<Delivery>, Failure> {
         self.sessions
             .entry(leader)
             .and_modify(|session| session.epoch = session.epoch.checked_add(1).unwrap_or(1));
@@ -251,8 +269,14 @@ impl ShareConsumer {
         Ok(all)
     }
 
-    fn unpack(&mut self, from: (BrokerId, LogId), part: PartitionData) -> Result<Vec<Delivery>, Failure> {
-        let Some((_, partition)) = self.leaders.as_ref().and_then(|known| known.get(&from.1)).cloned() else {
+    fn unpack(
+        &mut self,
+        from: (BrokerId, LogId),
+        part: PartitionData,
+    ) -> Result<Vec<Delivery>, Failure> {
+        let Some((_, partition)) =
+            self.leaders.as_ref().and_then(|known| known.get(&from.1)).cloned()
+        else {
             return Ok(Vec::new());
         };
         if part.error_code.is_err() && !part.error_code.retriable() {
@@ -263,11 +287,16 @@ impl ShareConsumer {
             fetch::PartitionData { records: Some(part.records), ..Default::default() },
             false,
         );
-        let (records, next) = opened.map_err(|why| Failure::local(format!("{partition}: {why}")))?;
-        let mut acquired: BTreeSet<i64> =
-            part.acquired_records.iter().flat_map(|a| a.first_offset..=a.last_offset.min(next.0)).collect();
+        let (records, next) =
+            opened.map_err(|why| Failure::local(format!("{partition}: {why}")))?;
+        let mut acquired: BTreeSet<i64> = part
+            .acquired_records
+            .iter()
+            .flat_map(|a| a.first_offset..=a.last_offset.min(next.0))
+            .collect();
         let held = records.into_iter().filter(|fetched| acquired.remove(&fetched.record.offset.0));
-        let held = held.map(|fetched| Delivery { partition: partition.clone(), fetched, from }).collect();
+        let held =
+            held.map(|fetched| Delivery { partition: partition.clone(), fetched, from }).collect();
         acquired.into_iter().for_each(|offset| self.note(from, offset, Acknowledgement::Gap));
         Ok(held)
     }
@@ -275,19 +304,26 @@ impl ShareConsumer {
 
 /// Returns the request for all offsets of a share group.
 pub fn offsets_of(group: &str) -> DescribeShareGroupOffsetsRequest {
-    DescribeShareGroupOffsetsRequest { groups: vec![AskedGroup { group_id: group.into(), topics: None }] }
+    DescribeShareGroupOffsetsRequest {
+        groups: vec![AskedGroup { group_id: group.into(), topics: None }],
+    }
 }
 
 /// Returns whether these offsets say that a group has finished all records of a topic.
 pub fn has_finished(offsets: &[AnsweredTopic], topic: &str) -> bool {
-    offsets.iter().any(|own| own.topic_name == topic && own.partitions.iter().all(|part| part.lag == 0))
+    offsets
+        .iter()
+        .any(|own| own.topic_name == topic && own.partitions.iter().all(|part| part.lag == 0))
 }
 
 fn leaders(r: &MetadataResponse) -> BTreeMap<LogId, (BrokerId, TopicPartition)> {
     let mut all = BTreeMap::new();
     for topic in &r.topics {
         for part in topic.partitions.iter().filter(|part| part.leader_id >= 0) {
-            let named = TopicPartition::new(topic.name.as_deref().unwrap_or_default(), part.partition_index);
+            let named = TopicPartition::new(
+                topic.name.as_deref().unwrap_or_default(),
+                part.partition_index,
+            );
             all.insert(
                 LogId { topic: topic.topic_id, partition: part.partition_index },
                 (BrokerId(part.leader_id), named),

@@ -1,5 +1,5 @@
-//! A test bench for the client, with a clock and a scripted cluster. The cluster answers common requests by itself
-//! and leaves the others to the test.
+//! A test bench for the client, with a clock and a scripted cluster. The cluster answers common
+//! requests by itself and leaves the others to the test.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -37,7 +37,8 @@ pub(crate) struct Bench {
     heard: VecDeque<Heard>,
     /// The leader and the leader epoch of each partition, by topic.
     pub(crate) leaders: BTreeMap<String, Vec<(i32, i32)>>,
-    /// Version ranges in which the brokers differ from this client: key, lowest version, highest version.
+    /// Version ranges in which the brokers differ from this client: key, lowest version, highest
+    /// version.
     pub(crate) versions: Vec<(ApiKey, i16, i16)>,
     /// The number of brokers. Their ids start at 1.
     pub(crate) brokers: i32,
@@ -121,7 +122,8 @@ impl Bench {
     }
 
     fn hear(&mut self, conn: ConnId, frame: Bytes) {
-        let (header, request) = decode_request(&frame).expect("the client sends what brokers can read");
+        let (header, request) =
+            decode_request(&frame).expect("the client sends what brokers can read");
         let heard = Heard { conn, header, request };
         match self.ordinary(&heard.request) {
             Some(response) if self.answers_ordinary => self.answer(&heard, response),
@@ -151,7 +153,10 @@ impl Bench {
                     port,
                     ..Default::default()
                 };
-                Some(FindCoordinatorResponse { coordinators: vec![found], ..Default::default() }.into())
+                Some(
+                    FindCoordinatorResponse { coordinators: vec![found], ..Default::default() }
+                        .into(),
+                )
             }
             _ => None,
         }
@@ -162,19 +167,22 @@ impl Bench {
             let Address { host, port } = address(id);
             MetadataResponseBroker { node_id: id, host, port: i32::from(port), rack: None }
         };
-        let partition = |(i, (leader_id, leader_epoch)): (usize, &(i32, i32))| MetadataResponsePartition {
-            partition_index: i as i32,
-            leader_id: *leader_id,
-            leader_epoch: *leader_epoch,
-            ..Default::default()
-        };
+        let partition =
+            |(i, (leader_id, leader_epoch)): (usize, &(i32, i32))| MetadataResponsePartition {
+                partition_index: i as i32,
+                leader_id: *leader_id,
+                leader_epoch: *leader_epoch,
+                ..Default::default()
+            };
         let topic = |name: String| {
             let known = self.leaders.get(&name);
             let missing = quipu_protocol::wire::ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
             MetadataResponseTopic {
                 error_code: if known.is_some() { Default::default() } else { missing },
                 topic_id: if known.is_some() { TopicId([7; 16]) } else { TopicId::ZERO },
-                partitions: known.map(|l| l.iter().enumerate().map(partition).collect()).unwrap_or_default(),
+                partitions: known
+                    .map(|l| l.iter().enumerate().map(partition).collect())
+                    .unwrap_or_default(),
                 name: Some(name),
                 ..Default::default()
             }
@@ -191,15 +199,18 @@ impl Bench {
     pub(crate) fn answer(&mut self, heard: &Heard, response: impl Into<Response>) {
         let mut out = Out::new();
         let (id, version) = (heard.header.correlation_id, heard.header.version);
-        encode_response(&mut out, id, version, &response.into()).expect("the test's answer can be written");
+        encode_response(&mut out, id, version, &response.into())
+            .expect("the test's answer can be written");
         let frame = out.take_joined().slice(4..);
         self.step(ClientInput::Received { conn: heard.conn, frame });
     }
 
     /// Returns the next request, which must be of this kind.
     pub(crate) fn heard(&mut self, key: ApiKey) -> Heard {
-        let heard =
-            self.heard.pop_front().unwrap_or_else(|| panic!("no {key} was sent; events {:?}", self.events));
+        let heard = self
+            .heard
+            .pop_front()
+            .unwrap_or_else(|| panic!("no {key} was sent; events {:?}", self.events));
         assert_eq!(heard.header.api_key, key, "{:?}", heard.request);
         heard
     }
@@ -232,8 +243,8 @@ impl Bench {
     }
 }
 
-/// Returns an ApiVersions response with all versions that this client supports, except for those in `changed`: (key,
-/// lowest, highest).
+/// Returns an ApiVersions response with all versions that this client supports, except for those in
+/// `changed`: (key, lowest, highest).
 pub(crate) fn versions(changed: &[(ApiKey, i16, i16)]) -> Response {
     let api_keys = ApiKey::ALL.iter().map(|key| {
         let (_, low, high) = changed.iter().find(|(k, ..)| k == key).copied().unwrap_or((

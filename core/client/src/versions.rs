@@ -11,13 +11,16 @@ pub(crate) struct Versions {
 }
 
 impl Versions {
-    /// Takes API keys with their lowest and highest version. Keys that this client does not know are skipped.
+    /// Takes API keys with their lowest and highest version. Keys that this client does not know
+    /// are skipped.
     pub(crate) fn new(ranges: impl Iterator<Item = (i16, i16, i16)>) -> Versions {
-        let known = ranges.filter_map(|(key, low, high)| Some((ApiKey::from_number(key)?, (low, high))));
+        let known =
+            ranges.filter_map(|(key, low, high)| Some((ApiKey::from_number(key)?, (low, high))));
         Versions { ranges: known.collect() }
     }
 
-    /// Returns the newest version of `key` that both sides support and that is at most `cap`, or an error message.
+    /// Returns the newest version of `key` that both sides support and that is at most `cap`, or an
+    /// error message.
     pub(crate) fn choose(&self, key: ApiKey, cap: i16) -> Result<i16, String> {
         let ours = key.accepted();
         let Some((low, high)) = self.ranges.get(&key).copied() else {
@@ -27,7 +30,8 @@ impl Versions {
         if chosen < low.max(*ours.start()) {
             let (first, last) = (ours.start(), *ours.end().min(&cap));
             return Err(format!(
-                "the broker offers {key} in versions {low}-{high}, this client speaks {first}-{last}"
+                "the broker offers {key} in versions {low}-{high}, this client speaks \
+                 {first}-{last}"
             ));
         }
         Ok(chosen)

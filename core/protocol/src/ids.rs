@@ -24,7 +24,8 @@ id! {
     Offset(i64)
 }
 id! {
-    /// The number of a leader's term, for a partition or the metadata log. It grows with each election.
+    /// The number of a leader's term, for a partition or the metadata log. It grows with each
+    /// election.
     LeaderEpoch(i32)
 }
 id! {
@@ -44,7 +45,8 @@ id! {
     LaneId(u32)
 }
 id! {
-    /// Marks a position in a lane. When it completes, all operations sent with this mark or a lower one are done.
+    /// Marks a position in a lane. When it completes, all operations sent with this mark or a lower
+    /// one are done.
     Mark(u64)
 }
 id! {
@@ -70,7 +72,8 @@ impl Sub for Offset {
     }
 }
 
-/// The id of a topic (KIP-516). A topic that is deleted and created again under the same name gets a new id.
+/// The id of a topic (KIP-516). A topic that is deleted and created again under the same name gets
+/// a new id.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct TopicId(pub [u8; 16]);
 
@@ -85,7 +88,8 @@ impl TopicId {
         *self == TopicId::ZERO
     }
 
-    /// Parses the text form of an id, 22 characters of unpadded URL-safe base64. Returns `None` if the text is not valid.
+    /// Parses the text form of an id, 22 characters of unpadded URL-safe base64. Returns `None` if
+    /// the text is not valid.
     pub fn parse(text: &str) -> Option<TopicId> {
         base64::decode16(text).map(TopicId)
     }
@@ -104,7 +108,8 @@ impl fmt::Debug for TopicId {
     }
 }
 
-/// The id of a log: one partition of a topic on this broker. Files, delayed requests and reads from disk are keyed by it.
+/// The id of a log: one partition of a topic on this broker. Files, delayed requests and reads from
+/// disk are keyed by it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct LogId {
     /// The topic.
@@ -117,7 +122,8 @@ impl LogId {
     /// The metadata log.
     pub const METADATA: LogId = LogId { topic: TopicId::METADATA, partition: 0 };
 
-    /// Returns the id by which the old log of this partition is read while the log is copied anew. No partition has it.
+    /// Returns the id by which the old log of this partition is read while the log is copied anew.
+    /// No partition has it.
     #[must_use]
     pub fn outdated(self) -> LogId {
         LogId { partition: !self.partition, ..self }
@@ -161,7 +167,8 @@ pub mod base64 {
     }
 }
 
-/// A range of a log to read: whole batches, from the one that contains `from` up to `below`, of about `max_bytes` in all.
+/// A range of a log to read: whole batches, from the one that contains `from` up to `below`, of
+/// about `max_bytes` in all.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogRange {
     /// The log.
@@ -182,11 +189,17 @@ mod tests {
 
     #[test]
     fn a_topic_id_reads_back_from_its_text() {
-        for id in [TopicId::ZERO, TopicId::METADATA, TopicId([0xff; 16]), TopicId(*b"0123456789abcdef")] {
+        for id in
+            [TopicId::ZERO, TopicId::METADATA, TopicId([0xff; 16]), TopicId(*b"0123456789abcdef")]
+        {
             assert_eq!(TopicId::parse(&id.to_string()), Some(id));
         }
         assert_eq!(TopicId::METADATA.to_string(), "AAAAAAAAAAAAAAAAAAAAAQ");
         assert_eq!(TopicId::parse("AAAAAAAAAAAAAAAAAAAAA/"), None);
-        assert_eq!(TopicId::parse("AAAAAAAAAAAAAAAAAAAAAR"), None, "two texts must not name one id");
+        assert_eq!(
+            TopicId::parse("AAAAAAAAAAAAAAAAAAAAAR"),
+            None,
+            "two texts must not name one id"
+        );
     }
 }

@@ -1,5 +1,5 @@
-//! Kafka's protocol as values, for brokers and clients: messages of all versions, record batches, ids and
-//! timestamps.
+//! Kafka's protocol as values, for brokers and clients: messages of all versions, record batches,
+//! ids and timestamps.
 //!
 //! This crate contains no clock, socket, file, thread or ambient randomness.
 

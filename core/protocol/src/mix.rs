@@ -1,6 +1,8 @@
-//! A hash of one number. Ids, jitter and timeouts are derived from it where no random number generator may be used.
+//! A hash of one number. Ids, jitter and timeouts are derived from it where no random number
+//! generator may be used.
 
-/// Computes one round of splitmix64: a bijection in which each input bit changes about half of the output bits.
+/// Computes one round of splitmix64: a bijection in which each input bit changes about half of the
+/// output bits.
 pub fn mix(x: u64) -> u64 {
     let mut z = x.wrapping_add(0x9e37_79b9_7f4a_7c15);
     z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

@@ -1,10 +1,10 @@
-//! The state of idempotent producers in a partition: the last batches of each, to detect duplicates and gaps, and their
-//! transactions.
+//! The state of idempotent producers in a partition: the last batches of each, to detect duplicates
+//! and gaps, and their transactions.
 //!
-//! Follows Kafka's `ProducerStateEntry` and `ProducerAppendInfo`: a partition remembers five batches per producer
-//! and compares epoch, first sequence and last sequence. Unlike in Kafka, all five batches survive a restart.
-//! Batches that are not committed yet are kept in addition to the five, so that truncating the log to any committed
-//! offset restores the exact state.
+//! Follows Kafka's `ProducerStateEntry` and `ProducerAppendInfo`: a partition remembers five
+//! batches per producer and compares epoch, first sequence and last sequence. Unlike in Kafka, all
+//! five batches survive a restart. Batches that are not committed yet are kept in addition to the
+//! five, so that truncating the log to any committed offset restores the exact state.
 
 pub mod transactions;
 
@@ -18,10 +18,12 @@ use crate::record::BatchHeader;
 use crate::record::control::Marker;
 use crate::time::Timestamp;
 
-/// The number of batches remembered per producer (Kafka: `NUM_BATCHES_TO_RETAIN`). A client has at most five in flight.
+/// The number of batches remembered per producer (Kafka: `NUM_BATCHES_TO_RETAIN`). A client has at
+/// most five in flight.
 pub const BATCHES_KEPT: usize = 5;
 
-/// The producers of one partition. Except for expiry, this state depends only on the contents of the log.
+/// The producers of one partition. Except for expiry, this state depends only on the contents of
+/// the log.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProducerTable {
     producers: BTreeMap<ProducerId, Producer>,
@@ -71,18 +73,19 @@ pub struct Newest {
 pub enum Admission {
     /// The batch has the next sequence: append it.
     Next,
-    /// The producer is unknown and the batch is not its first. Append it (KIP-360), unless an earlier batch of the
-    /// producer was refused.
+    /// The producer is unknown and the batch is not its first. Append it (KIP-360), unless an
+    /// earlier batch of the producer was refused.
     Midway,
     /// The batch is already in the log: answer with its offsets.
     Duplicate(PastBatch),
-    /// Records before this batch are missing, or the batch is an old one that is no longer remembered
-    /// (OUT_OF_ORDER_SEQUENCE_NUMBER).
+    /// Records before this batch are missing, or the batch is an old one that is no longer
+    /// remembered (OUT_OF_ORDER_SEQUENCE_NUMBER).
     OutOfOrder {
         /// The next sequence that the partition accepts.
         expected: i32,
     },
-    /// The producer has already written with a newer epoch, so this epoch is fenced (INVALID_PRODUCER_EPOCH).
+    /// The producer has already written with a newer epoch, so this epoch is fenced
+    /// (INVALID_PRODUCER_EPOCH).
     Fenced {
         /// The newest epoch.
         current: i16,
@@ -90,13 +93,14 @@ pub enum Admission {
 }
 
 impl ProducerTable {
-    /// Checks a batch before it is appended (Kafka: `ProducerAppendInfo.checkSequence`). An unknown producer may
-    /// start at any sequence (KIP-360). A new epoch starts at sequence 0.
+    /// Checks a batch before it is appended (Kafka: `ProducerAppendInfo.checkSequence`). An unknown
+    /// producer may start at any sequence (KIP-360). A new epoch starts at sequence 0.
     pub fn check(&self, batch: &BatchHeader) -> Admission {
         if let Some(admission) = self.check_after_marker(batch) {
             return admission;
         }
-        let Some(last) = self.producers.get(&batch.producer_id).and_then(|p| p.batches.back().copied())
+        let Some(last) =
+            self.producers.get(&batch.producer_id).and_then(|p| p.batches.back().copied())
         else {
             return if batch.base_sequence == 0 { Admission::Next } else { Admission::Midway };
         };
@@ -111,11 +115,15 @@ impl ProducerTable {
             return Admission::Duplicate(past);
         }
         let expected = next_sequence(last.last_sequence);
-        if batch.base_sequence == expected { Admission::Next } else { Admission::OutOfOrder { expected } }
+        if batch.base_sequence == expected {
+            Admission::Next
+        } else {
+            Admission::OutOfOrder { expected }
+        }
     }
 
-    /// Checks a batch against the newest marker of its producer, if no batch of that epoch has followed yet: the marker
-    /// has fenced all older epochs, and its own begins at sequence 0.
+    /// Checks a batch against the newest marker of its producer, if no batch of that epoch has
+    /// followed yet: the marker has fenced all older epochs, and its own begins at sequence 0.
     fn check_after_marker(&self, batch: &BatchHeader) -> Option<Admission> {
         let marked = self.transactions.last_marker_of(batch.producer_id)?.producer_epoch;
         if self.newest_batch(batch.producer_id).is_some_and(|newest| newest.epoch >= marked) {
@@ -137,11 +145,12 @@ impl ProducerTable {
         self.producers.get(&id)?.batches.back()
     }
 
-    /// Checks a marker before it is appended. `raises_epoch` says that the coordinator raises the producer's epoch with
-    /// each marker (`transaction.version` 2 and above, KIP-890).
+    /// Checks a marker before it is appended. `raises_epoch` says that the coordinator raises the
+    /// producer's epoch with each marker (`transaction.version` 2 and above, KIP-890).
     pub fn check_marker(&self, marker: &Marker, raises_epoch: bool) -> MarkerCheck {
         let batch = self.newest_batch(marker.producer_id).map(|newest| newest.epoch);
-        let last = self.transactions.last_marker_of(marker.producer_id).map(|last| last.producer_epoch);
+        let last =
+            self.transactions.last_marker_of(marker.producer_id).map(|last| last.producer_epoch);
         check_marker(&self.transactions, batch.max(last), marker, raises_epoch)
     }
 
@@ -154,11 +163,12 @@ impl ProducerTable {
         })
     }
 
-    /// Remembers a batch that was appended and already has its offset. `at` is the time of the append. Batches
-    /// without a producer id and control batches are ignored: for markers, see [`ProducerTable::end_transaction`].
+    /// Remembers a batch that was appended and already has its offset. `at` is the time of the
+    /// append. Batches without a producer id and control batches are ignored: for markers, see
+    /// [`ProducerTable::end_transaction`].
     ///
-    /// A transactional batch begins a transaction, unless it has no record: compaction has left it for its sequence
-    /// numbers, and its transaction has ended long ago.
+    /// A transactional batch begins a transaction, unless it has no record: compaction has left it
+    /// for its sequence numbers, and its transaction has ended long ago.
     pub fn append(&mut self, batch: &BatchHeader, at: Timestamp) {
         if !batch.has_producer() || batch.is_control() {
             return;
@@ -186,7 +196,8 @@ impl ProducerTable {
         }
     }
 
-    /// Notes a marker that was appended at `offset`. It ends the open transaction of its producer, if there is one.
+    /// Notes a marker that was appended at `offset`. It ends the open transaction of its producer,
+    /// if there is one.
     pub fn end_transaction(&mut self, marker: &Marker, offset: Offset, at: Timestamp) {
         let Marker { producer_id, producer_epoch, coordinator_epoch, .. } = *marker;
         self.transactions.end(producer_id, Ended { offset, producer_epoch, coordinator_epoch, at });
@@ -209,12 +220,14 @@ impl ProducerTable {
     pub fn beyond(&self, from: Offset) -> impl Iterator<Item = (ProducerId, &PastBatch)> {
         self.producers.iter().flat_map(move |(id, producer)| {
             let newest_first = producer.batches.iter().rev();
-            newest_first.take_while(move |batch| batch.last_offset >= from).map(|batch| (*id, batch))
+            newest_first
+                .take_while(move |batch| batch.last_offset >= from)
+                .map(|batch| (*id, batch))
         })
     }
 
-    /// Forgets batches of a producer that no truncation can need any more. The log is never truncated below
-    /// `fixed`, so the last five batches below it are enough.
+    /// Forgets batches of a producer that no truncation can need any more. The log is never
+    /// truncated below `fixed`, so the last five batches below it are enough.
     pub fn settle(&mut self, id: ProducerId, fixed: Offset) {
         if let Some(producer) = self.producers.get_mut(&id) {
             producer.settle(fixed);
@@ -222,9 +235,9 @@ impl ProducerTable {
         self.transactions.settle(id, fixed);
     }
 
-    /// Forgets all batches that end at `to` or later, as the log is truncated. A batch that contains `to` is
-    /// forgotten as well: a log is truncated inside a batch only if a disk has lost data, and then the disk refuses
-    /// the truncation and the log goes offline.
+    /// Forgets all batches that end at `to` or later, as the log is truncated. A batch that
+    /// contains `to` is forgotten as well: a log is truncated inside a batch only if a disk has
+    /// lost data, and then the disk refuses the truncation and the log goes offline.
     pub fn truncate(&mut self, to: Offset) {
         self.producers.retain(|_, producer| {
             producer.batches.retain(|b| b.last_offset < to);
@@ -233,8 +246,8 @@ impl ProducerTable {
         self.transactions.truncate(to);
     }
 
-    /// Forgets producers whose last append was before `before` (`producer.id.expiration.ms`), except those with an open
-    /// transaction. Returns how many were forgotten.
+    /// Forgets producers whose last append was before `before` (`producer.id.expiration.ms`),
+    /// except those with an open transaction. Returns how many were forgotten.
     pub fn expire(&mut self, before: Timestamp) -> usize {
         let had = self.producers.len();
         let Self { producers, transactions } = self;
@@ -253,8 +266,11 @@ impl ProducerTable {
         self.producers.is_empty() && self.transactions.is_empty()
     }
 
-    /// Returns all remembered batches of each producer, oldest first. Tests compare them with the log.
-    pub fn batches(&self) -> impl Iterator<Item = (ProducerId, impl DoubleEndedIterator<Item = &PastBatch>)> {
+    /// Returns all remembered batches of each producer, oldest first. Tests compare them with the
+    /// log.
+    pub fn batches(
+        &self,
+    ) -> impl Iterator<Item = (ProducerId, impl DoubleEndedIterator<Item = &PastBatch>)> {
         self.producers.iter().map(|(id, p)| (*id, p.batches.iter()))
     }
 
@@ -269,8 +285,10 @@ impl ProducerTable {
         let (batch, marker) = (self.newest_batch(id), self.transactions.last_marker_of(id));
         let marked = marker.map_or(-1, |marker| marker.producer_epoch);
         let written = batch.filter(|batch| batch.epoch >= marked);
-        let after = |batch: &&PastBatch| marker.is_none_or(|marker| marker.offset < batch.base_offset);
-        let timestamp = batch.filter(after).map(|batch| batch.timestamp).or(marker.map(|marker| marker.at));
+        let after =
+            |batch: &&PastBatch| marker.is_none_or(|marker| marker.offset < batch.base_offset);
+        let timestamp =
+            batch.filter(after).map(|batch| batch.timestamp).or(marker.map(|marker| marker.at));
         Newest {
             epoch: written.map_or(marked, |batch| batch.epoch),
             last_sequence: written.map(|batch| batch.last_sequence),
@@ -280,7 +298,8 @@ impl ProducerTable {
 }
 
 impl Producer {
-    /// Keeps every batch that a truncation to `fixed` or later can need: the five newest below `fixed`, and all above.
+    /// Keeps every batch that a truncation to `fixed` or later can need: the five newest below
+    /// `fixed`, and all above.
     fn settle(&mut self, fixed: Offset) {
         let fixed = self.batches.iter().filter(|b| b.last_offset < fixed).count();
         self.batches.drain(..fixed.saturating_sub(BATCHES_KEPT));
@@ -296,8 +315,8 @@ fn next_sequence(sequence: i32) -> i32 {
     advance(sequence, 1)
 }
 
-/// Returns how far `to` is ahead of `from`, or `None` if it is behind. Sequences wrap: half of all values are ahead
-/// of `from`, the other half behind.
+/// Returns how far `to` is ahead of `from`, or `None` if it is behind. Sequences wrap: half of all
+/// values are ahead of `from`, the other half behind.
 pub fn distance(from: i32, to: i32) -> Option<i32> {
     let ahead = to.wrapping_sub(from) & i32::MAX;
     (ahead <= i32::MAX / 2).then_some(ahead)
@@ -345,8 +364,14 @@ mod tests {
             panic!("not seen as a duplicate")
         };
         assert_eq!((past.base_offset, past.last_offset), (Offset(0), Offset(1)));
-        let more =
-            table(&[(0, 0, 2, 0), (0, 2, 1, 2), (0, 3, 1, 3), (0, 4, 1, 4), (0, 5, 1, 5), (0, 6, 1, 6)]);
+        let more = table(&[
+            (0, 0, 2, 0),
+            (0, 2, 1, 2),
+            (0, 3, 1, 3),
+            (0, 4, 1, 4),
+            (0, 5, 1, 5),
+            (0, 6, 1, 6),
+        ]);
         assert_eq!(more.check(&batch(0, 0, 2, 0)), Admission::OutOfOrder { expected: 7 });
     }
 

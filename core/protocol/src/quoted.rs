@@ -1,11 +1,12 @@
-//! Quotes names that come from outside in messages for people. Such a name may contain control characters, and may
-//! be as long as a request.
+//! Quotes names that come from outside in messages for people. Such a name may contain control
+//! characters, and may be as long as a request.
 
 /// The most characters of a name that are quoted: the length of the longest valid topic name.
 const MOST: usize = 249;
 
-/// Returns a name as messages quote it: escaped, and shortened if it is longer than any valid name. The limit
-/// matters because one request can cause such a message for each of ten thousand partitions.
+/// Returns a name as messages quote it: escaped, and shortened if it is longer than any valid name.
+/// The limit matters because one request can cause such a message for each of ten thousand
+/// partitions.
 pub fn quoted(text: &str) -> String {
     let mut out: String = text.chars().take(MOST).flat_map(char::escape_default).collect();
     if text.chars().nth(MOST).is_some() {

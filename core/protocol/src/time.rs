@@ -5,8 +5,11 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// A moment on the monotonic clock, in microseconds since an arbitrary fixed moment. All deadlines use it.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+/// A moment on the monotonic clock, in microseconds since an arbitrary fixed moment. All deadlines
+/// use it.
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
 pub struct Instant(pub u64);
 
 impl Instant {
@@ -35,8 +38,11 @@ impl Sub<Duration> for Instant {
     }
 }
 
-/// Milliseconds since 1970 on the wall clock, like Kafka's timestamps. The wall clock may jump, so safety never depends on it.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+/// Milliseconds since 1970 on the wall clock, like Kafka's timestamps. The wall clock may jump, so
+/// safety never depends on it.
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
 pub struct Timestamp(pub i64);
 
 /// Both clocks, read at the same moment.

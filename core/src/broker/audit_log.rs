@@ -1,7 +1,8 @@
-//! The audit log: one line for each topic, group or config that a client creates, changes or deletes, and for each denial.
+//! The audit log: one line for each topic, group or config that a client creates, changes or
+//! deletes, and for each denial.
 //!
-//! The broker that received the request writes the line, once the response reports success, whichever broker made the
-//! decision.
+//! The broker that received the request writes the line, once the response reports success,
+//! whichever broker made the decision.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,9 +21,11 @@ use crate::wire::error::ErrorCode;
 use crate::wire::resource_type::{BROKER, GROUP, TOPIC};
 use crate::wire::{ApiKey, Response};
 
-/// The most requests that are tracked until they are answered. Further ones are logged without their result.
+/// The most requests that are tracked until they are answered. Further ones are logged without
+/// their result.
 const MOST_ASKED: usize = 1_000;
-/// The most lines within [`WHILE`], so that a client that makes many changes cannot fill the disk with them.
+/// The most lines within [`WHILE`], so that a client that makes many changes cannot fill the disk
+/// with them.
 const MOST_LINES: usize = 1_000;
 /// The period that [`MOST_LINES`] applies to.
 const WHILE: Duration = Duration::from_secs(10);
@@ -38,8 +41,8 @@ pub(super) struct AuditLog {
     asked: BTreeMap<Caller, Asked>,
     /// The client whose request caused a topic to be created automatically, by topic name.
     first_users: BTreeMap<String, Arc<Client>>,
-    /// The group for which a connection last committed offsets without being a member of it. Repeated commits to the
-    /// same group are logged once.
+    /// The group for which a connection last committed offsets without being a member of it.
+    /// Repeated commits to the same group are logged once.
     set_by: BTreeMap<ConnId, String>,
     changes: Allowance,
     denials: Allowance,
@@ -70,7 +73,8 @@ impl AuditLog {
         }
         if let Api::OffsetCommit(commit) = api {
             let by_member = commit.generation_id_or_member_epoch >= 0;
-            if by_member || self.set_by.get(&to.conn).is_some_and(|group| *group == quoted(&commit.group_id))
+            if by_member
+                || self.set_by.get(&to.conn).is_some_and(|group| *group == quoted(&commit.group_id))
             {
                 return;
             }
@@ -83,10 +87,14 @@ impl AuditLog {
         }
     }
 
-    /// Logs a request whose result will not be seen. Otherwise a client could hide a change by closing its connection.
+    /// Logs a request whose result will not be seen. Otherwise a client could hide a change by
+    /// closing its connection.
     fn tell_unanswered(&mut self, turn: &mut Turn, Asked { from, key, words }: &Asked) {
-        let names: String =
-            words.keys().take(MOST_CONFIGS).map(|(_, name)| format!(" '{}'", quoted(name))).collect();
+        let names: String = words
+            .keys()
+            .take(MOST_CONFIGS)
+            .map(|(_, name)| format!(" '{}'", quoted(name)))
+            .collect();
         self.tell(turn, &format!("{key}{names} requested, with unknown result,"), from);
     }
 
@@ -144,7 +152,8 @@ impl Allowance {
 }
 
 impl Broker {
-    /// Logs the changes that the replies of this step report as done. `first` is the index of the step's first effect.
+    /// Logs the changes that the replies of this step report as done. `first` is the index of the
+    /// step's first effect.
     pub(super) fn write_audit_log(&mut self, turn: &mut Turn, first: usize) {
         if self.audit_log.asked.is_empty() {
             return;
@@ -167,7 +176,11 @@ impl Broker {
     /// Logs the creation of a topic if a client caused it by using the topic.
     pub(super) fn tell_first_user(&mut self, turn: &mut Turn, topic: &str) {
         if let Some(from) = self.audit_log.first_users.remove(topic) {
-            self.audit_log.tell(turn, &format!("topic '{}' created on first use", quoted(topic)), &from);
+            self.audit_log.tell(
+                turn,
+                &format!("topic '{}' created on first use", quoted(topic)),
+                &from,
+            );
         }
     }
 
@@ -201,8 +214,8 @@ pub(super) fn by(Client { client_id, host, user, .. }: &Client) -> String {
     format!("by client '{}' at {}{user}", quoted(client_id), host.trim_start_matches('/'))
 }
 
-/// Returns descriptions of the requested changes, for what the response does not contain. `None` if the request changes
-/// nothing that is logged.
+/// Returns descriptions of the requested changes, for what the response does not contain. `None` if
+/// the request changes nothing that is logged.
 fn intended(api: &Api) -> Option<BTreeMap<Thing, String>> {
     let of_group = |id: &String, how: &str| BTreeMap::from([((GROUP, id.clone()), how.to_owned())]);
     let words = match api {
@@ -230,7 +243,10 @@ fn intended(api: &Api) -> Option<BTreeMap<Thing, String>> {
                     let op = AlterOp::from_code(c.config_operation)?;
                     Some(altered(r.resource_type, (&c.name, c.value.as_deref()), op))
                 });
-                ((r.resource_type, r.resource_name.clone()), format!("changed ({})", listed(changed)))
+                (
+                    (r.resource_type, r.resource_name.clone()),
+                    format!("changed ({})", listed(changed)),
+                )
             });
             resources.collect()
         }
@@ -242,7 +258,9 @@ fn intended(api: &Api) -> Option<BTreeMap<Thing, String>> {
 /// Returns the names in a request whose response says what was done.
 fn named(api: &Api) -> Option<Vec<String>> {
     Some(match api {
-        Api::CreateTopics(r) if !r.validate_only => r.topics.iter().map(|t| t.name.clone()).collect(),
+        Api::CreateTopics(r) if !r.validate_only => {
+            r.topics.iter().map(|t| t.name.clone()).collect()
+        }
         Api::DeleteTopics(r) => {
             r.topics.iter().map(|t| t.name.clone().unwrap_or(t.topic_id.to_string())).collect()
         }
@@ -259,9 +277,12 @@ fn named(api: &Api) -> Option<Vec<String>> {
 
 /// Formats one altered config for a log line, and hides values that may be secrets.
 fn altered(kind: i8, (name, value): (&str, Option<&str>), op: AlterOp) -> String {
-    let is_secret = kind != TOPIC && kind != GROUP && broker_def(name).is_none_or(|def| def.is_sensitive());
-    let (name, value) =
-        (quoted(name), if is_secret { "[hidden]".to_owned() } else { quoted(value.unwrap_or_default()) });
+    let is_secret =
+        kind != TOPIC && kind != GROUP && broker_def(name).is_none_or(|def| def.is_sensitive());
+    let (name, value) = (
+        quoted(name),
+        if is_secret { "[hidden]".to_owned() } else { quoted(value.unwrap_or_default()) },
+    );
     match op {
         AlterOp::Set => format!("{name}={value}"),
         AlterOp::Delete => format!("{name} deleted"),
@@ -294,7 +315,10 @@ fn configs((kind, name): (i8, &str), words: &BTreeMap<Thing, String>) -> String 
 }
 
 fn offsets(words: &BTreeMap<Thing, String>) -> Vec<String> {
-    words.iter().map(|((_, group), how)| format!("offsets of group '{}' {how}", quoted(group))).collect()
+    words
+        .iter()
+        .map(|((_, group), how)| format!("offsets of group '{}' {how}", quoted(group)))
+        .collect()
 }
 
 /// Returns a line for each change that a response reports as done.
@@ -304,21 +328,29 @@ fn done(response: &Response, words: &BTreeMap<Thing, String>) -> Vec<String> {
         Response::CreateTopics(r) => {
             let created = r.topics.iter().filter(|t| ok(t.error_code));
             // The client may not be allowed to see the number.
-            let size = |count| if count > 0 { format!(" with {count} partitions") } else { String::new() };
-            created.map(|t| format!("{} created{}", topic(&t.name), size(t.num_partitions))).collect()
+            let size =
+                |count| if count > 0 { format!(" with {count} partitions") } else { String::new() };
+            created
+                .map(|t| format!("{} created{}", topic(&t.name), size(t.num_partitions)))
+                .collect()
         }
         Response::DeleteTopics(r) => {
             let deleted = r.responses.iter().filter(|t| ok(t.error_code));
-            deleted.map(|t| format!("{} deleted", topic(t.name.as_deref().unwrap_or_default()))).collect()
+            deleted
+                .map(|t| format!("{} deleted", topic(t.name.as_deref().unwrap_or_default())))
+                .collect()
         }
         Response::CreatePartitions(r) => {
             let grown = r.results.iter().filter(|t| ok(t.error_code));
             grown
-                .filter_map(|t| Some(format!("{} {}", topic(&t.name), words.get(&(TOPIC, t.name.clone()))?)))
+                .filter_map(|t| {
+                    Some(format!("{} {}", topic(&t.name), words.get(&(TOPIC, t.name.clone()))?))
+                })
                 .collect()
         }
         Response::AlterPartitionReassignments(r) => {
-            let moved = r.responses.iter().filter(|t| t.partitions.iter().any(|p| ok(p.error_code)));
+            let moved =
+                r.responses.iter().filter(|t| t.partitions.iter().any(|p| ok(p.error_code)));
             moved.map(|t| format!("replicas of {} reassigned", topic(&t.name))).collect()
         }
         other => done_to_others(other, words),
@@ -368,7 +400,8 @@ fn done_by_operators(response: &Response, words: &BTreeMap<Thing, String>) -> Ve
     let node = |how: &str| words.keys().map(|(_, id)| format!("broker {id} {how}")).collect();
     match response {
         Response::DeleteRecords(r) => {
-            let done = r.topics.iter().filter(|t| t.partitions.iter().any(|p| p.error_code.is_none()));
+            let done =
+                r.topics.iter().filter(|t| t.partitions.iter().any(|p| p.error_code.is_none()));
             done.map(|t| format!("records of {} deleted", topic(&t.name))).collect()
         }
         Response::ElectLeaders(r) => {

@@ -1,7 +1,7 @@
 //! The bounds of queues, caches, reads and steps that no config changes.
 //!
-//! A broker works with any value from 1 on, only more slowly. Production always has the defaults. Simulations are too
-//! small to reach those, so they draw tiny ones.
+//! A broker works with any value from 1 on, only more slowly. Production always has the defaults.
+//! Simulations are too small to reach those, so they draw tiny ones.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,21 +9,24 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Bounds {
-    /// The bytes appended to a broker after which the recovery point advances, whatever the time. They bound what a
-    /// recovery reads.
+    /// The bytes appended to a broker after which the recovery point advances, whatever the time.
+    /// They bound what a recovery reads.
     pub checkpoint_bytes: usize,
     /// The most bytes that are read at once when a log is replayed, so that a step stays short.
     pub replay_bytes: usize,
     /// The most bytes of the metadata log in one answer to another node of the quorum.
     pub metadata_fetch_bytes: usize,
-    /// The most bytes that one partition of a fetch response takes from disk. That much stays in the processor's cache
-    /// while it is read, checked and sent, and a consumer that is far behind fetches again at once.
+    /// The most bytes that one partition of a fetch response takes from disk. That much stays in
+    /// the processor's cache while it is read, checked and sent, and a consumer that is far behind
+    /// fetches again at once.
     pub fetch_from_disk_bytes: usize,
     /// The bytes that may wait for the disk. Beyond that, clients wait.
     pub disk_backlog_bytes: usize,
-    /// The bytes from leaders that may wait for the disk. Beyond that, this broker fetches no more until it has synced some.
+    /// The bytes from leaders that may wait for the disk. Beyond that, this broker fetches no more
+    /// until it has synced some.
     pub follower_backlog_bytes: usize,
-    /// The most bytes in one round of writes. On a slow disk, rounds and the followers' backlog shrink in proportion.
+    /// The most bytes in one round of writes. On a slow disk, rounds and the followers' backlog
+    /// shrink in proportion.
     pub round_bytes: usize,
     /// The size in bytes of a read from disk for a share group.
     pub share_read_bytes: usize,
@@ -33,10 +36,11 @@ pub struct Bounds {
     pub facts_in_a_batch: usize,
     /// The most logs that one wake handles, so that a step stays short with ten thousand logs.
     pub logs_per_wake: usize,
-    /// The most partitions that get a leader, or return to their preferred one, at once. The rest follow a moment later.
+    /// The most partitions that get a leader, or return to their preferred one, at once. The rest
+    /// follow a moment later.
     pub elections_at_once: usize,
-    /// The most partitions of internal topics that get more replicas at once. The others follow when the new replicas
-    /// of these are in sync.
+    /// The most partitions of internal topics that get more replicas at once. The others follow
+    /// when the new replicas of these are in sync.
     pub extensions_at_once: usize,
     /// The most damaged partitions in one message to the controller.
     pub damaged_at_once: usize,
@@ -44,12 +48,13 @@ pub struct Bounds {
     pub reports_at_once: usize,
     /// The most requests of clients that wait for a decision of the active controller.
     pub forwarded_requests: usize,
-    /// The most requests to other brokers that wait for a response. Beyond that, new ones fail at once, and are tried
-    /// again later.
+    /// The most requests to other brokers that wait for a response. Beyond that, new ones fail at
+    /// once, and are tried again later.
     pub broker_requests: usize,
     /// The most requests that wait for the end of an earlier transaction.
     pub transaction_requests: usize,
-    /// The most requests for metadata that wait while a leader is in doubt. Others are answered at once.
+    /// The most requests for metadata that wait while a leader is in doubt. Others are answered at
+    /// once.
     pub metadata_requests: usize,
 }
 

@@ -1,4 +1,5 @@
-//! The broker's view of its cluster: the metadata, the other brokers, and its own configs and registration.
+//! The broker's view of its cluster: the metadata, the other brokers, and its own configs and
+//! registration.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -27,15 +28,16 @@ use crate::replica::messages::Incarnation;
 use crate::storage::ops::{Identity, Recovered};
 use crate::time::Instant;
 
-/// The broker's view of its cluster: the metadata, the other brokers, and its own configs and registration.
+/// The broker's view of its cluster: the metadata, the other brokers, and its own configs and
+/// registration.
 pub(crate) struct Cluster {
     pub(crate) config: BrokerConfig,
     pub(crate) bounds: Bounds,
     /// The most memory that the process may use, if that is known.
     pub(crate) memory_bytes: Option<u64>,
     pub(crate) identity: Identity,
-    /// True if this broker belongs to the cluster that `identity` names. Until then that is only the id of the cluster
-    /// that it would form.
+    /// True if this broker belongs to the cluster that `identity` names. Until then that is only
+    /// the id of the cluster that it would form.
     pub(crate) belongs: bool,
     pub(crate) me: BrokerId,
     pub(crate) seed: u64,
@@ -44,15 +46,16 @@ pub(crate) struct Cluster {
     pub(crate) topic_configs: BTreeMap<TopicId, Arc<TopicConfig>>,
     pub(crate) default_topic_config: Arc<TopicConfig>,
     pub(crate) controller: Controller,
-    /// The metadata quorum: the leader of the metadata log and what of the log is committed. Set from when the log has
-    /// been replayed until the disk fails.
+    /// The metadata quorum: the leader of the metadata log and what of the log is committed. Set
+    /// from when the log has been replayed until the disk fails.
     pub(crate) quorum: Option<Quorum>,
     pub(crate) snapshots: Snapshots,
     /// The election state that was found on disk at startup, until the quorum takes it.
     pub(crate) election_kept: Result<Option<bytes::Bytes>, String>,
     /// The operator's options for this start.
     pub(crate) options: StartOptions,
-    /// The log end offset of the metadata log when this run began, or the offset to which it was truncated since.
+    /// The log end offset of the metadata log when this run began, or the offset to which it was
+    /// truncated since.
     pub(crate) metadata_found: Offset,
     /// True once this start has made the broker the only voter (`--recover-quorum`).
     pub(crate) has_recovered_quorum: bool,
@@ -77,12 +80,13 @@ pub(crate) struct Cluster {
     pub(crate) alive: BTreeMap<BrokerId, Incarnation>,
     /// True if the logs may lack records that an earlier run acknowledged before they were synced.
     pub(crate) lost_tail: bool,
-    /// The messages from this broker to itself, as when it is the active controller. The step handles them before it
-    /// ends.
+    /// The messages from this broker to itself, as when it is the active controller. The step
+    /// handles them before it ends.
     pub(crate) to_myself: VecDeque<PeerMessage>,
     /// True if the rules for connections must be published again at the end of the step.
     pub(crate) rules_stale: bool,
-    /// True if the addresses of the other brokers may have changed since they were last passed to the peer links.
+    /// True if the addresses of the other brokers may have changed since they were last passed to
+    /// the peer links.
     pub(crate) addresses_stale: bool,
 }
 

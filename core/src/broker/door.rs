@@ -24,8 +24,8 @@ use crate::wire::{self, dialect::Dialect};
 /// An input of the state machine.
 #[derive(Debug)]
 pub enum Input {
-    /// A client request. It is answered exactly once, by [`Effect::Reply`]; a produce request with acks=0 is never
-    /// answered.
+    /// A client request. It is answered exactly once, by [`Effect::Reply`]; a produce request with
+    /// acks=0 is never answered.
     Request {
         /// The address of the reply.
         to: Caller,
@@ -36,8 +36,8 @@ pub enum Input {
         /// The request.
         request: Request,
     },
-    /// Another broker has greeted this one, or has answered its greeting. This input comes before any message of the
-    /// same run.
+    /// Another broker has greeted this one, or has answered its greeting. This input comes before
+    /// any message of the same run.
     Greeted {
         /// The content of the greeting.
         by: Speaker,
@@ -101,32 +101,35 @@ pub enum Input {
         /// The connection.
         conn: ConnId,
     },
-    /// Another broker's address refuses connections, as when its process has died. This is only a hint: if it is wrong,
-    /// that broker's next message corrects it.
+    /// Another broker's address refuses connections, as when its process has died. This is only a
+    /// hint: if it is wrong, that broker's next message corrects it.
     Absent {
         /// The broker.
         broker: BrokerId,
     },
-    /// An established link to another broker broke. This is a weaker hint than `Absent`: the link may be back at once.
+    /// An established link to another broker broke. This is a weaker hint than `Absent`: the link
+    /// may be back at once.
     Unlinked {
         /// The broker.
         broker: BrokerId,
     },
     /// The moment that `next_wake` returned has come.
     Wake,
-    /// Shut down in order: finish what is under way, write the clean checkpoint, then emit [`Effect::Stopped`].
+    /// Shut down in order: finish what is under way, write the clean checkpoint, then emit
+    /// [`Effect::Stopped`].
     Stop,
 }
 
 /// An effect: what the state machine asks its shell to do.
 #[derive(Debug)]
 pub enum Effect {
-    /// Answer a request. Replies to one connection may come in any order here; the connection sends them in request
-    /// order.
+    /// Answer a request. Replies to one connection may come in any order here; the connection sends
+    /// them in request order.
     Reply {
         /// The request.
         to: Caller,
-        /// The response. Its `throttle_time_ms` is also how long the connection is muted after sending it (KIP-219).
+        /// The response. Its `throttle_time_ms` is also how long the connection is muted after
+        /// sending it (KIP-219).
         response: wire::Response,
     },
     /// Close a connection, as after a failed produce request with acks=0.
@@ -143,8 +146,8 @@ pub enum Effect {
         /// The message.
         message: PeerMessage,
     },
-    /// Run a disk operation. The operations of a lane run in order; `Input::Stored` confirms them with this mark or a
-    /// later one.
+    /// Run a disk operation. The operations of a lane run in order; `Input::Stored` confirms them
+    /// with this mark or a later one.
     Store {
         /// The lane.
         lane: LaneId,
@@ -178,10 +181,11 @@ pub enum Effect {
         /// The exclusive upper bound of the offsets to return.
         below: Offset,
     },
-    /// Let the cleaner of the log directory do one step, beside the lane. The next order follows after its answer.
+    /// Let the cleaner of the log directory do one step, beside the lane. The next order follows
+    /// after its answer.
     Clean(CleanerOrder),
-    /// This broker belongs to this cluster, permanently: reject brokers of other clusters. A standalone broker does not
-    /// emit it.
+    /// This broker belongs to this cluster, permanently: reject brokers of other clusters. A
+    /// standalone broker does not emit it.
     Cluster(String),
     /// Send this directory and these runs in greetings from now on, and reconnect all peer links.
     Identity {
@@ -192,17 +196,21 @@ pub enum Effect {
         /// The runs in the directory that the cluster may know.
         runs: Vec<u64>,
     },
-    /// Refuse brokers that support only older versions of the brokers' protocol: they cannot read the metadata.
+    /// Refuse brokers that support only older versions of the brokers' protocol: they cannot read
+    /// the metadata.
     OldestProtocol(u16),
-    /// Connect to the other brokers at these addresses (`host:port`) from now on: the voters in the configs and all
-    /// registered brokers. At startup the peers are the voters alone. A standalone broker does not emit it.
+    /// Connect to the other brokers at these addresses (`host:port`) from now on: the voters in the
+    /// configs and all registered brokers. At startup the peers are the voters alone. A standalone
+    /// broker does not emit it.
     Peers(BTreeMap<BrokerId, String>),
     /// Check record batches on connections by these rules from now on.
     Rules(Arc<Rules>),
-    /// Throttle connections by these quotas from now on. A client may use its quota of so much time at once.
+    /// Throttle connections by these quotas from now on. A client may use its quota of so much time
+    /// at once.
     Quotas(Arc<Quotas>, Duration),
-    /// Secure new connections with these keystores and truststores from now on, in place of those in the static
-    /// configs. It comes once the metadata log is replayed, and whenever the broker's configs may have changed.
+    /// Secure new connections with these keystores and truststores from now on, in place of those
+    /// in the static configs. It comes once the metadata log is replayed, and whenever the broker's
+    /// configs may have changed.
     ListenerStores(StoreConfigs),
     /// Report an event to logs, metrics and checkers. It changes nothing.
     Note(Note),
@@ -246,7 +254,8 @@ pub struct Produce {
 /// One topic of a produce request.
 #[derive(Debug)]
 pub struct ProduceTopic {
-    /// The topic name. Empty in a request that names topics by id, until the state machine has looked it up.
+    /// The topic name. Empty in a request that names topics by id, until the state machine has
+    /// looked it up.
     pub name: String,
     /// The topic id, in a request that names topics by id.
     pub id: Option<TopicId>,
@@ -261,12 +270,13 @@ pub enum Note {
     Ready,
     /// A warning that the operator should read.
     Warn(String),
-    /// A warning that a partition was taken offline, because its leader lacks records that this broker knows to be
-    /// committed.
+    /// A warning that a partition was taken offline, because its leader lacks records that this
+    /// broker knows to be committed.
     LeaderLacksCommitted(String),
     /// A message that helps to investigate a problem.
     Info(String),
-    /// A message about a change of the quorum or its brokers. `Broker::quorum` and the metadata show the same change.
+    /// A message about a change of the quorum or its brokers. `Broker::quorum` and the metadata
+    /// show the same change.
     ClusterChanged(String),
     /// A line of the audit log: a change that a client has made, or what it was denied.
     Audit(String),
@@ -281,6 +291,7 @@ pub enum Note {
     DiskDead(String),
     /// The metadata logs of two brokers contradict each other. Nothing is acknowledged any more.
     QuorumConflict(Conflict),
-    /// The broker refuses to run with the options that it was started with, for this reason. Nothing was changed.
+    /// The broker refuses to run with the options that it was started with, for this reason.
+    /// Nothing was changed.
     Refused(String),
 }

@@ -1,6 +1,8 @@
-//! Rate limiting of warnings: the same line is logged a few times in a row, and then only once in a while.
+//! Rate limiting of warnings: the same line is logged a few times in a row, and then only once in a
+//! while.
 //!
-//! Otherwise a client that keeps writing to a full disk would fill the broker's log, which may be on the same disk.
+//! Otherwise a client that keeps writing to a full disk would fill the broker's log, which may be
+//! on the same disk.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,12 +10,13 @@ use std::time::Duration;
 use crate::broker::door::{Effect, Note};
 use crate::time::Instant;
 
-/// How often the same line may be logged within [`WHILE`]. More than one, since the same event may happen twice.
+/// How often the same line may be logged within [`WHILE`]. More than one, since the same event may
+/// happen twice.
 const IN_A_ROW: usize = 5;
 /// The period that [`IN_A_ROW`] applies to.
 const WHILE: Duration = Duration::from_secs(10);
-/// The most different lines that are counted; a full disk causes one for each partition. Lines beyond this are not
-/// limited.
+/// The most different lines that are counted; a full disk causes one for each partition. Lines
+/// beyond this are not limited.
 const COUNTED: usize = 10_000;
 
 /// How often each warning was logged in the current period.
@@ -24,7 +27,8 @@ pub(super) struct Lines {
 }
 
 impl Lines {
-    /// Drops warnings that were logged too often in this period from the effects that start at index `first`.
+    /// Drops warnings that were logged too often in this period from the effects that start at
+    /// index `first`.
     pub(super) fn drop_repeated(&mut self, now: Instant, out: &mut Vec<Effect>, first: usize) {
         if !out[first..].iter().any(|effect| warning(effect).is_some()) {
             return;

@@ -39,8 +39,8 @@ pub(crate) struct Logs {
     pub(crate) gaps: Gaps,
     pub(crate) tails: TailSpace,
     pub(crate) lanes: Lanes,
-    /// The high watermarks that an earlier run stored: of logs that are not open yet, and of those that have lost records
-    /// below them and may still be elected.
+    /// The high watermarks that an earlier run stored: of logs that are not open yet, and of those
+    /// that have lost records below them and may still be elected.
     pub(crate) marks: BTreeMap<LogId, Offset>,
     pub(crate) tasks: PeriodicTasks,
     pub(crate) damaged: DamagedLogs,
@@ -86,7 +86,10 @@ impl Logs {
             tasks: PeriodicTasks::default(),
             damaged: DamagedLogs::new(std::mem::take(&mut found.unreadable)),
             reports: LogReports::new(found.crash),
-            truncations: Truncations::new(found.damaged_journal.take(), std::mem::take(&mut found.lost_ends)),
+            truncations: Truncations::new(
+                found.damaged_journal.take(),
+                std::mem::take(&mut found.lost_ends),
+            ),
             compactions: Compactions::default(),
             truncate_retries: TruncateRetries::default(),
             moved: BTreeSet::new(),

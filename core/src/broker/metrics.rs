@@ -1,5 +1,5 @@
-//! The state of the broker for metrics and health checks. Lists come in pages, so that no call takes long in a large
-//! cluster.
+//! The state of the broker for metrics and health checks. Lists come in pages, so that no call
+//! takes long in a large cluster.
 
 use std::sync::Arc;
 
@@ -36,7 +36,8 @@ pub struct Summary {
     pub tail_bytes: usize,
     /// The free and the total bytes of the disk.
     pub disk: (u64, u64),
-    /// Whether the disk has needed longer than `quipu.disk.timeout.ms`, and has not been quick since.
+    /// Whether the disk has needed longer than `quipu.disk.timeout.ms`, and has not been quick
+    /// since.
     pub is_disk_stalled: bool,
     /// The number of logs that could not be read or written for that long.
     pub failing_logs: usize,
@@ -106,7 +107,8 @@ impl PartitionMetrics {
         self.in_sync < self.replicas
     }
 
-    /// Returns how many replicas may leave the ISR before writes with acks=all are refused. It is negative if they are.
+    /// Returns how many replicas may leave the ISR before writes with acks=all are refused. It is
+    /// negative if they are.
     pub fn spare_replicas(&self) -> i64 {
         self.in_sync as i64 - self.topic.min_in_sync.min(self.replicas) as i64
     }
@@ -120,10 +122,15 @@ impl Broker {
             id: self.cluster.me,
             // A voter without a majority goes on naming the leader that it has given up.
             quorum: self.quorum().map(|view| QuorumView {
-                leader: view.leader.filter(|_| self.cluster.quorum.as_ref().is_some_and(Quorum::has_leader)),
+                leader: view
+                    .leader
+                    .filter(|_| self.cluster.quorum.as_ref().is_some_and(Quorum::has_leader)),
                 ..view
             }),
-            metadata: self.log(LogId::METADATA).map(|log| (log.high(), log.end())).unwrap_or_default(),
+            metadata: self
+                .log(LogId::METADATA)
+                .map(|log| (log.high(), log.end()))
+                .unwrap_or_default(),
             takes_part: self.cluster.is_alone() || self.cluster.takes_part(),
             lost_votes: self.cluster.lost_votes.report().map(str::to_string),
             refusal: if self.cluster.is_registered() {
@@ -141,9 +148,15 @@ impl Broker {
         }
     }
 
-    /// Returns up to `most` partitions of the cluster that follow `after`, ordered by topic name and index.
-    pub fn partition_metrics(&self, after: Option<&PartitionMetrics>, most: usize) -> Vec<PartitionMetrics> {
-        let (first, next) = after.map_or(("", 0), |last| (&last.topic.name, last.index as usize + 1));
+    /// Returns up to `most` partitions of the cluster that follow `after`, ordered by topic name
+    /// and index.
+    pub fn partition_metrics(
+        &self,
+        after: Option<&PartitionMetrics>,
+        most: usize,
+    ) -> Vec<PartitionMetrics> {
+        let (first, next) =
+            after.map_or(("", 0), |last| (&last.topic.name, last.index as usize + 1));
         let all = self.image().topics_from(first).flat_map(|topic| {
             let shared = Arc::new(TopicMetrics {
                 name: topic.name.clone(),
@@ -151,13 +164,18 @@ impl Broker {
                 produced: self.logs.counters.produced.get(&topic.id).copied().unwrap_or_default(),
                 min_in_sync: self.cluster.topic_config(topic.id).min_insync_replicas as usize,
             });
-            let states = topic.partitions.iter().enumerate().skip(if topic.name == first { next } else { 0 });
+            let states = topic.partitions.iter().enumerate().skip(if topic.name == first {
+                next
+            } else {
+                0
+            });
             states.map(move |(index, state)| self.of_partition(&shared, index as i32, state))
         });
         all.take(most).collect()
     }
 
-    /// Returns the next groups that this broker coordinates. See [`crate::group::Groups::offsets_page`].
+    /// Returns the next groups that this broker coordinates. See
+    /// [`crate::group::Groups::offsets_page`].
     pub fn group_offsets(&self, cursor: &mut GroupCursor, most: usize) -> Vec<GroupOffsets> {
         self.coordinators.groups.offsets_page(cursor, most)
     }

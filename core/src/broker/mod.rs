@@ -89,14 +89,14 @@ pub struct Status {
     pub tail_bytes: usize,
     /// The cluster id, once the broker belongs to a cluster.
     pub cluster_id: Option<String>,
-    /// The epoch of the metadata quorum and its leader, as far as the broker knows. `None` before it has joined the
-    /// quorum.
+    /// The epoch of the metadata quorum and its leader, as far as the broker knows. `None` before
+    /// it has joined the quorum.
     pub quorum: Option<(LeaderEpoch, Option<BrokerId>)>,
 }
 
 impl Broker {
-    /// Creates a broker from what a start found on disk. `seed` is fresh entropy: every id that this run draws comes
-    /// from it.
+    /// Creates a broker from what a start found on disk. `seed` is fresh entropy: every id that
+    /// this run draws comes from it.
     pub fn new(config: BrokerConfig, seed: u64, mut found: Recovered) -> Broker {
         Broker {
             logs: Logs::new(&config, &mut found),
@@ -133,14 +133,16 @@ impl Broker {
         self.logs.lanes.layout
     }
 
-    /// Sets the most memory that the process may use, before the first step. New partitions must fit into it.
+    /// Sets the most memory that the process may use, before the first step. New partitions must
+    /// fit into it.
     #[must_use]
     pub fn with_memory(mut self, limit_bytes: Option<u64>) -> Broker {
         self.cluster.memory_bytes = limit_bytes;
         self
     }
 
-    /// Handles one input completely: no partial state remains after a step. Appends the effects to `out`.
+    /// Handles one input completely: no partial state remains after a step. Appends the effects to
+    /// `out`.
     pub fn step(&mut self, now: Now, input: Input, out: &mut Vec<Effect>) {
         let first = out.len();
         let turn = &mut Turn { now, out };
@@ -159,7 +161,9 @@ impl Broker {
             Input::Read { load, result } => self.share_read(turn, load, result),
             Input::Looked { lookup, result } => self.looked(turn, lookup, result),
             Input::Cleaned { result } => self.cleaned(turn, result),
-            Input::Damaged { log, why } => self.logs.log_damaged(&mut self.cluster, turn, log, &why),
+            Input::Damaged { log, why } => {
+                self.logs.log_damaged(&mut self.cluster, turn, log, &why)
+            }
             Input::Unreadable { log, why } => self.logs.read_failed(&self.cluster, turn, log, &why),
             Input::Gone { conn } => self.gone(turn, conn),
             Input::Wake => self.wake(turn),
@@ -184,7 +188,8 @@ impl Broker {
     pub fn next_wake(&self) -> Option<Instant> {
         let ready = self.logs.is_ready();
         let groups = if ready { self.coordinators.groups.next_deadline() } else { None };
-        let transactions = if ready { self.coordinators.transactions.next_deadline() } else { None };
+        let transactions =
+            if ready { self.coordinators.transactions.next_deadline() } else { None };
         let quorum = self.cluster.next_quorum_deadline();
         let cluster = if self.cluster.is_alone() { None } else { self.next_of_cluster() };
         [
@@ -226,8 +231,8 @@ impl Broker {
         }
     }
 
-    /// Handles everything that follows from a step: answers requests that waited, and evicts records that exceed the
-    /// memory limit.
+    /// Handles everything that follows from a step: answers requests that waited, and evicts
+    /// records that exceed the memory limit.
     fn settle(&mut self, turn: &mut Turn) {
         self.settle_queues(turn);
         while !self.cluster.is_alone() {

@@ -1,4 +1,5 @@
-//! Periodic tasks: retention, checkpoints, expiry of producers and time-outs. Long tasks run in slices.
+//! Periodic tasks: retention, checkpoints, expiry of producers and time-outs. Long tasks run in
+//! slices.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -45,7 +46,8 @@ pub(super) enum Chore {
     HighWatermarks,
     /// When logs may need to be compacted.
     Compaction,
-    /// When the active controller should learn how far logs are compacted, and copies of outdated logs may be finished.
+    /// When the active controller should learn how far logs are compacted, and copies of outdated
+    /// logs may be finished.
     CompactionReports,
 }
 
@@ -104,7 +106,11 @@ impl Cluster {
     /// Stores a snapshot of the metadata if enough was written since the last one.
     pub(super) fn keep_snapshot_when_much(&mut self, logs: &mut Logs, turn: &mut Turn) {
         if logs.tasks.snapshot_bytes >= self.config.snapshot_bytes {
-            if self.is_alone() { logs.keep_snapshot(self, turn) } else { self.keep_own_snapshot(logs, turn) }
+            if self.is_alone() {
+                logs.keep_snapshot(self, turn)
+            } else {
+                self.keep_own_snapshot(logs, turn)
+            }
         }
     }
 }
@@ -114,7 +120,9 @@ impl Logs {
     pub(super) fn begin_upkeep(&mut self, cluster: &Cluster, turn: &mut Turn) {
         let shared: &[Chore] = match cluster.is_alone() {
             true => &[],
-            false => &[Chore::Followers, Chore::Leaders, Chore::HighWatermarks, Chore::CompactionReports],
+            false => {
+                &[Chore::Followers, Chore::Leaders, Chore::HighWatermarks, Chore::CompactionReports]
+            }
         };
         let all = [Chore::Retention, Chore::Checkpoint, Chore::ExpireProducers, Chore::Compaction];
         for chore in all.iter().chain(shared) {
@@ -122,15 +130,18 @@ impl Logs {
         }
     }
 
-    /// Stores the high watermarks if any has advanced: after a restart, the log must not be truncated below them. A
-    /// standalone broker does not need this, since everything on its disk is committed.
+    /// Stores the high watermarks if any has advanced: after a restart, the log must not be
+    /// truncated below them. A standalone broker does not need this, since everything on its disk
+    /// is committed.
     pub(super) fn keep_high_watermarks(&mut self, cluster: &Cluster, turn: &mut Turn) {
         if cluster.is_alone() || !std::mem::take(&mut self.tasks.marks_moved) {
             return;
         }
         // A start would find the outdated log of a copy that is incomplete.
-        let logs =
-            self.partitions.values().map(|p| p.copy.as_ref().and_then(LogCopy::outdated).unwrap_or(&p.log));
+        let logs = self
+            .partitions
+            .values()
+            .map(|p| p.copy.as_ref().and_then(LogCopy::outdated).unwrap_or(&p.log));
 
         let mut marks = self.marks.clone();
         for log in logs.filter(|log| log.id() != LogId::METADATA) {
@@ -150,7 +161,8 @@ impl Logs {
         }
     }
 
-    /// Stores the metadata image of a standalone broker as a snapshot, and trims the metadata log up to it.
+    /// Stores the metadata image of a standalone broker as a snapshot, and trims the metadata log
+    /// up to it.
     pub(super) fn keep_snapshot(&mut self, cluster: &Cluster, turn: &mut Turn) {
         let (at, epoch) = cluster.controller.position();
         let metadata = self.partitions.get_mut(&LogId::METADATA).expect("the metadata log is open");
@@ -165,9 +177,10 @@ impl Logs {
         self.tasks.snapshot_made();
     }
 
-    /// Completes a response that has timed out. Responses to produce and DeleteRecords requests name the partitions
-    /// that timed out. Clients of a coordinator are told to retry (Kafka: `CoordinatorOperationExceptionHelper`), and a
-    /// coordinator sends its markers again. Nothing else has a deadline.
+    /// Completes a response that has timed out. Responses to produce and DeleteRecords requests
+    /// name the partitions that timed out. Clients of a coordinator are told to retry (Kafka:
+    /// `CoordinatorOperationExceptionHelper`), and a coordinator sends its markers again. Nothing
+    /// else has a deadline.
     fn timed_out(&self, cluster: &Cluster, mut response: Response) -> Option<Response> {
         if let Response::Produce(produce) = &mut response {
             for topic in &mut produce.responses {
@@ -240,9 +253,10 @@ impl Broker {
             let key = pending.response.key();
             match self.logs.timed_out(&self.cluster, pending.response) {
                 Some(response) => turn.reply(pending.to, response),
-                None => {
-                    turn.close(pending.to.conn, format!("a {} request was not answered in time", key.name()))
-                }
+                None => turn.close(
+                    pending.to.conn,
+                    format!("a {} request was not answered in time", key.name()),
+                ),
             }
         }
         while let Some(id) = self.waiting.fetches.expired(turn.now.mono) {

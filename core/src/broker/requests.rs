@@ -1,5 +1,5 @@
-//! Routing of requests to their handlers, one line for each API. Requests that arrive during startup wait; those that
-//! arrive during shutdown are refused.
+//! Routing of requests to their handlers, one line for each API. Requests that arrive during
+//! startup wait; those that arrive during shutdown are refused.
 
 use std::sync::Arc;
 
@@ -114,7 +114,9 @@ impl Broker {
             return;
         }
         let HeldRequest { to, from, dialect, request } = held;
-        if !self.cluster.is_alone() && matches!(request, Request::Produce(_) | Request::Api(Api::Fetch(_))) {
+        if !self.cluster.is_alone()
+            && matches!(request, Request::Produce(_) | Request::Api(Api::Fetch(_)))
+        {
             self.leader_hints.asked(to.conn, &from);
         }
         match request {
@@ -156,7 +158,12 @@ impl Broker {
         }
     }
 
-    fn route_api(&mut self, turn: &mut Turn, (to, from, dialect): (Caller, &Arc<Client>, Dialect), api: Api) {
+    fn route_api(
+        &mut self,
+        turn: &mut Turn,
+        (to, from, dialect): (Caller, &Arc<Client>, Dialect),
+        api: Api,
+    ) {
         let (cluster, logs, waiting) = (&mut self.cluster, &mut self.logs, &mut self.waiting);
         let groups = &self.coordinators.groups;
         match api {
@@ -166,29 +173,41 @@ impl Broker {
             Api::Metadata(r) => self.metadata(turn, to, (from, dialect), r),
             Api::DescribeCluster(r) => cluster.describe_cluster(turn, to, from, r),
             Api::DescribeQuorum(r) => cluster.describe_quorum(logs, turn, to, &r),
-            Api::DescribeTopicPartitions(r) => logs.describe_topic_partitions(cluster, turn, (to, from), r),
+            Api::DescribeTopicPartitions(r) => {
+                logs.describe_topic_partitions(cluster, turn, (to, from), r)
+            }
             Api::FindCoordinator(r) => self.find_coordinator(turn, to, from, r),
             Api::CreateTopics(r) => cluster.create_topics(logs, turn, to, r),
             Api::DeleteTopics(r) => cluster.delete_topics(logs, turn, to, r),
             Api::CreatePartitions(r) => cluster.create_partitions(logs, turn, to, r),
             Api::ElectLeaders(r) => cluster.elect_leaders(logs, turn, to, r),
-            Api::AlterPartitionReassignments(r) => cluster.alter_partition_reassignments(logs, turn, to, r),
-            Api::ListPartitionReassignments(r) => cluster.list_partition_reassignments(turn, to, &r),
+            Api::AlterPartitionReassignments(r) => {
+                cluster.alter_partition_reassignments(logs, turn, to, r)
+            }
+            Api::ListPartitionReassignments(r) => {
+                cluster.list_partition_reassignments(turn, to, &r)
+            }
             Api::UnregisterBroker(r) => self.unregister_broker(turn, to, &r),
-            Api::AddRaftVoter(_) | Api::RemoveRaftVoter(_) => cluster.change_voters(logs, turn, to, &api),
+            Api::AddRaftVoter(_) | Api::RemoveRaftVoter(_) => {
+                cluster.change_voters(logs, turn, to, &api)
+            }
             Api::DeleteRecords(r) => waiting.delete_records(cluster, logs, turn, to, r),
             Api::DescribeConfigs(r) => cluster.describe_configs((logs, groups), turn, to, r),
             Api::AlterConfigs(r) => cluster.alter_configs(logs, turn, to, r),
             Api::IncrementalAlterConfigs(r) => cluster.incremental_alter_configs(logs, turn, to, r),
             Api::DescribeLogDirs(r) => logs.describe_log_dirs(cluster, turn, to, r),
             Api::AlterReplicaLogDirs(r) => logs.alter_replica_log_dirs(cluster, turn, to, r),
-            Api::ListConfigResources(r) => cluster.list_config_resources(turn, to, (from, dialect), &r),
+            Api::ListConfigResources(r) => {
+                cluster.list_config_resources(turn, to, (from, dialect), &r)
+            }
             Api::UpdateFeatures(r) => cluster.update_features(logs, turn, to, r),
             Api::GetTelemetrySubscriptions(r) => turn.reply(to, cluster.telemetry_subscription(&r)),
             Api::PushTelemetry(r) => turn.reply(to, push_telemetry(&r)),
             api @ of_security!() => cluster.security_request(logs, turn, (to, from), &api),
             Api::InitProducerId(r) => self.init_producer_id(turn, (to, dialect), r),
-            transaction @ of_transactions!() => self.transaction_request(turn, to, dialect, transaction),
+            transaction @ of_transactions!() => {
+                self.transaction_request(turn, to, dialect, transaction)
+            }
             Api::TxnOffsetCommit(r) => self.txn_offset_commit(turn, to, (from, dialect), r),
             Api::WriteTxnMarkers(r) => self.write_txn_markers(turn, to, r),
             Api::DescribeProducers(r) => logs.describe_producers(cluster, turn, to, r),

@@ -1,4 +1,5 @@
-//! Startup and shutdown: replay the metadata log, take leadership, load the coordinators; stop with a clean checkpoint.
+//! Startup and shutdown: replay the metadata log, take leadership, load the coordinators; stop with
+//! a clean checkpoint.
 
 use std::collections::BTreeMap;
 
@@ -23,8 +24,8 @@ use crate::replica::divergence::Tip;
 use crate::storage::error::ReadError;
 use crate::storage::ops::{EpochStart, RecoveredLog, StoreOp};
 
-/// The most bytes that a batch of the broker's own logs may decompress to. The broker does not compress them, but a
-/// tool may have written compressed ones.
+/// The most bytes that a batch of the broker's own logs may decompress to. The broker does not
+/// compress them, but a tool may have written compressed ones.
 pub(super) const REPLAY_BYTES: usize = 64 << 20;
 
 /// The phase of the broker's life.
@@ -34,7 +35,8 @@ pub(super) enum Phase {
     Found { logs: Vec<RecoveredLog> },
     /// The metadata log is being replayed. The other logs wait for it.
     Replaying { logs: BTreeMap<LogId, RecoveredLog> },
-    /// The metadata log is replayed. The broker waits for the election, and for its start to be committed.
+    /// The metadata log is replayed. The broker waits for the election, and for its start to be
+    /// committed.
     Starting { logs: BTreeMap<LogId, RecoveredLog> },
     /// The broker answers clients.
     Ready,
@@ -63,11 +65,12 @@ impl Cluster {
     fn restore_snapshot(&mut self, found: &RecoveredLog) -> Result<(), String> {
         let from = found.snapshot.as_ref().map(|(at, ..)| *at);
         if found.start > from.unwrap_or_default() {
-            let kept =
-                from.map_or("there is no snapshot".into(), |at| format!("its newest snapshot ends at {at}"));
+            let kept = from.map_or("there is no snapshot".into(), |at| {
+                format!("its newest snapshot ends at {at}")
+            });
             return Err(format!(
-                "the metadata log begins at offset {}, but {kept}: the metadata in between is missing. Restore the \
-                 directory of __cluster_metadata. No topic was changed",
+                "the metadata log begins at offset {}, but {kept}: the metadata in between is \
+                 missing. Restore the directory of __cluster_metadata. No topic was changed",
                 found.start
             ));
         }
@@ -101,8 +104,9 @@ impl Broker {
             Some(found) => found,
             None if is_empty => return self.make_metadata_log(turn),
             None => {
-                let why = "the data directory has logs of topics, but no metadata log. Restore the directory of \
-                           __cluster_metadata, or start with an empty data directory";
+                let why = "the data directory has logs of topics, but no metadata log. Restore \
+                           the directory of __cluster_metadata, or start with an empty data \
+                           directory";
                 return self.metadata_unusable(turn, why.into());
             }
         };
@@ -114,8 +118,11 @@ impl Broker {
         }
 
         self.logs.truncations.found_at_start(turn, &found, self.cluster.is_alone());
-        let last =
-            found.epochs.last().map(|e| e.epoch).max(found.snapshot.as_ref().map(|(_, epoch, _)| *epoch));
+        let last = found
+            .epochs
+            .last()
+            .map(|e| e.epoch)
+            .max(found.snapshot.as_ref().map(|(_, epoch, _)| *epoch));
         let epoch = last.unwrap_or_default();
         let log = Log::recovered(&found);
         self.logs.keep(Replica::new(log, topic_names::CLUSTER_METADATA.into(), epoch, None));
@@ -129,10 +136,11 @@ impl Broker {
         }
     }
 
-    /// Restarts the metadata log at the end offset of its snapshot if the log ends before that. Otherwise the next
-    /// start would skip whatever is decided in between. On a standalone broker, this only happens if the disk has lost
-    /// records that it reported as durable. In a cluster, the broker may have stopped just before it restarted its log
-    /// at the leader's snapshot. Then the log may also extend beyond the snapshot, with another history.
+    /// Restarts the metadata log at the end offset of its snapshot if the log ends before that.
+    /// Otherwise the next start would skip whatever is decided in between. On a standalone broker,
+    /// this only happens if the disk has lost records that it reported as durable. In a cluster,
+    /// the broker may have stopped just before it restarted its log at the leader's snapshot. Then
+    /// the log may also extend beyond the snapshot, with another history.
     fn begin_behind_snapshot(&mut self, turn: &mut Turn, found: &RecoveredLog) {
         let Some((at, epoch, _)) = &found.snapshot else { return };
         let alone = self.cluster.is_alone();
@@ -142,16 +150,17 @@ impl Broker {
         let end = found.end;
         turn.warn(if alone {
             format!(
-                "the metadata log ends at offset {end}, but its snapshot holds everything below offset {at}: the \
-                 disk has lost the end of the log after reporting it as written. The log restarts at offset {at}, \
-                 the end of the snapshot. Changes after the snapshot may be lost. Check the disk of this log \
-                 directory"
+                "the metadata log ends at offset {end}, but its snapshot holds everything below \
+                 offset {at}: the disk has lost the end of the log after reporting it as written. \
+                 The log restarts at offset {at}, the end of the snapshot. Changes after the \
+                 snapshot may be lost. Check the disk of this log directory"
             )
         } else {
             format!(
-                "the metadata log, which ends at offset {end}, does not continue its snapshot, which ends at offset \
-                 {at}: this broker stopped while it switched to the leader's snapshot, or its disk has lost the end \
-                 of the log. The log restarts at offset {at}, and the broker fetches the rest from the leader"
+                "the metadata log, which ends at offset {end}, does not continue its snapshot, \
+                 which ends at offset {at}: this broker stopped while it switched to the leader's \
+                 snapshot, or its disk has lost the end of the log. The log restarts at offset \
+                 {at}, and the broker fetches the rest from the leader"
             )
         });
         let Logs { partitions, tails, .. } = &mut self.logs;
@@ -187,12 +196,21 @@ impl Broker {
     }
 
     /// Handles the result of a read.
-    pub(super) fn loaded(&mut self, turn: &mut Turn, load: LoadId, result: Result<Vec<Batch>, ReadError>) {
+    pub(super) fn loaded(
+        &mut self,
+        turn: &mut Turn,
+        load: LoadId,
+        result: Result<Vec<Batch>, ReadError>,
+    ) {
         let Some(Load { log, purpose, began }) = self.coordinators.loads.take(load) else { return };
         self.disk_responded(turn, began);
         match &result {
-            Err(ReadError::Damaged(why)) => self.logs.log_damaged(&mut self.cluster, turn, log, why),
-            Err(ReadError::Io(error)) if matches!(purpose, Purpose::Serve(_) | Purpose::Follower(..)) => {
+            Err(ReadError::Damaged(why)) => {
+                self.logs.log_damaged(&mut self.cluster, turn, log, why)
+            }
+            Err(ReadError::Io(error))
+                if matches!(purpose, Purpose::Serve(_) | Purpose::Follower(..)) =>
+            {
                 self.logs.read_failed(&self.cluster, turn, log, &error.message);
             }
             _ => {}
@@ -201,17 +219,29 @@ impl Broker {
         let upto = match purpose {
             Purpose::Replay(upto) => upto,
             Purpose::Serve(serving) => {
-                return self.metadata_read(turn, serving, result.map_err(|error| error.to_string()));
+                return self.metadata_read(
+                    turn,
+                    serving,
+                    result.map_err(|error| error.to_string()),
+                );
             }
             Purpose::OldRecords(of, from) => return self.old_records_read(turn, of, from, result),
-            Purpose::Follower(answer, from) => return self.follower_read(turn, (answer, log), from, result),
+            Purpose::Follower(answer, from) => {
+                return self.follower_read(turn, (answer, log), from, result);
+            }
         };
         let batches = match result {
             Ok(batches) if batches.is_empty() => {
-                return self.load_failed(turn, log, format!("nothing could be read below offset {upto}"));
+                return self.load_failed(
+                    turn,
+                    log,
+                    format!("nothing could be read below offset {upto}"),
+                );
             }
             Ok(batches) => batches,
-            Err(error @ ReadError::Damaged(_)) => return self.replay_failed(turn, log, error.to_string()),
+            Err(error @ ReadError::Damaged(_)) => {
+                return self.replay_failed(turn, log, error.to_string());
+            }
             Err(error) => return self.load_failed(turn, log, error.to_string()),
         };
         let next = batches.last().map_or(upto, |b| b.header().next_offset());
@@ -231,7 +261,10 @@ impl Broker {
         if log == LogId::METADATA && !self.cluster.is_alone() {
             // Only the quorum's leader can tell how much of the log is committed.
             let facts = facts_of(batch)?;
-            facts.iter().try_for_each(|fact| self.cluster.check_feature_level(fact)).map_err(Unfit::Newer)?;
+            facts
+                .iter()
+                .try_for_each(|fact| self.cluster.check_feature_level(fact))
+                .map_err(Unfit::Newer)?;
             self.cluster.check_epoch(batch, &facts)?;
             let header = batch.header();
             self.cluster.controller.decided(facts, header.next_offset(), header.leader_epoch);
@@ -243,7 +276,11 @@ impl Broker {
             } else if !batch.header().is_control() {
                 let fact = fact_in(&record)?;
                 self.cluster.check_feature_level(&fact).map_err(Unfit::Newer)?;
-                self.cluster.controller.replay(&fact, record.offset + 1, batch.header().leader_epoch);
+                self.cluster.controller.replay(
+                    &fact,
+                    record.offset + 1,
+                    batch.header().leader_epoch,
+                );
             }
         }
         Ok(())
@@ -281,15 +318,20 @@ impl Broker {
         self.logs.phase = Phase::Starting { logs };
         self.cluster.metadata_found = self.logs.partitions[&LogId::METADATA].log.end();
 
-        // Other nodes may refuse the static keystore, and only they can tell how much of the log is committed.
-        turn.out.push(Effect::ListenerStores(self.cluster.store_configs(self.cluster.controller.draft())));
+        // Other nodes may refuse the static keystore, and only they can tell how much of the log is
+        // committed.
+        turn.out.push(Effect::ListenerStores(
+            self.cluster.store_configs(self.cluster.controller.draft()),
+        ));
         self.take_seat(turn);
     }
 
-    /// Opens all partitions that the metadata assigns to this broker, and answers the requests that waited for the
-    /// start.
+    /// Opens all partitions that the metadata assigns to this broker, and answers the requests that
+    /// waited for the start.
     pub(super) fn started(&mut self, turn: &mut Turn) {
-        let Phase::Starting { logs } = std::mem::replace(&mut self.logs.phase, Phase::Ready) else { return };
+        let Phase::Starting { logs } = std::mem::replace(&mut self.logs.phase, Phase::Ready) else {
+            return;
+        };
         self.reconfigure(turn);
         self.brokers_changed(turn);
         StateTopic::ALL.into_iter().for_each(|topic| self.count_shards(topic));
@@ -322,7 +364,11 @@ impl Broker {
                 None => self.logs.truncations.missing(turn, &name, log, high),
             };
             let tail = found.as_ref().and_then(|found| found.truncated.as_ref());
-            self.logs.reports.recovered(log, is_truncated, self.logs.truncations.synced_to(log, tail));
+            self.logs.reports.recovered(
+                log,
+                is_truncated,
+                self.logs.truncations.synced_to(log, tail),
+            );
 
             match found {
                 Some(found) => self.open_found(turn, found, name, epoch),
@@ -334,7 +380,13 @@ impl Broker {
         }
     }
 
-    fn open_found(&mut self, turn: &mut Turn, found: RecoveredLog, name: String, epoch: LeaderEpoch) {
+    fn open_found(
+        &mut self,
+        turn: &mut Turn,
+        found: RecoveredLog,
+        name: String,
+        epoch: LeaderEpoch,
+    ) {
         let id = found.log;
         let damage = found.damage.clone().or_else(|| from_the_future(&found, epoch));
         if damage.is_some() {
@@ -343,8 +395,8 @@ impl Broker {
 
         let mut log = Log::recovered(&found);
         if let Some(mark) = self.logs.marks.remove(&id) {
-            // What was committed stays committed: no leader may have it truncated. Without synced durability the disk
-            // may have lost some of it.
+            // What was committed stays committed: no leader may have it truncated. Without synced
+            // durability the disk may have lost some of it.
             if log.raise_high(mark.min(log.end())) {
                 self.logs.moved.insert(id);
             }
@@ -355,7 +407,8 @@ impl Broker {
         self.logs.report_damage_at_start(&self.cluster, turn, id);
     }
 
-    /// Shuts down in order: what was appended becomes durable, then the clean checkpoint is written.
+    /// Shuts down in order: what was appended becomes durable, then the clean checkpoint is
+    /// written.
     pub(super) fn stop(&mut self, turn: &mut Turn) {
         if matches!(self.logs.phase, Phase::Dead(_)) {
             return turn.out.push(Effect::Stopped);
@@ -385,7 +438,8 @@ impl Broker {
         }
         self.logs.phase = Phase::Stopping;
         // The cluster must learn that records were lost before a clean checkpoint hides it.
-        let clean = !self.cluster.lost_tail || self.cluster.is_alone() || self.cluster.is_registered();
+        let clean =
+            !self.cluster.lost_tail || self.cluster.is_alone() || self.cluster.is_registered();
         self.logs.lanes.close(turn, clean);
     }
 
@@ -394,10 +448,11 @@ impl Broker {
         self.end_service(turn, Note::DiskDead(why.clone()), why);
     }
 
-    /// Ends all service after a fatal error: nothing is acknowledged from here on. If the broker was stopping, it has
-    /// stopped.
+    /// Ends all service after a fatal error: nothing is acknowledged from here on. If the broker
+    /// was stopping, it has stopped.
     pub(super) fn end_service(&mut self, turn: &mut Turn, note: Note, why: String) {
-        let stopping = matches!(self.logs.phase, Phase::Stopping) || self.cluster.member.is_leaving();
+        let stopping =
+            matches!(self.logs.phase, Phase::Stopping) || self.cluster.member.is_leaving();
         self.cluster.leave();
         (self.cluster.quorum, self.cluster.active) = (None, None);
         turn.out.push(Effect::Note(note));
@@ -409,19 +464,23 @@ impl Broker {
     }
 }
 
-/// Returns whether a log that reaches its snapshot has the same history as the snapshot: the last record in the
-/// snapshot must have the same epoch in both. A log that begins at the end of the snapshot was created from it.
+/// Returns whether a log that reaches its snapshot has the same history as the snapshot: the last
+/// record in the snapshot must have the same epoch in both. A log that begins at the end of the
+/// snapshot was created from it.
 fn goes_on_from(found: &RecoveredLog, at: Offset, epoch: LeaderEpoch) -> bool {
     let holds_last = |start: &EpochStart| start.start < at;
-    found.start >= at || found.epochs.iter().rev().find(|e| holds_last(e)).map(|e| e.epoch) == Some(epoch)
+    found.start >= at
+        || found.epochs.iter().rev().find(|e| holds_last(e)).map(|e| e.epoch) == Some(epoch)
 }
 
-/// Returns an error if the log has a leader epoch that its leader has not reached. No checksum covers the leader epoch
-/// of a batch, so damage to it is only detected here.
+/// Returns an error if the log has a leader epoch that its leader has not reached. No checksum
+/// covers the leader epoch of a batch, so damage to it is only detected here.
 fn from_the_future(found: &RecoveredLog, epoch: LeaderEpoch) -> Option<String> {
     let newest = found.epochs.last().filter(|newest| newest.epoch > epoch)?;
     let (start, newest) = (newest.start, newest.epoch);
-    Some(format!("the batch at offset {start} has leader epoch {newest}, but its leader is in epoch {epoch}"))
+    Some(format!(
+        "the batch at offset {start} has leader epoch {newest}, but its leader is in epoch {epoch}"
+    ))
 }
 
 /// Decodes the fact in a record of the metadata log.

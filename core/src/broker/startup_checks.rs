@@ -1,7 +1,8 @@
-//! Checks of the operator's start options against what the data directory and the other brokers know.
+//! Checks of the operator's start options against what the data directory and the other brokers
+//! know.
 //!
-//! An existing cluster takes precedence over flags: a broker that would leave its cluster, or form a second one beside
-//! it, refuses to start or waits.
+//! An existing cluster takes precedence over flags: a broker that would leave its cluster, or form
+//! a second one beside it, refuses to start or waits.
 
 use std::collections::BTreeMap;
 
@@ -24,21 +25,24 @@ pub struct StartOptions {
 }
 
 impl Cluster {
-    /// Checks that the configured list of voters contains every committed voter. Otherwise the broker would run apart
-    /// from its cluster.
+    /// Checks that the configured list of voters contains every committed voter. Otherwise the
+    /// broker would run apart from its cluster.
     ///
     /// # Errors
     /// Returns the reason, with the voters and the correct list.
     pub(super) fn check_voter_list(&self) -> Result<(), String> {
         let image = self.controller.draft();
-        let Some(cluster) = image.cluster_id().filter(|_| !image.voters().is_empty()) else { return Ok(()) };
-        let has_others = image.voters().keys().chain(image.brokers().keys()).any(|id| *id != self.me);
+        let Some(cluster) = image.cluster_id().filter(|_| !image.voters().is_empty()) else {
+            return Ok(());
+        };
+        let has_others =
+            image.voters().keys().chain(image.brokers().keys()).any(|id| *id != self.me);
         let named = |id: &&BrokerId| self.config.voters.contains_key(*id);
         if self.options.recover_quorum && !self.config.voters.contains_key(&self.me) {
             let id = self.me;
             return Err(format!(
-                "--recover-quorum makes broker {id} the only voter, but --voters does not name it. Add \
-                 {id}@HOST:PORT to --voters of all brokers"
+                "--recover-quorum makes broker {id} the only voter, but --voters does not name \
+                 it. Add {id}@HOST:PORT to --voters of all brokers"
             ));
         }
         let missing: Vec<&BrokerId> = image.voters().keys().filter(|id| !named(id)).collect();
@@ -46,7 +50,8 @@ impl Cluster {
             return Ok(());
         }
         let list = self.committed_voters();
-        let list: Vec<String> = list.iter().map(|(id, address)| format!("{id}@{address}")).collect();
+        let list: Vec<String> =
+            list.iter().map(|(id, address)| format!("{id}@{address}")).collect();
         let (id, list) = (self.me, list.join(","));
         let what = match self.is_alone() {
             true => "--voters is not set".to_string(),
@@ -56,25 +61,27 @@ impl Cluster {
             }
         };
         Err(format!(
-            "broker {id} belongs to the cluster {cluster}, whose voters are {list}; {what}. Start it with --voters \
-             {list}, or first remove a voter with `quipu cluster remove-voter`"
+            "broker {id} belongs to the cluster {cluster}, whose voters are {list}; {what}. Start \
+             it with --voters {list}, or first remove a voter with `quipu cluster remove-voter`"
         ))
     }
 
-    /// Returns the committed voters with their addresses, from the configs or from their registrations.
+    /// Returns the committed voters with their addresses, from the configs or from their
+    /// registrations.
     fn committed_voters(&self) -> BTreeMap<BrokerId, String> {
         let image = self.controller.draft();
         let registered = |id: &BrokerId| {
             let peer = image.brokers().get(id)?.peer.as_ref()?;
             Some(format!("{}:{}", peer.host, peer.port))
         };
-        let address = |id: &BrokerId| self.config.voters.get(id).cloned().or_else(|| registered(id));
+        let address =
+            |id: &BrokerId| self.config.voters.get(id).cloned().or_else(|| registered(id));
         let unknown = || "HOST:PORT".to_string();
         image.voters().keys().map(|id| (*id, address(id).unwrap_or_else(unknown))).collect()
     }
 
-    /// Handles the cluster id of another broker: if this broker does not know a cluster yet, it must not form a second
-    /// one.
+    /// Handles the cluster id of another broker: if this broker does not know a cluster yet, it
+    /// must not form a second one.
     pub(super) fn check_cluster_of_peer(&mut self, turn: &mut Turn, from: BrokerId, cluster: &str) {
         let Some(quorum) = &mut self.quorum else { return };
         let is_new = matches!(quorum.voters(), Voters::Forming(_)) && !self.belongs;
@@ -85,18 +92,21 @@ impl Cluster {
         quorum.know_cluster();
         if only_voter {
             turn.warn(format!(
-                "broker {from} belongs to the cluster {cluster}, whose only voter is this broker, but the data \
-                 directory of this broker is empty. It waits, because it would form a second cluster. Start it on \
-                 its old directory. If that is lost, start another broker of the cluster once with \
-                 --recover-quorum. To form a new cluster, start this broker once with --new-cluster"
+                "broker {from} belongs to the cluster {cluster}, whose only voter is this broker, \
+                 but the data directory of this broker is empty. It waits, because it would form \
+                 a second cluster. Start it on its old directory. If that is lost, start another \
+                 broker of the cluster once with --recover-quorum. To form a new cluster, start \
+                 this broker once with --new-cluster"
             ));
         }
     }
 
-    /// Returns the voters while this broker recovers a quorum that has lost its majority: only itself.
+    /// Returns the voters while this broker recovers a quorum that has lost its majority: only
+    /// itself.
     pub(super) fn recovering_voters(&self) -> Option<Voters> {
         let own = (self.me, self.identity.directory_id);
-        let is_done = self.controller.draft().voters().iter().map(|(id, dir)| (*id, *dir)).eq([own]);
+        let is_done =
+            self.controller.draft().voters().iter().map(|(id, dir)| (*id, *dir)).eq([own]);
         let recovers = self.options.recover_quorum && !self.has_recovered_quorum && !is_done;
         recovers.then(|| Voters::Formed([own].into()))
     }
@@ -107,9 +117,9 @@ impl Cluster {
         self.has_recovered_quorum = true;
         let cluster_id = self.controller.draft().cluster_id()?.to_owned();
         turn.warn(format!(
-            "--recover-quorum: this broker is now the only voter of the cluster {cluster_id}, with the metadata on \
-             its disk. The other brokers in --voters get their votes back once they have caught up. Start this \
-             broker without the flag next time"
+            "--recover-quorum: this broker is now the only voter of the cluster {cluster_id}, \
+             with the metadata on its disk. The other brokers in --voters get their votes back \
+             once they have caught up. Start this broker without the flag next time"
         ));
         let voters = [(self.me, self.identity.directory_id)].into();
         Some(Fact::QuorumFormed { cluster_id, voters })

@@ -34,11 +34,11 @@ pub struct AlterPartition {
     pub isr: Vec<IsrMember>,
 }
 
-/// Decides an ISR change. Returns the fact and the resulting state. If this change completes a reassignment, the new
-/// state may name another leader; the caller then answers NEW_LEADER_ELECTED.
+/// Decides an ISR change. Returns the fact and the resulting state. If this change completes a
+/// reassignment, the new state may name another leader; the caller then answers NEW_LEADER_ELECTED.
 ///
-/// If the partition already has this ISR and the request is based on an older partition epoch, no fact is returned.
-/// So a request whose answer was lost can be repeated (KAFKA-14144).
+/// If the partition already has this ISR and the request is based on an older partition epoch, no
+/// fact is returned. So a request whose answer was lost can be repeated (KAFKA-14144).
 pub fn alter_partition(
     view: &ControllerView<'_>,
     asked: &AlterPartition,
@@ -50,19 +50,24 @@ pub fn alter_partition(
     let isr: Vec<BrokerId> = asked.isr.iter().map(|m| m.broker).collect();
     let same = isr.len() == state.isr.len() && state.isr.iter().all(|b| isr.contains(b));
     if same && asked.partition_epoch == state.partition_epoch {
-        // Only the partition epoch changes. This tells the leader that its earlier proposals can no longer be
-        // applied.
+        // Only the partition epoch changes. This tells the leader that its earlier proposals can no
+        // longer be applied.
         let mut next = state.clone();
         let change = PartitionChange::default();
         next.apply(&change);
-        let fact = Fact::PartitionChanged { topic: asked.log.topic, partition: asked.log.partition, change };
+        let fact = Fact::PartitionChanged {
+            topic: asked.log.topic,
+            partition: asked.log.partition,
+            change,
+        };
         return Ok((Some(fact), next));
     }
     if same {
         return Ok((None, state.clone()));
     }
     if asked.partition_epoch < state.partition_epoch {
-        let why = format!("The partition has changed since; its epoch is {}.", state.partition_epoch);
+        let why =
+            format!("The partition has changed since; its epoch is {}.", state.partition_epoch);
         return Err((ErrorCode::INVALID_UPDATE_VERSION, why));
     }
     check_isr(view, state, asked)?;
@@ -77,7 +82,10 @@ pub fn alter_partition(
 
 fn find<'a>(view: &ControllerView<'a>, log: LogId) -> Result<PartitionPlace<'a>, ApiError> {
     let Some(topic) = view.image.topic_by_id(log.topic) else {
-        return Err((ErrorCode::UNKNOWN_TOPIC_ID, format!("There is no topic with id {}.", log.topic)));
+        return Err((
+            ErrorCode::UNKNOWN_TOPIC_ID,
+            format!("There is no topic with id {}.", log.topic),
+        ));
     };
     let state = usize::try_from(log.partition).ok().and_then(|index| topic.partitions.get(index));
     let unknown = || {
@@ -88,10 +96,11 @@ fn find<'a>(view: &ControllerView<'a>, log: LogId) -> Result<PartitionPlace<'a>,
 }
 
 fn check_epochs(state: &PartitionState, asked: &AlterPartition) -> Result<(), ApiError> {
-    // The leader knows newer metadata than this controller, so another controller must be active by now
-    // (KAFKA-14154).
+    // The leader knows newer metadata than this controller, so another controller must be active by
+    // now (KAFKA-14154).
     if asked.leader_epoch > state.leader_epoch || asked.partition_epoch > state.partition_epoch {
-        let why = "The request names a later epoch than this controller knows; ask the active controller.";
+        let why = "The request names a later epoch than this controller knows; ask the active \
+                   controller.";
         return Err((ErrorCode::NOT_CONTROLLER, why.into()));
     }
     if asked.leader_epoch < state.leader_epoch {
@@ -128,8 +137,11 @@ fn check_isr(
             None => "is not registered",
             Some(r) if r.fenced => "is fenced",
             Some(r) if r.stopping => "is shutting down",
-            // The replica was in sync before its broker restarted. Its disk may be a different one now (KIP-903).
-            Some(r) if r.incarnation != member.incarnation => "has been started again since it caught up",
+            // The replica was in sync before its broker restarted. Its disk may be a different one
+            // now (KIP-903).
+            Some(r) if r.incarnation != member.incarnation => {
+                "has been started again since it caught up"
+            }
             Some(_) => continue,
         };
         return Err((ErrorCode::INELIGIBLE_REPLICA, format!("Broker {} {flaw}.", member.broker)));

@@ -1,9 +1,9 @@
-//! Finds brokers whose wall clock is wrong, from the times in their heartbeats. This is soft state of the active
-//! controller.
+//! Finds brokers whose wall clock is wrong, from the times in their heartbeats. This is soft state
+//! of the active controller.
 //!
-//! Retention and expiry use the wall clock. A broker whose clock is days ahead would delete everything at once, on
-//! all replicas. So each clock is compared with the median of the live brokers, and no broker deletes records unless
-//! a majority agrees with its clock.
+//! Retention and expiry use the wall clock. A broker whose clock is days ahead would delete
+//! everything at once, on all replicas. So each clock is compared with the median of the live
+//! brokers, and no broker deletes records unless a majority agrees with its clock.
 
 use std::collections::BTreeMap;
 
@@ -69,9 +69,9 @@ impl Clocks {
         self.median.is_none_or(|median| now >= median.clock.at.after_ms(interval_ms))
     }
 
-    /// Compares the clocks of all live brokers, once each has reported its own. `most_ms` is the largest difference
-    /// from the median that counts as agreement. A single clock proves nothing unless the cluster has only one
-    /// broker; the result of the last comparison then stays.
+    /// Compares the clocks of all live brokers, once each has reported its own. `most_ms` is the
+    /// largest difference from the median that counts as agreement. A single clock proves nothing
+    /// unless the cluster has only one broker; the result of the last comparison then stays.
     pub fn compare(
         &mut self,
         live: impl Iterator<Item = BrokerId>,
@@ -79,9 +79,10 @@ impl Clocks {
         now: Instant,
         most_ms: i64,
     ) {
-        let reports: Option<Vec<ClockReading>> = live.map(|id| self.reports.get(&id).copied()).collect();
-        // What each clock shows now, if it runs correctly. A report that was delayed makes its clock look slightly
-        // behind.
+        let reports: Option<Vec<ClockReading>> =
+            live.map(|id| self.reports.get(&id).copied()).collect();
+        // What each clock shows now, if it runs correctly. A report that was delayed makes its
+        // clock look slightly behind.
         let zero = ClockReading { wall: Timestamp(0), at: now };
         let mut shown: Vec<i64> =
             reports.unwrap_or_default().into_iter().map(|report| report.ahead_of(zero)).collect();
@@ -92,11 +93,12 @@ impl Clocks {
         let Some(median) = shown.get(shown.len().saturating_sub(1) / 2).copied() else { return };
         let agrees = |ms: &&i64| ms.saturating_sub(median).saturating_abs() <= most_ms;
         let is_agreed = shown.iter().filter(agrees).count() * 2 > shown.len();
-        self.median = Some(Median { clock: ClockReading { wall: Timestamp(median), at: now }, is_agreed });
+        self.median =
+            Some(Median { clock: ClockReading { wall: Timestamp(median), at: now }, is_agreed });
     }
 
-    /// Compares the clock of a broker with the median. Returns `None` if the broker has not reported its clock, or
-    /// nothing was compared yet.
+    /// Compares the clock of a broker with the median. Returns `None` if the broker has not
+    /// reported its clock, or nothing was compared yet.
     pub fn judge(&self, broker: BrokerId, most_ms: i64) -> Option<ClockVerdict> {
         let (median, report) = (self.median?, self.reports.get(&broker)?);
         let ahead_ms = report.ahead_of(median.clock);
@@ -112,8 +114,8 @@ impl Clocks {
 mod tests {
     use super::*;
 
-    /// Returns the verdicts on clocks that are this many milliseconds ahead of the controller's, with a limit of one
-    /// minute.
+    /// Returns the verdicts on clocks that are this many milliseconds ahead of the controller's,
+    /// with a limit of one minute.
     fn verdicts(ahead: &[i64]) -> Vec<ClockVerdict> {
         let mut clocks = Clocks::default();
         let live = || (0..ahead.len()).map(|id| BrokerId(id as i32));
@@ -121,7 +123,11 @@ mod tests {
             clocks.compare(live(), ahead.len(), Instant(5_000_000), 60_000);
             assert_eq!(clocks.judge(BrokerId(0), 60_000), None, "some have not reported yet");
             let at_ms = 4000 + i64::from(id.0) * 100;
-            clocks.reported(id, Timestamp(1_800_000_000_000 + at_ms + ms), Instant(at_ms as u64 * 1000));
+            clocks.reported(
+                id,
+                Timestamp(1_800_000_000_000 + at_ms + ms),
+                Instant(at_ms as u64 * 1000),
+            );
         }
         clocks.compare(live(), ahead.len(), Instant(5_000_000), 60_000);
         live().map(|id| clocks.judge(id, 60_000).expect("it has reported")).collect()

@@ -1,10 +1,12 @@
-//! The compaction watermark of a partition: the offset below which every replica has compacted its log. Tombstones and
-//! transaction markers are removed only below it, where no replica has a record left that they delete or decide.
+//! The compaction watermark of a partition: the offset below which every replica has compacted its
+//! log. Tombstones and transaction markers are removed only below it, where no replica has a record
+//! left that they delete or decide.
 //!
-//! In-sync replicas report how far their compacted logs are durable, and the active controller raises the watermark in
-//! the metadata. A replica that is out of sync holds it back, unless its broker stays away for
-//! `quipu.cleaner.replica.timeout.ms`. The watermark then passes it together with a new leader epoch, so the replica
-//! cannot fetch again before it has learned that its log is outdated.
+//! In-sync replicas report how far their compacted logs are durable, and the active controller
+//! raises the watermark in the metadata. A replica that is out of sync holds it back, unless its
+//! broker stays away for `quipu.cleaner.replica.timeout.ms`. The watermark then passes it together
+//! with a new leader epoch, so the replica cannot fetch again before it has learned that its log is
+//! outdated.
 
 use std::collections::BTreeMap;
 
@@ -28,7 +30,8 @@ pub struct CompactedLog {
     pub below: Offset,
 }
 
-/// The reports that the active controller has received. Replicas repeat them, so the next controller needs none of it.
+/// The reports that the active controller has received. Replicas repeat them, so the next
+/// controller needs none of it.
 #[derive(Debug, Default)]
 pub struct CompactionReports(BTreeMap<LogId, PartitionReports>);
 
@@ -50,7 +53,8 @@ pub struct Raise {
 }
 
 impl CompactionReports {
-    /// Notes the report of a broker in one of its runs. Returns the decision if the watermark rises.
+    /// Notes the report of a broker in one of its runs. Returns the decision if the watermark
+    /// rises.
     pub fn report(
         &mut self,
         view: &ControllerView<'_>,
@@ -77,13 +81,19 @@ impl CompactionReports {
             return None;
         }
 
-        // A replica that is still away holds the watermark back again: a new leader epoch for each compaction would
-        // disturb clients.
-        let left_behind: Vec<BrokerId> = std::mem::take(&mut reports.away_since).into_keys().collect();
+        // A replica that is still away holds the watermark back again: a new leader epoch for each
+        // compaction would disturb clients.
+        let left_behind: Vec<BrokerId> =
+            std::mem::take(&mut reports.away_since).into_keys().collect();
         let mut facts = vec![Fact::CompactionWatermarkRaised { log, below }];
         if !left_behind.is_empty() {
-            let change = PartitionChange { leader: Some(state.leader), ..PartitionChange::default() };
-            facts.push(Fact::PartitionChanged { topic: log.topic, partition: log.partition, change });
+            let change =
+                PartitionChange { leader: Some(state.leader), ..PartitionChange::default() };
+            facts.push(Fact::PartitionChanged {
+                topic: log.topic,
+                partition: log.partition,
+                change,
+            });
         }
         Some(Raise { facts, left_behind })
     }
@@ -96,15 +106,20 @@ impl CompactionReports {
 }
 
 impl PartitionReports {
-    /// Updates the replicas that are away. One that may be elected without an unclean election never is.
+    /// Updates the replicas that are away. One that may be elected without an unclean election
+    /// never is.
     fn note_who_is_away(&mut self, image: &MetadataImage, state: &PartitionState, now: Instant) {
-        let away =
-            state.replicas.iter().filter(|broker| !state.may_lead(**broker) && !image.is_active(**broker));
-        let since = |broker: &BrokerId| (*broker, self.away_since.get(broker).copied().unwrap_or(now));
+        let away = state
+            .replicas
+            .iter()
+            .filter(|broker| !state.may_lead(**broker) && !image.is_active(**broker));
+        let since =
+            |broker: &BrokerId| (*broker, self.away_since.get(broker).copied().unwrap_or(now));
         self.away_since = away.map(since).collect();
     }
 
-    /// Returns the offset below which all replicas that are not away have compacted, if all of them have reported it.
+    /// Returns the offset below which all replicas that are not away have compacted, if all of them
+    /// have reported it.
     fn lowest(&self, image: &MetadataImage, state: &PartitionState) -> Option<Offset> {
         let reported = |broker: &BrokerId| {
             let (run, report) = self.newest.get(broker)?;
@@ -115,8 +130,8 @@ impl PartitionReports {
     }
 }
 
-/// Returns whether a report still describes a replica. Its log may be another one after a restart, in a new leader
-/// epoch, and while it is out of sync.
+/// Returns whether a report still describes a replica. Its log may be another one after a restart,
+/// in a new leader epoch, and while it is out of sync.
 fn counts(
     image: &MetadataImage,
     state: &PartitionState,
@@ -129,16 +144,18 @@ fn counts(
 }
 
 impl MetadataImage {
-    /// Returns the offset below which every replica of a partition has compacted its log. It is 0 before the first
-    /// compaction, and again after an unclean election.
+    /// Returns the offset below which every replica of a partition has compacted its log. It is 0
+    /// before the first compaction, and again after an unclean election.
     pub fn compaction_watermark(&self, log: LogId) -> Offset {
         self.compaction_watermarks.get(&log).copied().unwrap_or_default()
     }
 
-    /// Returns whether an unclean election after `epoch` has taken the watermark back, and it has not risen since. It is
-    /// not known then which tombstones and markers a log from before the election has missed.
+    /// Returns whether an unclean election after `epoch` has taken the watermark back, and it has
+    /// not risen since. It is not known then which tombstones and markers a log from before the
+    /// election has missed.
     pub fn has_lost_watermark_since(&self, log: LogId, epoch: LeaderEpoch) -> bool {
-        self.compaction_watermarks.get(&log) == Some(&Offset(0)) && self.unclean_election(log) > Some(epoch)
+        self.compaction_watermarks.get(&log) == Some(&Offset(0))
+            && self.unclean_election(log) > Some(epoch)
     }
 
     pub(super) fn compaction_watermark_raised(&mut self, log: LogId, below: Offset) {

@@ -1,4 +1,5 @@
-//! The controller's metadata: the committed image, and a second one that includes decisions in flight.
+//! The controller's metadata: the committed image, and a second one that includes decisions in
+//! flight.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -14,15 +15,17 @@ use crate::ids::{BrokerId, LeaderEpoch, Offset};
 pub struct Controller {
     /// The image of all committed facts. Clients see this one.
     committed: MetadataImage,
-    /// The same image with the facts that are appended but not committed yet. Decisions are made against this one.
+    /// The same image with the facts that are appended but not committed yet. Decisions are made
+    /// against this one.
     speculative: MetadataImage,
     under_way: VecDeque<Decided>,
-    /// The first offset that is not in the committed image, and the epoch of the last record that is.
+    /// The first offset that is not in the committed image, and the epoch of the last record that
+    /// is.
     position: (Offset, LeaderEpoch),
     /// The names of the topics that the last committed decision has deleted.
     deleted: BTreeMap<TopicId, String>,
-    /// For each broker that is not active, a place in the log since which it has been in no ISR. After a snapshot, this is
-    /// the end of the snapshot.
+    /// For each broker that is not active, a place in the log since which it has been in no ISR.
+    /// After a snapshot, this is the end of the snapshot.
     away_since: BTreeMap<BrokerId, MetadataPosition>,
 }
 
@@ -44,9 +47,13 @@ impl Controller {
         self.note_away_in_snapshot();
     }
 
-    /// Replaces the image with a snapshot from another broker. Decisions in flight here are either in the snapshot or
-    /// were never committed. Returns the image that was committed here.
-    pub fn replace(&mut self, image: MetadataImage, position: (Offset, LeaderEpoch)) -> MetadataImage {
+    /// Replaces the image with a snapshot from another broker. Decisions in flight here are either
+    /// in the snapshot or were never committed. Returns the image that was committed here.
+    pub fn replace(
+        &mut self,
+        image: MetadataImage,
+        position: (Offset, LeaderEpoch),
+    ) -> MetadataImage {
         assert!(position.0 >= self.position.0, "a snapshot of what is known already");
         self.under_way.clear();
         self.speculative = image.clone();
@@ -59,7 +66,8 @@ impl Controller {
 
     fn note_away_in_snapshot(&mut self) {
         let (end, epoch) = self.position;
-        let away = self.committed.brokers().iter().filter(|(_, registration)| !registration.is_active());
+        let away =
+            self.committed.brokers().iter().filter(|(_, registration)| !registration.is_active());
 
         self.away_since = away.map(|(broker, _)| (*broker, (epoch, end))).collect();
     }
@@ -76,14 +84,20 @@ impl Controller {
         };
 
         let (end, epoch) = self.position;
-        if self.committed.brokers().get(broker).is_some_and(|registration| !registration.is_active()) {
+        if self
+            .committed
+            .brokers()
+            .get(broker)
+            .is_some_and(|registration| !registration.is_active())
+        {
             self.away_since.entry(*broker).or_insert((epoch, end));
         } else {
             self.away_since.remove(broker);
         }
     }
 
-    /// Returns a place in the committed log since which a broker has been in no ISR, if it is not active.
+    /// Returns a place in the committed log since which a broker has been in no ISR, if it is not
+    /// active.
     pub fn away_since(&self, broker: BrokerId) -> Option<MetadataPosition> {
         self.away_since.get(&broker).copied()
     }
@@ -133,13 +147,19 @@ impl Controller {
 
     /// Returns the facts that a truncation to this offset would drop.
     pub fn facts_beyond(&self, to: Offset) -> impl Iterator<Item = &Fact> {
-        self.under_way.iter().filter(move |decided| decided.end > to).flat_map(|decided| &decided.facts)
+        self.under_way
+            .iter()
+            .filter(move |decided| decided.end > to)
+            .flat_map(|decided| &decided.facts)
     }
 
-    /// Returns whether a decision in flight removes a voter from the quorum, as far as is known here.
+    /// Returns whether a decision in flight removes a voter from the quorum, as far as is known
+    /// here.
     pub fn is_losing_vote(&self, voter: BrokerId, directory: DirectoryId) -> bool {
-        let votes = |voters: &BTreeMap<BrokerId, DirectoryId>| voters.get(&voter) == Some(&directory);
-        let voted = |fact: &Fact| matches!(fact, Fact::QuorumFormed { voters, .. } if votes(voters));
+        let votes =
+            |voters: &BTreeMap<BrokerId, DirectoryId>| voters.get(&voter) == Some(&directory);
+        let voted =
+            |fact: &Fact| matches!(fact, Fact::QuorumFormed { voters, .. } if votes(voters));
         let under_way = || self.under_way.iter().flat_map(|decided| &decided.facts).any(voted);
         !votes(self.speculative.voters()) && (votes(self.committed.voters()) || under_way())
     }
@@ -154,7 +174,8 @@ impl Controller {
         &self.speculative
     }
 
-    /// Returns the first offset that is not in the committed image, and the epoch of the last record that is.
+    /// Returns the first offset that is not in the committed image, and the epoch of the last
+    /// record that is.
     pub fn position(&self) -> (Offset, LeaderEpoch) {
         self.position
     }

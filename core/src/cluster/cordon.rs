@@ -10,12 +10,13 @@ use crate::config::cordon::{CORDONED_LOG_DIRS, cordons};
 use crate::ids::BrokerId;
 use crate::wire::error::ErrorCode;
 
-/// The name under which the metadata keeps, among a broker's dynamic configs, that its static configs cordon it. Only
-/// that broker sets it, and clients do not see it.
+/// The name under which the metadata keeps, among a broker's dynamic configs, that its static
+/// configs cordon it. Only that broker sets it, and clients do not see it.
 pub(crate) const STATIC_CORDON: &str = "quipu.cordoned.at.start";
 
 impl MetadataImage {
-    /// Returns true if a broker gets no new replicas. Its dynamic config takes precedence over its static one.
+    /// Returns true if a broker gets no new replicas. Its dynamic config takes precedence over its
+    /// static one.
     pub fn is_cordoned(&self, broker: BrokerId) -> bool {
         let dynamic = self.config_of(broker, CORDONED_LOG_DIRS);
         dynamic.map_or_else(|| self.has_static_cordon(broker), cordons)
@@ -52,8 +53,8 @@ impl MetadataImage {
     pub(super) fn check_not_cordoned(&self, brokers: &[BrokerId]) -> Result<(), ApiError> {
         let Some(broker) = brokers.iter().find(|id| self.is_cordoned(**id)) else { return Ok(()) };
         let why = format!(
-            "The manual partition assignment includes broker {broker}, whose log directory is cordoned; choose another \
-             broker, or remove its {CORDONED_LOG_DIRS}."
+            "The manual partition assignment includes broker {broker}, whose log directory is \
+             cordoned; choose another broker, or remove its {CORDONED_LOG_DIRS}."
         );
         Err((ErrorCode::INVALID_REPLICA_ASSIGNMENT, why))
     }
@@ -92,7 +93,8 @@ mod tests {
             some => (-1, vec![(0, some.to_vec())]),
         };
         let configs = Configs::new();
-        let topic = NewTopic { name: "new".into(), partitions, replication_factor, assignments, configs };
+        let topic =
+            NewTopic { name: "new".into(), partitions, replication_factor, assignments, configs };
         create(&stage.image, topic, TopicId([9; 16]))
     }
 
@@ -102,8 +104,8 @@ mod tests {
         let grown = grow(&stage.image, stage.image.topic("old").unwrap(), 12, None);
 
         for decided in [created(&stage, 2, &[]), grown] {
-            let (Ok(Fact::TopicCreated { replicas, .. }) | Ok(Fact::PartitionsAdded { replicas, .. })) =
-                decided
+            let (Ok(Fact::TopicCreated { replicas, .. })
+            | Ok(Fact::PartitionsAdded { replicas, .. })) = decided
             else {
                 panic!("{decided:?}")
             };

@@ -1,5 +1,5 @@
-//! The topics and partitions that one request adds. They are counted before any is created, and checked against each
-//! other.
+//! The topics and partitions that one request adds. They are counted before any is created, and
+//! checked against each other.
 
 use std::collections::BTreeSet;
 
@@ -12,8 +12,9 @@ use crate::cluster::topics::{self, NewTopic};
 use crate::ids::TopicId;
 use crate::wire::error::ErrorCode;
 
-/// The most partitions that one request may add (Kafka: `ReplicationControlManager.MAX_PARTITIONS_PER_BATCH`). A
-/// frame has room for the names of many thousand topics; this bounds the partitions that they add up to.
+/// The most partitions that one request may add (Kafka:
+/// `ReplicationControlManager.MAX_PARTITIONS_PER_BATCH`). A frame has room for the names of many
+/// thousand topics; this bounds the partitions that they add up to.
 pub const MAX_PARTITIONS: usize = 10_000;
 
 /// The topics and partitions that a request adds, as facts.
@@ -41,7 +42,12 @@ impl Additions {
     }
 
     /// Adds a topic. Returns the fact, or why the topic is refused.
-    pub fn create(&mut self, image: &MetadataImage, topic: NewTopic, id: TopicId) -> Result<&Fact, ApiError> {
+    pub fn create(
+        &mut self,
+        image: &MetadataImage,
+        topic: NewTopic,
+        id: TopicId,
+    ) -> Result<&Fact, ApiError> {
         let shown = shown(&topic.name);
         if self.shown.contains(&shown) {
             return Err((
@@ -49,8 +55,11 @@ impl Additions {
                 format!("Topic '{}' collides with another one of this request.", topic.name),
             ));
         }
-        let partitions =
-            if topic.assignments.is_empty() { topic.partitions } else { topic.assignments.len() as i32 };
+        let partitions = if topic.assignments.is_empty() {
+            topic.partitions
+        } else {
+            topic.assignments.len() as i32
+        };
         self.has_room(partitions)?;
         let fact = topics::create(image, topic, id)?;
         self.check_memory(image, partitions)?;
@@ -73,7 +82,8 @@ impl Additions {
         Ok(self.add(more, fact))
     }
 
-    /// Returns whether the request adds a topic with this name, or with one that looks the same in metrics.
+    /// Returns whether the request adds a topic with this name, or with one that looks the same in
+    /// metrics.
     pub fn creates(&self, name: &str) -> bool {
         self.shown.contains(&shown(name))
     }
@@ -89,7 +99,8 @@ impl Additions {
             return Ok(());
         }
         let why = format!(
-            "Excessively large number of partitions per request: more than {MAX_PARTITIONS}. Ask for the rest in further requests."
+            "Excessively large number of partitions per request: more than {MAX_PARTITIONS}. Ask \
+             for the rest in further requests."
         );
         Err((ErrorCode::POLICY_VIOLATION, why))
     }
@@ -134,7 +145,8 @@ mod tests {
             assignments: Vec::new(),
             configs: Configs::new(),
         };
-        to.create(&alone(), topic, TopicId([7; 16])).map_or_else(|(code, _)| code, |_| ErrorCode::NONE)
+        to.create(&alone(), topic, TopicId([7; 16]))
+            .map_or_else(|(code, _)| code, |_| ErrorCode::NONE)
     }
 
     #[test]
@@ -164,8 +176,11 @@ mod tests {
         made.into_facts().iter().for_each(|fact| image.apply(fact));
         let topic = image.topic("t").unwrap();
         let mut grown = Additions::default();
-        let mut ask =
-            |count| grown.grow(&image, topic, count, None).map_or_else(|(code, _)| code, |_| ErrorCode::NONE);
+        let mut ask = |count| {
+            grown
+                .grow(&image, topic, count, None)
+                .map_or_else(|(code, _)| code, |_| ErrorCode::NONE)
+        };
         assert_eq!(ask(10_006), ErrorCode::POLICY_VIOLATION);
         assert_eq!(ask(10_000), ErrorCode::NONE);
         assert_eq!(ask(11), ErrorCode::POLICY_VIOLATION);

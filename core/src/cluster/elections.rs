@@ -12,8 +12,8 @@ use crate::ids::{BrokerId, LogId};
 use crate::quoted::quoted;
 use crate::wire::error::ErrorCode;
 
-/// Decides an ElectLeaders request for one partition: elects the preferred leader, or any leader where there is none
-/// (KIP-183, KIP-460).
+/// Decides an ElectLeaders request for one partition: elects the preferred leader, or any leader
+/// where there is none (KIP-183, KIP-460).
 pub fn elect(
     view: &ControllerView<'_>,
     topic: &str,
@@ -41,9 +41,10 @@ pub fn elect(
             ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE,
             "The preferred leader is not available, or not in sync.".into(),
         ),
-        Election::Online | Election::Unclean | Election::Chosen(_) => {
-            (ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE, "No replica that may lead is available.".into())
-        }
+        Election::Online | Election::Unclean | Election::Chosen(_) => (
+            ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE,
+            "No replica that may lead is available.".into(),
+        ),
     })
 }
 
@@ -56,14 +57,21 @@ pub enum Choice {
     Forced,
 }
 
-/// Elects a chosen replica. Followers give up committed records only after an election from outside the eligible leader
-/// replicas, so a first fact changes those to say which kind this one is.
-pub fn elect_chosen(view: &ControllerView<'_>, log: LogId, leader: BrokerId, choice: Choice) -> Vec<Fact> {
+/// Elects a chosen replica. Followers give up committed records only after an election from outside
+/// the eligible leader replicas, so a first fact changes those to say which kind this one is.
+pub fn elect_chosen(
+    view: &ControllerView<'_>,
+    log: LogId,
+    leader: BrokerId,
+    choice: Choice,
+) -> Vec<Fact> {
     let Some(topic) = view.image.topic_by_id(log.topic) else { return Vec::new() };
     let Some(state) = view.image.partition(log) else { return Vec::new() };
 
     let is_eligible = |broker: &BrokerId| match choice {
-        Choice::Compared => state.elr.contains(broker) || *broker == leader && !state.elr.is_empty(),
+        Choice::Compared => {
+            state.elr.contains(broker) || *broker == leader && !state.elr.is_empty()
+        }
         Choice::Forced => false,
     };
     let elr = state.replicas.iter().copied().filter(is_eligible).collect();
@@ -90,23 +98,27 @@ pub fn elect_chosen(view: &ControllerView<'_>, log: LogId, leader: BrokerId, cho
 /// `ReplicationControlManager.maybeElectUncleanLeaders`). Returns at most `limit` facts.
 pub fn elect_leaderless(view: &ControllerView<'_>, limit: usize) -> Vec<Fact> {
     let leaderless = view.image.partitions().filter(|(.., state)| state.leader.is_none());
-    let elected =
-        leaderless.filter_map(|place| view.change(place, Target::of(place.2), None, Movement::default()));
+    let elected = leaderless
+        .filter_map(|place| view.change(place, Target::of(place.2), None, Movement::default()));
     elected.take(limit).collect()
 }
 
-/// Clears eligible leader replicas after `min.insync.replicas` was lowered, because leaders commit without them from
-/// now on. `view` must have the new configs. Append the facts in the same batch, after those that change the configs.
+/// Clears eligible leader replicas after `min.insync.replicas` was lowered, because leaders commit
+/// without them from now on. `view` must have the new configs. Append the facts in the same batch,
+/// after those that change the configs.
 pub fn settle_eligible(view: &ControllerView<'_>) -> Vec<Fact> {
     let held = view.image.partitions().filter(|(.., state)| !state.elr.is_empty());
-    held.filter_map(|place| view.change(place, Target::of(place.2), None, Movement::default())).collect()
+    held.filter_map(|place| view.change(place, Target::of(place.2), None, Movement::default()))
+        .collect()
 }
 
-/// Returns leadership to preferred leaders that may lead. With `over_percent`, this is done only for brokers whose
-/// share of lost leaderships exceeds it (`leader.imbalance.per.broker.percentage`), with `None` for all. Brokers that
-/// are not `fit` get nothing back.
+/// Returns leadership to preferred leaders that may lead. With `over_percent`, this is done only
+/// for brokers whose share of lost leaderships exceeds it
+/// (`leader.imbalance.per.broker.percentage`), with `None` for all. Brokers that are not `fit` get
+/// nothing back.
 ///
-/// Returns at most `limit` facts and leaves the rest to the next call (Kafka: `MAX_ELECTIONS_PER_IMBALANCE`, 1000).
+/// Returns at most `limit` facts and leaves the rest to the next call (Kafka:
+/// `MAX_ELECTIONS_PER_IMBALANCE`, 1000).
 pub fn rebalance(
     view: &ControllerView<'_>,
     over_percent: Option<u32>,
@@ -116,11 +128,17 @@ pub fn rebalance(
     let wanting = over_percent.map(|percent| imbalanced(view, percent));
     let preferred = |state: &PartitionState| state.replicas.first().copied();
     let chosen = view.image.partitions().filter(|(.., state)| {
-        let wants = |broker| wanting.as_ref().is_none_or(|list| list.contains(&broker)) && fit(broker);
+        let wants =
+            |broker| wanting.as_ref().is_none_or(|list| list.contains(&broker)) && fit(broker);
         is_misled(state) && preferred(state).is_some_and(wants)
     });
     let moved = chosen.filter_map(|place| {
-        let fact = view.change(place, Target::of(place.2), Some(Election::Preferred), Movement::default())?;
+        let fact = view.change(
+            place,
+            Target::of(place.2),
+            Some(Election::Preferred),
+            Movement::default(),
+        )?;
         // If the preferred leader may not lead yet, another election is of no use.
         let Fact::PartitionChanged { change, .. } = &fact else { return None };
         (change.leader == Some(preferred(place.2))).then_some(fact)
@@ -133,7 +151,8 @@ fn is_misled(state: &PartitionState) -> bool {
     state.leader.is_some() && !state.has_preferred_leader()
 }
 
-/// Returns the brokers that do not lead more than `percent` of the partitions where they are preferred.
+/// Returns the brokers that do not lead more than `percent` of the partitions where they are
+/// preferred.
 fn imbalanced(view: &ControllerView<'_>, percent: u32) -> Vec<BrokerId> {
     let mut counts: BTreeMap<BrokerId, (u64, u64)> = BTreeMap::new();
     for (.., state) in view.image.partitions() {

@@ -1,4 +1,5 @@
-//! The facts about the cluster. Each is a record in the metadata log, encoded with postcard after a format byte.
+//! The facts about the cluster. Each is a record in the metadata log, encoded with postcard after a
+//! format byte.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +18,8 @@ const FORMAT: u8 = 1;
 /// One change of the cluster. It is already decided, so whoever reads it applies it without checks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Fact {
-    /// A broker has started as a single broker. It leads its partitions again, in new leader epochs.
+    /// A broker has started as a single broker. It leads its partitions again, in new leader
+    /// epochs.
     BrokerStarted {
         /// The broker.
         broker: BrokerId,
@@ -61,7 +63,8 @@ pub enum Fact {
         /// The next id to allocate.
         next: i64,
     },
-    /// A broker has registered. It is fenced until it has read this record (Kafka: `RegisterBrokerRecord`).
+    /// A broker has registered. It is fenced until it has read this record (Kafka:
+    /// `RegisterBrokerRecord`).
     BrokerRegistered {
         /// The broker.
         broker: BrokerId,
@@ -146,8 +149,8 @@ pub enum Fact {
         /// The new level.
         level: FeatureLevel,
     },
-    /// An operator has removed a broker from the voters of the metadata quorum. `quipu.voters` does not make it a
-    /// voter again.
+    /// An operator has removed a broker from the voters of the metadata quorum. `quipu.voters` does
+    /// not make it a voter again.
     VoterRemoved {
         /// The broker.
         broker: BrokerId,
@@ -157,7 +160,8 @@ pub enum Fact {
         /// The broker.
         broker: BrokerId,
     },
-    /// A broker has written a mark to its data directory. A copy of the directory without this mark is out of date.
+    /// A broker has written a mark to its data directory. A copy of the directory without this mark
+    /// is out of date.
     DirectoryMarked {
         /// The broker.
         broker: BrokerId,
@@ -213,12 +217,11 @@ impl Fact {
     /// Decodes the value of a record.
     pub fn decode(value: &[u8]) -> Result<Fact, String> {
         match value.split_first() {
-            Some((&FORMAT, body)) => {
-                postcard::from_bytes(body).map_err(|e| format!("a metadata record cannot be read: {e}"))
-            }
-            Some((format, _)) => {
-                Err(format!("a metadata record has format {format}, this version reads format {FORMAT}"))
-            }
+            Some((&FORMAT, body)) => postcard::from_bytes(body)
+                .map_err(|e| format!("a metadata record cannot be read: {e}")),
+            Some((format, _)) => Err(format!(
+                "a metadata record has format {format}, this version reads format {FORMAT}"
+            )),
             None => Err("a metadata record is empty".into()),
         }
     }
@@ -244,13 +247,19 @@ mod tests {
             ("01000205", Fact::BrokerStarted { broker: BrokerId(1), incarnation: 5 }),
             (
                 "0104020178010137",
-                Fact::ConfigSet { of: ConfigOwner::Cluster, name: "x".into(), value: Some("7".into()) },
+                Fact::ConfigSet {
+                    of: ConfigOwner::Cluster,
+                    name: "x".into(),
+                    value: Some("7".into()),
+                },
             ),
             ("0105d00f", Fact::ProducerIdsAllocated { next: 1000 }),
         ];
         for (hex, fact) in golden {
-            let bytes: Vec<u8> =
-                (0..hex.len()).step_by(2).map(|i| u8::from_str_radix(&hex[i..i + 2], 16).unwrap()).collect();
+            let bytes: Vec<u8> = (0..hex.len())
+                .step_by(2)
+                .map(|i| u8::from_str_radix(&hex[i..i + 2], 16).unwrap())
+                .collect();
             assert_eq!(Fact::decode(&bytes).as_ref(), Ok(&fact));
             assert_eq!(fact.encode(), bytes);
         }
@@ -269,7 +278,10 @@ mod tests {
                 partition: 0,
                 change: PartitionChange { leader: Some(None), ..PartitionChange::default() },
             },
-            Fact::QuorumFormed { cluster_id: "c".into(), voters: BTreeMap::from([(broker, [7; 16])]) },
+            Fact::QuorumFormed {
+                cluster_id: "c".into(),
+                voters: BTreeMap::from([(broker, [7; 16])]),
+            },
             Fact::LeaderElected { leader: broker, epoch: LeaderEpoch(3) },
             Fact::ProducerIdsGranted { broker, incarnation, first: 0, end: 1000 },
             Fact::FeatureLevelRaised { level: FeatureLevel(2) },

@@ -1,10 +1,11 @@
-//! The feature level of the metadata (Kafka: `metadata.version`, KIP-584). It determines which records the metadata
-//! log may contain.
+//! The feature level of the metadata (Kafka: `metadata.version`, KIP-584). It determines which
+//! records the metadata log may contain.
 //!
-//! A new cluster starts at the newest level if all its voters run this release, and otherwise at the first. The active
-//! controller raises the level once every registered broker supports a later one, and never lowers it. Records and
-//! snapshot formats of a later level are written only after the level was raised. So brokers of two releases can share
-//! a cluster while it is upgraded one broker at a time. After that, the handshake refuses the older release.
+//! A new cluster starts at the newest level if all its voters run this release, and otherwise at
+//! the first. The active controller raises the level once every registered broker supports a later
+//! one, and never lowers it. Records and snapshot formats of a later level are written only after
+//! the level was raised. So brokers of two releases can share a cluster while it is upgraded one
+//! broker at a time. After that, the handshake refuses the older release.
 //!
 //! | level | peer protocol | what it adds |
 //! |---|---|---|
@@ -17,8 +18,8 @@
 //! | 7 | 8 | reports say how far a damaged tail went; followers without room ask to leave the ISR |
 //! | 8 | 9 | forwarded requests have both spellings of a certificate's user; dynamic keystores and truststores |
 //!
-//! To add a level, add a row here, change [`FeatureLevel::NEWEST`], and add a peer protocol if brokers have new
-//! messages.
+//! To add a level, add a row here, change [`FeatureLevel::NEWEST`], and add a peer protocol if
+//! brokers have new messages.
 
 use std::fmt;
 
@@ -39,7 +40,8 @@ impl FeatureLevel {
     pub const GAPS: FeatureLevel = FeatureLevel(2);
     /// The level from which on no controller places replicas on a dedicated controller.
     pub const ROLES: FeatureLevel = FeatureLevel(2);
-    /// The level from which on the metadata may have ACLs, credentials, quotas and delegation tokens.
+    /// The level from which on the metadata may have ACLs, credentials, quotas and delegation
+    /// tokens.
     pub const SECURITY: FeatureLevel = FeatureLevel(2);
     /// The level from which on every coordinator can read groups with the consumer protocol.
     pub const CONSUMER_GROUPS: FeatureLevel = FeatureLevel(2);
@@ -47,7 +49,8 @@ impl FeatureLevel {
     pub const COMPARED_LOGS: FeatureLevel = FeatureLevel(3);
     /// The level from which on every controller moves leadership away from a full or failing disk.
     pub const HAND_OVER: FeatureLevel = FeatureLevel(4);
-    /// The level from which on replicas report their compactions, and the metadata has compaction watermarks.
+    /// The level from which on replicas report their compactions, and the metadata has compaction
+    /// watermarks.
     pub const COMPACTION_WATERMARKS: FeatureLevel = FeatureLevel(5);
     /// The level from which on followers offer their leaders a window.
     pub const WINDOWS: FeatureLevel = FeatureLevel(6);
@@ -57,7 +60,8 @@ impl FeatureLevel {
     pub const FULL_FOLLOWERS: FeatureLevel = FeatureLevel(7);
     /// The level from which on every controller matches both spellings of a certificate's user.
     pub const FORMER_USERS: FeatureLevel = FeatureLevel(8);
-    /// The level from which on every broker checks and uses the keystores and truststores of its dynamic configs.
+    /// The level from which on every broker checks and uses the keystores and truststores of its
+    /// dynamic configs.
     pub const DYNAMIC_STORES: FeatureLevel = FeatureLevel(8);
     /// The newest level that this release supports.
     pub const NEWEST: FeatureLevel = FeatureLevel::FORMER_USERS;

@@ -51,8 +51,8 @@ pub fn heartbeat(
     let registration = &view.image.brokers()[&beat.broker];
     liveness.touch(beat.broker, beat.incarnation, beat.applied, now);
     if registration.fenced {
-        let is_behind =
-            beat.applied <= registration.at || liveness.is_from_before_fencing(beat.broker, beat.applied);
+        let is_behind = beat.applied <= registration.at
+            || liveness.is_from_before_fencing(beat.broker, beat.applied);
         return Ok(heartbeat_of_fenced(view, beat, is_behind));
     }
     if beat.wants_fence {
@@ -66,10 +66,14 @@ pub fn heartbeat(
         return Ok((BrokerControlState::Stopping, Vec::new()));
     }
     if beat.wants_stop {
-        // A broker that died a moment ago must not take over partitions. One that applies a new decision is alive.
+        // A broker that died a moment ago must not take over partitions. One that applies a new
+        // decision is alive.
         let is_new = liveness.asks_to_stop(beat.broker, end);
         if view.leaves_only_silent(&[beat.broker], &liveness.silent_since_stop(beat.broker)) {
-            return Ok((BrokerControlState::Stopping, if is_new { nothing_new(view) } else { Vec::new() }));
+            return Ok((
+                BrokerControlState::Stopping,
+                if is_new { nothing_new(view) } else { Vec::new() },
+            ));
         }
         let facts = stop(view, beat.broker, beat.incarnation);
         liveness.stopping(beat.broker, end + facts.len() as i64);
@@ -86,12 +90,18 @@ fn heartbeat_of_fenced(
     match (beat.wants_stop, beat.wants_fence || is_behind) {
         (true, _) => (BrokerControlState::MayStop, Vec::new()),
         (false, true) => (BrokerControlState::Fenced, Vec::new()),
-        (false, false) => (BrokerControlState::Active, unfence(view, beat.broker, beat.incarnation)),
+        (false, false) => {
+            (BrokerControlState::Active, unfence(view, beat.broker, beat.incarnation))
+        }
     }
 }
 
 /// Checks that a message comes from the registered run of a broker (Kafka: `checkBrokerEpoch`).
-pub fn check_run(view: &ControllerView<'_>, broker: BrokerId, incarnation: u64) -> Result<(), ApiError> {
+pub fn check_run(
+    view: &ControllerView<'_>,
+    broker: BrokerId,
+    incarnation: u64,
+) -> Result<(), ApiError> {
     match view.image.brokers().get(&broker) {
         None => Err((
             ErrorCode::BROKER_ID_NOT_REGISTERED,
@@ -105,15 +115,16 @@ pub fn check_run(view: &ControllerView<'_>, broker: BrokerId, incarnation: u64) 
     }
 }
 
-/// Fences a broker. Its partitions first get other leaders, and it leaves every ISR; where it was the last in-sync
-/// replica, it stays eligible to lead. Returns no facts if this run is already fenced or not registered (Kafka:
-/// `ReplicationControlManager.handleBrokerFenced`).
+/// Fences a broker. Its partitions first get other leaders, and it leaves every ISR; where it was
+/// the last in-sync replica, it stays eligible to lead. Returns no facts if this run is already
+/// fenced or not registered (Kafka: `ReplicationControlManager.handleBrokerFenced`).
 pub fn fence(view: &ControllerView<'_>, broker: BrokerId, incarnation: u64) -> Vec<Fact> {
     fence_together(view, &[(broker, incarnation)])
 }
 
-/// Fences several brokers that failed at the same time. Otherwise one of them could remain as the only in-sync
-/// replica for a moment, and if it never came back, records that the others have as well would be lost.
+/// Fences several brokers that failed at the same time. Otherwise one of them could remain as the
+/// only in-sync replica for a moment, and if it never came back, records that the others have as
+/// well would be lost.
 pub fn fence_together(view: &ControllerView<'_>, brokers: &[(BrokerId, u64)]) -> Vec<Fact> {
     let takes_part = |(broker, incarnation): &&(BrokerId, u64)| {
         view.image.brokers().get(broker).is_some_and(|r| !r.fenced && r.incarnation == *incarnation)
@@ -121,7 +132,9 @@ pub fn fence_together(view: &ControllerView<'_>, brokers: &[(BrokerId, u64)]) ->
     let leaving: Vec<(BrokerId, u64)> = brokers.iter().filter(takes_part).copied().collect();
     let ids: Vec<BrokerId> = leaving.iter().map(|(broker, _)| *broker).collect();
     let mut facts = if ids.is_empty() { Vec::new() } else { view.leave_together(&ids, None) };
-    facts.extend(leaving.into_iter().map(|(broker, incarnation)| Fact::BrokerFenced { broker, incarnation }));
+    facts.extend(
+        leaving.into_iter().map(|(broker, incarnation)| Fact::BrokerFenced { broker, incarnation }),
+    );
     facts
 }
 
@@ -137,7 +150,8 @@ fn nothing_new(view: &ControllerView<'_>) -> Vec<Fact> {
     leader.map(|(leader, epoch)| Fact::LeaderElected { leader, epoch }).into_iter().collect()
 }
 
-/// Starts a controlled shutdown: from now on the broker leads no partition and is in no ISR (KIP-841).
+/// Starts a controlled shutdown: from now on the broker leads no partition and is in no ISR
+/// (KIP-841).
 fn stop(view: &ControllerView<'_>, broker: BrokerId, incarnation: u64) -> Vec<Fact> {
     let mut facts = view.leave(broker, None);
     facts.push(Fact::BrokerStopping { broker, incarnation });

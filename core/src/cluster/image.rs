@@ -1,5 +1,5 @@
-//! The metadata image: the state that results from all facts so far. It has only ordered maps, so the same facts give
-//! the same bytes on every broker.
+//! The metadata image: the state that results from all facts so far. It has only ordered maps, so
+//! the same facts give the same bytes on every broker.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,7 +23,8 @@ pub type Configs = BTreeMap<String, String>;
 pub struct MetadataImage {
     pub(super) topics: BTreeMap<TopicId, Topic>,
     pub(super) names: BTreeMap<String, TopicId>,
-    /// Topic names that contain `.` or `_`, keyed by how metrics show them. No two topics may look the same there.
+    /// Topic names that contain `.` or `_`, keyed by how metrics show them. No two topics may look
+    /// the same there.
     pub(super) shown: BTreeMap<String, String>,
     pub(super) brokers: BTreeMap<BrokerId, Registration>,
     pub(super) broker_configs: BTreeMap<ConfigOwner, Configs>,
@@ -31,13 +32,16 @@ pub struct MetadataImage {
     pub(super) cluster_id: Option<String>,
     pub(super) voters: BTreeMap<BrokerId, DirectoryId>,
     pub(super) metadata_leader: Option<(BrokerId, LeaderEpoch)>,
-    /// The leader epoch in which a partition last had a leader that may have lacked committed records.
+    /// The leader epoch in which a partition last had a leader that may have lacked committed
+    /// records.
     pub(super) unclean: BTreeMap<LogId, LeaderEpoch>,
-    // The fields below are recorded from feature level 2 on. Snapshots of level 1 end before them, see `snapshot.rs`.
+    // The fields below are recorded from feature level 2 on. Snapshots of level 1 end before them,
+    // see `snapshot.rs`.
     pub(super) level: FeatureLevel,
     /// The voters that an operator has removed.
     pub(super) removed_voters: BTreeSet<BrokerId>,
-    /// The last directory with all committed records, for each partition that has no eligible leader.
+    /// The last directory with all committed records, for each partition that has no eligible
+    /// leader.
     pub(super) holders: BTreeMap<LogId, Holder>,
     /// The newest mark that each broker has written to its data directory since it registered.
     pub(super) marks: BTreeMap<BrokerId, u64>,
@@ -69,7 +73,9 @@ impl MetadataImage {
     /// Applies a fact. Facts about topics or brokers that no longer exist change nothing.
     pub fn apply(&mut self, fact: &Fact) {
         match fact {
-            Fact::BrokerStarted { broker, incarnation } => self.broker_started(*broker, *incarnation),
+            Fact::BrokerStarted { broker, incarnation } => {
+                self.broker_started(*broker, *incarnation)
+            }
             Fact::TopicCreated { id, name, replicas, configs } => {
                 let partitions = self.new_partitions(replicas);
                 let (id, name, configs) = (*id, name.clone(), configs.clone());
@@ -97,7 +103,9 @@ impl MetadataImage {
             Fact::Security(fact) => self.security.apply(fact),
             Fact::LeaseGranted { .. } => {}
             Fact::GroupConfigured { group, configs } => self.group_configured(group, configs),
-            Fact::CompactionWatermarkRaised { log, below } => self.compaction_watermark_raised(*log, *below),
+            Fact::CompactionWatermarkRaised { log, below } => {
+                self.compaction_watermark_raised(*log, *below)
+            }
             Fact::BrokerRegistered { .. }
             | Fact::BrokerFenced { .. }
             | Fact::BrokerUnfenced { .. }
@@ -110,7 +118,15 @@ impl MetadataImage {
     /// Applies a fact about a registered broker.
     fn broker_changed(&mut self, fact: &Fact) {
         match fact {
-            Fact::BrokerRegistered { broker, incarnation, at, directory, endpoints, peer, rack } => {
+            Fact::BrokerRegistered {
+                broker,
+                incarnation,
+                at,
+                directory,
+                endpoints,
+                peer,
+                rack,
+            } => {
                 let registration = Registration {
                     incarnation: *incarnation,
                     at: *at,
@@ -130,7 +146,9 @@ impl MetadataImage {
                 }
             }
             Fact::BrokerFenced { broker, incarnation } => {
-                self.change_broker(*broker, *incarnation, |r| (r.fenced, r.stopping) = (true, false));
+                self.change_broker(*broker, *incarnation, |r| {
+                    (r.fenced, r.stopping) = (true, false)
+                });
             }
             Fact::BrokerUnfenced { broker, incarnation } => {
                 self.change_broker(*broker, *incarnation, |r| r.fenced = false);
@@ -148,9 +166,16 @@ impl MetadataImage {
         }
     }
 
-    fn change_broker(&mut self, broker: BrokerId, incarnation: u64, change: impl FnOnce(&mut Registration)) {
+    fn change_broker(
+        &mut self,
+        broker: BrokerId,
+        incarnation: u64,
+        change: impl FnOnce(&mut Registration),
+    ) {
         // A fact about an earlier run does not apply to the current one.
-        if let Some(registration) = self.brokers.get_mut(&broker).filter(|r| r.incarnation == incarnation) {
+        if let Some(registration) =
+            self.brokers.get_mut(&broker).filter(|r| r.incarnation == incarnation)
+        {
             change(registration);
         }
     }
@@ -164,8 +189,8 @@ impl MetadataImage {
         }
     }
 
-    /// Creates partitions. Fenced replicas are not in sync. Replicas on unregistered brokers are: those are single
-    /// brokers of the first version.
+    /// Creates partitions. Fenced replicas are not in sync. Replicas on unregistered brokers are:
+    /// those are single brokers of the first version.
     fn new_partitions(&self, replicas: &[Vec<BrokerId>]) -> Vec<PartitionState> {
         let awake = |broker| self.brokers.get(&broker).is_none_or(Registration::is_active);
         replicas.iter().map(|r| PartitionState::new(r, awake)).collect()
@@ -250,7 +275,8 @@ impl MetadataImage {
         self.topics.get(&id)
     }
 
-    /// Returns another topic whose name looks the same in metrics, where `.` and `_` are not distinguished.
+    /// Returns another topic whose name looks the same in metrics, where `.` and `_` are not
+    /// distinguished.
     pub fn colliding(&self, name: &str) -> Option<&str> {
         let other = self.shown.get(&shown_ambiguously(name)?)?;
         (other != name).then_some(other)
@@ -283,7 +309,8 @@ impl MetadataImage {
         &self.brokers
     }
 
-    /// Returns whether a broker may lead and be in sync: it is registered, not fenced, and not shutting down.
+    /// Returns whether a broker may lead and be in sync: it is registered, not fenced, and not
+    /// shutting down.
     pub fn is_active(&self, broker: BrokerId) -> bool {
         self.brokers.get(&broker).is_some_and(Registration::is_active)
     }
@@ -293,9 +320,9 @@ impl MetadataImage {
         self.topics.get(&log.topic)?.partitions.get(usize::try_from(log.partition).ok()?)
     }
 
-    /// Returns the leader epoch of the partition's last unclean election: the elected replica was neither in the ISR
-    /// nor eligible, so it may lack committed records (Kafka marks such a leader until it has recovered:
-    /// `LeaderRecoveryState`, KIP-704).
+    /// Returns the leader epoch of the partition's last unclean election: the elected replica was
+    /// neither in the ISR nor eligible, so it may lack committed records (Kafka marks such a leader
+    /// until it has recovered: `LeaderRecoveryState`, KIP-704).
     pub fn unclean_election(&self, log: LogId) -> Option<LeaderEpoch> {
         self.unclean.get(&log).copied()
     }
@@ -303,7 +330,11 @@ impl MetadataImage {
     /// Returns every partition with its topic and index, ordered by topic name and index.
     pub fn partitions(&self) -> impl Iterator<Item = (&Topic, i32, &PartitionState)> {
         self.topics().flat_map(|topic| {
-            topic.partitions.iter().enumerate().map(move |(index, state)| (topic, index as i32, state))
+            topic
+                .partitions
+                .iter()
+                .enumerate()
+                .map(move |(index, state)| (topic, index as i32, state))
         })
     }
 
@@ -312,7 +343,8 @@ impl MetadataImage {
         self.cluster_id.as_deref()
     }
 
-    /// Returns the voters of the metadata quorum, each with its data directory. A single broker has none.
+    /// Returns the voters of the metadata quorum, each with its data directory. A single broker has
+    /// none.
     pub fn voters(&self) -> &BTreeMap<BrokerId, DirectoryId> {
         &self.voters
     }
@@ -327,21 +359,22 @@ impl MetadataImage {
         self.level
     }
 
-    /// Returns the newest mark in a broker's data directory or, without one, its registered run. A copy of the
-    /// directory that lacks it is out of date.
+    /// Returns the newest mark in a broker's data directory or, without one, its registered run. A
+    /// copy of the directory that lacks it is out of date.
     pub fn newest_mark(&self, broker: BrokerId) -> Option<u64> {
         let run = self.brokers.get(&broker).map(|registered| registered.incarnation)?;
         Some(self.marks.get(&broker).copied().unwrap_or(run))
     }
 
-    /// Returns whether a broker's registered run has made this mark after the newest one that is known.
+    /// Returns whether a broker's registered run has made this mark after the newest one that is
+    /// known.
     pub fn is_new_mark(&self, broker: BrokerId, mark: u64) -> bool {
         self.newest_mark(broker).is_some_and(|newest| mark.wrapping_sub(newest).cast_signed() > 0)
     }
 
-    /// Returns whether a run of a broker started from an out-of-date copy of its data directory: another run with the
-    /// same directory is registered, and its newest mark is not among the `runs` that this directory lists. Brokers
-    /// that support only level 1 do not send their runs.
+    /// Returns whether a run of a broker started from an out-of-date copy of its data directory:
+    /// another run with the same directory is registered, and its newest mark is not among the
+    /// `runs` that this directory lists. Brokers that support only level 1 do not send their runs.
     pub fn is_older_copy(
         &self,
         broker: BrokerId,
@@ -374,7 +407,12 @@ mod tests {
 
     fn created(id: u8, name: &str) -> Fact {
         let replicas = vec![vec![BrokerId(1)]; 2];
-        Fact::TopicCreated { id: TopicId([id; 16]), name: name.into(), replicas, configs: Configs::new() }
+        Fact::TopicCreated {
+            id: TopicId([id; 16]),
+            name: name.into(),
+            replicas,
+            configs: Configs::new(),
+        }
     }
 
     #[test]
@@ -424,7 +462,10 @@ mod tests {
         image.apply(&Fact::DirectoryMarked { broker, incarnation: 4, mark: 8 });
         assert_eq!(image.newest_mark(broker), Some(5), "an earlier run marks nothing");
         image.apply(&Fact::DirectoryMarked { broker, incarnation: 5, mark: 9 });
-        assert_eq!([5, 8, 9, 10].map(|mark| image.is_new_mark(broker, mark)), [false, false, false, true]);
+        assert_eq!(
+            [5, 8, 9, 10].map(|mark| image.is_new_mark(broker, mark)),
+            [false, false, false, true]
+        );
         assert!(image.is_older_copy(broker, directory, 6, &[5, 6]));
         assert!(!image.is_older_copy(broker, directory, 6, &[5, 9, 6]));
         assert!(

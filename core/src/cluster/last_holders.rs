@@ -1,9 +1,10 @@
-//! Holders: for a partition without an eligible leader, the data directory that last had all committed records.
+//! Holders: for a partition without an eligible leader, the data directory that last had all
+//! committed records.
 //!
-//! A broker that starts with another data directory, for example because a volume is not mounted, loses its place in
-//! every partition. If it was the last eligible replica of a partition, no replica may lead it any more. The records
-//! are still in the old directory. When the broker comes back with that directory, it is eligible again, without an
-//! unclean election.
+//! A broker that starts with another data directory, for example because a volume is not mounted,
+//! loses its place in every partition. If it was the last eligible replica of a partition, no
+//! replica may lead it any more. The records are still in the old directory. When the broker comes
+//! back with that directory, it is eligible again, without an unclean election.
 
 use crate::cluster::facts::Fact;
 use crate::cluster::image::MetadataImage;
@@ -12,13 +13,18 @@ use crate::cluster::registration::{DirectoryId, Holder};
 use crate::ids::{BrokerId, LogId};
 
 impl MetadataImage {
-    /// Records the holder when the last eligible replica loses its place, and removes it once a replica is eligible
-    /// again.
+    /// Records the holder when the last eligible replica loses its place, and removes it once a
+    /// replica is eligible again.
     ///
-    /// The broker's previous registration is still in the image at that point, because a batch lists the partition
-    /// changes before the new registration. A replica that has lost only its last records is kept as the last known
-    /// leader, not as a holder.
-    pub(super) fn keep_holder(&mut self, log: LogId, before: &PartitionState, after: &PartitionState) {
+    /// The broker's previous registration is still in the image at that point, because a batch
+    /// lists the partition changes before the new registration. A replica that has lost only its
+    /// last records is kept as the last known leader, not as a holder.
+    pub(super) fn keep_holder(
+        &mut self,
+        log: LogId,
+        before: &PartitionState,
+        after: &PartitionState,
+    ) {
         if has_eligible(after) || !after.last_known_elr.is_empty() {
             self.holders.remove(&log);
             return;
@@ -26,7 +32,11 @@ impl MetadataImage {
         let last = before.leader.or(before.isr.first().copied()).or(before.elr.first().copied());
         let holder = last.and_then(|broker| {
             let registration = self.brokers.get(&broker)?;
-            Some(Holder { broker, directory: registration.directory?, mark: self.newest_mark(broker)? })
+            Some(Holder {
+                broker,
+                directory: registration.directory?,
+                mark: self.newest_mark(broker)?,
+            })
         });
         if let Some(holder) = holder {
             self.holders.insert(log, holder);
@@ -38,12 +48,16 @@ impl MetadataImage {
         self.holders.get(&log).copied()
     }
 
-    /// Returns the facts that make a broker eligible again for the partitions whose holder is this directory. An
-    /// out-of-date copy of the directory does not count: it lacks the mark that was recorded.
+    /// Returns the facts that make a broker eligible again for the partitions whose holder is this
+    /// directory. An out-of-date copy of the directory does not count: it lacks the mark that was
+    /// recorded.
     pub fn returned(&self, broker: BrokerId, directory: DirectoryId, runs: &[u64]) -> Vec<Fact> {
         let back = self.holders.iter().filter(|(log, holder)| {
-            let replica = self.partition(**log).is_some_and(|state| state.replicas.contains(&broker));
-            replica && (holder.broker, holder.directory) == (broker, directory) && runs.contains(&holder.mark)
+            let replica =
+                self.partition(**log).is_some_and(|state| state.replicas.contains(&broker));
+            replica
+                && (holder.broker, holder.directory) == (broker, directory)
+                && runs.contains(&holder.mark)
         });
         let eligible = |(log, _): (&LogId, &Holder)| Fact::PartitionChanged {
             topic: log.topic,

@@ -1,5 +1,5 @@
-//! The last contact with each broker. This is soft state of the active controller, and each new controller starts
-//! afresh (Kafka: `BrokerHeartbeatManager`, `BrokerHeartbeatTracker`).
+//! The last contact with each broker. This is soft state of the active controller, and each new
+//! controller starts afresh (Kafka: `BrokerHeartbeatManager`, `BrokerHeartbeatTracker`).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,10 +16,11 @@ pub struct Liveness {
     /// The silence after which a broker is late.
     late_after_ms: i64,
     contacts: BTreeMap<BrokerId, Contact>,
-    /// When the session of each broker expires, the earliest first. So a wake looks at the brokers that are due, and not
-    /// at all of them.
+    /// When the session of each broker expires, the earliest first. So a wake looks at the brokers
+    /// that are due, and not at all of them.
     expiries: BTreeSet<(Instant, BrokerId)>,
-    /// The brokers that have started another run. The metadata may still name the previous one, whose session is over.
+    /// The brokers that have started another run. The metadata may still name the previous one,
+    /// whose session is over.
     restarted: BTreeSet<BrokerId>,
     /// Expired brokers are not fenced before this time, unless another broker is heard from first.
     waits_until: Option<Instant>,
@@ -45,14 +46,15 @@ struct Contact {
     heard: bool,
 }
 
-/// How many refused connections to one run of a broker may turn out to be a false alarm, before only its silence
-/// counts. A firewall that rejects connections to a broker would otherwise have it fenced and unfenced for ever. One
-/// false alarm proves little, since the last message of a dead broker may arrive late.
+/// How many refused connections to one run of a broker may turn out to be a false alarm, before
+/// only its silence counts. A firewall that rejects connections to a broker would otherwise have it
+/// fenced and unfenced for ever. One false alarm proves little, since the last message of a dead
+/// broker may arrive late.
 const WRONG_HINTS: u8 = 3;
 
 impl Liveness {
-    /// Creates the state for a new controller. Every broker that is not fenced gets one full session
-    /// (`broker.session.timeout.ms`) to send a heartbeat.
+    /// Creates the state for a new controller. Every broker that is not fenced gets one full
+    /// session (`broker.session.timeout.ms`) to send a heartbeat.
     pub fn new(me: BrokerId, image: &MetadataImage, session_ms: i64, now: Instant) -> Liveness {
         let unfenced = image.brokers().iter().filter(|(_, r)| !r.fenced);
         let mut liveness = Liveness {
@@ -70,8 +72,8 @@ impl Liveness {
         liveness
     }
 
-    /// Allows for the interval between heartbeats, which may be half a session. A broker whose heartbeats are on time
-    /// is never late.
+    /// Allows for the interval between heartbeats, which may be half a session. A broker whose
+    /// heartbeats are on time is never late.
     #[must_use]
     pub fn with_heartbeat_interval(self, interval_ms: i64) -> Liveness {
         Liveness { late_after_ms: self.late_after_ms.max(interval_ms + interval_ms / 2), ..self }
@@ -100,16 +102,16 @@ impl Liveness {
         self.set(broker, contact);
     }
 
-    /// Notes when the previous controller was last heard from. It owed answers all the time, so its session has run
-    /// since then.
+    /// Notes when the previous controller was last heard from. It owed answers all the time, so its
+    /// session has run since then.
     pub fn silent_since(&mut self, broker: BrokerId, at: Instant) {
         if let Some(contact) = self.contacts.get(&broker).copied() {
             self.set(broker, Contact { at: contact.at.min(at), ..contact });
         }
     }
 
-    /// Notes that a broker's address refuses connections. Its session then counts as expired, unless this was a false
-    /// alarm too often.
+    /// Notes that a broker's address refuses connections. Its session then counts as expired,
+    /// unless this was a false alarm too often.
     pub fn lost(&mut self, broker: BrokerId) {
         let contact = self.contacts.get(&broker).filter(|c| c.wrongly_lost < WRONG_HINTS).copied();
         if let Some(contact) = contact {
@@ -124,12 +126,14 @@ impl Liveness {
         contact.is_some_and(|c| now < self.expiry(c))
     }
 
-    /// Returns the brokers that may be dead: this controller has not heard from them at all, or they are late.
+    /// Returns the brokers that may be dead: this controller has not heard from them at all, or
+    /// they are late.
     pub fn silent(&self, now: Instant) -> Vec<BrokerId> {
         self.others(|c| !c.heard || self.is_late(c, now))
     }
 
-    /// Returns the brokers that were not heard from for a third of their session, and whose heartbeat is overdue.
+    /// Returns the brokers that were not heard from for a third of their session, and whose
+    /// heartbeat is overdue.
     pub fn late(&self, now: Instant) -> Vec<BrokerId> {
         self.others(|c| self.is_late(c, now))
     }
@@ -145,29 +149,30 @@ impl Liveness {
         }
     }
 
-    /// Returns whether a broker may have sent a heartbeat before it was fenced, because it has not applied that
-    /// decision. It may be dead by now.
+    /// Returns whether a broker may have sent a heartbeat before it was fenced, because it has not
+    /// applied that decision. It may be dead by now.
     pub(super) fn is_from_before_fencing(&self, broker: BrokerId, applied: Offset) -> bool {
         let fenced_at = self.contacts.get(&broker).and_then(|contact| contact.fenced_at);
         fenced_at.is_some_and(|at| applied <= at)
     }
 
-    /// Notes that a broker asks to stop. `end` is the offset of the next decision. Returns whether it asks for the
-    /// first time.
+    /// Notes that a broker asks to stop. `end` is the offset of the next decision. Returns whether
+    /// it asks for the first time.
     pub(super) fn asks_to_stop(&mut self, broker: BrokerId, end: Offset) -> bool {
         let contact = self.contacts.get_mut(&broker);
         contact.is_some_and(|c| c.asked_to_stop.is_none() && c.asked_to_stop.replace(end).is_none())
     }
 
-    /// Returns the other brokers that may have died before this one asked to stop: they have not applied a decision
-    /// made since. A late message from a dead broker proves nothing.
+    /// Returns the other brokers that may have died before this one asked to stop: they have not
+    /// applied a decision made since. A late message from a dead broker proves nothing.
     pub(super) fn silent_since_stop(&self, broker: BrokerId) -> Vec<BrokerId> {
         let asked = self.contacts.get(&broker).and_then(|c| c.asked_to_stop).unwrap_or(Offset(0));
         self.others(|c| c.lost || c.applied <= asked)
     }
 
     fn others(&self, are_so: impl Fn(&Contact) -> bool) -> Vec<BrokerId> {
-        let others = self.contacts.iter().filter(|(id, contact)| **id != self.me && are_so(contact));
+        let others =
+            self.contacts.iter().filter(|(id, contact)| **id != self.me && are_so(contact));
         others.map(|(id, _)| *id).collect()
     }
 
@@ -181,8 +186,8 @@ impl Liveness {
         if contact.lost { Instant(0) } else { contact.at.after_ms(self.session_ms) }
     }
 
-    /// Returns the brokers that are not fenced and were not heard from within the session timeout. Fence them with
-    /// one decision, so that each partition changes only once (KAFKA-13173).
+    /// Returns the brokers that are not fenced and were not heard from within the session timeout.
+    /// Fence them with one decision, so that each partition changes only once (KAFKA-13173).
     pub fn expired(&mut self, image: &MetadataImage, now: Instant) -> Vec<(BrokerId, u64)> {
         let contacts = &self.contacts;
         let is_known = |id: &BrokerId| {
@@ -193,8 +198,10 @@ impl Liveness {
         };
         self.restarted.retain(|id| !is_known(id));
         let overdue = self.expiries.range(..=(now, BrokerId(i32::MAX))).map(|(_, id)| *id);
-        let candidates: BTreeSet<BrokerId> = overdue.chain(self.restarted.iter().copied()).collect();
-        let run = |id: BrokerId| Some((id, image.brokers().get(&id).filter(|r| !r.fenced)?.incarnation));
+        let candidates: BTreeSet<BrokerId> =
+            overdue.chain(self.restarted.iter().copied()).collect();
+        let run =
+            |id: BrokerId| Some((id, image.brokers().get(&id).filter(|r| !r.fenced)?.incarnation));
         let unfenced = candidates.into_iter().filter_map(run);
         unfenced.filter(|(id, incarnation)| !self.lives(*id, *incarnation, now)).collect()
     }
@@ -206,17 +213,20 @@ impl Liveness {
         Some(self.waits_until.map_or(at, |until| until.max(at)))
     }
 
-    /// Notes that a broker's controlled shutdown was decided. It may stop once the others have applied everything
-    /// below `end`. Only the first call counts.
+    /// Notes that a broker's controlled shutdown was decided. It may stop once the others have
+    /// applied everything below `end`. Only the first call counts.
     pub(super) fn stopping(&mut self, broker: BrokerId, end: Offset) {
         if let Some(contact) = self.contacts.get_mut(&broker) {
             contact.stops_after.get_or_insert(end);
         }
     }
 
-    /// Returns whether every active broker and the stopping one have applied the decision that it stops.
+    /// Returns whether every active broker and the stopping one have applied the decision that it
+    /// stops.
     pub(super) fn all_know_of_stop(&self, image: &MetadataImage, broker: BrokerId) -> bool {
-        let Some(end) = self.contacts.get(&broker).and_then(|c| c.stops_after) else { return false };
+        let Some(end) = self.contacts.get(&broker).and_then(|c| c.stops_after) else {
+            return false;
+        };
         let active = image.brokers().iter().filter(|(_, r)| r.is_active()).map(|(id, _)| *id);
         let applied = |id: BrokerId| self.contacts.get(&id).map_or(Offset(0), |c| c.applied);
         active.chain([broker]).all(|id| applied(id) >= end)
@@ -305,7 +315,8 @@ mod tests {
     #[test]
     fn broker_is_not_late_between_two_heartbeats() {
         let image = image(&[(1, 10), (2, 20)]);
-        let liveness = Liveness::new(BrokerId(2), &image, 9000, at(0)).with_heartbeat_interval(4000);
+        let liveness =
+            Liveness::new(BrokerId(2), &image, 9000, at(0)).with_heartbeat_interval(4000);
 
         assert_eq!(liveness.late(at(5999)), []);
         assert_eq!(liveness.late(at(6000)), [BrokerId(1)]);
@@ -328,7 +339,8 @@ mod tests {
         let mut liveness = Liveness::new(BrokerId(3), &image, 9000, at(0));
         liveness.touch(BrokerId(2), 20, Offset(5), at(100));
         assert!(
-            liveness.asks_to_stop(BrokerId(2), Offset(5)) && !liveness.asks_to_stop(BrokerId(2), Offset(6))
+            liveness.asks_to_stop(BrokerId(2), Offset(5))
+                && !liveness.asks_to_stop(BrokerId(2), Offset(6))
         );
         liveness.touch(BrokerId(1), 10, Offset(5), at(101));
         assert_eq!(
@@ -364,7 +376,9 @@ mod tests {
         let image = image(&[(1, 10)]);
         let mut liveness = Liveness::new(BrokerId(3), &image, 9000, at(0));
         liveness.touch(BrokerId(1), 9, Offset(0), at(8000));
-        assert!(liveness.lives(BrokerId(1), 9, at(9000)) && !liveness.lives(BrokerId(1), 10, at(9000)));
+        assert!(
+            liveness.lives(BrokerId(1), 9, at(9000)) && !liveness.lives(BrokerId(1), 10, at(9000))
+        );
         assert_eq!(liveness.expired(&image, at(9000)), [(BrokerId(1), 10)]);
     }
 
@@ -373,7 +387,10 @@ mod tests {
         let mut image = image(&[(1, 10)]);
         let mut liveness = Liveness::new(BrokerId(3), &image, 9000, at(0));
         image.apply(&Fact::BrokerFenced { broker: BrokerId(1), incarnation: 10 });
-        assert_eq!((liveness.expired(&image, at(99_000)), liveness.next_expiry(&image)), (vec![], None));
+        assert_eq!(
+            (liveness.expired(&image, at(99_000)), liveness.next_expiry(&image)),
+            (vec![], None)
+        );
     }
 
     /// Returns the expired brokers and the next expiry, from a look at all brokers.

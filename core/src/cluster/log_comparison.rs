@@ -1,9 +1,10 @@
-//! Elections for a partition without in-sync replicas: the replicas report their logs, and the best one leads (after
-//! the unclean recovery of KIP-966).
+//! Elections for a partition without in-sync replicas: the replicas report their logs, and the best
+//! one leads (after the unclean recovery of KIP-966).
 //!
-//! An eligible leader replica once had every committed record. After a crash its log may still be shorter than it was:
-//! damage or a lost write above the recovery point looks like an unfinished write. What recovery keeps is a prefix of
-//! the old log, so a comparison with one intact replica finds the loss.
+//! An eligible leader replica once had every committed record. After a crash its log may still be
+//! shorter than it was: damage or a lost write above the recovery point looks like an unfinished
+//! write. What recovery keeps is a prefix of the old log, so a comparison with one intact replica
+//! finds the loss.
 
 use std::collections::BTreeMap;
 
@@ -12,13 +13,16 @@ use serde::{Deserialize, Serialize};
 use crate::cluster::partition::PartitionState;
 use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset};
 
-/// The most leader epochs in a report. Logs that part further back are compared by their high watermarks.
+/// The most leader epochs in a report. Logs that part further back are compared by their high
+/// watermarks.
 pub const REPORTED_EPOCHS: usize = 16;
 
-/// A place in the metadata log: a leader epoch, and the offset after a record of it. Later places compare as greater.
+/// A place in the metadata log: a leader epoch, and the offset after a record of it. Later places
+/// compare as greater.
 pub type MetadataPosition = (LeaderEpoch, Offset);
 
-/// A replica's description of its log, while the partition has no leader and the log does not change.
+/// A replica's description of its log, while the partition has no leader and the log does not
+/// change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogReport {
     /// The partition.
@@ -27,8 +31,8 @@ pub struct LogReport {
     pub leader_epoch: LeaderEpoch,
     /// The log start offset.
     pub start: Offset,
-    /// The high watermark, as far as the replica knows it. It is beyond `end` if the disk has lost committed records.
-    /// An offline log counts all that it has synced.
+    /// The high watermark, as far as the replica knows it. It is beyond `end` if the disk has lost
+    /// committed records. An offline log counts all that it has synced.
     pub high: Offset,
     /// The log end offset.
     pub end: Offset,
@@ -36,8 +40,8 @@ pub struct LogReport {
     pub epochs: Vec<(LeaderEpoch, Offset)>,
     /// How far the log can be trusted.
     pub condition: Condition,
-    /// The end of the metadata log in the last recovery point before the crash. Recovery cannot have truncated a record
-    /// that the replica had by then.
+    /// The end of the metadata log in the last recovery point before the crash. Recovery cannot
+    /// have truncated a record that the replica had by then.
     pub checkpoint: Option<MetadataPosition>,
 }
 
@@ -48,11 +52,14 @@ pub enum Condition {
     Intact,
     /// The broker has crashed, and recovery has found no sign of a loss.
     Crashed,
-    /// The broker has crashed, and recovery has truncated bytes that may have been acknowledged records.
+    /// The broker has crashed, and recovery has truncated bytes that may have been acknowledged
+    /// records.
     Truncated,
-    /// The log is damaged and cannot be served. The report describes the part that the recovery point names.
+    /// The log is damaged and cannot be served. The report describes the part that the recovery
+    /// point names.
     Offline,
-    /// The broker has crashed, and the log has lost records that were synced, up to this offset. Since version 8.
+    /// The broker has crashed, and the log has lost records that were synced, up to this offset.
+    /// Since version 8.
     Damaged(Offset),
 }
 
@@ -68,11 +75,12 @@ impl Condition {
 pub enum Verdict {
     /// This replica has every committed record that any replica can have.
     Elect(BrokerId),
-    /// This replica is the best of those that have reported, and the absent ones are unlikely to have more: two eligible
-    /// logs were compared, one shows no sign of a loss, and no high watermark is beyond it. If a damaged tail went
-    /// beyond it, two logs show no such sign.
+    /// This replica is the best of those that have reported, and the absent ones are unlikely to
+    /// have more: two eligible logs were compared, one shows no sign of a loss, and no high
+    /// watermark is beyond it. If a damaged tail went beyond it, two logs show no such sign.
     Likely(BrokerId, Vec<BrokerId>),
-    /// This replica is the best of those that have reported, but absent or offline ones may have records that it has lost.
+    /// This replica is the best of those that have reported, but absent or offline ones may have
+    /// records that it has lost.
     Doubtful(BrokerId, Vec<BrokerId>),
     /// No replica that has reported can lead.
     Nobody,
@@ -84,7 +92,8 @@ pub struct Comparison<'a> {
     pub state: &'a PartitionState,
     /// The reports, by replica.
     pub reports: BTreeMap<BrokerId, &'a LogReport>,
-    /// The leader epoch of the last unclean election. Logs from before it have a history that was given up.
+    /// The leader epoch of the last unclean election. Logs from before it have a history that was
+    /// given up.
     pub unclean_epoch: Option<LeaderEpoch>,
 }
 
@@ -97,18 +106,22 @@ impl LogReport {
         self.epochs.last().filter(|_| self.start < self.end).map(|(epoch, _)| *epoch)
     }
 
-    /// Returns whether this log has all records of `other` that were not deleted. Two logs that have the same epoch at
-    /// an offset are equal up to it, and a high watermark beyond the other log covers what that one had committed.
+    /// Returns whether this log has all records of `other` that were not deleted. Two logs that
+    /// have the same epoch at an offset are equal up to it, and a high watermark beyond the other
+    /// log covers what that one had committed.
     fn contains(&self, other: &LogReport) -> bool {
         let same_offset = self.epochs.iter().rev().find(|(_, start)| *start < other.end);
-        let agrees = other.last_epoch().is_none_or(|last| same_offset.is_some_and(|(at, _)| *at == last));
+        let agrees =
+            other.last_epoch().is_none_or(|last| same_offset.is_some_and(|(at, _)| *at == last));
 
         self.end >= other.end && (agrees || self.high > other.end)
     }
 
-    /// Returns whether this log continues `other`, so that it is the better leader even if it was out of sync.
+    /// Returns whether this log continues `other`, so that it is the better leader even if it was
+    /// out of sync.
     fn continues(&self, other: &LogReport) -> bool {
-        // An old leader may come back with an uncommitted tail. That is no reason to revive deleted records.
+        // An old leader may come back with an uncommitted tail. That is no reason to revive deleted
+        // records.
         let has_lost = other.condition != Condition::Crashed || self.high > other.end;
         let revives = self.start < other.start && !has_lost;
 
@@ -117,9 +130,12 @@ impl LogReport {
 }
 
 impl<'a> Comparison<'a> {
-    /// Compares the logs. `may_have` returns whether a replica without a report may have records that were written
-    /// after a place in the metadata log, or after any place if none is known.
-    pub fn verdict(&self, may_have: impl Fn(BrokerId, Option<MetadataPosition>) -> bool) -> Verdict {
+    /// Compares the logs. `may_have` returns whether a replica without a report may have records
+    /// that were written after a place in the metadata log, or after any place if none is known.
+    pub fn verdict(
+        &self,
+        may_have: impl Fn(BrokerId, Option<MetadataPosition>) -> bool,
+    ) -> Verdict {
         let is_intact = |(broker, report): &Reported<'_>| {
             report.condition == Condition::Intact && self.state.elr.contains(broker)
         };
@@ -131,7 +147,8 @@ impl<'a> Comparison<'a> {
         let checkpoint = self.candidates().filter_map(|(_, report)| report.checkpoint).max();
         let is_awaited =
             |broker: &BrokerId| !self.reports.contains_key(broker) && may_have(*broker, checkpoint);
-        let absent: Vec<BrokerId> = self.state.replicas.iter().copied().filter(is_awaited).collect();
+        let absent: Vec<BrokerId> =
+            self.state.replicas.iter().copied().filter(is_awaited).collect();
         let salvageable = self.salvageable(best);
 
         if !salvageable.is_empty() {
@@ -145,9 +162,11 @@ impl<'a> Comparison<'a> {
         }
     }
 
-    /// Returns the replica that an unclean election should choose: the one that loses the fewest records.
+    /// Returns the replica that an unclean election should choose: the one that loses the fewest
+    /// records.
     pub fn least_loss(&self) -> Option<BrokerId> {
-        let newest = || first_of_greatest(self.usable(), |report| (report.last_epoch(), report.end));
+        let newest =
+            || first_of_greatest(self.usable(), |report| (report.last_epoch(), report.end));
 
         self.best().or_else(|| newest().map(|(broker, _)| broker))
     }
@@ -156,7 +175,8 @@ impl<'a> Comparison<'a> {
     fn best(&self) -> Option<BrokerId> {
         let Some(mut best) = self.best_candidate() else { return self.heir_of_offline_log() };
 
-        // Out-of-sync logs may differ from each other. A high watermark shows which of them has the committed history.
+        // Out-of-sync logs may differ from each other. A high watermark shows which of them has the
+        // committed history.
         let mut others: Vec<Reported<'_>> = self.usable().collect();
         others.sort_by_key(|(_, report)| std::cmp::Reverse((report.high, report.last_epoch())));
         for other in others {
@@ -168,10 +188,12 @@ impl<'a> Comparison<'a> {
         Some(best.0)
     }
 
-    /// Returns the candidate with the last epoch and then the greatest end offset. A truncated log counts only by its
-    /// end offset: no checksum covers leader epochs, so a damaged one may be the reason for the truncation.
+    /// Returns the candidate with the last epoch and then the greatest end offset. A truncated log
+    /// counts only by its end offset: no checksum covers leader epochs, so a damaged one may be the
+    /// reason for the truncation.
     fn best_candidate(&self) -> Option<Reported<'a>> {
-        let usable = || self.candidates().filter(|(_, report)| report.condition != Condition::Offline);
+        let usable =
+            || self.candidates().filter(|(_, report)| report.condition != Condition::Offline);
         let whole = usable().filter(|(_, report)| !report.condition.is_truncated());
         let truncated = usable().filter(|(_, report)| report.condition.is_truncated());
 
@@ -179,30 +201,34 @@ impl<'a> Comparison<'a> {
         first_of_greatest(newest.into_iter().chain(truncated), |report| report.end)
     }
 
-    /// Returns a replica that has everything that the candidates are known to have had, if all of them are offline.
+    /// Returns a replica that has everything that the candidates are known to have had, if all of
+    /// them are offline.
     fn heir_of_offline_log(&self) -> Option<BrokerId> {
         let (_, offline) = first_of_greatest(self.candidates(), |report| report.end)?;
         let heirs = self.usable().filter(|(_, report)| report.contains(offline));
 
-        first_of_greatest(heirs, |report| (report.end, report.last_epoch())).map(|(broker, _)| broker)
+        first_of_greatest(heirs, |report| (report.end, report.last_epoch()))
+            .map(|(broker, _)| broker)
     }
 
-    /// Returns the offline logs that went further than the best one, if all others have lost records too. An operator
-    /// may salvage more from them.
+    /// Returns the offline logs that went further than the best one, if all others have lost
+    /// records too. An operator may salvage more from them.
     fn salvageable(&self, best: BrokerId) -> Vec<BrokerId> {
         if !self.usable().all(|(_, report)| matches!(report.condition, Condition::Damaged(_))) {
             return Vec::new();
         }
 
         let end = self.reports[&best].end;
-        let longer =
-            self.current().filter(|(_, report)| report.condition == Condition::Offline && report.end > end);
+        let longer = self
+            .current()
+            .filter(|(_, report)| report.condition == Condition::Offline && report.end > end);
 
         longer.map(|(broker, _)| broker).collect()
     }
 
-    /// Returns whether the best log lacks no committed record, unless two disks have lost it. An out-of-sync replica
-    /// confirms nothing: a disk that forgets everything since that replica has left makes their logs equal.
+    /// Returns whether the best log lacks no committed record, unless two disks have lost it. An
+    /// out-of-sync replica confirms nothing: a disk that forgets everything since that replica has
+    /// left makes their logs equal.
     fn is_confirmed(&self, best: BrokerId) -> bool {
         let end = self.reports[&best].end;
 
@@ -210,21 +236,26 @@ impl<'a> Comparison<'a> {
         let confirms = |report: &LogReport| {
             report.condition != Condition::Offline || self.reports[&best].contains(report)
         };
-        let eligible =
-            || self.current().filter(|(broker, report)| self.state.elr.contains(broker) && confirms(report));
-        let whole_logs = eligible().filter(|(_, report)| report.condition == Condition::Crashed).count();
+        let eligible = || {
+            self.current()
+                .filter(|(broker, report)| self.state.elr.contains(broker) && confirms(report))
+        };
+        let whole_logs =
+            eligible().filter(|(_, report)| report.condition == Condition::Crashed).count();
 
         let lacks_committed = self.current().any(|(_, report)| report.high > end);
 
-        // The disk with a damaged tail has lost those records for certain, so it confirms nothing about them.
-        let lacks_damaged =
-            eligible().any(|(_, report)| matches!(report.condition, Condition::Damaged(to) if to > end));
+        // The disk with a damaged tail has lost those records for certain, so it confirms nothing
+        // about them.
+        let lacks_damaged = eligible()
+            .any(|(_, report)| matches!(report.condition, Condition::Damaged(to) if to > end));
         let needed = if lacks_damaged { 2 } else { 1 };
 
         eligible().count() > 1 && whole_logs >= needed && !lacks_committed
     }
 
-    /// Returns the reports of the eligible leader replicas or, if the partition has none, of its last leader.
+    /// Returns the reports of the eligible leader replicas or, if the partition has none, of its
+    /// last leader.
     fn candidates(&self) -> impl Iterator<Item = Reported<'a>> + '_ {
         let state = self.state;
         let brokers = if state.elr.is_empty() { &state.last_known_elr } else { &state.elr };
@@ -240,19 +271,25 @@ impl<'a> Comparison<'a> {
     /// Returns the reports of all replicas whose history no unclean election has given up.
     fn current(&self) -> impl Iterator<Item = Reported<'a>> + '_ {
         self.reports_of(&self.state.replicas).filter(|(broker, report)| {
-            let is_given_up = self.unclean_epoch.is_some_and(|epoch| report.last_epoch() < Some(epoch));
-            let is_candidate = self.state.elr.contains(broker) || self.state.last_known_elr.contains(broker);
+            let is_given_up =
+                self.unclean_epoch.is_some_and(|epoch| report.last_epoch() < Some(epoch));
+            let is_candidate =
+                self.state.elr.contains(broker) || self.state.last_known_elr.contains(broker);
 
             is_candidate || !is_given_up
         })
     }
 
-    fn reports_of<'b>(&'b self, brokers: &'b [BrokerId]) -> impl Iterator<Item = Reported<'a>> + 'b {
+    fn reports_of<'b>(
+        &'b self,
+        brokers: &'b [BrokerId],
+    ) -> impl Iterator<Item = Reported<'a>> + 'b {
         brokers.iter().filter_map(|broker| Some((*broker, *self.reports.get(broker)?)))
     }
 }
 
-/// Returns the first of the replicas with the greatest key, so that the preferred leader wins a tie.
+/// Returns the first of the replicas with the greatest key, so that the preferred leader wins a
+/// tie.
 fn first_of_greatest<'a, K: Ord>(
     replicas: impl Iterator<Item = Reported<'a>>,
     key: impl Fn(&LogReport) -> K,

@@ -34,18 +34,19 @@ pub struct RegistrationRequest {
     pub peer: PeerAddress,
     /// `broker.rack`.
     pub rack: Option<String>,
-    /// Whether its logs may lack records that it has acknowledged as a replica. This happens if it acknowledges
-    /// before it syncs and went down without a clean checkpoint. It never happens with synced durability.
+    /// Whether its logs may lack records that it has acknowledged as a replica. This happens if it
+    /// acknowledges before it syncs and went down without a clean checkpoint. It never happens with
+    /// synced durability.
     pub lost_tail: bool,
 }
 
-/// Decides a registration. `at` is the metadata offset of its first fact. Returns no facts if the broker is already
-/// registered. The broker is fenced until it has caught up with its registration (Kafka:
-/// `ClusterControlManager.registerBroker`).
+/// Decides a registration. `at` is the metadata offset of its first fact. Returns no facts if the
+/// broker is already registered. The broker is fenced until it has caught up with its registration
+/// (Kafka: `ClusterControlManager.registerBroker`).
 ///
-/// If another run with the same id is alive, the request is refused, unless both have the same data directory. Two
-/// processes cannot have one directory open, so in that case the older run has ended and there is no need to wait for
-/// its session (Kafka waits).
+/// If another run with the same id is alive, the request is refused, unless both have the same data
+/// directory. Two processes cannot have one directory open, so in that case the older run has ended
+/// and there is no need to wait for its session (Kafka waits).
 pub fn register(
     view: &ControllerView<'_>,
     liveness: &mut Liveness,
@@ -63,8 +64,8 @@ pub fn register(
         let other_disk = before.directory.is_some_and(|d| d != request.directory);
         if other_disk && liveness.lives(request.broker, before.incarnation, now) {
             let why = format!(
-                "Another broker is registered with id {} and is alive. If this one was given a new data directory, try again \
-                 when the session of the other one has ended.",
+                "Another broker is registered with id {} and is alive. If this one was given a \
+                 new data directory, try again when the session of the other one has ended.",
                 request.broker
             );
             return Err((ErrorCode::DUPLICATE_BROKER_REGISTRATION, why));
@@ -84,9 +85,9 @@ pub fn register(
     Ok(facts)
 }
 
-/// Returns what a broker has lost since it was last in an ISR. A node that was a single broker until now has not
-/// registered a directory, so it is assumed to have the same one. Nothing is known about the disk of an unknown
-/// broker.
+/// Returns what a broker has lost since it was last in an ISR. A node that was a single broker
+/// until now has not registered a directory, so it is assumed to have the same one. Nothing is
+/// known about the disk of an unknown broker.
 fn lost(before: Option<&Registration>, request: &RegistrationRequest) -> Option<Lost> {
     let same_disk = before.is_some_and(|b| b.directory.is_none_or(|d| d == request.directory));
     if !same_disk {
@@ -106,8 +107,8 @@ fn is_same(before: &Registration, request: &RegistrationRequest) -> bool {
 fn check(view: &ControllerView<'_>, request: &RegistrationRequest) -> Result<(), ApiError> {
     if let Some(ours) = view.image.cluster_id().filter(|ours| *ours != request.cluster_id) {
         let why = format!(
-            "Broker {} belongs to cluster '{}', this is cluster '{ours}'; start it with an empty data directory, and \
-             without another quipu.cluster.id (CLUSTER_ID), to join.",
+            "Broker {} belongs to cluster '{}', this is cluster '{ours}'; start it with an empty \
+             data directory, and without another quipu.cluster.id (CLUSTER_ID), to join.",
             request.broker,
             quoted(&request.cluster_id)
         );
@@ -115,7 +116,8 @@ fn check(view: &ControllerView<'_>, request: &RegistrationRequest) -> Result<(),
     }
     let names: BTreeSet<&str> = request.endpoints.iter().map(|e| e.listener.as_str()).collect();
     if names.is_empty() {
-        check_controller(view, request.broker).map_err(|why| (ErrorCode::INVALID_REGISTRATION, why))?;
+        check_controller(view, request.broker)
+            .map_err(|why| (ErrorCode::INVALID_REGISTRATION, why))?;
     } else if names.len() != request.endpoints.len() {
         let why = "Each listener of a broker needs its own name.";
         return Err((ErrorCode::INVALID_REGISTRATION, why.into()));
@@ -140,14 +142,17 @@ fn check_controller(view: &ControllerView<'_>, node: BrokerId) -> Result<(), Str
         view.image.partitions().find(|(.., state)| state.replicas.contains(&node))
     {
         return Err(format!(
-            "Node {node} has process.roles=controller, but it holds a replica of {}-{index}; start it as a broker, and \
-             run `quipu cluster reassign --from {node}` first.",
+            "Node {node} has process.roles=controller, but it holds a replica of {}-{index}; \
+             start it as a broker, and run `quipu cluster reassign --from {node}` first.",
             topic.name
         ));
     }
-    if view.image.level() < FeatureLevel::ROLES && !nodes.values().all(Registration::is_controller_only) {
+    if view.image.level() < FeatureLevel::ROLES
+        && !nodes.values().all(Registration::is_controller_only)
+    {
         return Err(
-            "A node with process.roles=controller waits until all brokers run a release that supports it."
+            "A node with process.roles=controller waits until all brokers run a release that \
+             supports it."
                 .into(),
         );
     }
@@ -155,13 +160,13 @@ fn check_controller(view: &ControllerView<'_>, node: BrokerId) -> Result<(), Str
 }
 
 /// Decides to remove a broker from the cluster, even if it is running (Kafka:
-/// `ReplicationControlManager.unregisterBroker`). It leaves the eligible leader replicas, because a broker that
-/// returns with its id may have another disk.
+/// `ReplicationControlManager.unregisterBroker`). It leaves the eligible leader replicas, because a
+/// broker that returns with its id may have another disk.
 ///
 /// # Errors
 /// Fails if the broker is not registered, or if no other replica may lead one of its partitions:
-/// the records that only it has would be lost without need. (Kafka keeps it as the last in-sync replica, and lets it
-/// lead when it comes back, on any disk.)
+/// the records that only it has would be lost without need. (Kafka keeps it as the last in-sync
+/// replica, and lets it lead when it comes back, on any disk.)
 pub fn unregister(view: &ControllerView<'_>, broker: BrokerId) -> Result<Vec<Fact>, ApiError> {
     let Some(registration) = view.image.brokers().get(&broker) else {
         let why = format!("Broker ID {broker} is not currently registered.");
@@ -170,12 +175,14 @@ pub fn unregister(view: &ControllerView<'_>, broker: BrokerId) -> Result<Vec<Fac
     if let Some((topic, partition)) = only_here(view, broker) {
         let why = match registration.fenced {
             false => format!(
-                "Broker {broker} is running, and no other replica has all committed records of {topic}-{partition}; reassign that partition first."
+                "Broker {broker} is running, and no other replica has all committed records of \
+                 {topic}-{partition}; reassign that partition first."
             ),
             true => format!(
-                "No other replica has all committed records of {topic}-{partition}. Start broker {broker}, and run `quipu \
-                 cluster reassign --from {broker} --wait`. If it is lost for good, delete the topic, or give up those \
-                 records: run `quipu cluster reassign --from {broker}`, then `quipu cluster elect --unclean -t {topic}`."
+                "No other replica has all committed records of {topic}-{partition}. Start broker \
+                 {broker}, and run `quipu cluster reassign --from {broker} --wait`. If it is lost \
+                 for good, delete the topic, or give up those records: run `quipu cluster \
+                 reassign --from {broker}`, then `quipu cluster elect --unclean -t {topic}`."
             ),
         };
         return Err((ErrorCode::INVALID_REQUEST, why));

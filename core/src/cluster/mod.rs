@@ -1,4 +1,5 @@
-//! The cluster's metadata: the facts, the image that results from them, and the decisions of the controller.
+//! The cluster's metadata: the facts, the image that results from them, and the decisions of the
+//! controller.
 
 pub mod alter_partition;
 pub mod api_error;

@@ -4,17 +4,18 @@ use serde::{Deserialize, Serialize};
 
 use crate::ids::{BrokerId, LeaderEpoch};
 
-/// The replicas and the leader of a partition (Kafka: `PartitionRegistration`). All other lists have the order of
-/// `replicas`, so the same sets give the same bytes.
+/// The replicas and the leader of a partition (Kafka: `PartitionRegistration`). All other lists
+/// have the order of `replicas`, so the same sets give the same bytes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PartitionState {
-    /// All replicas, the preferred leader first. During a reassignment, they include those that are added and those
-    /// that are removed.
+    /// All replicas, the preferred leader first. During a reassignment, they include those that are
+    /// added and those that are removed.
     pub replicas: Vec<BrokerId>,
     /// The in-sync replicas. If this is empty, no replica is left in sync and there is no leader.
     pub isr: Vec<BrokerId>,
-    /// The eligible leader replicas (KIP-966). They are out of sync but still have every committed record, because
-    /// the high watermark has not moved without them. They are never in the ISR at the same time.
+    /// The eligible leader replicas (KIP-966). They are out of sync but still have every committed
+    /// record, because the high watermark has not moved without them. They are never in the ISR at
+    /// the same time.
     pub elr: Vec<BrokerId>,
     /// The last leader, if the ISR is empty (Kafka keeps the last known leader in this field, too).
     pub last_known_elr: Vec<BrokerId>,
@@ -30,10 +31,12 @@ pub struct PartitionState {
     pub partition_epoch: i32,
 }
 
-/// A change of a partition. Fields that are `None` stay as they are (Kafka: `PartitionChangeRecord`).
+/// A change of a partition. Fields that are `None` stay as they are (Kafka:
+/// `PartitionChangeRecord`).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PartitionChange {
-    /// The result of an election, which starts a new leader epoch: another leader, the same one, or none.
+    /// The result of an election, which starts a new leader epoch: another leader, the same one, or
+    /// none.
     pub leader: Option<Option<BrokerId>>,
     /// The new ISR.
     pub isr: Option<Vec<BrokerId>>,
@@ -57,8 +60,9 @@ impl PartitionChange {
 }
 
 impl PartitionState {
-    /// Creates a new partition. Replicas for which `awake` returns true are in sync at once. If there are none, the
-    /// first replica to become available may lead, since there are no records that it could lack.
+    /// Creates a new partition. Replicas for which `awake` returns true are in sync at once. If
+    /// there are none, the first replica to become available may lead, since there are no records
+    /// that it could lack.
     pub fn new(replicas: &[BrokerId], awake: impl Fn(BrokerId) -> bool) -> PartitionState {
         let isr: Vec<BrokerId> = replicas.iter().copied().filter(|b| awake(*b)).collect();
         PartitionState {
@@ -94,9 +98,10 @@ impl PartitionState {
         self.partition_epoch += 1;
     }
 
-    /// Returns whether a change elects a leader that may lack committed records. Such a leader is then the only
-    /// in-sync replica, and was neither in the ISR nor eligible before. (The new leader at the end of a reassignment
-    /// was not in the ISR either, but this change, proposed by a leader, makes it in-sync.)
+    /// Returns whether a change elects a leader that may lack committed records. Such a leader is
+    /// then the only in-sync replica, and was neither in the ISR nor eligible before. (The new
+    /// leader at the end of a reassignment was not in the ISR either, but this change, proposed by
+    /// a leader, makes it in-sync.)
     pub fn is_unclean(&self, change: &PartitionChange) -> bool {
         let Some(Some(leader)) = change.leader else { return false };
         let alone = change.isr.as_deref() == Some(&[leader]);
@@ -104,8 +109,8 @@ impl PartitionState {
         alone && !completes && !self.isr.contains(&leader) && !self.elr.contains(&leader)
     }
 
-    /// Returns the change from this state to another one. Two states do not show that the same leader was elected
-    /// again; `new_leadership` adds this to the change.
+    /// Returns the change from this state to another one. Two states do not show that the same
+    /// leader was elected again; `new_leadership` adds this to the change.
     pub fn difference(&self, to: &PartitionState, new_leadership: bool) -> PartitionChange {
         let list = |old: &Vec<BrokerId>, new: &Vec<BrokerId>| (old != new).then(|| new.clone());
         PartitionChange {
@@ -129,7 +134,8 @@ impl PartitionState {
         !self.adding.is_empty() || !self.removing.is_empty()
     }
 
-    /// Returns the replicas without those that a reassignment adds. A cancelled reassignment returns to these.
+    /// Returns the replicas without those that a reassignment adds. A cancelled reassignment
+    /// returns to these.
     pub fn original_replicas(&self) -> Vec<BrokerId> {
         self.replicas.iter().copied().filter(|b| !self.adding.contains(b)).collect()
     }
@@ -166,7 +172,10 @@ mod tests {
         let mut state = PartitionState::new(&ids(&[1, 2]), |_| true);
         state.apply(&PartitionChange { isr: Some(ids(&[1])), ..PartitionChange::default() });
         assert_eq!((state.partition_epoch, state.leader_epoch.0), (1, 0));
-        state.apply(&PartitionChange { leader: Some(Some(BrokerId(1))), ..PartitionChange::default() });
+        state.apply(&PartitionChange {
+            leader: Some(Some(BrokerId(1))),
+            ..PartitionChange::default()
+        });
         state.apply(&PartitionChange { leader: Some(None), ..PartitionChange::default() });
         assert_eq!((state.partition_epoch, state.leader_epoch.0, state.leader), (3, 2, None));
     }
@@ -181,7 +190,10 @@ mod tests {
         changed.apply(&from.difference(&to, false));
         (to.leader_epoch, to.partition_epoch) = (LeaderEpoch(1), 1);
         assert_eq!(changed, to);
-        assert!(from.difference(&from, false).is_nothing() && !from.difference(&from, true).is_nothing());
+        assert!(
+            from.difference(&from, false).is_nothing()
+                && !from.difference(&from, true).is_nothing()
+        );
     }
 
     #[test]

@@ -1,5 +1,5 @@
-//! One change of one partition: derives the leader, the ISR and the eligible leader replicas from the wanted state
-//! (Kafka: `PartitionChangeBuilder`, KIP-966).
+//! One change of one partition: derives the leader, the ISR and the eligible leader replicas from
+//! the wanted state (Kafka: `PartitionChangeBuilder`, KIP-966).
 
 use std::collections::BTreeSet;
 
@@ -14,7 +14,8 @@ pub enum Election {
     Preferred,
     /// The current leader as long as it may lead, otherwise the first replica that may.
     Online,
-    /// As `Online`. If no replica may lead, the first one that is available, although records are lost.
+    /// As `Online`. If no replica may lead, the first one that is available, although records are
+    /// lost.
     Unclean,
     /// This replica, which a comparison of the logs has chosen for a partition without a leader.
     Chosen(BrokerId),
@@ -23,7 +24,8 @@ pub enum Election {
 /// The conditions of a partition change.
 #[derive(Clone, Copy)]
 pub struct ChangeTerms<'a> {
-    /// Returns whether a broker may lead: after this decision it is registered, not fenced, and not shutting down.
+    /// Returns whether a broker may lead: after this decision it is registered, not fenced, and not
+    /// shutting down.
     pub acceptable: &'a dyn Fn(BrokerId) -> bool,
     /// `min.insync.replicas` of the topic.
     pub min_isr: MinIsr,
@@ -31,14 +33,16 @@ pub struct ChangeTerms<'a> {
     pub election: Election,
     /// The replica that has lost records, if there is one.
     pub lost: Option<Lost>,
-    /// Whether a replica outside the ISR leads only after a comparison of the logs ([`Election::Chosen`]).
+    /// Whether a replica outside the ISR leads only after a comparison of the logs
+    /// ([`Election::Chosen`]).
     pub compares_logs: bool,
 }
 
 /// A replica that has lost records that it had acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lost {
-    /// It may have lost the last records: it went down before they were synced (KIP-966: an unclean shutdown).
+    /// It may have lost the last records: it went down before they were synced (KIP-966: an unclean
+    /// shutdown).
     Some(BrokerId),
     /// It has lost all records: it has a new disk.
     All(BrokerId),
@@ -53,7 +57,8 @@ impl Lost {
     }
 }
 
-/// The wanted state of a partition. The leader and the eligible leader replicas are derived from it.
+/// The wanted state of a partition. The leader and the eligible leader replicas are derived from
+/// it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Target {
     /// All replicas, the preferred leader first.
@@ -83,8 +88,9 @@ impl Target {
         self
     }
 
-    /// Completes a reassignment once all replicas that stay are in sync (Kafka: `maybeCompleteReassignment`). One of
-    /// them is not enough, since that may be fewer than min.insync.replicas (KAFKA-15665).
+    /// Completes a reassignment once all replicas that stay are in sync (Kafka:
+    /// `maybeCompleteReassignment`). One of them is not enough, since that may be fewer than
+    /// min.insync.replicas (KAFKA-15665).
     fn complete(&mut self) {
         if self.adding.is_empty() && self.removing.is_empty() {
             return;
@@ -119,9 +125,9 @@ pub fn change(
     elect(state, &mut next, terms);
     complete_after_election(&mut next);
     if commits(&next, terms) {
-        // From now on the high watermark moves without the replicas that are out of sync. Kafka's builder keeps them
-        // in the ELR until the next change; if one of them were elected in between, records committed since would be
-        // lost.
+        // From now on the high watermark moves without the replicas that are out of sync. Kafka's
+        // builder keeps them in the ELR until the next change; if one of them were elected in
+        // between, records committed since would be lost.
         next.elr.clear();
     }
     remember_leader(state, &mut next, terms.lost);
@@ -131,7 +137,8 @@ pub fn change(
     (!change.is_nothing()).then_some(change)
 }
 
-/// Completes a reassignment whose only remaining replica was just elected. No follower will join the ISR and do that.
+/// Completes a reassignment whose only remaining replica was just elected. No follower will join
+/// the ISR and do that.
 fn complete_after_election(next: &mut PartitionState) {
     let mut target = Target::of(next);
     target.complete();
@@ -152,15 +159,17 @@ fn commits(state: &PartitionState, terms: &ChangeTerms<'_>) -> bool {
     terms.min_isr.check(state.isr.len(), state.replicas.len()).is_ok()
 }
 
-/// Sets the eligible leader replicas. While the ISR is smaller than min.insync.replicas, the high watermark does not
-/// move. So a replica that leaves the ISR still has all committed records (Kafka: `maybePopulateTargetElr`).
+/// Sets the eligible leader replicas. While the ISR is smaller than min.insync.replicas, the high
+/// watermark does not move. So a replica that leaves the ISR still has all committed records
+/// (Kafka: `maybePopulateTargetElr`).
 fn keep_eligible(state: &PartitionState, next: &mut PartitionState, terms: &ChangeTerms<'_>) {
     if commits(next, terms) {
         return next.elr.clear();
     }
     let lost = terms.lost.map(Lost::broker);
     let had: BTreeSet<BrokerId> = state.elr.iter().chain(&state.isr).copied().collect();
-    next.elr = ordered(&next.replicas, |b| had.contains(&b) && !next.isr.contains(&b) && Some(b) != lost);
+    next.elr =
+        ordered(&next.replicas, |b| had.contains(&b) && !next.isr.contains(&b) && Some(b) != lost);
 }
 
 /// Elects the leader, and changes the ISR if the election requires it.
@@ -179,9 +188,11 @@ fn elect(state: &PartitionState, next: &mut PartitionState, terms: &ChangeTerms<
 
     // In-sync replicas may lead or, if there are none, the eligible ones.
     let may = |b: BrokerId| {
-        (next.isr.contains(&b) || next.isr.is_empty() && next.elr.contains(&b)) && (terms.acceptable)(b)
+        (next.isr.contains(&b) || next.isr.is_empty() && next.elr.contains(&b))
+            && (terms.acceptable)(b)
     };
-    let preferred = next.replicas.first().copied().filter(|_| terms.election == Election::Preferred);
+    let preferred =
+        next.replicas.first().copied().filter(|_| terms.election == Election::Preferred);
     let clean = preferred.into_iter().chain(state.leader).chain(next.replicas.iter().copied());
     if let Some(leader) = clean.into_iter().find(|b| may(*b)) {
         next.leader = Some(leader);
@@ -201,25 +212,35 @@ fn elect(state: &PartitionState, next: &mut PartitionState, terms: &ChangeTerms<
     }
 }
 
-/// Returns whether a replica outside the ISR could lead, and must first be compared with the others.
-fn awaits_comparison(state: &PartitionState, next: &PartitionState, terms: &ChangeTerms<'_>) -> bool {
-    let has_candidate =
-        next.elr.iter().any(|b| (terms.acceptable)(*b)) || last_leader(state, next, terms).is_some();
+/// Returns whether a replica outside the ISR could lead, and must first be compared with the
+/// others.
+fn awaits_comparison(
+    state: &PartitionState,
+    next: &PartitionState,
+    terms: &ChangeTerms<'_>,
+) -> bool {
+    let has_candidate = next.elr.iter().any(|b| (terms.acceptable)(*b))
+        || last_leader(state, next, terms).is_some();
 
     terms.compares_logs && next.replicas.len() > 1 && next.isr.is_empty() && has_candidate
 }
 
-/// Returns the last known leader if it is back and no replica has all committed records any more. Of all replicas, it
-/// has the most (KIP-966, balanced recovery). Kafka's builder elects it even while it is away.
-fn last_leader(state: &PartitionState, next: &PartitionState, terms: &ChangeTerms<'_>) -> Option<BrokerId> {
+/// Returns the last known leader if it is back and no replica has all committed records any more.
+/// Of all replicas, it has the most (KIP-966, balanced recovery). Kafka's builder elects it even
+/// while it is away.
+fn last_leader(
+    state: &PartitionState,
+    next: &PartitionState,
+    terms: &ChangeTerms<'_>,
+) -> Option<BrokerId> {
     let [last] = state.last_known_elr[..] else { return None };
     let gone = matches!(terms.lost, Some(Lost::All(b)) if b == last);
     let alone = next.isr.is_empty() && next.elr.is_empty();
     (alone && !gone && next.replicas.contains(&last) && (terms.acceptable)(last)).then_some(last)
 }
 
-/// Remembers the last leader while the partition has none, unless that broker has a new disk and so no records
-/// (Kafka: `maybeUpdateLastKnownLeader`).
+/// Remembers the last leader while the partition has none, unless that broker has a new disk and so
+/// no records (Kafka: `maybeUpdateLastKnownLeader`).
 fn remember_leader(state: &PartitionState, next: &mut PartitionState, lost: Option<Lost>) {
     if next.leader.is_some() {
         return next.last_known_elr.clear();

@@ -1,5 +1,5 @@
-//! How many partitions fit into the memory of the active controller. Only new partitions are checked: those that exist
-//! always open.
+//! How many partitions fit into the memory of the active controller. Only new partitions are
+//! checked: those that exist always open.
 
 use crate::cluster::api_error::ApiError;
 use crate::wire::error::ErrorCode;
@@ -19,8 +19,9 @@ pub struct PartitionMemory {
 }
 
 impl PartitionMemory {
-    /// Checks that `new` partitions fit beside the `existing` ones of the cluster. Each may get a replica here. Partitions
-    /// may take half of the memory: requests, records and groups need the rest.
+    /// Checks that `new` partitions fit beside the `existing` ones of the cluster. Each may get a
+    /// replica here. Partitions may take half of the memory: requests, records and groups need the
+    /// rest.
     ///
     /// # Errors
     /// POLICY_VIOLATION, with the arithmetic.
@@ -34,9 +35,10 @@ impl PartitionMemory {
         }
 
         let why = format!(
-            "Not enough memory for {new} more partitions: the controller would need {partitions} partitions x \
-             {METADATA_KIB} KiB + {replicas} own replicas x {REPLICA_KIB} KiB = {} MiB, more than half of its limit of {} \
-             MiB. Delete topics, or restart the brokers with more memory.",
+            "Not enough memory for {new} more partitions: the controller would need {partitions} \
+             partitions x {METADATA_KIB} KiB + {replicas} own replicas x {REPLICA_KIB} KiB = {} \
+             MiB, more than half of its limit of {} MiB. Delete topics, or restart the brokers \
+             with more memory.",
             needed_kib.div_ceil(1024),
             self.limit_bytes >> 20
         );
@@ -54,7 +56,10 @@ mod tests {
         assert!(broker.check(1_000, 24).is_ok());
 
         let (_, why) = broker.check(1_000, 25).unwrap_err();
-        assert!(why.contains("1025 partitions x 1 KiB + 1025 own replicas x 8 KiB = 10 MiB"), "{why}");
+        assert!(
+            why.contains("1025 partitions x 1 KiB + 1025 own replicas x 8 KiB = 10 MiB"),
+            "{why}"
+        );
     }
 
     #[test]

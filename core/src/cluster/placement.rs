@@ -1,8 +1,9 @@
-//! Placement of the replicas of new partitions: spread over racks first, then over brokers, with fenced brokers last
-//! (Kafka: `StripedReplicaPlacer`).
+//! Placement of the replicas of new partitions: spread over racks first, then over brokers, with
+//! fenced brokers last (Kafka: `StripedReplicaPlacer`).
 //!
-//! Kafka's placer carries a position and a random generator from partition to partition. Here the placement depends
-//! only on the seed, the partition's index and the brokers, so partitions that are added later continue the pattern.
+//! Kafka's placer carries a position and a random generator from partition to partition. Here the
+//! placement depends only on the seed, the partition's index and the brokers, so partitions that
+//! are added later continue the pattern.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -12,8 +13,8 @@ use crate::ids::BrokerId;
 use crate::mix::mix;
 use crate::wire::error::ErrorCode;
 
-/// Chooses `factor` replicas for each partition in `range`. The first one leads and is not fenced. Brokers that are
-/// shutting down and dedicated controllers get no replicas.
+/// Chooses `factor` replicas for each partition in `range`. The first one leads and is not fenced.
+/// Brokers that are shutting down and dedicated controllers get no replicas.
 pub fn place(
     brokers: &BTreeMap<BrokerId, Registration>,
     range: std::ops::Range<usize>,
@@ -30,8 +31,9 @@ pub fn place(
     }
     if factor > all {
         return refused(format!(
-            "Unable to replicate the partition {factor} time(s): The target replication factor of {factor} cannot be reached because only {all} \
-             broker(s) are registered or some brokers have all their log directories cordoned."
+            "Unable to replicate the partition {factor} time(s): The target replication factor of \
+             {factor} cannot be reached because only {all} broker(s) are registered or some \
+             brokers have all their log directories cordoned."
         ));
     }
     Ok(range.map(|partition| one(&racks, partition, factor, seed)).collect())
@@ -55,9 +57,10 @@ fn racks(brokers: &BTreeMap<BrokerId, Registration>) -> Vec<Rack> {
     awake.into_iter().chain(asleep).collect()
 }
 
-/// Chooses the replicas of one partition. In one round of partitions, every unfenced broker leads about once:
-/// successive partitions have leaders in different racks, and a rack uses its next broker once all racks had a turn.
-/// Each further round is shuffled, so that the replicas after a fenced broker do not always go to the same brokers.
+/// Chooses the replicas of one partition. In one round of partitions, every unfenced broker leads
+/// about once: successive partitions have leaders in different racks, and a rack uses its next
+/// broker once all racks had a turn. Each further round is shuffled, so that the replicas after a
+/// fenced broker do not always go to the same brokers.
 fn one(racks: &[Rack], partition: usize, factor: usize, seed: u64) -> Vec<BrokerId> {
     let awake = racks.iter().filter(|rack| !rack.unfenced.is_empty()).count();
     let unfenced: usize = racks.iter().map(|rack| rack.unfenced.len()).sum();
@@ -69,7 +72,8 @@ fn one(racks: &[Rack], partition: usize, factor: usize, seed: u64) -> Vec<Broker
         racks.iter_mut().for_each(|rack| draw.shuffle(&mut rack.unfenced));
     }
     let start = draw.below(awake);
-    let offsets: Vec<usize> = racks.iter().map(|rack| draw.below(rack.unfenced.len().max(1))).collect();
+    let offsets: Vec<usize> =
+        racks.iter().map(|rack| draw.below(rack.unfenced.len().max(1))).collect();
     let first = (start + turn) % awake;
     let order = (0..awake).map(|i| (first + i) % awake).chain(awake..racks.len());
     let mut queues: Vec<VecDeque<BrokerId>> = order
@@ -85,7 +89,8 @@ fn one(racks: &[Rack], partition: usize, factor: usize, seed: u64) -> Vec<Broker
     replicas
 }
 
-/// Returns the brokers of a rack, starting at some position and wrapping around, with the fenced ones last.
+/// Returns the brokers of a rack, starting at some position and wrapping around, with the fenced
+/// ones last.
 fn queue(rack: &Rack, from: usize) -> VecDeque<BrokerId> {
     let around = |list: &[BrokerId]| {
         let mut list = list.to_vec();

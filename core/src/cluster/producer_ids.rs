@@ -1,4 +1,5 @@
-//! Producer ids, allocated to brokers in blocks (Kafka: `ProducerIdControlManager`, `ProducerIdsBlock`).
+//! Producer ids, allocated to brokers in blocks (Kafka: `ProducerIdControlManager`,
+//! `ProducerIdsBlock`).
 
 use crate::cluster::api_error::ApiError;
 use crate::cluster::facts::Fact;
@@ -11,26 +12,32 @@ use crate::wire::error::ErrorCode;
 /// The number of ids in a block (Kafka: `ProducerIdsBlock.PRODUCER_ID_BLOCK_SIZE`).
 pub const BLOCK: i64 = 1000;
 
-/// The latest time that counts for an id, in the year 2248. A wrong clock cannot use up the ids, and they stay exact as
-/// JSON numbers.
+/// The latest time that counts for an id, in the year 2248. A wrong clock cannot use up the ids,
+/// and they stay exact as JSON numbers.
 const LATEST_MS: i64 = 1 << 43;
 
 /// Returns the lowest id that a controller may allocate in an epoch of the metadata quorum.
 ///
-/// The metadata may have lost allocations, by a faulty disk or a restored backup. A leader would then take the records
-/// of a new producer for retries of an old one with the same id, and acknowledge them without appending them. So after
-/// the first epoch, each millisecond has its own block.
+/// The metadata may have lost allocations, by a faulty disk or a restored backup. A leader would
+/// then take the records of a new producer for retries of an old one with the same id, and
+/// acknowledge them without appending them. So after the first epoch, each millisecond has its own
+/// block.
 pub fn lowest_id(epoch: LeaderEpoch, now: Timestamp) -> i64 {
     if epoch <= LeaderEpoch(1) { 0 } else { now.0.clamp(0, LATEST_MS) * BLOCK }
 }
 
 /// Allocates the next block of ids to this run of a broker.
 #[deprecated(note = "use `grant_from`, which also avoids the ids of lost allocations")]
-pub fn grant(view: &ControllerView<'_>, broker: BrokerId, incarnation: u64) -> Result<Fact, ApiError> {
+pub fn grant(
+    view: &ControllerView<'_>,
+    broker: BrokerId,
+    incarnation: u64,
+) -> Result<Fact, ApiError> {
     grant_from(view, broker, incarnation, 0)
 }
 
-/// Allocates a block of ids from `lowest` on to this run of a broker. No id is ever allocated twice.
+/// Allocates a block of ids from `lowest` on to this run of a broker. No id is ever allocated
+/// twice.
 pub fn grant_from(
     view: &ControllerView<'_>,
     broker: BrokerId,
@@ -58,7 +65,9 @@ mod tests {
         let config = BrokerConfig::default();
         image.apply(&Fact::BrokerStarted { broker: BrokerId(1), incarnation: 5 });
         image.apply(&Fact::ProducerIdsAllocated { next: 700 });
-        let fact = grant_from(&ControllerView { image: &image, config: &config }, BrokerId(1), 5, 0).unwrap();
+        let fact =
+            grant_from(&ControllerView { image: &image, config: &config }, BrokerId(1), 5, 0)
+                .unwrap();
         let granted = |first| Fact::ProducerIdsGranted {
             broker: BrokerId(1),
             incarnation: 5,

@@ -25,9 +25,10 @@ pub struct Reassignment {
 
 /// Decides a reassignment. Returns `None` if there is nothing to do.
 ///
-/// A reassignment replaces an earlier one in progress. Replicas that only the earlier one was adding are removed at
-/// once. Cancelling returns to the replicas from before the first reassignment. A replica with all records is not
-/// removed if only replicas on `silent` brokers would remain in sync.
+/// A reassignment replaces an earlier one in progress. Replicas that only the earlier one was
+/// adding are removed at once. Cancelling returns to the replicas from before the first
+/// reassignment. A replica with all records is not removed if only replicas on `silent` brokers
+/// would remain in sync.
 pub fn reassign(
     view: &ControllerView<'_>,
     asked: &Reassignment,
@@ -35,7 +36,11 @@ pub fn reassign(
     silent: &[BrokerId],
 ) -> Result<Option<Fact>, ApiError> {
     let Some(place) = view.find(&asked.topic, asked.partition) else {
-        let why = format!("There is no partition {} of topic '{}'.", asked.partition, quoted(&asked.topic));
+        let why = format!(
+            "There is no partition {} of topic '{}'.",
+            asked.partition,
+            quoted(&asked.topic)
+        );
         return Err((ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, why));
     };
     let target = match &asked.replicas {
@@ -57,7 +62,8 @@ pub fn reassign(
         next.apply(change);
         let drops = place.2.isr.iter().any(|b| !next.replicas.contains(b) && !silent.contains(b));
         if drops && next.isr.iter().all(|b| silent.contains(b)) {
-            let why = "The replicas that would be left at once have not been heard of for a while, and may be gone. Try again once they run.";
+            let why = "The replicas that would be left at once have not been heard of for a \
+                       while, and may be gone. Try again once they run.";
             return Err((ErrorCode::INVALID_REPLICA_ASSIGNMENT, why.into()));
         }
     }
@@ -83,7 +89,8 @@ fn set_out(
     factor_may_change: bool,
 ) -> Result<Target, ApiError> {
     let wanted = one_assignment(asked, view.image.brokers())?;
-    let new: Vec<BrokerId> = wanted.iter().copied().filter(|b| !state.replicas.contains(b)).collect();
+    let new: Vec<BrokerId> =
+        wanted.iter().copied().filter(|b| !state.replicas.contains(b)).collect();
     view.image.check_not_cordoned(&new)?;
 
     let originals = state.original_replicas();

@@ -4,12 +4,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::ids::{BrokerId, Offset};
 
-/// The identity of a data directory. It is drawn when the directory is created, so a wiped disk gets a new one
-/// (KIP-858, KIP-853).
+/// The identity of a data directory. It is drawn when the directory is created, so a wiped disk
+/// gets a new one (KIP-858, KIP-853).
 pub type DirectoryId = [u8; 16];
 
-/// Returns the id of a run of a broker's process. No two runs have the same id: `number` grows with each run and is
-/// durable in the data directory before the run sends anything, and `random` distinguishes copies of one directory.
+/// Returns the id of a run of a broker's process. No two runs have the same id: `number` grows with
+/// each run and is durable in the data directory before the run sends anything, and `random`
+/// distinguishes copies of one directory.
 pub fn incarnation(number: u32, random: u64) -> u64 {
     u64::from(number) << 32 | random & u64::from(u32::MAX)
 }
@@ -37,10 +38,11 @@ pub struct PeerAddress {
 /// A registered broker (Kafka: `BrokerRegistration`).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Registration {
-    /// The current run of its process, never used twice. It plays the role of Kafka's broker epoch: messages from any
-    /// other run are stale.
+    /// The current run of its process, never used twice. It plays the role of Kafka's broker epoch:
+    /// messages from any other run are stale.
     pub incarnation: u64,
-    /// The offset of the registration in the metadata log. The broker is unfenced only once it has read past it.
+    /// The offset of the registration in the metadata log. The broker is unfenced only once it has
+    /// read past it.
     pub at: Offset,
     /// Its data directory, or `None` for a node that has always been a single broker.
     pub directory: Option<DirectoryId>,
@@ -71,13 +73,14 @@ impl Registration {
         }
     }
 
-    /// Returns whether it is a dedicated controller (`process.roles=controller`), which gets no replicas. Only such a
-    /// node registers in a cluster without an address for clients.
+    /// Returns whether it is a dedicated controller (`process.roles=controller`), which gets no
+    /// replicas. Only such a node registers in a cluster without an address for clients.
     pub fn is_controller_only(&self) -> bool {
         self.endpoints.is_empty() && self.peer.is_some()
     }
 
-    /// Returns whether it may lead partitions and be in sync (Kafka: `ClusterControlManager.isActive`).
+    /// Returns whether it may lead partitions and be in sync (Kafka:
+    /// `ClusterControlManager.isActive`).
     pub fn is_active(&self) -> bool {
         !self.fenced && !self.stopping
     }

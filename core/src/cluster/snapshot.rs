@@ -14,22 +14,24 @@ use crate::security::state::SecurityState;
 
 /// Format 5, followed by the compaction watermarks. It is written only if there are any.
 const COMPACTED: u8 = 6;
-/// Format 4, followed by the ACLs, credentials, quotas, tokens and group configs. It is written only if there are any.
+/// Format 4, followed by the ACLs, credentials, quotas, tokens and group configs. It is written
+/// only if there are any.
 const SECURED: u8 = 5;
 /// The format for feature level 2 and later.
 const FORMAT: u8 = 4;
-/// The format for feature level 1. It lacks the last fields. It is still written as long as brokers of that level may
-/// read it.
+/// The format for feature level 1. It lacks the last fields. It is still written as long as brokers
+/// of that level may read it.
 const FIRST_LEVEL: u8 = 3;
-/// The first format with replicated partitions, which does not record unclean elections. It is still read.
+/// The first format with replicated partitions, which does not record unclean elections. It is
+/// still read.
 const SHARED: u8 = 2;
 /// The format of single brokers. It is still read.
 const ALONE: u8 = 1;
 
 /// An empty map in postcard.
 const NO_ENTRIES: &[u8] = &[0];
-/// The fields that feature level 2 adds, with their values in an image of level 1, in postcard: the level, no removed
-/// voters, no holders, no marks.
+/// The fields that feature level 2 adds, with their values in an image of level 1, in postcard: the
+/// level, no removed voters, no holders, no marks.
 const NO_RUNS: &[u8] = &[1, 0, 0, 0];
 
 impl MetadataImage {
@@ -37,15 +39,20 @@ impl MetadataImage {
     pub fn encode(&self) -> Vec<u8> {
         if !self.compaction_watermarks.is_empty() {
             let parts = (self, &self.security, &self.group_configs, &self.compaction_watermarks);
-            return postcard::to_extend(&parts, vec![COMPACTED]).expect("an image has a postcard form");
+            return postcard::to_extend(&parts, vec![COMPACTED])
+                .expect("an image has a postcard form");
         }
         if self.security != SecurityState::default() || !self.group_configs.is_empty() {
-            return postcard::to_extend(&(self, &self.security, &self.group_configs), vec![SECURED])
-                .expect("an image has a postcard form");
+            return postcard::to_extend(
+                &(self, &self.security, &self.group_configs),
+                vec![SECURED],
+            )
+            .expect("an image has a postcard form");
         }
         let first_level = self.level == FeatureLevel::FIRST;
         let format = if first_level { FIRST_LEVEL } else { FORMAT };
-        let mut bytes = postcard::to_extend(self, vec![format]).expect("an image has a postcard form");
+        let mut bytes =
+            postcard::to_extend(self, vec![format]).expect("an image has a postcard form");
         if first_level {
             assert!(bytes.ends_with(NO_RUNS), "feature level 1 records no runs");
             bytes.truncate(bytes.len() - NO_RUNS.len());
@@ -56,13 +63,21 @@ impl MetadataImage {
     /// Decodes a snapshot.
     pub fn decode(bytes: &[u8]) -> Result<MetadataImage, String> {
         let read = match bytes.split_first() {
-            Some((&COMPACTED, body)) => {
-                postcard::from_bytes(body).map(|(rest, security, group_configs, compaction_watermarks)| {
-                    MetadataImage { security, group_configs, compaction_watermarks, ..rest }
+            Some((&COMPACTED, body)) => postcard::from_bytes(body).map(
+                |(rest, security, group_configs, compaction_watermarks)| MetadataImage {
+                    security,
+                    group_configs,
+                    compaction_watermarks,
+                    ..rest
+                },
+            ),
+            Some((&SECURED, body)) => {
+                postcard::from_bytes(body).map(|(rest, security, group_configs)| MetadataImage {
+                    security,
+                    group_configs,
+                    ..rest
                 })
             }
-            Some((&SECURED, body)) => postcard::from_bytes(body)
-                .map(|(rest, security, group_configs)| MetadataImage { security, group_configs, ..rest }),
             Some((&FORMAT, body)) => postcard::from_bytes(body),
             Some((&FIRST_LEVEL, body)) => postcard::from_bytes(&[body, NO_RUNS].concat()),
             // This format only lacks the map at the end of the next one.
@@ -71,7 +86,8 @@ impl MetadataImage {
             other => {
                 let found = other.map(|o| o.0);
                 return Err(format!(
-                    "the metadata snapshot has format {found:?}, this version reads {ALONE} to {COMPACTED}"
+                    "the metadata snapshot has format {found:?}, this version reads {ALONE} to \
+                     {COMPACTED}"
                 ));
             }
         };
@@ -154,9 +170,7 @@ mod tests {
     use crate::security::state::SecurityFact;
 
     /// A snapshot and the facts before it, both as written by the first version.
-    const WRITTEN: &str = "0101010101010101010101010101010101010101010101010101010101010101010103612e6202010201020202020102010202\
-                           0202010c726574656e74696f6e2e6d7301310103612e62010101010101010101010101010101010103615f6203612e62010\
-                           20601020101780137d00f";
+    const WRITTEN: &str = "0101010101010101010101010101010101010101010101010101010101010101010103612e62020102010202020201020102020202010c726574656e74696f6e2e6d7301310103612e62010101010101010101010101010101010103615f6203612e6201020601020101780137d00f";
     const FACTS: [&str; 6] = [
         "01000205",
         "01010101010101010101010101010101010103612e62020102010200",
@@ -198,7 +212,11 @@ mod tests {
         let mut image = MetadataImage::decode(&bytes(WRITTEN)).unwrap();
         let entity = Entity::parse([("user", None)]).unwrap();
         for (rate, format) in [(Some(Rate(1.5)), SECURED), (None, FIRST_LEVEL)] {
-            image.apply(&Fact::Security(SecurityFact::QuotaSet(entity.clone(), QuotaType::Request, rate)));
+            image.apply(&Fact::Security(SecurityFact::QuotaSet(
+                entity.clone(),
+                QuotaType::Request,
+                rate,
+            )));
             assert_eq!(
                 (image.encode()[0], MetadataImage::decode(&image.encode())),
                 (format, Ok(image.clone()))
@@ -220,6 +238,8 @@ mod tests {
     fn unknown_snapshot_format_is_refused() {
         let told = MetadataImage::decode(&[9, 0]).unwrap_err();
         assert!(told.contains("Some(9)"), "{told}");
-        assert!(MetadataImage::decode(&[]).is_err() && MetadataImage::decode(&[FORMAT, 200]).is_err());
+        assert!(
+            MetadataImage::decode(&[]).is_err() && MetadataImage::decode(&[FORMAT, 200]).is_err()
+        );
     }
 }

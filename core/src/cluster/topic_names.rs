@@ -28,13 +28,15 @@ pub fn refuse(name: &str) -> Option<String> {
     }
     if name.len() > MAX_NAME {
         return Some(format!(
-            "Topic name is invalid: the length of '{}' is longer than the max allowed length {MAX_NAME}",
+            "Topic name is invalid: the length of '{}' is longer than the max allowed length \
+             {MAX_NAME}",
             quoted(name)
         ));
     }
     if name.bytes().any(|b| !(b.is_ascii_alphanumeric() || matches!(b, b'.' | b'_' | b'-'))) {
         return Some(format!(
-            "Topic name is invalid: '{}' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'",
+            "Topic name is invalid: '{}' contains one or more characters other than ASCII \
+             alphanumerics, '.', '_' and '-'",
             quoted(name)
         ));
     }
@@ -42,7 +44,8 @@ pub fn refuse(name: &str) -> Option<String> {
         .then(|| format!("Topic name is invalid: '{name}' is reserved for the metadata log"))
 }
 
-/// Returns the name as metrics show it, with `_` for `.`, or `None` if it cannot be confused with another.
+/// Returns the name as metrics show it, with `_` for `.`, or `None` if it cannot be confused with
+/// another.
 pub fn shown_ambiguously(name: &str) -> Option<String> {
     name.contains(['.', '_']).then(|| name.replace('.', "_"))
 }
@@ -53,7 +56,9 @@ mod tests {
 
     #[test]
     fn names_that_are_paths_or_empty_or_too_long_are_refused() {
-        for bad in ["", ".", "..", "a/../../b", "a b", "a\0b", "ä", CLUSTER_METADATA, &"x".repeat(250)] {
+        for bad in
+            ["", ".", "..", "a/../../b", "a b", "a\0b", "ä", CLUSTER_METADATA, &"x".repeat(250)]
+        {
             assert!(refuse(bad).is_some(), "{bad:?}");
         }
         for good in ["a", "a.b_c-D9", "__consumer_offsets", &"x".repeat(249)] {

@@ -27,14 +27,21 @@ pub struct NewTopic {
     pub configs: Configs,
 }
 
-/// Decides to create a topic. [`Additions`](super::creation_limits::Additions) has already checked the number of partitions
-/// (Kafka: `ReplicationControlManager.createTopic`).
-pub(super) fn create(image: &MetadataImage, topic: NewTopic, id: TopicId) -> Result<Fact, ApiError> {
+/// Decides to create a topic. [`Additions`](super::creation_limits::Additions) has already checked
+/// the number of partitions (Kafka: `ReplicationControlManager.createTopic`).
+pub(super) fn create(
+    image: &MetadataImage,
+    topic: NewTopic,
+    id: TopicId,
+) -> Result<Fact, ApiError> {
     if let Some(why) = topic_names::refuse(&topic.name) {
         return Err((ErrorCode::INVALID_TOPIC_EXCEPTION, why));
     }
     if image.topic(&topic.name).is_some() {
-        return Err((ErrorCode::TOPIC_ALREADY_EXISTS, format!("Topic '{}' already exists.", topic.name)));
+        return Err((
+            ErrorCode::TOPIC_ALREADY_EXISTS,
+            format!("Topic '{}' already exists.", topic.name),
+        ));
     }
     if let Some(other) = image.colliding(&topic.name) {
         let why = format!("Topic '{}' collides with existing topics: {other}", topic.name);
@@ -49,7 +56,8 @@ pub(super) fn create(image: &MetadataImage, topic: NewTopic, id: TopicId) -> Res
     Ok(Fact::TopicCreated { id, name: topic.name, replicas, configs: topic.configs })
 }
 
-/// Decides to add partitions to a topic until it has `count` (Kafka: `ReplicationControlManager.createPartitions`).
+/// Decides to add partitions to a topic until it has `count` (Kafka:
+/// `ReplicationControlManager.createPartitions`).
 pub(super) fn grow(
     image: &MetadataImage,
     topic: &Topic,
@@ -68,7 +76,8 @@ pub(super) fn grow(
             topic.name
         ));
     }
-    // The replication factor of the first partition, without the replicas that a reassignment removes.
+    // The replication factor of the first partition, without the replicas that a reassignment
+    // removes.
     let first = &topic.partitions[0];
     let factor = first.replicas.len() - first.removing.len();
     let replicas = match given {
@@ -87,33 +96,34 @@ fn given_partitions(
     let refused = |why: String| Err((ErrorCode::INVALID_REPLICA_ASSIGNMENT, why));
     if given.len() != wanted {
         return refused(format!(
-            "Attempted to add {wanted} additional partition(s), but only {} assignment(s) were specified.",
+            "Attempted to add {wanted} additional partition(s), but only {} assignment(s) were \
+             specified.",
             given.len()
         ));
     }
     let replicas = given.iter().map(|r| new_assignment(r, image)).collect::<Result<Vec<_>, _>>()?;
     match replicas.iter().find(|r| r.len() != factor) {
         Some(other) => refused(format!(
-            "The manual partition assignment includes a partition with {} replica(s), but this is not consistent with \
-             previous partitions, which have {factor} replica(s).",
+            "The manual partition assignment includes a partition with {} replica(s), but this is \
+             not consistent with previous partitions, which have {factor} replica(s).",
             other.len()
         )),
         None => Ok(replicas),
     }
 }
 
-/// Returns the seed for the placement of a topic's replicas. Topic ids are random, so this spreads topics over the
-/// brokers.
+/// Returns the seed for the placement of a topic's replicas. Topic ids are random, so this spreads
+/// topics over the brokers.
 fn seed(id: TopicId) -> u64 {
     let bits = u128::from_be_bytes(id.0);
     mix((bits >> 64) as u64) ^ bits as u64
 }
 
 fn partition_count(asked: i32) -> Result<usize, ApiError> {
-    usize::try_from(asked)
-        .ok()
-        .filter(|n| *n > 0)
-        .ok_or((ErrorCode::INVALID_PARTITIONS, "Number of partitions must be larger than 0.".into()))
+    usize::try_from(asked).ok().filter(|n| *n > 0).ok_or((
+        ErrorCode::INVALID_PARTITIONS,
+        "Number of partitions must be larger than 0.".into(),
+    ))
 }
 
 fn replication_factor(asked: i16) -> Result<usize, ApiError> {
@@ -124,7 +134,8 @@ fn replication_factor(asked: i16) -> Result<usize, ApiError> {
 
 fn given(topic: &NewTopic, image: &MetadataImage) -> Result<Vec<Vec<BrokerId>>, ApiError> {
     if topic.partitions != -1 || topic.replication_factor != -1 {
-        let why = "A manual partition assignment was specified, but numPartitions or replicationFactor was not set to -1.";
+        let why = "A manual partition assignment was specified, but numPartitions or \
+                   replicationFactor was not set to -1.";
         return Err((ErrorCode::INVALID_REQUEST, why.into()));
     }
     let mut sorted = topic.assignments.clone();
@@ -148,13 +159,13 @@ fn new_assignment(replicas: &[i32], image: &MetadataImage) -> Result<Vec<BrokerI
     if replicas.iter().any(|id| image.is_active(*id)) {
         return Ok(replicas);
     }
-    let why =
-        "All brokers specified in the manual partition assignment are fenced or in controlled shutdown.";
+    let why = "All brokers specified in the manual partition assignment are fenced or in \
+               controlled shutdown.";
     Err((ErrorCode::INVALID_REPLICA_ASSIGNMENT, why.into()))
 }
 
-/// Checks replicas that a client has assigned: each must be a registered broker and appear once (Kafka:
-/// `validateManualPartitionAssignment`).
+/// Checks replicas that a client has assigned: each must be a registered broker and appear once
+/// (Kafka: `validateManualPartitionAssignment`).
 pub(super) fn one_assignment(
     replicas: &[i32],
     brokers: &BTreeMap<BrokerId, Registration>,
@@ -166,7 +177,8 @@ pub(super) fn one_assignment(
     for (i, id) in replicas.iter().enumerate() {
         if brokers.get(&BrokerId(*id)).is_none_or(Registration::is_controller_only) {
             return refused(format!(
-                "The manual partition assignment includes broker {id}, but no such broker is registered."
+                "The manual partition assignment includes broker {id}, but no such broker is \
+                 registered."
             ));
         }
         if replicas[..i].contains(id) {
@@ -215,7 +227,8 @@ mod tests {
         assert_eq!(ask(wanted("c", 0, 1)), ErrorCode::INVALID_PARTITIONS);
         assert_eq!(ask(wanted("c", 1, 2)), ErrorCode::INVALID_REPLICATION_FACTOR);
         assert_eq!(ask(wanted("c", 1, 0)), ErrorCode::INVALID_REPLICATION_FACTOR);
-        let hole = NewTopic { assignments: vec![(0, vec![1]), (2, vec![1])], ..wanted("c", -1, -1) };
+        let hole =
+            NewTopic { assignments: vec![(0, vec![1]), (2, vec![1])], ..wanted("c", -1, -1) };
         assert_eq!(ask(hole), ErrorCode::INVALID_REPLICA_ASSIGNMENT);
         let twice = NewTopic { assignments: vec![(0, vec![1, 1])], ..wanted("c", -1, -1) };
         assert_eq!(ask(twice), ErrorCode::INVALID_REPLICA_ASSIGNMENT);
@@ -253,8 +266,10 @@ mod tests {
     fn new_topic_needs_an_active_replica() {
         let mut image = image(2);
         image.apply(&Fact::BrokerFenced { broker: BrokerId(1), incarnation: 7 });
-        let given =
-            |brokers: &[i32]| NewTopic { assignments: vec![(0, brokers.to_vec())], ..wanted("t", -1, -1) };
+        let given = |brokers: &[i32]| NewTopic {
+            assignments: vec![(0, brokers.to_vec())],
+            ..wanted("t", -1, -1)
+        };
         assert_eq!(
             code(create(&image, given(&[1]), TopicId([1; 16]))),
             ErrorCode::INVALID_REPLICA_ASSIGNMENT

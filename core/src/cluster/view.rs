@@ -1,4 +1,5 @@
-//! The inputs of the controller's decisions: the metadata, including decisions in flight, and its configs.
+//! The inputs of the controller's decisions: the metadata, including decisions in flight, and its
+//! configs.
 
 use crate::cluster::facts::Fact;
 use crate::cluster::features::FeatureLevel;
@@ -17,7 +18,8 @@ pub type PartitionPlace<'a> = (&'a Topic, i32, &'a PartitionState);
 pub struct ControllerView<'a> {
     /// The metadata, including decisions that are not committed yet.
     pub image: &'a MetadataImage,
-    /// The configs for topics without their own: the controller's, including dynamic cluster-wide ones.
+    /// The configs for topics without their own: the controller's, including dynamic cluster-wide
+    /// ones.
     pub config: &'a BrokerConfig,
 }
 
@@ -33,8 +35,9 @@ pub struct Movement<'a> {
 }
 
 impl<'a> ControllerView<'a> {
-    /// Returns the change that brings a partition to its target. Without an explicit election it is `Online`, or
-    /// `Unclean` if the topic's configs allow that (Kafka: `ReplicationControlManager.generateLeaderAndIsrUpdates`).
+    /// Returns the change that brings a partition to its target. Without an explicit election it is
+    /// `Online`, or `Unclean` if the topic's configs allow that (Kafka:
+    /// `ReplicationControlManager.generateLeaderAndIsrUpdates`).
     pub fn change(
         &self,
         (topic, partition, state): PartitionPlace<'_>,
@@ -80,20 +83,22 @@ impl<'a> ControllerView<'a> {
         Some((topic, partition, state))
     }
 
-    /// Removes a broker from every ISR, and elects other leaders for its partitions where possible. If the broker has
-    /// lost records, it is no longer eligible to lead either.
+    /// Removes a broker from every ISR, and elects other leaders for its partitions where possible.
+    /// If the broker has lost records, it is no longer eligible to lead either.
     pub fn leave(&self, broker: BrokerId, lost: Option<Lost>) -> Vec<Fact> {
         self.leave_together(&[broker], lost)
     }
 
-    /// Does the same for several brokers at once. If all in-sync replicas of a partition leave, all of them stay
-    /// eligible to lead, not only the last one.
+    /// Does the same for several brokers at once. If all in-sync replicas of a partition leave, all
+    /// of them stay eligible to lead, not only the last one.
     pub fn leave_together(&self, brokers: &[BrokerId], lost: Option<Lost>) -> Vec<Fact> {
         let movement = Movement { leaves: brokers, joins: None, lost };
         let touched = |state: &PartitionState| {
             let one = |broker: &BrokerId| {
                 let eligible = state.elr.contains(broker) || state.last_known_elr.contains(broker);
-                state.isr.contains(broker) || state.leader == Some(*broker) || lost.is_some() && eligible
+                state.isr.contains(broker)
+                    || state.leader == Some(*broker)
+                    || lost.is_some() && eligible
             };
             brokers.iter().any(one)
         };
@@ -104,8 +109,9 @@ impl<'a> ControllerView<'a> {
         touched.filter_map(|place| self.change(place, without(place.2), None, movement)).collect()
     }
 
-    /// Returns whether some partition would have only silent in-sync replicas left without the `leaving` brokers. If
-    /// the silent brokers are dead, the records of the leaving ones could no longer be used.
+    /// Returns whether some partition would have only silent in-sync replicas left without the
+    /// `leaving` brokers. If the silent brokers are dead, the records of the leaving ones could no
+    /// longer be used.
     pub fn leaves_only_silent(&self, leaving: &[BrokerId], silent: &[BrokerId]) -> bool {
         let is_left = |state: &PartitionState| {
             let (goes, stays): (Vec<BrokerId>, Vec<BrokerId>) =
@@ -127,8 +133,8 @@ impl<'a> ControllerView<'a> {
         self.change((topic, log.partition, state), target, None, Movement::default())
     }
 
-    /// Replaces a damaged replica: the other replicas continue without it, in a new leader epoch. Returns `None` if no
-    /// other replica is in sync, or eligible to take over from a leader.
+    /// Replaces a damaged replica: the other replicas continue without it, in a new leader epoch.
+    /// Returns `None` if no other replica is in sync, or eligible to take over from a leader.
     pub fn replace(&self, broker: BrokerId, log: LogId, epoch: LeaderEpoch) -> Option<Fact> {
         let topic = self.image.topic_by_id(log.topic)?;
         let state = topic.partitions.get(usize::try_from(log.partition).ok()?)?;
@@ -137,8 +143,10 @@ impl<'a> ControllerView<'a> {
         }
 
         let another = |b: &BrokerId| *b != broker && self.image.is_active(*b);
-        let may_elect = state.leader == Some(broker) && self.image.level() >= FeatureLevel::COMPARED_LOGS;
-        let has_successor = state.isr.iter().any(another) || may_elect && state.elr.iter().any(another);
+        let may_elect =
+            state.leader == Some(broker) && self.image.level() >= FeatureLevel::COMPARED_LOGS;
+        let has_successor =
+            state.isr.iter().any(another) || may_elect && state.elr.iter().any(another);
         if !has_successor {
             return None;
         }
@@ -159,6 +167,8 @@ impl<'a> ControllerView<'a> {
     pub fn join(&self, broker: BrokerId) -> Vec<Fact> {
         let movement = Movement { joins: Some(broker), ..Movement::default() };
         let leaderless = self.image.partitions().filter(|(.., state)| state.leader.is_none());
-        leaderless.filter_map(|place| self.change(place, Target::of(place.2), None, movement)).collect()
+        leaderless
+            .filter_map(|place| self.change(place, Target::of(place.2), None, movement))
+            .collect()
     }
 }

@@ -44,16 +44,16 @@ pub enum Unalterable {
     Config(String),
 }
 
-/// The largest number of unknown configs in one layer of a broker's dynamic configs. They are kept because a Kafka
-/// broker keeps them for its plugins.
+/// The largest number of unknown configs in one layer of a broker's dynamic configs. They are kept
+/// because a Kafka broker keeps them for its plugins.
 const MOST_UNKNOWN: usize = 100;
 /// The longest name or value of an unknown config, in bytes.
 const LONGEST_UNKNOWN: usize = 4096;
 /// The longest value of a keystore or a truststore, which may be PEM text, in bytes.
 const LONGEST_STORE: usize = 128 << 10;
 
-/// Alters one config in a topic's overrides, after checking it by itself. After all operations, check the result with
-/// [`validate_overrides`](super::validate_overrides).
+/// Alters one config in a topic's overrides, after checking it by itself. After all operations,
+/// check the result with [`validate_overrides`](super::validate_overrides).
 pub fn alter_topic(
     broker: &BrokerConfig,
     overrides: &mut TopicOverrides,
@@ -66,8 +66,8 @@ pub fn alter_topic(
     set(broker, overrides, def, op, value).map_err(Unalterable::Config)
 }
 
-/// Alters one dynamic config of this broker, or of all brokers, if it can be altered. An invalid value is an invalid
-/// request here, as in Kafka (KAFKA-13609).
+/// Alters one dynamic config of this broker, or of all brokers, if it can be altered. An invalid
+/// value is an invalid request here, as in Kafka (KAFKA-13609).
 pub fn alter_broker(
     broker: &BrokerConfig,
     dynamic: &mut TopicOverrides,
@@ -85,8 +85,8 @@ pub fn alter_broker(
     set(broker, dynamic, def, op, value).map_err(refused)
 }
 
-/// Returns the new value. `Delete` removes the config at once, whatever its name, so that configs left by an older
-/// version can be cleaned up. Other operations need a value.
+/// Returns the new value. `Delete` removes the config at once, whatever its name, so that configs
+/// left by an older version can be cleaned up. Other operations need a value.
 fn new_value<'a>(
     values: &mut TopicOverrides,
     name: &str,
@@ -97,7 +97,8 @@ fn new_value<'a>(
         values.remove(name);
         return Ok(None);
     }
-    let why = || format!("Null value not supported for : {}; delete the config instead", quoted(name));
+    let why =
+        || format!("Null value not supported for : {}; delete the config instead", quoted(name));
     value.map(|value| Some(value.trim())).ok_or_else(|| Unalterable::Request(why()))
 }
 
@@ -128,8 +129,14 @@ fn set(
     Ok(())
 }
 
-fn set_unknown(values: &mut TopicOverrides, name: &str, op: AlterOp, value: &str) -> Result<(), String> {
-    let unknown = values.keys().filter(|other| *other != name && broker_def(other).is_none()).count();
+fn set_unknown(
+    values: &mut TopicOverrides,
+    name: &str,
+    op: AlterOp,
+    value: &str,
+) -> Result<(), String> {
+    let unknown =
+        values.keys().filter(|other| *other != name && broker_def(other).is_none()).count();
     if op != AlterOp::Set {
         return Err(format!("Unknown config name: {}", quoted(name)));
     }
@@ -137,7 +144,8 @@ fn set_unknown(values: &mut TopicOverrides, name: &str, op: AlterOp, value: &str
     let longest = if split_store_config(name).is_some() { LONGEST_STORE } else { LONGEST_UNKNOWN };
     if unknown >= MOST_UNKNOWN || name.len() > LONGEST_UNKNOWN || value.len() > longest {
         return Err(format!(
-            "{} cannot be stored; at most {MOST_UNKNOWN} unknown configs are, and this one with at most {longest} bytes",
+            "{} cannot be stored; at most {MOST_UNKNOWN} unknown configs are, and this one with \
+             at most {longest} bytes",
             quoted(name)
         ));
     }
@@ -167,8 +175,9 @@ mod tests {
 
     fn altered(name: &str, ops: &[(AlterOp, Option<&str>)]) -> Result<Option<String>, Unalterable> {
         let mut overrides = TopicOverrides::new();
-        ops.iter()
-            .try_for_each(|op| alter_topic(&BrokerConfig::default(), &mut overrides, name, op.0, op.1))?;
+        ops.iter().try_for_each(|op| {
+            alter_topic(&BrokerConfig::default(), &mut overrides, name, op.0, op.1)
+        })?;
         Ok(overrides.get(name).cloned())
     }
 
@@ -184,7 +193,10 @@ mod tests {
     #[test]
     fn append_starts_from_the_effective_value() {
         let append = (AlterOp::Append, Some("compact"));
-        assert_eq!(altered("cleanup.policy", &[append, append]), Ok(Some("delete,compact".to_string())));
+        assert_eq!(
+            altered("cleanup.policy", &[append, append]),
+            Ok(Some("delete,compact".to_string()))
+        );
         let subtract = (AlterOp::Subtract, Some("delete"));
         assert_eq!(altered("cleanup.policy", &[append, subtract]), Ok(Some("compact".to_string())));
     }
@@ -223,7 +235,13 @@ mod tests {
     fn what_cannot_be_altered_says_why() {
         let mut dynamic = TopicOverrides::new();
         let mut set = |name: &str| {
-            refused(alter_broker(&BrokerConfig::default(), &mut dynamic, name, AlterOp::Set, Some("9")))
+            refused(alter_broker(
+                &BrokerConfig::default(),
+                &mut dynamic,
+                name,
+                AlterOp::Set,
+                Some("9"),
+            ))
         };
         for (name, why) in [
             ("node.id", "read at the start"),
@@ -243,14 +261,20 @@ mod tests {
     fn unknown_broker_configs_are_kept_up_to_a_limit() {
         let (broker, mut dynamic) = (BrokerConfig::default(), TopicOverrides::new());
         for i in 0..MOST_UNKNOWN {
-            alter_broker(&broker, &mut dynamic, &format!("my.{i}"), AlterOp::Set, Some("1")).unwrap();
+            alter_broker(&broker, &mut dynamic, &format!("my.{i}"), AlterOp::Set, Some("1"))
+                .unwrap();
         }
         alter_broker(&broker, &mut dynamic, "my.0", AlterOp::Set, Some("2")).unwrap();
         let more = alter_broker(&broker, &mut dynamic, "my.more", AlterOp::Set, Some("1"));
         assert!(refused(more).1.contains("at most 100 unknown configs"));
         let long = "x".repeat(5000);
-        let more = alter_broker(&broker, &mut TopicOverrides::new(), "my", AlterOp::Set, Some(&long));
+        let more =
+            alter_broker(&broker, &mut TopicOverrides::new(), "my", AlterOp::Set, Some(&long));
         assert_eq!(refused(more).0, "config");
-        assert_eq!(broker.altered(&dynamic, &TopicOverrides::new()).1.len(), 1, "one line names them all");
+        assert_eq!(
+            broker.altered(&dynamic, &TopicOverrides::new()).1.len(),
+            1,
+            "one line names them all"
+        );
     }
 }

@@ -20,7 +20,8 @@ use crate::ids::BrokerId;
 pub enum Durability {
     /// After its bytes are synced to disk.
     Synced,
-    /// After it is appended in memory. If the process or the machine crashes, the last records are lost.
+    /// After it is appended in memory. If the process or the machine crashes, the last records are
+    /// lost.
     None,
 }
 
@@ -57,11 +58,13 @@ pub struct BrokerConfig {
     pub partitions_per_page: i32,
     /// The timeouts of the metadata quorum.
     pub quorum: QuorumConfig,
-    /// The voters of the metadata quorum, with their peer addresses (`quipu.voters`). Empty if this broker is a cluster
-    /// by itself. A broker that is not a voter takes part in everything except elections.
+    /// The voters of the metadata quorum, with their peer addresses (`quipu.voters`). Empty if this
+    /// broker is a cluster by itself. A broker that is not a voter takes part in everything except
+    /// elections.
     pub voters: BTreeMap<BrokerId, String>,
-    /// The address at which other brokers reach this one, as `host:port`: its address among the voters, otherwise
-    /// `quipu.peer.advertised`, otherwise `quipu.peer.listen`. `None` if the broker is a cluster by itself.
+    /// The address at which other brokers reach this one, as `host:port`: its address among the
+    /// voters, otherwise `quipu.peer.advertised`, otherwise `quipu.peer.listen`. `None` if the
+    /// broker is a cluster by itself.
     pub peer_address: Option<String>,
     /// The configs for its part in a cluster.
     pub cluster: ClusterConfig,
@@ -148,8 +151,8 @@ pub struct Limits {
     pub idle_ms: Option<u64>,
     /// `quipu.connection.max.requests`: the number of unanswered requests of one connection.
     pub requests_per_connection: u32,
-    /// `quipu.connection.max.bytes`: the total size of the unanswered requests of one connection. A larger request is
-    /// accepted if it is the only one.
+    /// `quipu.connection.max.bytes`: the total size of the unanswered requests of one connection. A
+    /// larger request is accepted if it is the only one.
     pub bytes_per_connection: u32,
     /// `quipu.max.decompressed.bytes`: the largest decompressed size of a batch.
     pub decompressed_bytes: u32,
@@ -168,8 +171,8 @@ impl Default for BrokerConfig {
 }
 
 impl BrokerConfig {
-    /// Creates the typed configs. Each setting is already valid by itself; [`BrokerConfig::check`] checks them
-    /// together.
+    /// Creates the typed configs. Each setting is already valid by itself; [`BrokerConfig::check`]
+    /// checks them together.
     pub fn new(settings: Settings) -> BrokerConfig {
         let s = &settings;
         let voters: BTreeMap<BrokerId, String> =
@@ -179,8 +182,9 @@ impl BrokerConfig {
             topics: Arc::new(TopicConfig::of_broker(s)),
             node_id: BrokerId(node_id(s)),
             num_partitions: s.number("num.partitions"),
-            default_replication_factor: s.number::<i64>("default.replication.factor").min(i64::from(i16::MAX))
-                as i16,
+            default_replication_factor: s
+                .number::<i64>("default.replication.factor")
+                .min(i64::from(i16::MAX)) as i16,
             auto_create_topics: s.flag("auto.create.topics.enable"),
             delete_topics: s.flag("delete.topic.enable"),
             retention_check_interval_ms: s.number("log.retention.check.interval.ms"),
@@ -215,7 +219,8 @@ impl BrokerConfig {
         let g = &self.groups;
         if g.min_session_timeout_ms > g.max_session_timeout_ms {
             wrong.push(format!(
-                "group.min.session.timeout.ms ({}) must not be greater than group.max.session.timeout.ms ({})",
+                "group.min.session.timeout.ms ({}) must not be greater than \
+                 group.max.session.timeout.ms ({})",
                 g.min_session_timeout_ms, g.max_session_timeout_ms
             ));
         }
@@ -225,7 +230,9 @@ impl BrokerConfig {
             .split(',')
             .any(|o| !o.trim().is_empty() && over(o).is_none())
         {
-            wrong.push("max.connections.per.ip.overrides must be a list of address:limit".to_string());
+            wrong.push(
+                "max.connections.per.ip.overrides must be a list of address:limit".to_string(),
+            );
         }
         wrong.extend(self.cluster.check());
         wrong.extend(peers::check(Peers {
@@ -237,7 +244,8 @@ impl BrokerConfig {
         wrong
     }
 
-    /// Returns the configs after dynamic configs were altered, and the reasons why some of these were ignored.
+    /// Returns the configs after dynamic configs were altered, and the reasons why some of these
+    /// were ignored.
     pub fn altered(
         &self,
         cluster: &super::TopicOverrides,
@@ -248,14 +256,14 @@ impl BrokerConfig {
         (BrokerConfig::new(settings), wrong)
     }
 
-    /// Returns true if this broker is a cluster by itself, which no other broker can join: `quipu.voters` is empty.
-    /// Other brokers can join a broker that is the only voter.
+    /// Returns true if this broker is a cluster by itself, which no other broker can join:
+    /// `quipu.voters` is empty. Other brokers can join a broker that is the only voter.
     pub fn is_alone(&self) -> bool {
         self.voters.is_empty()
     }
 
-    /// Returns true if this broker is one of the voters. Otherwise it takes part without a vote (Kafka:
-    /// `process.roles=broker`).
+    /// Returns true if this broker is one of the voters. Otherwise it takes part without a vote
+    /// (Kafka: `process.roles=broker`).
     pub fn is_voter(&self) -> bool {
         self.voters.contains_key(&self.node_id)
     }
@@ -293,7 +301,9 @@ impl GroupSettings {
             offsets_partitions: s.number("offsets.topic.num.partitions"),
             offsets_replication_factor: s.number("offsets.topic.replication.factor"),
             offsets_segment_bytes: s.number("offsets.topic.segment.bytes"),
-            offsets_retention_ms: s.number::<i64>("offsets.retention.minutes").saturating_mul(60_000),
+            offsets_retention_ms: s
+                .number::<i64>("offsets.retention.minutes")
+                .saturating_mul(60_000),
             offsets_retention_check_ms: s.number("offsets.retention.check.interval.ms"),
             offset_metadata_max_bytes: s.number("offset.metadata.max.bytes"),
             offsets_commit_timeout_ms: s.number("offsets.commit.timeout.ms"),

@@ -13,7 +13,8 @@ pub struct CleanerConfig {
     pub keys_bytes: usize,
     /// `log.cleaner.io.buffer.size`: how much it reads at once.
     pub step_bytes: usize,
-    /// `quipu.cleaner.replica.timeout.ms`: how long a replica whose broker is away holds back the compaction watermark.
+    /// `quipu.cleaner.replica.timeout.ms`: how long a replica whose broker is away holds back the
+    /// compaction watermark.
     pub replica_timeout_ms: i64,
     /// `log.cleaner.io.max.bytes.per.second`, for what it reads and writes.
     pub bytes_per_second: f64,
@@ -36,7 +37,8 @@ impl CleanerConfig {
         }
     }
 
-    /// Returns how long the cleaner rests after it has read and written so many bytes, in milliseconds.
+    /// Returns how long the cleaner rests after it has read and written so many bytes, in
+    /// milliseconds.
     pub fn pause_ms(&self, bytes: usize) -> i64 {
         (bytes as f64 * 1000.0 / self.bytes_per_second.max(1.0)) as i64
     }
@@ -49,7 +51,11 @@ mod tests {
     #[test]
     fn cleaner_rests_as_long_as_its_limit_says() {
         let mut settings = Settings::new();
-        assert_eq!(CleanerConfig::new(&settings).pause_ms(1 << 30), 0, "there is no limit by default");
+        assert_eq!(
+            CleanerConfig::new(&settings).pause_ms(1 << 30),
+            0,
+            "there is no limit by default"
+        );
         settings.set("log.cleaner.io.max.bytes.per.second", "1000000").expect("valid");
         assert_eq!(CleanerConfig::new(&settings).pause_ms(500_000), 500);
     }

@@ -59,7 +59,8 @@ impl ClusterConfig {
         let rate = |name| Some(s.number(name)).filter(|rate| *rate < i64::MAX as u64);
         ClusterConfig {
             id: s.get("quipu.cluster.id").filter(|id| !id.is_empty()).map(str::to_string),
-            is_controller_only: words(s.get("process.roles").unwrap_or_default()).eq(["controller"]),
+            is_controller_only: words(s.get("process.roles").unwrap_or_default())
+                .eq(["controller"]),
             leader_rate: rate("leader.replication.throttled.rate"),
             follower_rate: rate("follower.replication.throttled.rate"),
             heartbeat_ms: s.number("broker.heartbeat.interval.ms"),
@@ -75,7 +76,9 @@ impl ClusterConfig {
             fetch_backoff: ms("replica.fetch.backoff.ms"),
             fetch_patience: ms("replica.socket.timeout.ms"),
             balance: s.flag("auto.leader.rebalance.enable"),
-            balance_ms: s.number::<i64>("leader.imbalance.check.interval.seconds").saturating_mul(1000),
+            balance_ms: s
+                .number::<i64>("leader.imbalance.check.interval.seconds")
+                .saturating_mul(1000),
             imbalance_percent: s.number("leader.imbalance.per.broker.percentage"),
             clock_offset_ms: s.number("quipu.clock.max.offset.ms"),
             keep_marks_ms: s.number("replica.high.watermark.checkpoint.interval.ms"),
@@ -87,13 +90,16 @@ impl ClusterConfig {
         let mut wrong = Vec::new();
         if self.session_ms < self.heartbeat_ms.saturating_mul(2) {
             wrong.push(format!(
-                "broker.session.timeout.ms ({}) must be at least twice broker.heartbeat.interval.ms ({})",
+                "broker.session.timeout.ms ({}) must be at least twice \
+                 broker.heartbeat.interval.ms ({})",
                 self.session_ms, self.heartbeat_ms
             ));
         }
         if self.fetch_patience <= self.fetch_wait {
-            wrong
-                .push("replica.socket.timeout.ms must be greater than replica.fetch.wait.max.ms".to_string());
+            wrong.push(
+                "replica.socket.timeout.ms must be greater than replica.fetch.wait.max.ms"
+                    .to_string(),
+            );
         }
         wrong
     }
@@ -105,7 +111,7 @@ mod tests {
 
     #[test]
     fn a_session_shorter_than_two_heartbeats_and_a_follower_that_gives_up_before_it_is_answered_are_refused()
-    {
+     {
         let of = |name: &str, value: &str| {
             let mut settings = Settings::new();
             settings.set(name, value).unwrap();
@@ -113,6 +119,9 @@ mod tests {
         };
         assert!(of("broker.session.timeout.ms", "9000").is_empty());
         assert!(of("broker.session.timeout.ms", "300")[0].contains("at least twice"));
-        assert!(of("replica.socket.timeout.ms", "500")[0].contains("greater than replica.fetch.wait.max.ms"));
+        assert!(
+            of("replica.socket.timeout.ms", "500")[0]
+                .contains("greater than replica.fetch.wait.max.ms")
+        );
     }
 }

@@ -1,4 +1,5 @@
-//! The configs of groups whose coordinator assigns: `group.consumer.*`, `group.share.*` and `group.streams.*`.
+//! The configs of groups whose coordinator assigns: `group.consumer.*`, `group.share.*` and
+//! `group.streams.*`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -42,7 +43,8 @@ pub struct ConsumerConfig {
     pub max_size: [usize; 3],
     /// `group.consumer.assignors`, the default first.
     pub assignors: Vec<String>,
-    /// Whether `group.consumer.migration.policy` lets a classic group with members become a consumer group.
+    /// Whether `group.consumer.migration.policy` lets a classic group with members become a
+    /// consumer group.
     pub upgrades: bool,
     /// Whether it allows the way back.
     pub downgrades: bool,
@@ -67,12 +69,15 @@ impl ConsumerConfig {
                 .trim_end_matches("Assignor")
                 .to_lowercase()
         };
-        let (assignors, policy) =
-            (s.text("group.consumer.assignors"), s.text("group.consumer.migration.policy").to_lowercase());
+        let (assignors, policy) = (
+            s.text("group.consumer.assignors"),
+            s.text("group.consumer.migration.policy").to_lowercase(),
+        );
         ConsumerConfig {
             defs: group_defs(s),
-            max_size: Protocol::ALL
-                .map(|of| s.number::<i32>(&format!("group.{}.max.size", of.name())).max(1) as usize),
+            max_size: Protocol::ALL.map(|of| {
+                s.number::<i32>(&format!("group.{}.max.size", of.name())).max(1) as usize
+            }),
             assignors: words(&assignors)
                 .map(short)
                 .filter(|name| name == "uniform" || name == "range")
@@ -90,13 +95,15 @@ impl ConsumerConfig {
 
     /// Returns a config of a group, whose name follows that of the protocol.
     pub fn number(&self, group: &str, protocol: Protocol, name: &str) -> i32 {
-        self.text(self.overrides.get(group), &[protocol.name(), name].join(".")).parse().unwrap_or(1)
+        self.text(self.overrides.get(group), &[protocol.name(), name].join("."))
+            .parse()
+            .unwrap_or(1)
     }
 
     /// Returns the times of a group. At least two heartbeats fit into a session.
     pub fn times_of(&self, group: &str, protocol: Protocol) -> GroupTimes {
-        let [session_ms, heartbeat_ms] =
-            ["session.timeout.ms", "heartbeat.interval.ms"].map(|name| self.number(group, protocol, name));
+        let [session_ms, heartbeat_ms] = ["session.timeout.ms", "heartbeat.interval.ms"]
+            .map(|name| self.number(group, protocol, name));
         GroupTimes { session_ms, heartbeat_ms: heartbeat_ms.min(session_ms / 2).max(1) }
     }
 
@@ -118,13 +125,18 @@ impl ConsumerConfig {
     pub fn check(&self, name: &str, value: &str) -> Result<String, String> {
         let Some(def) = self.defs.get(name) else {
             let all: Vec<&str> = self.defs.keys().copied().collect();
-            return Err(format!("'{}' is no config of groups; they have {}", quoted(name), all.join(", ")));
+            return Err(format!(
+                "'{}' is no config of groups; they have {}",
+                quoted(name),
+                all.join(", ")
+            ));
         };
         def.check(value.trim()).map_err(|allowed| format!("{name} must be {allowed}"))
     }
 }
 
-/// With so many unfinished records, the state of a share group in a partition still fits into one record.
+/// With so many unfinished records, the state of a share group in a partition still fits into one
+/// record.
 const MOST_LOCKS: i32 = 10_000;
 
 /// How leaders deliver records to a share group.
@@ -162,7 +174,8 @@ pub struct ShareConfig {
 impl ShareConfig {
     /// Reads the configs.
     pub fn new(s: &Settings) -> ShareConfig {
-        let of_topic = |name| s.number::<i32>(&format!("share.coordinator.state.topic.{name}")).max(1);
+        let of_topic =
+            |name| s.number::<i32>(&format!("share.coordinator.state.topic.{name}")).max(1);
         ShareConfig {
             max_sessions: s.number::<i32>("group.share.max.share.sessions").max(1) as usize,
             partitions: of_topic("num.partitions"),

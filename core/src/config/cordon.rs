@@ -9,7 +9,8 @@ pub const CORDONED_LOG_DIRS: &str = "cordoned.log.dirs";
 /// The value that cordons every directory.
 const ALL: &str = "*";
 
-/// Returns true if a checked value cordons the broker. A broker has one directory, so any entry does.
+/// Returns true if a checked value cordons the broker. A broker has one directory, so any entry
+/// does.
 pub fn cordons(value: &str) -> bool {
     words(value).next().is_some()
 }
@@ -36,7 +37,8 @@ impl Settings {
 
         match words(value).find(|path| !is_own(path)) {
             Some(other) if value.trim() != ALL => Err(format!(
-                "{CORDONED_LOG_DIRS} names '{}', which is not in log.dirs; set it to {own}, or to {ALL} alone",
+                "{CORDONED_LOG_DIRS} names '{}', which is not in log.dirs; set it to {own}, or to \
+                 {ALL} alone",
                 quoted(other)
             )),
             _ => Ok(()),
@@ -58,7 +60,10 @@ mod tests {
             assert_eq!(settings.check_cordon(value), Ok(()), "{value}");
         }
         for value in ["/other", "/data,/other", "*,/data"] {
-            assert!(settings.check_cordon(value).unwrap_err().contains("set it to /data"), "{value}");
+            assert!(
+                settings.check_cordon(value).unwrap_err().contains("set it to /data"),
+                "{value}"
+            );
         }
     }
 }

@@ -66,8 +66,8 @@ pub enum Valid {
 /// The effect of a config in Quipu.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConfigEffect {
-    /// The config has an effect, and a change applies at once. A broker config of this kind can be altered while the
-    /// broker runs.
+    /// The config has an effect, and a change applies at once. A broker config of this kind can be
+    /// altered while the broker runs.
     Live,
     /// The config has an effect, and is read once, when the broker starts.
     AtStart,
@@ -116,8 +116,8 @@ pub struct ConfigDef {
     pub synonyms: &'static [Synonym],
     /// Values that Kafka accepts and Quipu does not, each with the reason.
     pub refused: &'static [(&'static str, &'static str)],
-    /// Whether the config is described only if it is set. True for configs for tests and for those of old Kafka
-    /// versions.
+    /// Whether the config is described only if it is set. True for configs for tests and for those
+    /// of old Kafka versions.
     pub hidden: bool,
     /// A description in one line.
     pub doc: &'static str,
@@ -175,7 +175,10 @@ impl ConfigDef {
         self
     }
 
-    pub(crate) const fn refuse(mut self, values: &'static [(&'static str, &'static str)]) -> ConfigDef {
+    pub(crate) const fn refuse(
+        mut self,
+        values: &'static [(&'static str, &'static str)],
+    ) -> ConfigDef {
         self.refused = values;
         self
     }

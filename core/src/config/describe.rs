@@ -1,4 +1,5 @@
-//! Configs as DescribeConfigs shows them: the value, its source, and the values that would apply without it.
+//! Configs as DescribeConfigs shows them: the value, its source, and the values that would apply
+//! without it.
 
 use super::broker::{BrokerConfig, node_id};
 use super::broker_table::{broker_configs, broker_def};
@@ -25,8 +26,8 @@ pub struct ConfigEntry {
     pub kind: Kind,
     /// A description in one line.
     pub doc: &'static str,
-    /// All values that could apply, each with name and source. The first one is in force. Each value has the unit of
-    /// its own name.
+    /// All values that could apply, each with name and source. The first one is in force. Each
+    /// value has the unit of its own name.
     pub synonyms: Vec<(&'static str, Option<String>, Source)>,
 }
 
@@ -43,7 +44,11 @@ pub fn describe_broker(broker: &BrokerConfig) -> Vec<ConfigEntry> {
     shown.map(|def| broker_entry(broker.settings(), def)).collect()
 }
 
-fn topic_entry(broker: &BrokerConfig, def: &'static ConfigDef, own: Option<&String>) -> ConfigEntry {
+fn topic_entry(
+    broker: &BrokerConfig,
+    def: &'static ConfigDef,
+    own: Option<&String>,
+) -> ConfigEntry {
     let settings = broker.settings();
     let mut synonyms: Vec<_> =
         own.map(|value| (def.name, Some(value.clone()), Source::Topic)).into_iter().collect();
@@ -70,8 +75,8 @@ fn broker_entry(settings: &Settings, def: &'static ConfigDef) -> ConfigEntry {
     entry(def, value, synonyms, !is_alterable(def) || is_coarse(def.name))
 }
 
-/// Returns true if a config has a coarse unit. If a config exists in several units, Kafka alters only the finest one
-/// dynamically, and tools rely on what is shown. Here all can be altered.
+/// Returns true if a config has a coarse unit. If a config exists in several units, Kafka alters
+/// only the finest one dynamically, and tools rely on what is shown. Here all can be altered.
 fn is_coarse(name: &str) -> bool {
     name.ends_with(".hours") || name.ends_with(".minutes")
 }
@@ -106,7 +111,8 @@ fn layers(settings: &Settings, name: &'static str) -> impl Iterator<Item = Layer
     settings.layers(name).map(move |(value, source)| (name, Some(value.to_string()), source))
 }
 
-/// Returns the default value with its name. If a synonym has a default, its name is returned, as Kafka does.
+/// Returns the default value with its name. If a synonym has a default, its name is returned, as
+/// Kafka does.
 fn default_of(def: &ConfigDef) -> Option<(&'static str, String)> {
     let of_synonym =
         def.synonyms.iter().find_map(|s| Some((s.name, broker_def(s.name)?.default?.to_string())));
@@ -137,7 +143,8 @@ mod tests {
         assert_eq!(entries.len(), TOPIC_CONFIGS.iter().filter(|def| !def.hidden).count());
         let own = find(&entries, "retention.ms");
         assert_eq!((own.value.as_deref(), own.source), (Some("5"), Source::Topic));
-        let chain: Vec<_> = own.synonyms.iter().map(|(n, v, s)| (*n, v.as_deref().unwrap(), *s)).collect();
+        let chain: Vec<_> =
+            own.synonyms.iter().map(|(n, v, s)| (*n, v.as_deref().unwrap(), *s)).collect();
         assert_eq!(
             chain,
             [
@@ -148,7 +155,10 @@ mod tests {
         );
         let inherited = describe_topic(&broker(), &TopicOverrides::new());
         let inherited = find(&inherited, "retention.ms");
-        assert_eq!((inherited.value.as_deref(), inherited.source), (Some("86400000"), Source::StaticBroker));
+        assert_eq!(
+            (inherited.value.as_deref(), inherited.source),
+            (Some("86400000"), Source::StaticBroker)
+        );
         assert_eq!(find(&entries, "segment.bytes").source, Source::Default);
     }
 
@@ -168,7 +178,10 @@ mod tests {
         assert!(!find(&entries, "num.partitions").read_only);
         assert!(find(&entries, "log.retention.hours").read_only, "as in Kafka");
         let hours = find(&entries, "log.retention.ms");
-        assert_eq!((hours.value.as_deref(), hours.source), (Some("86400000"), Source::StaticBroker));
+        assert_eq!(
+            (hours.value.as_deref(), hours.source),
+            (Some("86400000"), Source::StaticBroker)
+        );
     }
 
     #[test]

@@ -1,11 +1,12 @@
-//! Properties of the broker configs that have no effect here, as in Kafka 4.3: which of them can be altered while a
-//! broker runs, and which of them it does not show. For configs with effect, the config tables contain this.
+//! Properties of the broker configs that have no effect here, as in Kafka 4.3: which of them can be
+//! altered while a broker runs, and which of them it does not show. For configs with effect, the
+//! config tables contain this.
 
 use super::definition::{ConfigDef, ConfigEffect};
 
-/// Configs without effect that Kafka alters while a broker runs (`DynamicBrokerConfig`). They are accepted so that
-/// scripts which tune them keep working. Security configs are not among them, because accepting one would not make
-/// anything safer.
+/// Configs without effect that Kafka alters while a broker runs (`DynamicBrokerConfig`). They are
+/// accepted so that scripts which tune them keep working. Security configs are not among them,
+/// because accepting one would not make anything safer.
 const ALTERED: &[&str] = &[
     "background.threads",
     "compression.lz4.level",
@@ -113,7 +114,10 @@ mod tests {
         for list in [ALTERED, UNSHOWN] {
             assert!(list.windows(2).all(|two| two[0] < two[1]));
             for name in list {
-                assert!(broker_def(name).is_none_or(|def| def.effect == ConfigEffect::Ignored), "{name}");
+                assert!(
+                    broker_def(name).is_none_or(|def| def.effect == ConfigEffect::Ignored),
+                    "{name}"
+                );
             }
         }
     }

@@ -6,7 +6,8 @@ use std::ops::RangeInclusive;
 use super::definition::Kind;
 use super::settings::Settings;
 
-/// The configs whose default and bounds are broker configs: `group.share.X`, `group.share.min.X` and `group.share.max.X`.
+/// The configs whose default and bounds are broker configs: `group.share.X`, `group.share.min.X`
+/// and `group.share.max.X`.
 const BOUNDED: [&str; 9] = [
     "consumer.session.timeout.ms",
     "consumer.heartbeat.interval.ms",
@@ -48,16 +49,24 @@ pub enum OffsetReset {
 
 /// Returns all configs of groups by name.
 pub(super) fn group_defs(s: &Settings) -> BTreeMap<&'static str, GroupDef> {
-    let numbers =
-        |default: i32, range| GroupDef { default: default.to_string(), allowed: Allowed::Numbers(range) };
-    let words =
-        |words: [&'static str; 2]| GroupDef { default: words[0].into(), allowed: Allowed::Words(words) };
-    let of_broker =
-        |name: &str, bound| s.number::<i32>(&format!("group.{}", name.replacen('.', bound, 1))).max(0);
+    let numbers = |default: i32, range| GroupDef {
+        default: default.to_string(),
+        allowed: Allowed::Numbers(range),
+    };
+    let words = |words: [&'static str; 2]| GroupDef {
+        default: words[0].into(),
+        allowed: Allowed::Words(words),
+    };
+    let of_broker = |name: &str, bound| {
+        s.number::<i32>(&format!("group.{}", name.replacen('.', bound, 1))).max(0)
+    };
     let bounded = |name| {
         (
             name,
-            numbers(of_broker(name, ".").max(1), of_broker(name, ".min.").max(1)..=of_broker(name, ".max.")),
+            numbers(
+                of_broker(name, ".").max(1),
+                of_broker(name, ".min.").max(1)..=of_broker(name, ".max."),
+            ),
         )
     };
     let up_to = |name, most| (name, numbers(of_broker(name, "."), 0..=most));
@@ -65,7 +74,10 @@ pub(super) fn group_defs(s: &Settings) -> BTreeMap<&'static str, GroupDef> {
         ("consumer.assignment.interval.ms", numbers(1_000, 0..=15_000)),
         ("share.assignment.interval.ms", numbers(1_000, 0..=15_000)),
         ("streams.assignment.interval.ms", numbers(1_000, 0..=15_000)),
-        ("share.auto.offset.reset", GroupDef { default: "latest".into(), allowed: Allowed::Resets }),
+        (
+            "share.auto.offset.reset",
+            GroupDef { default: "latest".into(), allowed: Allowed::Resets },
+        ),
         ("share.isolation.level", words(["read_uncommitted", "read_committed"])),
         ("share.renew.acknowledge.enable", words(["true", "false"])),
         up_to("streams.num.standby.replicas", s.number("group.streams.max.standby.replicas")),
@@ -95,10 +107,14 @@ impl GroupDef {
                     range.end()
                 )),
             },
-            Allowed::Words(words) if words.contains(&&*value.to_lowercase()) => Ok(value.to_lowercase()),
+            Allowed::Words(words) if words.contains(&&*value.to_lowercase()) => {
+                Ok(value.to_lowercase())
+            }
             Allowed::Words(words) => Err(words.join(" or ")),
             Allowed::Resets if OffsetReset::parse(value).is_some() => Ok(value.into()),
-            Allowed::Resets => Err("earliest, latest, or a duration such as by_duration:P1DT12H".into()),
+            Allowed::Resets => {
+                Err("earliest, latest, or a duration such as by_duration:P1DT12H".into())
+            }
         }
     }
 }
@@ -109,17 +125,21 @@ impl OffsetReset {
         match value {
             "earliest" => Some(OffsetReset::Earliest),
             "latest" => Some(OffsetReset::Latest),
-            _ => duration_ms(&value.strip_prefix("by_duration:")?.to_uppercase()).map(OffsetReset::Ago),
+            _ => duration_ms(&value.strip_prefix("by_duration:")?.to_uppercase())
+                .map(OffsetReset::Ago),
         }
     }
 }
 
 /// Parses a duration of ISO 8601 with days, hours, minutes and seconds.
 fn duration_ms(text: &str) -> Option<i64> {
-    let text = text.strip_prefix('P').filter(|rest| (2..64).contains(&rest.len()) && !rest.ends_with('T'))?;
+    let text = text
+        .strip_prefix('P')
+        .filter(|rest| (2..64).contains(&rest.len()) && !rest.ends_with('T'))?;
     let (date, time) = text.split_once('T').unwrap_or((text, ""));
     let (mut parts, mut seconds) = ([date, time], 0.0);
-    for (at, letter, unit) in [(0, 'D', 86_400.0), (1, 'H', 3_600.0), (1, 'M', 60.0), (1, 'S', 1.0)] {
+    for (at, letter, unit) in [(0, 'D', 86_400.0), (1, 'H', 3_600.0), (1, 'M', 60.0), (1, 'S', 1.0)]
+    {
         if let Some((number, rest)) = parts[at].split_once(letter) {
             seconds += unit * number.parse::<f64>().ok().filter(|n| n.is_finite() && *n >= 0.0)?;
             parts[at] = rest;
@@ -130,6 +150,12 @@ fn duration_ms(text: &str) -> Option<i64> {
 
 #[test]
 fn durations_are_those_of_iso_8601() {
-    assert_eq!(["P1D", "PT1M0.5S", "P1DT1H"].map(duration_ms), [86_400_000, 60_500, 90_000_000].map(Some));
-    assert_eq!(["P", "PT", "P1M", "PT-1S", "PT1S1M", "1D", "P1DT", "PTINFS"].map(duration_ms), [None; 8]);
+    assert_eq!(
+        ["P1D", "PT1M0.5S", "P1DT1H"].map(duration_ms),
+        [86_400_000, 60_500, 90_000_000].map(Some)
+    );
+    assert_eq!(
+        ["P", "PT", "P1M", "PT-1S", "PT1S1M", "1D", "P1DT", "PTINFS"].map(duration_ms),
+        [None; 8]
+    );
 }

@@ -1,7 +1,9 @@
-//! Kafka's broker configs that have no effect in Quipu. They are accepted, shown and ignored, so that a broker starts
-//! with a `server.properties` written for Kafka.
+//! Kafka's broker configs that have no effect in Quipu. They are accepted, shown and ignored, so
+//! that a broker starts with a `server.properties` written for Kafka.
 
-use super::definition::Kind::{self, Boolean, Class, Double, Int, List, Long, Password, Short, String};
+use super::definition::Kind::{
+    self, Boolean, Class, Double, Int, List, Long, Password, Short, String,
+};
 use super::definition::{ConfigDef, def, unset};
 
 const fn known(name: &'static str, kind: Kind, default: &'static str) -> ConfigDef {

@@ -1,4 +1,5 @@
-//! The configs of TLS and SASL that the binary reads. The machine does not, so the tables list them as ignored.
+//! The configs of TLS and SASL that the binary reads. The machine does not, so the tables list them
+//! as ignored.
 
 use std::collections::BTreeMap;
 
@@ -15,8 +16,11 @@ const OF_TLS: [&str; 8] = [
 ];
 
 /// The configs of a listener with SASL.
-const OF_SASL: [&str; 3] =
-    ["connection.failed.authentication.delay.ms", "sasl.enabled.mechanisms", "sasl.server.max.receive.size"];
+const OF_SASL: [&str; 3] = [
+    "connection.failed.authentication.delay.ms",
+    "sasl.enabled.mechanisms",
+    "sasl.server.max.receive.size",
+];
 
 /// The configs that can also differ between its mechanisms.
 const OF_MECHANISMS: [&str; 11] = [
@@ -88,7 +92,8 @@ pub(super) fn endings(name: &str) -> impl Iterator<Item = &str> {
     [name].into_iter().chain(name.match_indices('.').map(|(at, _)| &name[at + 1..]))
 }
 
-/// The configs of a listener's keystore and truststore, which can be altered for one broker while it runs (KIP-226).
+/// The configs of a listener's keystore and truststore, which can be altered for one broker while
+/// it runs (KIP-226).
 const OF_STORES: [&str; 10] = [
     "ssl.key.password",
     "ssl.keystore.certificate.chain",
@@ -110,7 +115,8 @@ pub fn is_of_stores(name: &str) -> bool {
     OF_STORES.contains(&name)
 }
 
-/// Splits the name of a config of a listener's keystore or truststore into the listener and the rest.
+/// Splits the name of a config of a listener's keystore or truststore into the listener and the
+/// rest.
 pub fn split_store_config(name: &str) -> Option<(&str, &str)> {
     let (listener, rest) = name.strip_prefix("listener.name.")?.split_once('.')?;
 

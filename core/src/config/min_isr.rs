@@ -1,4 +1,5 @@
-//! The rule of `min.insync.replicas`: how many replicas must be in sync before anything is committed (KIP-966).
+//! The rule of `min.insync.replicas`: how many replicas must be in sync before anything is
+//! committed (KIP-966).
 
 use super::topic::TopicConfig;
 
@@ -26,18 +27,20 @@ impl MinIsr {
         MinIsr(config.min_insync_replicas as usize)
     }
 
-    /// Returns the rule for a partition that has eligible leader replicas besides `in_sync` replicas in its ISR. Until
-    /// another replica joins the ISR, nothing may be committed: an eligible replica may still be elected, and it has
-    /// only what was committed before it left the ISR.
+    /// Returns the rule for a partition that has eligible leader replicas besides `in_sync`
+    /// replicas in its ISR. Until another replica joins the ISR, nothing may be committed: an
+    /// eligible replica may still be elected, and it has only what was committed before it left the
+    /// ISR.
     ///
-    /// The active controller keeps replicas eligible by its own value, which may differ from the one in this broker's
-    /// file, as during a rolling restart that changes it.
+    /// The active controller keeps replicas eligible by its own value, which may differ from the
+    /// one in this broker's file, as during a rolling restart that changes it.
     pub fn with_eligible_leaders(self, in_sync: usize) -> MinIsr {
         MinIsr(self.0.max(in_sync + 1))
     }
 
-    /// Checks whether a partition with this many replicas has enough of them in sync. The config counts as at least 1
-    /// and at most the number of replicas (Kafka: `Partition.effectiveMinIsr`).
+    /// Checks whether a partition with this many replicas has enough of them in sync. The config
+    /// counts as at least 1 and at most the number of replicas (Kafka:
+    /// `Partition.effectiveMinIsr`).
     ///
     /// # Errors
     /// Too few replicas are in sync: nothing more is committed, and acks=all is refused.

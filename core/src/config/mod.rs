@@ -1,7 +1,8 @@
 //! Kafka's configs as tables, and their values for this broker and for each topic.
 //!
-//! The tables contain every name that Kafka 4.3 knows: the configs that have an effect in Quipu, and those that are
-//! accepted and ignored because they have no meaning here. Any other name is an error that suggests the nearest match.
+//! The tables contain every name that Kafka 4.3 knows: the configs that have an effect in Quipu,
+//! and those that are accepted and ignored because they have no meaning here. Any other name is an
+//! error that suggests the nearest match.
 
 pub mod alter;
 pub mod broker;

@@ -1,8 +1,10 @@
 //! Finding the name that a person probably meant: the nearest one by edit distance.
 
-/// Returns the name nearest to `wrong`, or `None` if more than a third of its letters would have to change.
+/// Returns the name nearest to `wrong`, or `None` if more than a third of its letters would have to
+/// change.
 pub fn nearest<'a>(wrong: &str, names: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
-    // A name that is longer than any config is not a typing error, and comparing it would waste time.
+    // A name that is longer than any config is not a typing error, and comparing it would waste
+    // time.
     if wrong.is_empty() || wrong.len() > 128 {
         return None;
     }
@@ -11,7 +13,8 @@ pub fn nearest<'a>(wrong: &str, names: impl IntoIterator<Item = &'a str>) -> Opt
     (distance <= wrong.chars().count().div_ceil(3)).then_some(name)
 }
 
-/// Returns the error message for an unknown name. `what` is the sort of name: "topic config", "setting".
+/// Returns the error message for an unknown name. `what` is the sort of name: "topic config",
+/// "setting".
 pub fn unknown<'a>(what: &str, wrong: &str, names: impl IntoIterator<Item = &'a str>) -> String {
     let shown: String = wrong.chars().take(128).collect();
     match nearest(wrong, names) {

@@ -4,8 +4,8 @@ use super::broker::BrokerConfig;
 use super::topic::{TopicConfig, TopicOverrides, validate_topic};
 
 impl TopicConfig {
-    /// Returns the effective configs of a topic with these overrides on a broker with this config. Invalid overrides,
-    /// written by another version of the broker, are ignored.
+    /// Returns the effective configs of a topic with these overrides on a broker with this config.
+    /// Invalid overrides, written by another version of the broker, are ignored.
     pub fn resolve(broker: &BrokerConfig, overrides: &TopicOverrides) -> TopicConfig {
         let mut config = broker.topic_defaults().clone();
         config.lay(overrides.iter().map(|(name, value)| (name.as_str(), value.as_str())));

@@ -18,11 +18,13 @@ pub(super) fn voter(word: &str) -> Option<(BrokerId, String)> {
 
 /// Returns true if the text is `host:port` with a port that can be connected to.
 fn is_address(text: &str) -> bool {
-    text.rsplit_once(':')
-        .is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok_and(|port| port > 0))
+    text.rsplit_once(':').is_some_and(|(host, port)| {
+        !host.is_empty() && port.parse::<u16>().is_ok_and(|port| port > 0)
+    })
 }
 
-/// Returns true if the host stands for all addresses of the machine, so that no other broker can connect to it.
+/// Returns true if the host stands for all addresses of the machine, so that no other broker can
+/// connect to it.
 fn is_any_host(address: &str) -> bool {
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
     ["", "0.0.0.0", "[::]", "::"].contains(&host)
@@ -32,7 +34,8 @@ fn given<'a>(settings: &'a Settings, name: &str) -> Option<&'a str> {
     settings.get(name).filter(|value| !value.is_empty())
 }
 
-/// Returns the address at which other brokers reach this one; see [`super::BrokerConfig::peer_address`].
+/// Returns the address at which other brokers reach this one; see
+/// [`super::BrokerConfig::peer_address`].
 pub(super) fn peer_address(
     settings: &Settings,
     node: BrokerId,
@@ -41,7 +44,8 @@ pub(super) fn peer_address(
     if voters.is_empty() {
         return None;
     }
-    let told = || given(settings, ADVERTISED).or_else(|| given(settings, LISTEN)).map(str::to_string);
+    let told =
+        || given(settings, ADVERTISED).or_else(|| given(settings, LISTEN)).map(str::to_string);
     voters.get(&node).cloned().or_else(told)
 }
 
@@ -59,7 +63,9 @@ pub(super) fn check(peers: Peers<'_>) -> Vec<String> {
     let mut wrong = Vec::new();
     let named = words(peers.settings.get("quipu.voters").unwrap_or_default()).count();
     if named != peers.voters.len() {
-        return vec!["quipu.voters (--voters) must be a list of id@host:port, each id once".to_string()];
+        return vec![
+            "quipu.voters (--voters) must be a list of id@host:port, each id once".to_string(),
+        ];
     }
     wrong.extend(check_own(peers).err());
     let mut addresses = BTreeMap::new();
@@ -73,20 +79,21 @@ pub(super) fn check(peers: Peers<'_>) -> Vec<String> {
     wrong
 }
 
-/// Checks that other brokers can reach this one, and that its address is configured in only one place.
+/// Checks that other brokers can reach this one, and that its address is configured in only one
+/// place.
 fn check_own(peers: Peers<'_>) -> Result<(), String> {
     let id = peers.node;
     let (is_alone, is_voter) = (peers.voters.is_empty(), peers.voters.contains_key(&id));
     match given(peers.settings, ADVERTISED) {
         Some(_) if is_voter => Err(format!(
-            "quipu.peer.advertised (--peer-advertise) is for a broker that is not among the voters: others look for broker {id} \
-             where quipu.voters (--voters) says"
+            "quipu.peer.advertised (--peer-advertise) is for a broker that is not among the \
+             voters: others look for broker {id} where quipu.voters (--voters) says"
         )),
-        Some(_) if is_alone => Err(
-            "quipu.peer.advertised (--peer-advertise) is for a broker that joins others: name those that elect the controller in \
-             quipu.voters (--voters)"
-                .to_string(),
-        ),
+        Some(_) if is_alone => {
+            Err("quipu.peer.advertised (--peer-advertise) is for a broker that joins others: name \
+                 those that elect the controller in quipu.voters (--voters)"
+                .to_string())
+        }
         _ if is_alone || is_voter => Ok(()),
         advertised => check_observer(peers, advertised),
     }
@@ -98,8 +105,9 @@ fn check_observer(peers: Peers<'_>, advertised: Option<&str>) -> Result<(), Stri
     let Some(listen) = given(peers.settings, LISTEN) else {
         let voters: Vec<String> = peers.voters.keys().map(ToString::to_string).collect();
         return Err(format!(
-            "broker {id} (node.id) is not among the voters ({}), so the others must be told where to reach it: set --peer-listen \
-             (quipu.peer.listen); if it is to vote, quipu.voters (--voters) must name it",
+            "broker {id} (node.id) is not among the voters ({}), so the others must be told where \
+             to reach it: set --peer-listen (quipu.peer.listen); if it is to vote, quipu.voters \
+             (--voters) must name it",
             voters.join(", ")
         ));
     };
@@ -109,17 +117,19 @@ fn check_observer(peers: Peers<'_>, advertised: Option<&str>) -> Result<(), Stri
     };
     if is_any_host(reached) {
         return Err(format!(
-            "{name}: {reached} is no address that other brokers can connect to: set --peer-advertise (quipu.peer.advertised) to \
-             HOST:PORT where they reach broker {id}"
+            "{name}: {reached} is no address that other brokers can connect to: set \
+             --peer-advertise (quipu.peer.advertised) to HOST:PORT where they reach broker {id}"
         ));
     }
     if !is_address(reached) {
-        return Err(format!("{name}: {reached} must be HOST:PORT, where other brokers reach broker {id}"));
+        return Err(format!(
+            "{name}: {reached} must be HOST:PORT, where other brokers reach broker {id}"
+        ));
     }
     match peers.voters.iter().find(|(_, address)| *address == reached) {
-        Some((other, _)) => {
-            Err(format!("{name}: {reached} is the address of broker {other} in quipu.voters (--voters)"))
-        }
+        Some((other, _)) => Err(format!(
+            "{name}: {reached} is the address of broker {other} in quipu.voters (--voters)"
+        )),
         None => Ok(()),
     }
 }
@@ -145,8 +155,13 @@ mod tests {
         for good in ["", "2@a:9192", "1@a:9192,2@b:9192,3@[::1]:9192", " 1@a:9192, 2@a:9193 "] {
             assert_eq!(told("2", good), "", "{good}");
         }
-        for no_list in ["2", "2@a", "2@:9192", "2@a:0", "2@a:99999", "-2@a:9192", "x@a:9192", "2@a:1,2@b:1"] {
-            assert!(told("2", no_list).contains("a list of id@host:port, each id once"), "{no_list}");
+        for no_list in
+            ["2", "2@a", "2@:9192", "2@a:0", "2@a:99999", "-2@a:9192", "x@a:9192", "2@a:1,2@b:1"]
+        {
+            assert!(
+                told("2", no_list).contains("a list of id@host:port, each id once"),
+                "{no_list}"
+            );
         }
         let same = told("2", "1@a:9192,2@b:9192,3@b:9192");
         assert!(same.contains("brokers 2 and 3 the same address, b:9192"), "{same}");
@@ -154,8 +169,9 @@ mod tests {
 
     #[test]
     fn observer_needs_a_reachable_address() {
-        let four =
-            |more: &[(&str, &str)]| config(&[&[("node.id", "4"), ("quipu.voters", THREE)], more].concat());
+        let four = |more: &[(&str, &str)]| {
+            config(&[&[("node.id", "4"), ("quipu.voters", THREE)], more].concat())
+        };
         let why = told("4", THREE);
         assert!(why.contains("broker 4 (node.id) is not among the voters (1, 2, 3)"), "{why}");
         assert!(why.contains("--peer-listen") && why.contains("must name it"), "{why}");
@@ -177,11 +193,13 @@ mod tests {
 
     #[test]
     fn voters_address_comes_from_the_voter_list() {
-        let voter = [("node.id", "2"), ("quipu.voters", THREE), ("quipu.peer.listen", "0.0.0.0:9192")];
+        let voter =
+            [("node.id", "2"), ("quipu.voters", THREE), ("quipu.peer.listen", "0.0.0.0:9192")];
         let voter = config(&voter);
         assert_eq!((voter.check(), voter.is_voter()), (vec![], true));
         assert_eq!(voter.peer_address.as_deref(), Some("b:9192"));
-        let twice = [("node.id", "2"), ("quipu.voters", THREE), ("quipu.peer.advertised", "x:9192")];
+        let twice =
+            [("node.id", "2"), ("quipu.voters", THREE), ("quipu.peer.advertised", "x:9192")];
         assert!(config(&twice).check().join("; ").contains("not among the voters"));
         let alone = config(&[("quipu.peer.advertised", "x:9192")]);
         assert!(alone.check().join("; ").contains("joins others") && alone.peer_address.is_none());

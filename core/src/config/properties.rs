@@ -1,4 +1,5 @@
-//! Property tests of configs: every value is either refused with a message, or applied by the broker and its topics.
+//! Property tests of configs: every value is either refused with a message, or applied by the
+//! broker and its topics.
 
 use proptest::prelude::*;
 
@@ -10,8 +11,10 @@ use super::{BrokerConfig, Settings, TopicConfig, TopicOverrides, validate_overri
 
 /// Generates numbers, many of them near the limits of types and configs.
 fn number() -> impl Strategy<Value = i64> {
-    let bounds = [i64::from(i16::MAX), i64::from(i32::MAX), i64::from(i32::MIN), i64::MAX, i64::MIN, 0, -1];
-    let near = (prop::sample::select(bounds.to_vec()), -2..=2i64).prop_map(|(n, by)| n.saturating_add(by));
+    let bounds =
+        [i64::from(i16::MAX), i64::from(i32::MAX), i64::from(i32::MIN), i64::MAX, i64::MIN, 0, -1];
+    let near =
+        (prop::sample::select(bounds.to_vec()), -2..=2i64).prop_map(|(n, by)| n.saturating_add(by));
     prop_oneof![near, -10..2000i64, any::<i64>()]
 }
 
@@ -22,8 +25,9 @@ fn text() -> impl Strategy<Value = String> {
 
 /// Returns the integer configs whose valid values are defined by the table alone.
 fn whole_numbers() -> Vec<&'static ConfigDef> {
-    let whole =
-        |def: &&ConfigDef| matches!(def.kind, Kind::Short | Kind::Int | Kind::Long) && def.refused.is_empty();
+    let whole = |def: &&ConfigDef| {
+        matches!(def.kind, Kind::Short | Kind::Int | Kind::Long) && def.refused.is_empty()
+    };
     BROKER_CONFIGS.iter().chain(TOPIC_CONFIGS).filter(whole).collect()
 }
 

@@ -7,8 +7,10 @@ use std::time::Duration;
 use super::settings::Settings;
 
 /// The values of `authorizer.class.name` that enable ACLs. The second is from Kafka with ZooKeeper.
-pub const AUTHORIZERS: [&str; 2] =
-    ["org.apache.kafka.metadata.authorizer.StandardAuthorizer", "kafka.security.authorizer.AclAuthorizer"];
+pub const AUTHORIZERS: [&str; 2] = [
+    "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    "kafka.security.authorizer.AclAuthorizer",
+];
 
 /// Text that debug output does not show.
 #[derive(Clone, PartialEq, Eq)]
@@ -55,7 +57,8 @@ impl SecurityConfig {
         let given = |name| s.get(name).filter(|value| !value.is_empty());
         let secret = |name| given(name).map(|value| Secret(value.to_owned()));
         let window = |of: &str| {
-            let factors = ["num", "size.seconds"].map(|name| s.number::<i64>(&format!("{of}.window.{name}")));
+            let factors =
+                ["num", "size.seconds"].map(|name| s.number::<i64>(&format!("{of}.window.{name}")));
             Duration::from_secs((factors[0] * factors[1]).clamp(1, 86_400).unsigned_abs())
         };
         let super_users = given("super.users").unwrap_or_default().split(';');

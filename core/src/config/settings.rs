@@ -13,8 +13,8 @@ use super::nearest::unknown;
 use super::value::{boolean, validate};
 use crate::quoted::quoted;
 
-/// The broker configs by name. Building a broker's config reads hundreds of them, at the start and after every change.
-/// The names share long prefixes, so their lengths are compared first.
+/// The broker configs by name. Building a broker's config reads hundreds of them, at the start and
+/// after every change. The names share long prefixes, so their lengths are compared first.
 static DEFS: LazyLock<BTreeMap<(usize, &str), &ConfigDef>> =
     LazyLock::new(|| broker_configs().map(|def| ((def.name.len(), def.name), def)).collect());
 
@@ -66,8 +66,8 @@ impl Settings {
         Settings::default()
     }
 
-    /// Sets a config, as the file, the environment and flags do. The error describes what is wrong with the name or
-    /// value.
+    /// Sets a config, as the file, the environment and flags do. The error describes what is wrong
+    /// with the name or value.
     pub fn set(&mut self, name: &str, value: &str) -> Result<(), String> {
         let def = known(name)?;
         validate(def, value)?;
@@ -75,8 +75,8 @@ impl Settings {
         Ok(())
     }
 
-    /// Replaces the dynamic configs of all brokers and of this one. Values that are invalid or cannot be altered are
-    /// ignored, and the reasons are returned.
+    /// Replaces the dynamic configs of all brokers and of this one. Values that are invalid or
+    /// cannot be altered are ignored, and the reasons are returned.
     pub fn set_dynamic(
         &mut self,
         cluster: &BTreeMap<String, String>,
@@ -109,8 +109,8 @@ impl Settings {
             .map(String::as_str)
     }
 
-    /// Returns the effective value of a config: its own value, otherwise that of a synonym, otherwise the default.
-    /// `None` is null.
+    /// Returns the effective value of a config: its own value, otherwise that of a synonym,
+    /// otherwise the default. `None` is null.
     pub fn effective(&self, def: &ConfigDef) -> Option<String> {
         if let Some(value) = self.get(def.name) {
             return Some(value.to_string());
@@ -138,24 +138,29 @@ impl Settings {
     }
 
     pub(super) fn optional(&self, name: &str) -> Option<String> {
-        let def =
-            DEFS.get(&(name.len(), name)).unwrap_or_else(|| panic!("no broker config is called {name}"));
+        let def = DEFS
+            .get(&(name.len(), name))
+            .unwrap_or_else(|| panic!("no broker config is called {name}"));
         self.effective(def)
     }
 
     /// Returns a number. Values are checked when they are set, and defaults by a test.
     pub(super) fn number<N: TryFrom<i64>>(&self, name: &str) -> N {
         let number = self.text(name).parse::<i64>().ok().and_then(|n| N::try_from(n).ok());
-        number.unwrap_or_else(|| panic!("the broker config {name} passed its checks and does not fit"))
+        number.unwrap_or_else(|| {
+            panic!("the broker config {name} passed its checks and does not fit")
+        })
     }
 
     pub(super) fn flag(&self, name: &str) -> bool {
-        boolean(&self.text(name))
-            .unwrap_or_else(|| panic!("the broker config {name} passed its checks and is no boolean"))
+        boolean(&self.text(name)).unwrap_or_else(|| {
+            panic!("the broker config {name} passed its checks and is no boolean")
+        })
     }
 }
 
-/// Converts a value to another unit. Negative values mean forever or none, and stay the same in every unit.
+/// Converts a value to another unit. Negative values mean forever or none, and stay the same in
+/// every unit.
 pub(super) fn scaled(value: &str, scale: i64) -> String {
     match value.parse::<i64>() {
         Ok(number) if scale != 1 && number >= 0 => number.saturating_mul(scale).to_string(),
@@ -164,12 +169,16 @@ pub(super) fn scaled(value: &str, scale: i64) -> String {
 }
 
 fn known(name: &str) -> Result<&'static ConfigDef, String> {
-    broker_def(name).ok_or_else(|| unknown("broker config", name, broker_configs().map(|def| def.name)))
+    broker_def(name)
+        .ok_or_else(|| unknown("broker config", name, broker_configs().map(|def| def.name)))
 }
 
-/// Returns the valid configs of one layer, without those that the listeners load. Unknown names are reported together in
-/// one message.
-fn accepted(layer: &BTreeMap<String, String>, wrong: &mut Vec<String>) -> BTreeMap<&'static str, String> {
+/// Returns the valid configs of one layer, without those that the listeners load. Unknown names are
+/// reported together in one message.
+fn accepted(
+    layer: &BTreeMap<String, String>,
+    wrong: &mut Vec<String>,
+) -> BTreeMap<&'static str, String> {
     let (mut out, mut unknown) = (BTreeMap::new(), Vec::new());
     for (name, value) in layer.iter().filter(|(name, _)| split_store_config(name).is_none()) {
         if broker_def(name).is_none() {
@@ -203,8 +212,8 @@ pub(super) fn alterable(name: &str) -> Result<&'static ConfigDef, String> {
     Err(unalterable(name, why))
 }
 
-/// Refuses a name that is in no table, but asks for a protection or is a listener's config. It would be stored without an
-/// effect.
+/// Refuses a name that is in no table, but asks for a protection or is a listener's config. It
+/// would be stored without an effect.
 pub(super) fn check_unknown(name: &str) -> Result<(), String> {
     let why = match name.strip_prefix("listener.name.") {
         _ if split_store_config(name).is_some() => return Ok(()),
@@ -212,10 +221,16 @@ pub(super) fn check_unknown(name: &str) -> Result<(), String> {
         // Scripts tune this one, and it protects nothing.
         Some(rest) if rest.ends_with(".num.network.threads") => return Ok(()),
         Some(rest) if endings(rest).any(|ending| broker_def(ending).is_some()) => {
-            "of a listener, only the keystore and the truststore can change; its other configs are read at the start"
+            "of a listener, only the keystore and the truststore can change; its other configs \
+             are read at the start"
         }
-        Some(rest) if rest.split_once('.').is_some_and(|(_, own)| is_of_security(own)) => UNKNOWN_PROTECTION,
-        None if ["ssl.", "sasl.", "delegation.token."].iter().any(|family| name.starts_with(family)) => {
+        Some(rest) if rest.split_once('.').is_some_and(|(_, own)| is_of_security(own)) => {
+            UNKNOWN_PROTECTION
+        }
+        None if ["ssl.", "sasl.", "delegation.token."]
+            .iter()
+            .any(|family| name.starts_with(family)) =>
+        {
             UNKNOWN_PROTECTION
         }
         _ => return Ok(()),
@@ -257,7 +272,10 @@ mod tests {
     #[test]
     fn an_unknown_name_is_refused_with_the_nearest_one() {
         let told = Settings::new().set("log.retension.ms", "1").unwrap_err();
-        assert_eq!(told, "Unknown broker config 'log.retension.ms'; did you mean 'log.retention.ms'?");
+        assert_eq!(
+            told,
+            "Unknown broker config 'log.retension.ms'; did you mean 'log.retention.ms'?"
+        );
     }
 
     #[test]
@@ -268,8 +286,10 @@ mod tests {
             ("num.partitions".to_string(), "4".to_string()),
             ("nonsense".into(), "1".into()),
         ]);
-        let mine =
-            BTreeMap::from([("num.partitions".to_string(), "5".to_string()), ("node.id".into(), "9".into())]);
+        let mine = BTreeMap::from([
+            ("num.partitions".to_string(), "5".to_string()),
+            ("node.id".into(), "9".into()),
+        ]);
         let wrong = settings.set_dynamic(&all, &BTreeMap::new());
         assert_eq!(settings.get("num.partitions"), Some("4"));
         assert_eq!(wrong.len(), 1);

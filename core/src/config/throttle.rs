@@ -17,7 +17,8 @@ impl ThrottledReplicas {
     /// No replica is throttled.
     pub const NONE: ThrottledReplicas = ThrottledReplicas::These(Vec::new());
 
-    /// Parses a config value, or returns `None` if it is invalid (Kafka: `ThrottledReplicaListValidator`).
+    /// Parses a config value, or returns `None` if it is invalid (Kafka:
+    /// `ThrottledReplicaListValidator`).
     pub fn parse(value: &str) -> Option<ThrottledReplicas> {
         if value.trim() == "*" {
             return Some(ThrottledReplicas::All);
@@ -60,7 +61,9 @@ mod tests {
 
     #[test]
     fn invalid_throttled_replicas_are_refused() {
-        for wrong in ["0", "0:", ":1", "0-1", "+0:1", "0:-1", "0: 1", "0:1,*", "0:1:2", "0:99999999999"] {
+        for wrong in
+            ["0", "0:", ":1", "0-1", "+0:1", "0:-1", "0: 1", "0:1,*", "0:1:2", "0:99999999999"]
+        {
             assert_eq!(ThrottledReplicas::parse(wrong), None, "{wrong}");
         }
     }

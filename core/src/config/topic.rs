@@ -1,4 +1,5 @@
-//! A topic's configs as typed values: the overrides of the topic, and the broker's values for everything else.
+//! A topic's configs as typed values: the overrides of the topic, and the broker's values for
+//! everything else.
 
 use std::collections::BTreeMap;
 
@@ -123,13 +124,17 @@ impl TopicConfig {
     }
 
     pub(super) fn lay<'a>(&mut self, overrides: impl Iterator<Item = (&'a str, &'a str)>) {
-        // `internal.segment.bytes` has priority over `segment.bytes`, as in Kafka, although it comes first in the order
-        // of names.
+        // `internal.segment.bytes` has priority over `segment.bytes`, as in Kafka, although it
+        // comes first in the order of names.
         let mut internal = None;
         for (name, value) in overrides {
             if topic_def(name).is_some_and(|def| validate(def, value).is_ok()) {
                 self.set(name, value.trim());
-                internal = if name == "internal.segment.bytes" { Some(self.segment_bytes) } else { internal };
+                internal = if name == "internal.segment.bytes" {
+                    Some(self.segment_bytes)
+                } else {
+                    internal
+                };
             }
         }
         self.segment_bytes = internal.unwrap_or(self.segment_bytes);
@@ -142,7 +147,8 @@ impl TopicConfig {
             CompressionType::Gzip { level } => *level = self.levels.gzip,
             CompressionType::Lz4 { level } => *level = self.levels.lz4,
             CompressionType::Zstd { level } => *level = self.levels.zstd,
-            CompressionType::Producer | CompressionType::Uncompressed | CompressionType::Snappy => {}
+            CompressionType::Producer | CompressionType::Uncompressed | CompressionType::Snappy => {
+            }
         }
     }
 
@@ -161,9 +167,14 @@ impl TopicConfig {
 
     /// Sets the field of a config to a valid value. Names without effect have no field.
     fn set(&mut self, name: &str, value: &str) {
-        let number = || value.parse::<i64>().unwrap_or_else(|_| panic!("{name}={value} passed its checks"));
-        let bytes = || u32::try_from(number()).unwrap_or_else(|_| panic!("{name}={value} passed its checks"));
-        let level = || i32::try_from(number()).unwrap_or_else(|_| panic!("{name}={value} passed its checks"));
+        let number =
+            || value.parse::<i64>().unwrap_or_else(|_| panic!("{name}={value} passed its checks"));
+        let bytes = || {
+            u32::try_from(number()).unwrap_or_else(|_| panic!("{name}={value} passed its checks"))
+        };
+        let level = || {
+            i32::try_from(number()).unwrap_or_else(|_| panic!("{name}={value} passed its checks"))
+        };
         match name {
             "cleanup.policy" => {
                 self.compacts = words(value).any(|word| word == "compact");
@@ -184,13 +195,19 @@ impl TopicConfig {
             "message.timestamp.before.max.ms" => self.timestamp_before_max_ms = number(),
             "message.timestamp.after.max.ms" => self.timestamp_after_max_ms = number(),
             "min.insync.replicas" => self.min_insync_replicas = bytes(),
-            "unclean.leader.election.enable" => self.unclean_leader_election = boolean(value) == Some(true),
+            "unclean.leader.election.enable" => {
+                self.unclean_leader_election = boolean(value) == Some(true)
+            }
             "delete.retention.ms" => self.delete_retention_ms = number(),
             "min.compaction.lag.ms" => self.min_compaction_lag_ms = number(),
             "max.compaction.lag.ms" => self.max_compaction_lag_ms = number(),
-            "min.cleanable.dirty.ratio" => self.min_cleanable_dirty_ratio = value.parse().unwrap_or(0.5),
+            "min.cleanable.dirty.ratio" => {
+                self.min_cleanable_dirty_ratio = value.parse().unwrap_or(0.5)
+            }
             "leader.replication.throttled.replicas" => self.leaders_throttled = throttled(value),
-            "follower.replication.throttled.replicas" => self.followers_throttled = throttled(value),
+            "follower.replication.throttled.replicas" => {
+                self.followers_throttled = throttled(value)
+            }
             _ => {}
         }
     }
@@ -232,7 +249,8 @@ pub fn validate_topic(name: &str, value: &str) -> Result<(), String> {
 }
 
 pub(super) fn known(name: &str) -> Result<&'static super::ConfigDef, String> {
-    topic_def(name).ok_or_else(|| unknown("topic config", name, TOPIC_CONFIGS.iter().map(|def| def.name)))
+    topic_def(name)
+        .ok_or_else(|| unknown("topic config", name, TOPIC_CONFIGS.iter().map(|def| def.name)))
 }
 
 #[cfg(test)]
@@ -259,7 +277,10 @@ mod tests {
     #[test]
     fn an_override_goes_before_the_broker_and_the_broker_before_the_default() {
         assert_eq!(resolve(&[("log.retention.hours", "1")], &[]).retention_ms, Some(3_600_000));
-        assert_eq!(resolve(&[("log.retention.hours", "1")], &[("retention.ms", "-1")]).retention_ms, None);
+        assert_eq!(
+            resolve(&[("log.retention.hours", "1")], &[("retention.ms", "-1")]).retention_ms,
+            None
+        );
         assert_eq!(resolve(&[("log.retention.hours", "-1")], &[]).retention_ms, None);
         let logged = resolve(&[("log.message.timestamp.type", "LogAppendTime")], &[]);
         assert_eq!(logged.timestamp_type, TimestampType::LogAppendTime);
@@ -308,7 +329,8 @@ mod tests {
 
     #[test]
     fn internal_segment_bytes_may_be_small_and_wins() {
-        let config = resolve(&[], &[("segment.bytes", "2000000"), ("internal.segment.bytes", "1000")]);
+        let config =
+            resolve(&[], &[("segment.bytes", "2000000"), ("internal.segment.bytes", "1000")]);
         assert_eq!(config.segment_bytes, 1000);
         assert!(validate_topic("segment.bytes", "1000").unwrap_err().contains("at least 1048576"));
     }
@@ -330,7 +352,12 @@ mod tests {
     fn configs_that_contradict_each_other_are_refused() {
         let broker = BrokerConfig::default();
         let wrong = overrides(&[("min.compaction.lag.ms", "10"), ("max.compaction.lag.ms", "5")]);
-        assert!(validate_overrides(&broker, &wrong).unwrap_err().contains("min.compaction.lag.ms (10)"));
-        assert_eq!(validate_overrides(&broker, &overrides(&[("max.compaction.lag.ms", "5")])), Ok(()));
+        assert!(
+            validate_overrides(&broker, &wrong).unwrap_err().contains("min.compaction.lag.ms (10)")
+        );
+        assert_eq!(
+            validate_overrides(&broker, &overrides(&[("max.compaction.lag.ms", "5")])),
+            Ok(())
+        );
     }
 }

@@ -1,5 +1,5 @@
-//! The configs of a topic: Kafka's names, types, defaults and ranges (Kafka: `TopicConfig`, `LogConfig`,
-//! `ServerTopicConfigSynonyms`).
+//! The configs of a topic: Kafka's names, types, defaults and ranges (Kafka: `TopicConfig`,
+//! `LogConfig`, `ServerTopicConfigSynonyms`).
 
 use super::definition::Kind::{Boolean, Double, Int, List, Long, String};
 use super::definition::{ConfigDef, Valid, def, hours, minutes, same, unset};
@@ -14,7 +14,10 @@ pub const TOPIC_CONFIGS: &[ConfigDef] = &[
     def("cleanup.policy", List, "delete")
         .valid(Valid::ListOf(&["compact", "delete"]))
         .from(&[same("log.cleanup.policy")])
-        .doc("delete: drop old segments by time and size. compact: keep the last value of each key. Or both."),
+        .doc(
+            "delete: drop old segments by time and size. compact: keep the last value of each \
+             key. Or both.",
+        ),
     def("compression.gzip.level", Int, "-1")
         .valid(Valid::MinusOneOr(1, 9))
         .from(&[same("compression.gzip.level")])
@@ -40,20 +43,30 @@ pub const TOPIC_CONFIGS: &[ConfigDef] = &[
         .at_least(0)
         .from(&[same("log.segment.delete.delay.ms")])
         .ignored()
-        .doc("Wait before the file of a deleted segment goes. Ignored: it goes when nobody reads it any more."),
+        .doc(
+            "Wait before the file of a deleted segment goes. Ignored: it goes when nobody reads \
+             it any more.",
+        ),
     def("flush.messages", Long, FOREVER)
         .at_least(1)
         .from(&[same("log.flush.interval.messages")])
         .ignored()
-        .doc("Messages between two flushes. Ignored: what is acknowledged is on disk, but with quipu.durability=none."),
+        .doc(
+            "Messages between two flushes. Ignored: what is acknowledged is on disk, but with \
+             quipu.durability=none.",
+        ),
     def("flush.ms", Long, FOREVER)
         .at_least(0)
         .from(&[same("log.flush.interval.ms"), same("log.flush.scheduler.interval.ms")])
         .ignored()
-        .doc("Time between two flushes. Ignored: what is acknowledged is on disk, but with quipu.durability=none."),
-    def("follower.replication.throttled.replicas", List, "")
-        .valid(Valid::ThrottledReplicas)
-        .doc("Followers that take follower.replication.throttled.rate while not in sync: partition:broker,... or *."),
+        .doc(
+            "Time between two flushes. Ignored: what is acknowledged is on disk, but with \
+             quipu.durability=none.",
+        ),
+    def("follower.replication.throttled.replicas", List, "").valid(Valid::ThrottledReplicas).doc(
+        "Followers that take follower.replication.throttled.rate while not in sync: \
+         partition:broker,... or *.",
+    ),
     def("index.interval.bytes", Int, "4096")
         .at_least(0)
         .from(&[same("log.index.interval.bytes")])
@@ -62,9 +75,10 @@ pub const TOPIC_CONFIGS: &[ConfigDef] = &[
         .at_least(14)
         .hidden()
         .doc("segment.bytes without its lower limit, for tests (Kafka 4.1)."),
-    def("leader.replication.throttled.replicas", List, "")
-        .valid(Valid::ThrottledReplicas)
-        .doc("Leaders that send leader.replication.throttled.rate to who is not in sync: partition:broker,... or *."),
+    def("leader.replication.throttled.replicas", List, "").valid(Valid::ThrottledReplicas).doc(
+        "Leaders that send leader.replication.throttled.rate to who is not in sync: \
+         partition:broker,... or *.",
+    ),
     def("local.retention.bytes", Long, "-2")
         .at_least(-2)
         .from(&[same("log.local.retention.bytes")])
@@ -83,7 +97,10 @@ pub const TOPIC_CONFIGS: &[ConfigDef] = &[
         .at_least(0)
         .from(&[same("message.max.bytes")])
         .doc("The largest record batch accepted, as it arrives."),
-    def("message.downconversion.enable", Boolean, "true").ignored().hidden().doc("Of Kafka before 4.0."),
+    def("message.downconversion.enable", Boolean, "true")
+        .ignored()
+        .hidden()
+        .doc("Of Kafka before 4.0."),
     def("message.format.version", String, "3.0-IV1").ignored().hidden().doc("Of Kafka before 4.0."),
     def("message.timestamp.after.max.ms", Long, "3600000")
         .at_least(0)
@@ -114,11 +131,13 @@ pub const TOPIC_CONFIGS: &[ConfigDef] = &[
         .at_least(1)
         .from(&[same("min.insync.replicas")])
         .doc("In-sync replicas without which a produce with acks=all is refused."),
-    def("preallocate", Boolean, "false")
-        .from(&[same("log.preallocate")])
+    def("preallocate", Boolean, "false").from(&[same("log.preallocate")]).ignored().doc(
+        "Reserve the space of a whole segment. Ignored: the storage prepares ahead as it sees \
+         fit.",
+    ),
+    def("remote.log.copy.disable", Boolean, "false")
         .ignored()
-        .doc("Reserve the space of a whole segment. Ignored: the storage prepares ahead as it sees fit."),
-    def("remote.log.copy.disable", Boolean, "false").ignored().doc("With tiered storage: copy nothing more."),
+        .doc("With tiered storage: copy nothing more."),
     def("remote.log.delete.on.disable", Boolean, "false")
         .ignored()
         .doc("With tiered storage: delete what was copied when it is switched off."),
@@ -126,13 +145,16 @@ pub const TOPIC_CONFIGS: &[ConfigDef] = &[
         .refuse(NO_TIERS)
         .ignored()
         .doc("Tiered storage, which this broker does not have."),
-    def("retention.bytes", Long, "-1")
-        .at_least(-1)
-        .from(&[same("log.retention.bytes")])
-        .doc("Bytes of a partition beyond which its oldest segments are deleted; -1 is without limit."),
+    def("retention.bytes", Long, "-1").at_least(-1).from(&[same("log.retention.bytes")]).doc(
+        "Bytes of a partition beyond which its oldest segments are deleted; -1 is without limit.",
+    ),
     def("retention.ms", Long, "604800000")
         .at_least(-1)
-        .from(&[same("log.retention.ms"), minutes("log.retention.minutes"), hours("log.retention.hours")])
+        .from(&[
+            same("log.retention.ms"),
+            minutes("log.retention.minutes"),
+            hours("log.retention.hours"),
+        ])
         .doc("Age beyond which segments are deleted; -1 is never."),
     def("segment.bytes", Int, "1073741824")
         .at_least(1_048_576)
@@ -146,14 +168,20 @@ pub const TOPIC_CONFIGS: &[ConfigDef] = &[
     def("segment.jitter.ms", Long, "0")
         .at_least(0)
         .from(&[same("log.roll.jitter.ms"), hours("log.roll.jitter.hours")])
-        .doc("Upper limit of what is taken off segment.ms at random, so that not all segments roll at once."),
+        .doc(
+            "Upper limit of what is taken off segment.ms at random, so that not all segments roll \
+             at once.",
+        ),
     def("segment.ms", Long, "604800000")
         .at_least(1)
         .from(&[same("log.roll.ms"), hours("log.roll.hours")])
         .doc("Age of its first record at which a segment is closed and a new one begins."),
     def("unclean.leader.election.enable", Boolean, "false")
         .from(&[same("unclean.leader.election.enable")])
-        .doc("Whether a replica that is not in sync may lead when no other is left; acknowledged records can be lost."),
+        .doc(
+            "Whether a replica that is not in sync may lead when no other is left; acknowledged \
+             records can be lost.",
+        ),
 ];
 
 /// Returns the topic config with this name.

@@ -28,9 +28,11 @@ impl TransactionSettings {
     pub(super) fn new(s: &Settings) -> TransactionSettings {
         TransactionSettings {
             max_timeout_ms: s.number("transaction.max.timeout.ms"),
-            abort_interval_ms: s.number("transaction.abort.timed.out.transaction.cleanup.interval.ms"),
+            abort_interval_ms: s
+                .number("transaction.abort.timed.out.transaction.cleanup.interval.ms"),
             id_expiration_ms: s.number("transactional.id.expiration.ms"),
-            expiry_interval_ms: s.number("transaction.remove.expired.transaction.cleanup.interval.ms"),
+            expiry_interval_ms: s
+                .number("transaction.remove.expired.transaction.cleanup.interval.ms"),
             partitions: s.number("transaction.state.log.num.partitions"),
             replication_factor: s.number("transaction.state.log.replication.factor"),
             min_isr: s.number("transaction.state.log.min.isr"),

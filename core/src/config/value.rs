@@ -27,13 +27,15 @@ pub fn validate(def: &ConfigDef, value: &str) -> Result<(), String> {
 }
 
 fn check(def: &ConfigDef, text: &str) -> Result<(), String> {
-    if let Some((_, why)) = def.refused.iter().find(|(refused, _)| text.eq_ignore_ascii_case(refused)) {
+    if let Some((_, why)) =
+        def.refused.iter().find(|(refused, _)| text.eq_ignore_ascii_case(refused))
+    {
         return Err(format!("Not supported: {why}"));
     }
     match def.kind {
-        Kind::Boolean => {
-            boolean(text).map(|_| ()).ok_or_else(|| "Expected value to be either true or false".to_string())
-        }
+        Kind::Boolean => boolean(text)
+            .map(|_| ())
+            .ok_or_else(|| "Expected value to be either true or false".to_string()),
         Kind::Short => whole(text, i64::from(i16::MIN), i64::from(i16::MAX), "SHORT", def.valid),
         Kind::Int => whole(text, i64::from(i32::MIN), i64::from(i32::MAX), "INT", def.valid),
         Kind::Long => whole(text, i64::MIN, i64::MAX, "LONG", def.valid),
@@ -44,11 +46,12 @@ fn check(def: &ConfigDef, text: &str) -> Result<(), String> {
 }
 
 fn whole(text: &str, low: i64, high: i64, kind: &str, valid: Valid) -> Result<(), String> {
-    let number =
-        text.parse::<i64>().ok().filter(|n| (low..=high).contains(n)).ok_or_else(|| match range(valid) {
+    let number = text.parse::<i64>().ok().filter(|n| (low..=high).contains(n)).ok_or_else(
+        || match range(valid) {
             range if range.is_empty() => format!("Not a number of type {kind}"),
             range => format!("Not a number of type {kind}; it{range}"),
-        })?;
+        },
+    )?;
     let inside = match valid {
         Valid::AtLeast(least) => number >= least,
         Valid::Between(from, to) => (from..=to).contains(&number),
@@ -70,7 +73,8 @@ fn range(valid: Valid) -> String {
 }
 
 fn fraction(text: &str, valid: Valid) -> Result<(), String> {
-    let number = text.parse::<f64>().ok().filter(|n| n.is_finite()).ok_or("Not a number of type DOUBLE")?;
+    let number =
+        text.parse::<f64>().ok().filter(|n| n.is_finite()).ok_or("Not a number of type DOUBLE")?;
     let inside = valid != Valid::Fraction || (0.0..=1.0).contains(&number);
     if inside { Ok(()) } else { Err(format!("Value{}", range(valid))) }
 }
@@ -93,7 +97,9 @@ fn list(def: &ConfigDef, text: &str) -> Result<(), String> {
              [partitionId]:[brokerId],[partitionId]:[brokerId],...",
             def.name
         )),
-        Valid::NonEmpty if words(text).next().is_none() => Err("The list must not be empty".to_string()),
+        Valid::NonEmpty if words(text).next().is_none() => {
+            Err("The list must not be empty".to_string())
+        }
         _ => Ok(()),
     }
 }
@@ -129,7 +135,8 @@ mod tests {
         );
         assert_eq!(
             check("min.cleanable.dirty.ratio", "1.5"),
-            "Invalid value 1.5 for configuration min.cleanable.dirty.ratio: Value must be between 0 and 1"
+            "Invalid value 1.5 for configuration min.cleanable.dirty.ratio: Value must be between \
+             0 and 1"
         );
         assert!(check("compression.gzip.level", "0").ends_with("must be -1 or between 1 and 9"));
         assert_eq!(check("compression.gzip.level", "-1"), "");
@@ -137,7 +144,10 @@ mod tests {
 
     #[test]
     fn a_value_of_the_wrong_type_is_told_with_the_type() {
-        assert!(check("retention.ms", "soon").ends_with("Not a number of type LONG; it must be at least -1"));
+        assert!(
+            check("retention.ms", "soon")
+                .ends_with("Not a number of type LONG; it must be at least -1")
+        );
         assert!(check("segment.bytes", "2147483648").contains("Not a number of type INT"));
         assert!(check("preallocate", "yes").contains("either true or false"));
         assert!(check("min.cleanable.dirty.ratio", "NaN").contains("DOUBLE"));
@@ -146,15 +156,21 @@ mod tests {
 
     #[test]
     fn words_that_are_not_allowed_are_named() {
-        assert!(check("cleanup.policy", "delete,shred").contains("'shred' is none of: compact, delete"));
+        assert!(
+            check("cleanup.policy", "delete,shred").contains("'shred' is none of: compact, delete")
+        );
         assert!(check("cleanup.policy", "delete,delete").contains("twice"));
         assert_eq!(check("cleanup.policy", "compact, delete"), "");
         assert!(
-            check("compression.type", "brotli").contains("uncompressed, zstd, lz4, snappy, gzip, producer")
+            check("compression.type", "brotli")
+                .contains("uncompressed, zstd, lz4, snappy, gzip, producer")
         );
         assert_eq!(check("leader.replication.throttled.replicas", "0:1,1:2"), "");
         assert_eq!(check("leader.replication.throttled.replicas", "*"), "");
-        assert!(check("leader.replication.throttled.replicas", "0-1").contains("[partitionId]:[brokerId]"));
+        assert!(
+            check("leader.replication.throttled.replicas", "0-1")
+                .contains("[partitionId]:[brokerId]")
+        );
     }
 
     #[test]

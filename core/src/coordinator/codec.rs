@@ -1,4 +1,5 @@
-//! The primitive types in the facts of coordinators: big-endian integers, and strings and bytes with classic or compact lengths.
+//! The primitive types in the facts of coordinators: big-endian integers, and strings and bytes
+//! with classic or compact lengths.
 
 use bytes::Bytes;
 
@@ -9,7 +10,8 @@ use crate::time::Timestamp;
 /// The longest string that the classic encoding can hold.
 pub(crate) const STRING_MAX: usize = i16::MAX as usize;
 
-/// Writes integers, and strings and bytes in both encodings. The caller knows which one a version uses.
+/// Writes integers, and strings and bytes in both encodings. The caller knows which one a version
+/// uses.
 pub(crate) struct Writer(Vec<u8>);
 
 impl Writer {
@@ -96,8 +98,8 @@ impl<'a> Reader<'a> {
         Reader { rest: bytes, flexible: false }
     }
 
-    /// Begins to read a value, and returns its version. Versions above `newest` are unknown, and those from
-    /// `first_flexible` on are flexible.
+    /// Begins to read a value, and returns its version. Versions above `newest` are unknown, and
+    /// those from `first_flexible` on are flexible.
     pub(crate) fn value(
         bytes: &'a [u8],
         newest: i16,
@@ -162,7 +164,11 @@ impl<'a> Reader<'a> {
     }
 
     pub(crate) fn nullable_string(&mut self) -> Result<Option<String>, Unreadable> {
-        let len = if self.flexible { self.compact()? } else { i64::from(i16::from_be_bytes(self.array()?)) };
+        let len = if self.flexible {
+            self.compact()?
+        } else {
+            i64::from(i16::from_be_bytes(self.array()?))
+        };
         if len < 0 {
             return Ok(None);
         }
@@ -182,8 +188,8 @@ impl<'a> Reader<'a> {
         self.nullable_count()?.ok_or(Unreadable::Malformed)
     }
 
-    /// Reads the length of an array that may be null. Every element has at least one byte, so a count above the remaining
-    /// length is malformed.
+    /// Reads the length of an array that may be null. Every element has at least one byte, so a
+    /// count above the remaining length is malformed.
     pub(crate) fn nullable_count(&mut self) -> Result<Option<usize>, Unreadable> {
         let count = if self.flexible { self.compact()? } else { i64::from(self.i32()?) };
         match usize::try_from(count) {
@@ -198,7 +204,8 @@ impl<'a> Reader<'a> {
         self.tags(|_, _| Ok(()))
     }
 
-    /// Reads the tagged fields at the end of a struct, in flexible versions. `take` gets the tag and the value of each.
+    /// Reads the tagged fields at the end of a struct, in flexible versions. `take` gets the tag
+    /// and the value of each.
     pub(crate) fn tags(
         &mut self,
         mut take: impl FnMut(u32, &mut Reader<'a>) -> Result<(), Unreadable>,

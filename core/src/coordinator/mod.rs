@@ -1,5 +1,5 @@
-//! What all coordinators have in common: they decide facts and responses, and change their state only by applying
-//! facts.
+//! What all coordinators have in common: they decide facts and responses, and change their state
+//! only by applying facts.
 
 pub(crate) mod codec;
 pub(crate) mod shards;
@@ -38,21 +38,22 @@ pub struct Answer {
     pub to: Caller,
     /// The response.
     pub response: Response,
-    /// Coordinator partitions that the response depends on. It is sent after their current log ends, including the
-    /// facts of the same decision, are committed: a failover must not undo the state that it reports. Empty if the
-    /// response does not depend on such state.
+    /// Coordinator partitions that the response depends on. It is sent after their current log
+    /// ends, including the facts of the same decision, are committed: a failover must not undo the
+    /// state that it reports. Empty if the response does not depend on such state.
     pub after: Vec<i32>,
 }
 
-/// The result of one input to a coordinator: facts to append and apply at once, in order, and responses to send later.
+/// The result of one input to a coordinator: facts to append and apply at once, in order, and
+/// responses to send later.
 #[derive(Debug, Default)]
 pub struct Decision {
     /// The facts, each with its coordinator partition.
     pub facts: Vec<(i32, Fact)>,
     /// The responses, in the order in which they were decided.
     pub replies: Vec<Answer>,
-    /// The producer id and epoch of the transaction that all facts belong to, if they do. They take effect when it is
-    /// committed.
+    /// The producer id and epoch of the transaction that all facts belong to, if they do. They take
+    /// effect when it is committed.
     pub transaction: Option<(ProducerId, i16)>,
     /// Messages for the operator, to be logged.
     pub warnings: Vec<String>,
@@ -65,8 +66,8 @@ pub struct Decision {
 /// Why a fact cannot be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unreadable {
-    /// Its type or version is unknown to this broker: it was written by a newer broker, or for a feature that this one
-    /// does not have.
+    /// Its type or version is unknown to this broker: it was written by a newer broker, or for a
+    /// feature that this one does not have.
     Unknown(i16),
     /// It does not match the format of its version.
     Malformed,
@@ -74,11 +75,11 @@ pub enum Unreadable {
 
 /// State that results from applying the facts of one coordinator partition in order.
 ///
-/// New facts and facts replayed after a failover go through the same `apply`, so both lead to the same state (Kafka's
-/// `CoordinatorPlayback`).
+/// New facts and facts replayed after a failover go through the same `apply`, so both lead to the
+/// same state (Kafka's `CoordinatorPlayback`).
 pub trait Replicated {
-    /// Applies a fact. A fact that was written in the transaction of a producer takes effect when that is committed. A
-    /// fact that cannot be read changes nothing.
+    /// Applies a fact. A fact that was written in the transaction of a producer takes effect when
+    /// that is committed. A fact that cannot be read changes nothing.
     fn apply(&mut self, fact: &Fact, transaction: Option<ProducerId>) -> Result<(), Unreadable>;
 
     /// Ends the transaction of a producer in this partition: its facts take effect, or are dropped.
@@ -95,8 +96,8 @@ pub trait TopicView {
 pub trait GroupTopics: TopicView {
     /// Returns a number that changes whenever topics, their sizes or the ACLs do.
     fn version(&self) -> u64;
-    /// Returns the topics that were created or deleted after a version. `None` if that is not known, or if any other topic
-    /// may have become visible or invisible.
+    /// Returns the topics that were created or deleted after a version. `None` if that is not
+    /// known, or if any other topic may have become visible or invisible.
     fn changed_since(&self, _version: u64) -> Option<Vec<&str>> {
         None
     }
@@ -112,19 +113,22 @@ pub trait GroupTopics: TopicView {
     fn is_in_rack(&self, partition: (TopicId, i32), rack: &str) -> bool;
 }
 
-/// A coordinator that stores its state in the partitions of a topic, one shard in each (Kafka's `CoordinatorRuntime`).
+/// A coordinator that stores its state in the partitions of a topic, one shard in each (Kafka's
+/// `CoordinatorRuntime`).
 ///
-/// The broker appends the facts of each [`Decision`], and applies them at once and in order with [`ShardLogs::apply`].
-/// It sends each answer when the answer's partitions are committed up to their log ends. If an append fails, the broker
-/// replaces the waiting answers by errors, resigns from the shard, and loads it again.
+/// The broker appends the facts of each [`Decision`], and applies them at once and in order with
+/// [`ShardLogs::apply`]. It sends each answer when the answer's partitions are committed up to
+/// their log ends. If an append fails, the broker replaces the waiting answers by errors, resigns
+/// from the shard, and loads it again.
 pub trait Coordinator {
     /// Returns the shards, to load them and to apply facts.
     fn shard_logs(&mut self) -> &mut dyn ShardLogs;
 
-    /// Finishes loading a shard, which then serves requests. `topics` must not be older than this leadership.
+    /// Finishes loading a shard, which then serves requests. `topics` must not be older than this
+    /// leadership.
     fn loaded(&mut self, now: Now, shard: i32, topics: &dyn TopicView) -> Decision;
 
-    /// Resigns from a shard that this broker no longer leads. Its state is dropped, and all waiting clients are told to
-    /// find the new coordinator. Does nothing if the shard was not led here.
+    /// Resigns from a shard that this broker no longer leads. Its state is dropped, and all waiting
+    /// clients are told to find the new coordinator. Does nothing if the shard was not led here.
     fn resign(&mut self, shard: i32) -> Vec<Answer>;
 }

@@ -1,5 +1,5 @@
-//! The shards of a coordinator. Each is one partition of the topic that stores its state, with what the broker has
-//! loaded from there.
+//! The shards of a coordinator. Each is one partition of the topic that stores its state, with what
+//! the broker has loaded from there.
 
 use super::{Decision, Fact, Replicated};
 use crate::ids::ProducerId;
@@ -23,7 +23,8 @@ struct Shard<S> {
     state: S,
     /// The number of facts that were skipped because they could not be read.
     skipped: u64,
-    /// The number of facts that are decided and not applied yet. The broker applies them before the next input.
+    /// The number of facts that are decided and not applied yet. The broker applies them before the
+    /// next input.
     unapplied: usize,
 }
 
@@ -44,7 +45,8 @@ impl<S: Replicated + Default> Shard<S> {
 pub struct Shards<S>(Vec<Shard<S>>);
 
 impl<S: Replicated + Default> Shards<S> {
-    /// Creates as many shards as the topic has partitions, at least one. This broker leads none of them yet.
+    /// Creates as many shards as the topic has partitions, at least one. This broker leads none of
+    /// them yet.
     pub(crate) fn new(count: i32) -> Shards<S> {
         assert!(count > 0, "a coordinator's topic has at least one partition");
         Shards((0..count).map(|_| Shard::new(Standing::Elsewhere)).collect())
@@ -55,9 +57,12 @@ impl<S: Replicated + Default> Shards<S> {
         self.0.len() as i32
     }
 
-    /// Returns the shard that stores a group or a transactional id (`partitionFor` in Kafka's coordinators).
+    /// Returns the shard that stores a group or a transactional id (`partitionFor` in Kafka's
+    /// coordinators).
     pub(crate) fn shard_of(&self, id: &str) -> i32 {
-        let hash = id.encode_utf16().fold(0i32, |h, unit| h.wrapping_mul(31).wrapping_add(i32::from(unit)));
+        let hash = id
+            .encode_utf16()
+            .fold(0i32, |h, unit| h.wrapping_mul(31).wrapping_add(i32::from(unit)));
         // As in Kafka's `Utils.abs`, `i32::MIN` becomes 0.
         hash.checked_abs().unwrap_or(0) % self.count()
     }
@@ -93,7 +98,8 @@ impl<S: Replicated + Default> Shards<S> {
         &self.0[shard as usize].state
     }
 
-    /// Returns the state of a shard for changes that are not stored. Facts change it through [`ShardLogs::apply`].
+    /// Returns the state of a shard for changes that are not stored. Facts change it through
+    /// [`ShardLogs::apply`].
     pub(crate) fn state_mut(&mut self, shard: i32) -> &mut S {
         &mut self.0[shard as usize].state
     }
@@ -125,31 +131,32 @@ impl<S: Replicated + Default> Shards<S> {
     }
 }
 
-/// The steps that are the same for the shards of every coordinator: the broker loads them from its logs, and applies
-/// the facts that it appends there.
+/// The steps that are the same for the shards of every coordinator: the broker loads them from its
+/// logs, and applies the facts that it appends there.
 pub trait ShardLogs {
     /// Checks that this broker is the coordinator of a shard, and has loaded it.
     fn check_shard(&self, shard: i32) -> Result<(), ErrorCode>;
 
-    /// Returns whether this broker is loading a shard. It then answers COORDINATOR_LOAD_IN_PROGRESS.
+    /// Returns whether this broker is loading a shard. It then answers
+    /// COORDINATOR_LOAD_IN_PROGRESS.
     fn is_loading(&self, shard: i32) -> bool;
 
     /// Starts to load a shard, after this broker has become the leader of its partition.
     fn lead(&mut self, shard: i32);
 
-    /// Replays the next record of a shard that is loading, in log order. `transaction` is the producer whose transaction
-    /// the record belongs to.
+    /// Replays the next record of a shard that is loading, in log order. `transaction` is the
+    /// producer whose transaction the record belongs to.
     fn replay(&mut self, shard: i32, fact: &Fact, transaction: Option<ProducerId>);
 
     /// Applies the next fact of the last decision.
     fn apply(&mut self, shard: i32, fact: &Fact, transaction: Option<ProducerId>);
 
-    /// Applies the marker that ends a producer's transaction in a shard, both when it is replayed and when it is
-    /// appended.
+    /// Applies the marker that ends a producer's transaction in a shard, both when it is replayed
+    /// and when it is appended.
     fn end_transaction(&mut self, shard: i32, producer: ProducerId, is_committed: bool);
 
-    /// Returns how many facts of a shard were skipped because they could not be read. They were written by a newer
-    /// broker or for a feature that this one does not have, or are damaged.
+    /// Returns how many facts of a shard were skipped because they could not be read. They were
+    /// written by a newer broker or for a feature that this one does not have, or are damaged.
     fn skipped(&self, shard: i32) -> u64;
 }
 

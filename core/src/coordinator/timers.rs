@@ -1,5 +1,5 @@
-//! The timers of one shard, ordered by deadline. Heartbeats keep postponing them, so moving a timer to a later time
-//! does not reorder it.
+//! The timers of one shard, ordered by deadline. Heartbeats keep postponing them, so moving a timer
+//! to a later time does not reorder it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -61,8 +61,8 @@ impl<A: Clone + Ord> Alarms<A> {
         self.order.first().map(|(at, _)| *at)
     }
 
-    /// Takes the next expired timer. Looks at no more than `budget` entries, and subtracts those that it has looked
-    /// at.
+    /// Takes the next expired timer. Looks at no more than `budget` entries, and subtracts those
+    /// that it has looked at.
     pub(crate) fn pop(&mut self, now: Instant, budget: &mut usize) -> Option<A> {
         while *budget > 0 && self.next().is_some_and(|at| at <= now) {
             *budget -= 1;

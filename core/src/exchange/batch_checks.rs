@@ -1,5 +1,5 @@
-//! The record batches of a produce request, checked one after the other, because each may take considerable memory and
-//! time.
+//! The record batches of a produce request, checked one after the other, because each may take
+//! considerable memory and time.
 
 use std::vec::IntoIter;
 
@@ -49,13 +49,16 @@ impl Unchecked {
         }
         let records = self.partitions.as_slice().first()?.records.as_ref();
         let topic_rules = rules_of(rules, self.checked.topics.last()?);
-        let demand = records.map_or(Demand::default(), |records| check::demand(records, topic_rules));
+        let demand =
+            records.map_or(Demand::default(), |records| check::demand(records, topic_rules));
         Some(Demand { output: demand.output.min(rules.max_decompressed_bytes), ..demand })
     }
 
     /// Checks the next batch, after `demand` was called for it.
     pub(super) fn check_next(&mut self, rules: &Rules, now: Timestamp) {
-        let (Some(partition), Some(topic)) = (self.partitions.next(), self.checked.topics.last_mut()) else {
+        let (Some(partition), Some(topic)) =
+            (self.partitions.next(), self.checked.topics.last_mut())
+        else {
             return;
         };
         let terms = Terms {
@@ -64,7 +67,9 @@ impl Unchecked {
             zstd_allowed: self.zstd_allowed,
         };
         let records = partition.records.unwrap_or_default();
-        topic.partitions.push((partition.index, check::check(records, rules_of(rules, topic), &terms)));
+        topic
+            .partitions
+            .push((partition.index, check::check(records, rules_of(rules, topic), &terms)));
     }
 
     pub(super) fn finish(self) -> Produce {

@@ -1,5 +1,5 @@
-//! The path of requests and responses between frames and the machine, without I/O. Every shell, real or simulated, uses
-//! it.
+//! The path of requests and responses between frames and the machine, without I/O. Every shell,
+//! real or simulated, uses it.
 
 mod batch_checks;
 pub mod producer_queue;

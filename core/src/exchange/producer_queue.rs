@@ -1,14 +1,17 @@
-//! The order in which produce requests that wait for the disk are let in: each connection gets the same share of bytes.
+//! The order in which produce requests that wait for the disk are let in: each connection gets the
+//! same share of bytes.
 //!
-//! They are let in one at a time. If all went on at once, many producers would fill the disk's queue far beyond its limit.
-//! In the order of arrival, a small request would wait for a large one of every other producer.
+//! They are let in one at a time. If all went on at once, many producers would fill the disk's
+//! queue far beyond its limit. In the order of arrival, a small request would wait for a large one
+//! of every other producer.
 
 use std::collections::BTreeMap;
 
 /// The place of a request in the queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Place {
-    /// The share at which the request would be complete, if all waiting ones were written side by side.
+    /// The share at which the request would be complete, if all waiting ones were written side by
+    /// side.
     due: u64,
     arrival: u64,
     bytes: u64,
@@ -33,7 +36,8 @@ impl<T> ProducerQueue<T> {
     /// Adds a request of this size.
     pub fn push(&mut self, bytes: usize, waiter: T) -> Place {
         self.arrivals += 1;
-        let place = Place { due: self.share + bytes as u64, arrival: self.arrivals, bytes: bytes as u64 };
+        let place =
+            Place { due: self.share + bytes as u64, arrival: self.arrivals, bytes: bytes as u64 };
 
         self.waiting.insert(place, waiter);
         place

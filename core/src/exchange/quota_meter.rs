@@ -1,4 +1,5 @@
-//! The client quotas that connections enforce: what counts towards them, and how long a client waits.
+//! The client quotas that connections enforce: what counts towards them, and how long a client
+//! waits.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,8 +28,9 @@ impl QuotaMeter {
         self.throttles.set(quotas, window);
     }
 
-    /// Counts a request, and returns how long it waits: for what its client owed before, so that a new connection does
-    /// not escape a throttle. Beyond [`REQUEST_WAIT_MS`], the request is not counted, and the caller drops it.
+    /// Counts a request, and returns how long it waits: for what its client owed before, so that a
+    /// new connection does not escape a throttle. Beyond [`REQUEST_WAIT_MS`], the request is not
+    /// counted, and the caller drops it.
     pub fn request(&mut self, now: Instant, client: &Client, request: &mut Request) -> i32 {
         let (kind, bytes) = match request {
             Request::Produce(produce) => (QuotaType::Produce, produce.frame_bytes),
@@ -52,7 +54,12 @@ impl QuotaMeter {
 
     /// Counts the time from `since` in which a thread has handled requests.
     pub fn handled(&mut self, now: Instant, client: &Client, since: Instant) {
-        self.throttles.charge(now, QuotaType::Request, client, now.since(since).as_secs_f64() * 100.0);
+        self.throttles.charge(
+            now,
+            QuotaType::Request,
+            client,
+            now.since(since).as_secs_f64() * 100.0,
+        );
     }
 
     /// Counts a response, and returns its throttle time.
@@ -60,7 +67,8 @@ impl QuotaMeter {
         let (kind, bytes) = match response {
             Response::Produce(_) => (QuotaType::Produce, 0),
             Response::Fetch(fetched) => {
-                let records = fetched.responses.iter().flat_map(|t| &t.partitions).flat_map(|p| &p.records);
+                let records =
+                    fetched.responses.iter().flat_map(|t| &t.partitions).flat_map(|p| &p.records);
                 (QuotaType::Fetch, records.map(Records::held_bytes).sum())
             }
             Response::ShareFetch(fetched) => {
@@ -73,7 +81,8 @@ impl QuotaMeter {
         self.charge(now, kind, client, bytes)
     }
 
-    /// Counts a new connection, and returns how long it waits. Returns `None` if that would be too long.
+    /// Counts a new connection, and returns how long it waits. Returns `None` if that would be too
+    /// long.
     pub fn connection(&mut self, now: Instant, client: &Client) -> Option<i32> {
         let owed = self.throttles.charge(now, QuotaType::Connection, client, 0.0);
 
@@ -81,7 +90,8 @@ impl QuotaMeter {
             .then(|| self.throttles.charge(now, QuotaType::Connection, client, 1.0))
     }
 
-    /// Counts bytes, and returns the longer of the waits for this quota and for `request_percentage`.
+    /// Counts bytes, and returns the longer of the waits for this quota and for
+    /// `request_percentage`.
     fn charge(&mut self, now: Instant, kind: QuotaType, client: &Client, bytes: usize) -> i32 {
         let for_bytes = self.throttles.charge(now, kind, client, bytes as f64);
         let for_time = self.throttles.charge(now, QuotaType::Request, client, 0.0);

@@ -22,7 +22,8 @@ pub fn on_disk_bytes(answer: &Response) -> usize {
     ranges(answer).fold(0, |sum, range| sum.saturating_add(range.max_bytes))
 }
 
-/// Reads the records and adds them to the response. A partition that cannot be read gets an error; the others are sent.
+/// Reads the records and adds them to the response. A partition that cannot be read gets an error;
+/// the others are sent.
 pub fn fill(answer: &mut Response, mut read: impl FnMut(LogRange) -> Result<Chunks, ReadError>) {
     let Response::Fetch(fetch) = answer else { return };
     for partition in partitions_mut(fetch) {
@@ -59,12 +60,14 @@ fn ranges(answer: &Response) -> impl Iterator<Item = &LogRange> {
         Response::Fetch(fetch) => Some(fetch),
         _ => None,
     };
-    fetch.into_iter().flat_map(|fetch| &fetch.responses).flat_map(|topic| &topic.partitions).filter_map(
-        |partition| match &partition.records {
+    fetch
+        .into_iter()
+        .flat_map(|fetch| &fetch.responses)
+        .flat_map(|topic| &topic.partitions)
+        .filter_map(|partition| match &partition.records {
             Some(Records::OnDisk(range)) => Some(range),
             Some(Records::Held(_)) | None => None,
-        },
-    )
+        })
 }
 
 fn partitions_mut(fetch: &mut FetchResponse) -> impl Iterator<Item = &mut PartitionData> {
@@ -89,7 +92,8 @@ mod tests {
 
     fn on_disk(index: i32) -> PartitionData {
         let log = LogId { partition: index, ..LogId::METADATA };
-        let range = LogRange { log, from: Offset(3), below: Offset(9), max_bytes: 100, at_least_one: true };
+        let range =
+            LogRange { log, from: Offset(3), below: Offset(9), max_bytes: 100, at_least_one: true };
         PartitionData {
             partition_index: index,
             high_watermark: 9,
@@ -101,18 +105,23 @@ mod tests {
     }
 
     #[test]
-    fn a_partition_that_cannot_be_read_has_an_error_that_fetch_knows_and_no_marks_and_others_go_out() {
+    fn a_partition_that_cannot_be_read_has_an_error_that_fetch_knows_and_no_marks_and_others_go_out()
+     {
         for (error, code) in [
             (ReadError::Gone as fn(String) -> ReadError, ErrorCode::OFFSET_OUT_OF_RANGE),
             (ReadError::Damaged, ErrorCode::KAFKA_STORAGE_ERROR),
         ] {
-            let topic =
-                FetchableTopicResponse { partitions: vec![on_disk(0), on_disk(1)], ..Default::default() };
-            let mut answer = Response::from(FetchResponse { responses: vec![topic], ..Default::default() });
+            let topic = FetchableTopicResponse {
+                partitions: vec![on_disk(0), on_disk(1)],
+                ..Default::default()
+            };
+            let mut answer =
+                Response::from(FetchResponse { responses: vec![topic], ..Default::default() });
             fill(&mut answer, |range| first(range, error));
             assert!(!is_on_disk(&answer));
             let Response::Fetch(fetch) = answer else { panic!("another answer") };
-            let marks = |p: &PartitionData| (p.high_watermark, p.last_stable_offset, p.log_start_offset);
+            let marks =
+                |p: &PartitionData| (p.high_watermark, p.last_stable_offset, p.log_start_offset);
             let [good, bad] = &fetch.responses[0].partitions[..] else { panic!("two partitions") };
             assert_eq!((good.error_code, marks(good)), (ErrorCode::NONE, (9, 9, 1)));
             assert_eq!(good.records.as_ref().map(Records::held_bytes), Some(7));

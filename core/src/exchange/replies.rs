@@ -1,4 +1,5 @@
-//! The responses of one connection. They may be completed in any order, and are sent in the order of their requests.
+//! The responses of one connection. They may be completed in any order, and are sent in the order
+//! of their requests.
 
 use std::collections::VecDeque;
 
@@ -74,7 +75,8 @@ impl Replies {
         self.slots.iter().take((seq - self.first) as usize).all(|slot| slot.ask.silent)
     }
 
-    /// Returns the number of requests in progress, the number of fetches among them, and the total size of all.
+    /// Returns the number of requests in progress, the number of fetches among them, and the total
+    /// size of all.
     pub fn in_progress(&self) -> (usize, usize, usize) {
         (self.slots.len(), self.fetches, self.bytes)
     }
@@ -99,8 +101,8 @@ impl Replies {
         std::mem::take(&mut self.settled)
     }
 
-    /// Closes the connection, so that nothing more is sent. Returns the bytes that its requests have taken from the
-    /// budget.
+    /// Closes the connection, so that nothing more is sent. Returns the bytes that its requests
+    /// have taken from the budget.
     pub fn close(&mut self) -> usize {
         self.closed = true;
         self.slots.clear();

@@ -1,4 +1,5 @@
-//! Converting frames to requests for the machine: decoding, and checking record batches, outside the machine.
+//! Converting frames to requests for the machine: decoding, and checking record batches, outside
+//! the machine.
 
 use bytes::Bytes;
 
@@ -11,8 +12,8 @@ use crate::time::Timestamp;
 use crate::wire::dialect::Dialect;
 use crate::wire::{self, ApiKey, Response, Unreadable, api_versions};
 
-/// If batches may together decompress to more bytes than this, they are not checked in one go. The estimate is far too
-/// high for most codecs; in practice such a check takes a few milliseconds.
+/// If batches may together decompress to more bytes than this, they are not checked in one go. The
+/// estimate is far too high for most codecs; in practice such a check takes a few milliseconds.
 pub const LONG_CHECK_BYTES: usize = 64 << 20;
 
 /// A decoded and checked frame.
@@ -58,9 +59,14 @@ enum RequestKind {
     Unsupported,
 }
 
-/// Decodes a frame and checks its batches by `rules` at the time `now`. The frame has taken `bytes` from the shell's
-/// budget.
-pub fn read(frame: &Bytes, bytes: usize, rules: &Rules, now: Timestamp) -> Result<Entry, Unreadable> {
+/// Decodes a frame and checks its batches by `rules` at the time `now`. The frame has taken `bytes`
+/// from the shell's budget.
+pub fn read(
+    frame: &Bytes,
+    bytes: usize,
+    rules: &Rules,
+    now: Timestamp,
+) -> Result<Entry, Unreadable> {
     let mut decoded = decode(frame, bytes)?;
     while let Some(demand) = decoded.demand(rules) {
         decoded.check(rules, now, demand);
@@ -75,7 +81,12 @@ pub fn decode(frame: &Bytes, bytes: usize) -> Result<Decoded, Unreadable> {
         Err(Unreadable::ApiVersions { correlation_id, .. }) => {
             let ask = Ask { version: 0, correlation: correlation_id, bytes, ..Ask::default() };
             let dialect = Dialect::of(ApiKey::ApiVersions, 0);
-            return Ok(Decoded { ask, client_id: String::new(), dialect, asked: RequestKind::Unsupported });
+            return Ok(Decoded {
+                ask,
+                client_id: String::new(),
+                dialect,
+                asked: RequestKind::Unsupported,
+            });
         }
         Err(unreadable) => return Err(unreadable),
     };
@@ -98,7 +109,8 @@ pub fn decode(frame: &Bytes, bytes: usize) -> Result<Decoded, Unreadable> {
 }
 
 impl Decoded {
-    /// Returns the memory and the output size that checking the next batch needs, or `None` if all batches are checked.
+    /// Returns the memory and the output size that checking the next batch needs, or `None` if all
+    /// batches are checked.
     pub fn demand(&mut self, rules: &Rules) -> Option<Demand> {
         match &mut self.asked {
             RequestKind::Produce(unchecked) => unchecked.demand(rules),
@@ -106,8 +118,8 @@ impl Decoded {
         }
     }
 
-    /// Checks the next batch, whose needs are `demand`, by `rules` at the time `now`. It continues with batches that
-    /// need no more memory, as long as this does not take long.
+    /// Checks the next batch, whose needs are `demand`, by `rules` at the time `now`. It continues
+    /// with batches that need no more memory, as long as this does not take long.
     pub fn check(&mut self, rules: &Rules, now: Timestamp, demand: Demand) {
         let RequestKind::Produce(unchecked) = &mut self.asked else { return };
         let mut output = demand.output;
@@ -133,8 +145,11 @@ impl Decoded {
                 return Entry::Answer { ask, response, software: None };
             }
             RequestKind::Api(wire::Request::ApiVersions(request)) => {
-                let response =
-                    Response::ApiVersions(api_versions::answer(ask.version, &request, &rules.itself));
+                let response = Response::ApiVersions(api_versions::answer(
+                    ask.version,
+                    &request,
+                    &rules.itself,
+                ));
                 let software =
                     format!("{} {}", request.client_software_name, request.client_software_version);
                 return Entry::Answer { ask, response, software: Some(software) };
@@ -166,14 +181,21 @@ mod tests {
         let mut batch = BatchBuilder::new().compression(codec, None);
         batch.push(Timestamp(1_000), None, Some(b"value"));
         let partition = PartitionProduceData { index: 0, records: Some(batch.build().to_bytes()) };
-        let topic = TopicProduceData { name: "t".to_owned(), topic_id: ID, partition_data: vec![partition] };
+        let topic = TopicProduceData {
+            name: "t".to_owned(),
+            topic_id: ID,
+            partition_data: vec![partition],
+        };
         let request = ProduceRequest { acks: 1, topic_data: vec![topic], ..Default::default() };
-        let header = RequestHeader { api_key: ApiKey::Produce, version, correlation_id: 1, client_id: None };
+        let header =
+            RequestHeader { api_key: ApiKey::Produce, version, correlation_id: 1, client_id: None };
         let mut out = Out::new();
         wire::encode_request(&mut out, &header, &request.into()).unwrap();
         let frame = out.take_joined().slice(4..);
         let parsed = read(&frame, frame.len(), rules, Timestamp(1_000)).unwrap();
-        let Entry::Ask { request: Request::Produce(mut produce), .. } = parsed else { panic!("{parsed:?}") };
+        let Entry::Ask { request: Request::Produce(mut produce), .. } = parsed else {
+            panic!("{parsed:?}")
+        };
         let (_, judged) = produce.topics.remove(0).partitions.remove(0);
         judged.map(drop).map_err(|refused| refused.code())
     }
@@ -181,7 +203,8 @@ mod tests {
     #[test]
     fn zstd_comes_in_from_produce_7_on_and_other_codecs_in_all_versions() {
         for version in ApiKey::Produce.accepted() {
-            let expected = if version < 7 { Err(ErrorCode::UNSUPPORTED_COMPRESSION_TYPE.0) } else { Ok(()) };
+            let expected =
+                if version < 7 { Err(ErrorCode::UNSUPPORTED_COMPRESSION_TYPE.0) } else { Ok(()) };
             assert_eq!(judged(version, Codec::Zstd), expected, "version {version}");
             for codec in [Codec::None, Codec::Gzip, Codec::Snappy, Codec::Lz4] {
                 assert_eq!(judged(version, codec), Ok(()), "{codec:?} in version {version}");

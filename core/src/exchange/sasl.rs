@@ -1,5 +1,5 @@
-//! The SASL session of a connection (Kafka: `SaslServerAuthenticator`). It sees each frame first, and lets none pass until
-//! the client has authenticated.
+//! The SASL session of a connection (Kafka: `SaslServerAuthenticator`). It sees each frame first,
+//! and lets none pass until the client has authenticated.
 //!
 //! ```text
 //! Anonymous ──SaslHandshake──► Chosen ──one or two messages──► Authenticated ──SaslHandshake──► Chosen (KIP-368)
@@ -25,7 +25,8 @@ use crate::wire::{self, ApiKey, ErrorCode, Response};
 
 /// The size of the largest frame of a login. A signed token with many groups has some KiB.
 pub const FRAME_BYTES: usize = 64 << 10;
-/// The most ApiVersions requests before the handshake. A client needs a second one if its version is too new.
+/// The most ApiVersions requests before the handshake. A client needs a second one if its version
+/// is too new.
 const MOST_VERSION_REQUESTS: u8 = 4;
 
 /// What a session needs of its broker.
@@ -107,10 +108,15 @@ impl Session {
                     .exchange(context, chosen, frame)
                     .map_or_else(|why| Step::Fail(why, None), |r| Step::ReplyBare(r.auth_bytes));
             }
-            state if (is_sasl || key == Some(ApiKey::ApiVersions)) && frame.len() <= FRAME_BYTES => {
+            state
+                if (is_sasl || key == Some(ApiKey::ApiVersions)) && frame.len() <= FRAME_BYTES =>
+            {
                 return self.answer(context, state, frame);
             }
-            _ => "it has not authenticated; this listener needs SASL: correct the client's security.protocol",
+            _ => {
+                "it has not authenticated; this listener needs SASL: correct the client's \
+                 security.protocol"
+            }
         };
         Step::Fail(why.into(), None)
     }
@@ -148,16 +154,20 @@ impl Session {
 
     fn handshake(&mut self, ask: Ask, name: &str) -> Step {
         let offered = self.realm.mechanisms();
-        let mechanisms: Vec<String> = offered.iter().map(|(mechanism, _)| mechanism.name().into()).collect();
-        let Some(&(mechanism, lifetime_ms)) = offered.iter().find(|(mechanism, _)| mechanism.name() == name)
+        let mechanisms: Vec<String> =
+            offered.iter().map(|(mechanism, _)| mechanism.name().into()).collect();
+        let Some(&(mechanism, lifetime_ms)) =
+            offered.iter().find(|(mechanism, _)| mechanism.name() == name)
         else {
             let why = format!(
                 "it chose the SASL mechanism '{}'; set its sasl.mechanism to {}",
                 quoted(name),
                 mechanisms.join(" or ")
             );
-            let response =
-                SaslHandshakeResponse { error_code: ErrorCode::UNSUPPORTED_SASL_MECHANISM, mechanisms };
+            let response = SaslHandshakeResponse {
+                error_code: ErrorCode::UNSUPPORTED_SASL_MECHANISM,
+                mechanisms,
+            };
             return Step::Fail(why, Some((ask, response.into())));
         };
         self.state = State::Chosen(Chosen {
@@ -175,10 +185,15 @@ impl Session {
         chosen: Chosen,
         message: &[u8],
     ) -> Result<SaslAuthenticateResponse, String> {
-        let verifier = Verifier { realm: &*self.realm, secrets: context.secrets, now: context.now.wall };
-        let (reply, progress) = verifier.check(chosen.mechanism, chosen.open.as_deref(), message)?;
-        let mut response =
-            SaslAuthenticateResponse { error_message: None, auth_bytes: reply.into(), ..Default::default() };
+        let verifier =
+            Verifier { realm: &*self.realm, secrets: context.secrets, now: context.now.wall };
+        let (reply, progress) =
+            verifier.check(chosen.mechanism, chosen.open.as_deref(), message)?;
+        let mut response = SaslAuthenticateResponse {
+            error_message: None,
+            auth_bytes: reply.into(),
+            ..Default::default()
+        };
         self.state = match progress {
             Progress::Challenged(open) => State::Chosen(Chosen { open: Some(open), ..chosen }),
             Progress::Done(new) => {
@@ -190,7 +205,8 @@ impl Session {
                         quoted(&new.user)
                     ));
                 }
-                let lasts_ms = left_ms.into_iter().chain([chosen.lifetime_ms]).filter(|ms| *ms > 0).min();
+                let lasts_ms =
+                    left_ms.into_iter().chain([chosen.lifetime_ms]).filter(|ms| *ms > 0).min();
                 response.session_lifetime_ms = lasts_ms.unwrap_or(0);
                 State::Authenticated { until: lasts_ms.map(|ms| context.now.mono.after_ms(ms)) }
             }
@@ -205,7 +221,8 @@ fn denied(mechanism: Mechanism) -> Response {
         Mechanism::Plain => "Authentication failed: Invalid username or password".into(),
         Mechanism::Bearer => r#"{"status":"invalid_token"}"#.into(),
         scram => format!(
-            "Authentication failed during authentication due to invalid credentials with SASL mechanism {}",
+            "Authentication failed during authentication due to invalid credentials with SASL \
+             mechanism {}",
             scram.name()
         ),
     };

@@ -18,7 +18,8 @@ pub(crate) fn join_refused(member_id: &str, error: ErrorCode) -> JoinGroupRespon
     }
 }
 
-/// Returns a successful JoinGroup response for the current generation. Only the leader gets the list of members.
+/// Returns a successful JoinGroup response for the current generation. Only the leader gets the
+/// list of members.
 pub(crate) fn joined(group: &Group, member_id: &Id) -> JoinGroupResponse {
     JoinGroupResponse {
         generation_id: group.generation,

@@ -14,8 +14,8 @@ pub struct GroupConfig {
     pub min_session_timeout_ms: i32,
     /// `group.max.session.timeout.ms`.
     pub max_session_timeout_ms: i32,
-    /// `group.initial.rebalance.delay.ms`: how long the first rebalance of an empty group waits for more members. 0
-    /// means no delay.
+    /// `group.initial.rebalance.delay.ms`: how long the first rebalance of an empty group waits for
+    /// more members. 0 means no delay.
     pub initial_rebalance_delay_ms: i32,
     /// `group.max.size`: the most members of one group.
     pub max_size: usize,
@@ -24,22 +24,24 @@ pub struct GroupConfig {
     /// How long a member that does not know its id yet may wait in a JoinGroup request (Kafka's
     /// `NEW_MEMBER_JOIN_TIMEOUT_MS`).
     pub new_member_join_timeout_ms: i32,
-    /// `offset.metadata.max.bytes`: the longest metadata of a committed offset, counted in UTF-16 units as in Kafka.
+    /// `offset.metadata.max.bytes`: the longest metadata of a committed offset, counted in UTF-16
+    /// units as in Kafka.
     pub offset_metadata_max_bytes: usize,
     /// `offsets.retention.minutes`, in milliseconds.
     pub offsets_retention_ms: i64,
     /// `offsets.retention.check.interval.ms`.
     pub offsets_retention_check_interval_ms: i64,
-    /// `max.message.bytes` of `__consumer_offsets`. A group is stored as one record there. Members and assignments
-    /// that would make it too large are refused.
+    /// `max.message.bytes` of `__consumer_offsets`. A group is stored as one record there. Members
+    /// and assignments that would make it too large are refused.
     pub max_message_bytes: usize,
-    /// The most bytes of all facts of one OffsetCommit. Each fact repeats the group id, so a short request could need
-    /// a lot of space (Kafka: what fits into one batch).
+    /// The most bytes of all facts of one OffsetCommit. Each fact repeats the group id, so a short
+    /// request could need a lot of space (Kafka: what fits into one batch).
     pub max_commit_bytes: usize,
-    /// The most member ids of one group that are given out and not used yet. Beyond that, joins fail with a retriable
-    /// error.
+    /// The most member ids of one group that are given out and not used yet. Beyond that, joins
+    /// fail with a retriable error.
     pub max_pending_members: usize,
-    /// The most groups in one partition of `__consumer_offsets`. Beyond that, new groups fail with a retriable error.
+    /// The most groups in one partition of `__consumer_offsets`. Beyond that, new groups fail with
+    /// a retriable error.
     pub max_groups_per_shard: usize,
     /// Whether this broker's wall clock agrees with the others. If not, no offset expires.
     pub clock_is_trusted: bool,

@@ -64,7 +64,12 @@ impl Replicated for Shard {
                     let id = &entry(&mut self.groups, &group).id;
                     match transaction {
                         Some(producer) => {
-                            self.offsets.insert_pending(producer, id, (topic, partition), committed);
+                            self.offsets.insert_pending(
+                                producer,
+                                id,
+                                (topic, partition),
+                                committed,
+                            );
                         }
                         None => self.offsets.insert(id, topic, partition, committed),
                     }
@@ -109,7 +114,8 @@ pub(crate) fn look_for_expired(
         group.expire(turn);
         last = Some(id);
     }
-    let more = last.filter(|id| groups.range::<str, _>((Excluded(&***id), Unbounded)).next().is_some());
+    let more =
+        last.filter(|id| groups.range::<str, _>((Excluded(&***id), Unbounded)).next().is_some());
     let next = if more.is_some() {
         a_moment_later(turn)
     } else {
@@ -132,8 +138,8 @@ pub(crate) fn on_alarm(
     turn: &mut Turn<'_>,
 ) {
     match alarm {
-        // The decisions of this wake are not applied yet. A group that has just become empty would still have the
-        // time at which it was empty before.
+        // The decisions of this wake are not applied yet. A group that has just become empty would
+        // still have the time at which it was empty before.
         Alarm::Expiry if turn.has_decided() => turn.alarms.set(Alarm::Expiry, a_moment_later(turn)),
         Alarm::Expiry => *cursor = look_for_expired(groups, cursor.take(), turn),
         Alarm::Join { group } => with(groups, &group, |g| g.on_join_alarm(turn)),

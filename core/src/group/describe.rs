@@ -14,10 +14,12 @@ const CLASSIC: &str = "classic";
 /// All operations on a group, as bits: read, delete, describe, describe and alter configs.
 pub(crate) const ALL_OPERATIONS: i32 = 1 << 3 | 1 << 6 | 1 << 8 | 1 << 10 | 1 << 11;
 
-/// Describes a group. Metadata and assignments are included only in the Stable state, when they are valid.
+/// Describes a group. Metadata and assignments are included only in the Stable state, when they are
+/// valid.
 pub(crate) fn describe(group: &Group) -> DescribedGroup {
     let stable = group.state == State::Stable;
-    let members = group.roster.members.iter().map(|(id, member)| described_member(group, id, member));
+    let members =
+        group.roster.members.iter().map(|(id, member)| described_member(group, id, member));
     DescribedGroup {
         group_id: group.id.to_string(),
         group_state: group.state.name().to_owned(),
@@ -46,8 +48,8 @@ fn described_member(group: &Group, id: &str, member: &Member) -> DescribedGroupM
     }
 }
 
-/// Describes a group that does not exist: its state is Dead and, from version 6 on, there is also an error
-/// (KIP-1043).
+/// Describes a group that does not exist: its state is Dead and, from version 6 on, there is also
+/// an error (KIP-1043).
 pub(crate) fn describe_missing(group_id: String, is_error: bool) -> DescribedGroup {
     let dead = DescribedGroup { group_state: "Dead".to_owned(), ..Default::default() };
     if !is_error {
@@ -67,15 +69,21 @@ pub(crate) fn with_operations(group: DescribedGroup, asked: bool) -> DescribedGr
     }
 }
 
-/// Returns a group's entry for ListGroups, or `None` if a filter excludes it. Filters ignore case, and unknown values
-/// match nothing.
+/// Returns a group's entry for ListGroups, or `None` if a filter excludes it. Filters ignore case,
+/// and unknown values match nothing.
 pub(crate) fn list(group: &Group, request: &ListGroupsRequest) -> Option<ListedGroup> {
     let passes = |filter: &[String], own: &str| {
         filter.is_empty() || filter.iter().any(|f| f.eq_ignore_ascii_case(own))
     };
     let (state, kind, protocol_type) = match group.consumer.is_active() {
-        true => (group.consumer.state(), group.consumer.protocol().name(), group.consumer.protocol().name()),
-        false => (group.state.name(), CLASSIC, group.roster.protocol_type.as_deref().unwrap_or_default()),
+        true => (
+            group.consumer.state(),
+            group.consumer.protocol().name(),
+            group.consumer.protocol().name(),
+        ),
+        false => {
+            (group.state.name(), CLASSIC, group.roster.protocol_type.as_deref().unwrap_or_default())
+        }
     };
     if !passes(&request.states_filter, state) || !passes(&request.types_filter, kind) {
         return None;
@@ -95,7 +103,8 @@ pub(crate) fn delete(turn: &mut Turn<'_>, group: Option<&Group>) -> ErrorCode {
         return ErrorCode::NON_EMPTY_GROUP;
     }
     offsets::remove_all(turn, &group.id);
-    // This is needed even if the group was never stored, to drop the member ids that were given out.
+    // This is needed even if the group was never stored, to drop the member ids that were given
+    // out.
     group.delete(turn);
     ErrorCode::NONE
 }

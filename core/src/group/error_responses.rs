@@ -16,11 +16,14 @@ pub(crate) fn refusal(request: &Request, error: ErrorCode) -> Response {
             m::leave_group::LeaveGroupResponse { error_code: error, ..Default::default() }.into()
         }
         Request::OffsetDelete(_) => {
-            m::offset_delete::OffsetDeleteResponse { error_code: error, ..Default::default() }.into()
+            m::offset_delete::OffsetDeleteResponse { error_code: error, ..Default::default() }
+                .into()
         }
         Request::ConsumerGroupHeartbeat(_)
         | Request::ShareGroupHeartbeat(_)
-        | Request::StreamsGroupHeartbeat(_) => heartbeat_refused(request.key(), error, error.message()),
+        | Request::StreamsGroupHeartbeat(_) => {
+            heartbeat_refused(request.key(), error, error.message())
+        }
         Request::TxnOffsetCommit(r) => refused_offsets(r, error).into(),
         other => panic!("{} does not speak of one group alone", other.key().name()),
     }
@@ -42,23 +45,25 @@ fn refused_offsets(
     request: &m::txn_offset_commit::TxnOffsetCommitRequest,
     error_code: ErrorCode,
 ) -> m::txn_offset_commit::TxnOffsetCommitResponse {
-    let topics = request.topics.iter().map(|topic| m::txn_offset_commit::TxnOffsetCommitResponseTopic {
-        name: topic.name.clone(),
-        partitions: topic
-            .partitions
-            .iter()
-            .map(|p| m::txn_offset_commit::TxnOffsetCommitResponsePartition {
-                partition_index: p.partition_index,
-                error_code,
-            })
-            .collect(),
-    });
+    let topics =
+        request.topics.iter().map(|topic| m::txn_offset_commit::TxnOffsetCommitResponseTopic {
+            name: topic.name.clone(),
+            partitions: topic
+                .partitions
+                .iter()
+                .map(|p| m::txn_offset_commit::TxnOffsetCommitResponsePartition {
+                    partition_index: p.partition_index,
+                    error_code,
+                })
+                .collect(),
+        });
     m::txn_offset_commit::TxnOffsetCommitResponse { topics: topics.collect(), ..Default::default() }
 }
 
-/// Replaces an answer whose facts could not be appended or were not committed in time. Returns an answer of the same
-/// type, with an error that makes the client find the coordinator and retry (Kafka maps a failed append in the same
-/// way). Returns `None` if the answer is not from the group coordinator.
+/// Replaces an answer whose facts could not be appended or were not committed in time. Returns an
+/// answer of the same type, with an error that makes the client find the coordinator and retry
+/// (Kafka maps a failed append in the same way). Returns `None` if the answer is not from the group
+/// coordinator.
 pub fn taken_back(answer: Response, error: ErrorCode) -> Option<Response> {
     Some(match answer {
         Response::JoinGroup(r) => join_refused(&r.member_id, error).into(),
@@ -68,14 +73,17 @@ pub fn taken_back(answer: Response, error: ErrorCode) -> Option<Response> {
             m::leave_group::LeaveGroupResponse { error_code: error, ..Default::default() }.into()
         }
         Response::OffsetDelete(_) => {
-            m::offset_delete::OffsetDeleteResponse { error_code: error, ..Default::default() }.into()
+            m::offset_delete::OffsetDeleteResponse { error_code: error, ..Default::default() }
+                .into()
         }
         Response::ListGroups(_) => {
             m::list_groups::ListGroupsResponse { error_code: error, ..Default::default() }.into()
         }
         Response::ConsumerGroupHeartbeat(_)
         | Response::ShareGroupHeartbeat(_)
-        | Response::StreamsGroupHeartbeat(_) => heartbeat_refused(answer.key(), error, error.message()),
+        | Response::StreamsGroupHeartbeat(_) => {
+            heartbeat_refused(answer.key(), error, error.message())
+        }
         other => return taken_back_in_parts(other, error),
     })
 }
@@ -98,11 +106,16 @@ fn taken_back_in_parts(mut answer: Response, error: ErrorCode) -> Option<Respons
         Response::DeleteGroups(r) => r.results.iter_mut().for_each(|g| g.error_code = error),
         Response::DescribeGroups(r) => r.groups.iter_mut().for_each(|group| {
             let group_id = std::mem::take(&mut group.group_id);
-            *group = m::describe_groups::DescribedGroup { error_code: error, group_id, ..Default::default() };
+            *group = m::describe_groups::DescribedGroup {
+                error_code: error,
+                group_id,
+                ..Default::default()
+            };
         }),
         Response::OffsetFetch(r) => r.groups.iter_mut().for_each(|group| {
             group.error_code = error;
-            // The partitions stay in the response, because version 1 has no other place for the error (KAFKA-19439).
+            // The partitions stay in the response, because version 1 has no other place for the
+            // error (KAFKA-19439).
             group.topics.iter_mut().flat_map(|t| &mut t.partitions).for_each(|p| {
                 (p.committed_offset, p.committed_leader_epoch) = (-1, -1);
             });

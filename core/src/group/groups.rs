@@ -18,14 +18,17 @@ use crate::ids::ConnId;
 use crate::time::{Instant, Now, Timestamp};
 use crate::wire::ErrorCode;
 
-/// The name of the config by which the history of a group is asked for. Each line has a time in milliseconds and an event.
+/// The name of the config by which the history of a group is asked for. Each line has a time in
+/// milliseconds and an event.
 pub const HISTORY: &str = "quipu.history";
-/// The most timers to look at in one wake, over all shards. If more have expired, the next wake is due at once.
+/// The most timers to look at in one wake, over all shards. If more have expired, the next wake is
+/// due at once.
 const ALARMS_PER_WAKE: usize = 256;
 /// How much checking a hundred groups for expired offsets counts towards that limit.
 const EXPIRY_COST: usize = 31;
 
-/// The group coordinator of this broker (Kafka's `GroupCoordinatorService`), for all partitions of `__consumer_offsets`.
+/// The group coordinator of this broker (Kafka's `GroupCoordinatorService`), for all partitions of
+/// `__consumer_offsets`.
 ///
 /// If an append fails, the broker replaces the waiting answers by those of [`super::taken_back`].
 #[derive(Debug)]
@@ -34,19 +37,21 @@ pub struct Groups {
     pub(super) shards: Shards<Shard>,
     pub(super) parks: Parks,
     pub(super) ids: MemberIds,
-    /// The shard that the next wake starts with. It rotates, so that a busy shard does not starve the others.
+    /// The shard that the next wake starts with. It rotates, so that a busy shard does not starve
+    /// the others.
     first: i32,
 }
 
 impl Groups {
-    /// Creates a coordinator with this many `shards` (`offsets.topic.num.partitions`, at least one). It leads none of
-    /// them yet.
+    /// Creates a coordinator with this many `shards` (`offsets.topic.num.partitions`, at least
+    /// one). It leads none of them yet.
     pub fn new(config: GroupConfig, shards: i32) -> Groups {
         let ids = MemberIds::new(config.id_seed);
         Groups { config, shards: Shards::new(shards), parks: Parks::default(), ids, first: 0 }
     }
 
-    /// Returns the partition of `__consumer_offsets` that stores a group (`GroupCoordinatorService.partitionFor`).
+    /// Returns the partition of `__consumer_offsets` that stores a group
+    /// (`GroupCoordinatorService.partitionFor`).
     pub fn shard_of(&self, group_id: &str) -> i32 {
         self.shards.shard_of(group_id)
     }
@@ -58,18 +63,20 @@ impl Groups {
 
     /// Notes why the internal topics of a streams group were not created, for its members.
     pub(crate) fn creation_ended(&mut self, group_id: &str, error: Option<String>) {
-        if let Some(group) = self.shards.state_mut(self.shard_of(group_id)).groups.get_mut(group_id) {
+        if let Some(group) = self.shards.state_mut(self.shard_of(group_id)).groups.get_mut(group_id)
+        {
             group.consumer.target.streams.creation_error = error;
         }
     }
 
-    /// Sets whether offsets may expire. They may only if this broker's wall clock agrees with the others.
+    /// Sets whether offsets may expire. They may only if this broker's wall clock agrees with the
+    /// others.
     pub fn trust_clock(&mut self, is_trusted: bool) {
         self.config.clock_is_trusted = is_trusted;
     }
 
-    /// Sets `max.message.bytes` of `__consumer_offsets`, which limits the size of a fact and can be altered at any
-    /// time.
+    /// Sets `max.message.bytes` of `__consumer_offsets`, which limits the size of a fact and can be
+    /// altered at any time.
     pub fn limit_facts(&mut self, max_message_bytes: usize) {
         self.config.max_message_bytes = max_message_bytes;
     }
@@ -84,8 +91,8 @@ impl Groups {
         self.shards.states().filter_map(|shard| shard.alarms.next()).min()
     }
 
-    /// Handles expired timers: of sessions, joins, syncs and offsets. The work of one call is bounded; if some is
-    /// left, the next deadline is in the past.
+    /// Handles expired timers: of sessions, joins, syncs and offsets. The work of one call is
+    /// bounded; if some is left, the next deadline is in the past.
     pub fn on_wake(&mut self, now: Now) -> Decision {
         let mut out = Decision::default();
         let mut budget = ALARMS_PER_WAKE;
@@ -118,8 +125,8 @@ impl Groups {
         }
     }
 
-    /// Drops the waiting requests of a closed connection. Its members stay until their sessions time out, as in
-    /// Kafka.
+    /// Drops the waiting requests of a closed connection. Its members stay until their sessions
+    /// time out, as in Kafka.
     pub fn gone(&mut self, conn: ConnId) {
         for (to, place) in self.parks.gone(conn) {
             let group = self.shards.state_mut(place.shard).groups.get_mut(&place.group);
@@ -132,8 +139,9 @@ impl Groups {
         }
     }
 
-    /// Deletes the committed offsets of a deleted topic. Otherwise consumers of a new topic with the same name could
-    /// start in the middle (KAFKA-2000). A shard that is still loading does this itself when it is loaded.
+    /// Deletes the committed offsets of a deleted topic. Otherwise consumers of a new topic with
+    /// the same name could start in the middle (KAFKA-2000). A shard that is still loading does
+    /// this itself when it is loaded.
     pub fn topic_deleted(&mut self, now: Now, topic: &str) -> Decision {
         struct AllBut<'a>(&'a str);
         impl TopicView for AllBut<'_> {
@@ -152,7 +160,8 @@ impl Groups {
         self.shards.decided(out)
     }
 
-    /// Returns the last events of a group with their times, oldest first. They show operators why it rebalanced.
+    /// Returns the last events of a group with their times, oldest first. They show operators why
+    /// it rebalanced.
     pub fn history(&self, group_id: &str) -> Result<Vec<(Timestamp, String)>, ErrorCode> {
         let shard = self.shards.state(self.shards.check(group_id)?);
         Ok(shard.groups.get(group_id).map_or_else(Vec::new, |g| g.history().cloned().collect()))
@@ -187,8 +196,8 @@ impl Coordinator for Groups {
         &mut self.shards
     }
 
-    /// See `GroupMetadataManager.onLoaded`. Offsets of topics that `topics` does not know are deleted, because a topic
-    /// may have been deleted while the shard had no leader.
+    /// See `GroupMetadataManager.onLoaded`. Offsets of topics that `topics` does not know are
+    /// deleted, because a topic may have been deleted while the shard had no leader.
     fn loaded(&mut self, now: Now, shard: i32, topics: &dyn TopicView) -> Decision {
         self.shards.loaded(shard);
         let mut out = Decision::default();
@@ -200,7 +209,10 @@ impl Coordinator for Groups {
             }
             offsets::forget_missing(&mut turn, &group.id, topics);
             if group.roster.members.len() > turn.config.max_size {
-                group.prepare_rebalance(&mut turn, "the group is larger than group.max.size allows now");
+                group.prepare_rebalance(
+                    &mut turn,
+                    "the group is larger than group.max.size allows now",
+                );
             }
         }
         look_for_expired(&BTreeMap::new(), None, &mut turn);
@@ -212,8 +224,11 @@ impl Coordinator for Groups {
         let mut groups = self.shards.resign(shard).groups;
         let mut answers = Vec::new();
         for (to, place) in waiting {
-            let member = groups.get_mut(&place.group).and_then(|g| g.roster.members.get_mut(&place.member));
-            let Some(member) = member else { panic!("{to:?} waits for a member that is not there") };
+            let member =
+                groups.get_mut(&place.group).and_then(|g| g.roster.members.get_mut(&place.member));
+            let Some(member) = member else {
+                panic!("{to:?} waits for a member that is not there")
+            };
             let joins = member.joining.take_if(|parked| parked.to == Some(to)).is_some();
             let response = if joins {
                 join_refused(&place.member, ErrorCode::NOT_COORDINATOR).into()

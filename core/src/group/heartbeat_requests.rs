@@ -16,18 +16,28 @@ use crate::quoted::quoted;
 use crate::time::Now;
 use crate::wire::{ErrorCode, Request, Response, messages as m};
 
-/// Describes each group of a request. The three responses have types of their own, with the same fields.
+/// Describes each group of a request. The three responses have types of their own, with the same
+/// fields.
 macro_rules! each {
     ($r:ident, $protocol:expr, $message:ident, $find:ident, $describe:expr) => {
         $r.group_ids.into_iter().map(|group_id| {
             let authorized_operations =
                 if $r.include_authorized_operations { ALL_OPERATIONS } else { i32::MIN };
             match $find(&group_id, $protocol).and_then($describe) {
-                Ok(described) => m::$message::DescribedGroup { group_id, authorized_operations, ..described },
+                Ok(described) => {
+                    m::$message::DescribedGroup { group_id, authorized_operations, ..described }
+                }
                 Err(error_code) => {
-                    let why = format!("There is no {} group '{}'.", $protocol.name(), quoted(&group_id));
-                    let error_message = (error_code == ErrorCode::GROUP_ID_NOT_FOUND).then_some(why);
-                    m::$message::DescribedGroup { group_id, error_code, error_message, ..Default::default() }
+                    let why =
+                        format!("There is no {} group '{}'.", $protocol.name(), quoted(&group_id));
+                    let error_message =
+                        (error_code == ErrorCode::GROUP_ID_NOT_FOUND).then_some(why);
+                    m::$message::DescribedGroup {
+                        group_id,
+                        error_code,
+                        error_message,
+                        ..Default::default()
+                    }
                 }
             }
         })
@@ -54,8 +64,12 @@ impl Groups {
                 "The coordinator has too many groups; delete some.".into(),
             )),
             Request::ConsumerGroupHeartbeat(r) => {
-                let sender =
-                    Sender { from, protocol: Protocol::Consumer, kind: Some(Kind::Consumer), process: None };
+                let sender = Sender {
+                    from,
+                    protocol: Protocol::Consumer,
+                    kind: Some(Kind::Consumer),
+                    process: None,
+                };
                 group.consumer_heartbeat(&mut turn, sender, r, topics).map(Response::from)
             }
             Request::ShareGroupHeartbeat(r) => {
@@ -71,7 +85,12 @@ impl Groups {
     }
 
     /// Handles one of the three descriptions.
-    pub(super) fn describe_by_kind(&self, to: Caller, request: Request, topics: &dyn GroupTopics) -> Answer {
+    pub(super) fn describe_by_kind(
+        &self,
+        to: Caller,
+        request: Request,
+        topics: &dyn GroupTopics,
+    ) -> Answer {
         let (mut after, mut response) = (Vec::new(), Response::empty(request.key()));
         let mut find = |id: &str, protocol| {
             let group = self.look_up(id, &mut after)?.groups.get(id).map(|group| &group.consumer);
@@ -80,7 +99,13 @@ impl Groups {
         let plain = |group: &ConsumerGroup| group.describe(&self.config, topics);
         match (request, &mut response) {
             (Request::ConsumerGroupDescribe(r), Response::ConsumerGroupDescribe(out)) => {
-                out.groups.extend(each!(r, Protocol::Consumer, consumer_group_describe, find, plain));
+                out.groups.extend(each!(
+                    r,
+                    Protocol::Consumer,
+                    consumer_group_describe,
+                    find,
+                    plain
+                ));
             }
             (Request::ShareGroupDescribe(r), Response::ShareGroupDescribe(out)) => {
                 let shared = |group| plain(group).map(share_members::described);
@@ -88,7 +113,13 @@ impl Groups {
             }
             (Request::StreamsGroupDescribe(r), Response::StreamsGroupDescribe(out)) => {
                 let streams = |group: &ConsumerGroup| group.describe_streams(topics);
-                out.groups.extend(each!(r, Protocol::Streams, streams_group_describe, find, streams));
+                out.groups.extend(each!(
+                    r,
+                    Protocol::Streams,
+                    streams_group_describe,
+                    find,
+                    streams
+                ));
             }
             (other, _) => panic!("{} describes no groups", other.key()),
         }

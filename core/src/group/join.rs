@@ -33,7 +33,12 @@ pub(crate) struct Join {
 }
 
 impl Join {
-    pub(crate) fn new(to: Caller, from: &Client, dialect: Dialect, request: JoinGroupRequest) -> Join {
+    pub(crate) fn new(
+        to: Caller,
+        from: &Client,
+        dialect: Dialect,
+        request: JoinGroupRequest,
+    ) -> Join {
         let own = |bytes: &Bytes| Bytes::copy_from_slice(bytes);
         let session = request.session_timeout_ms;
         // A negative rebalance timeout would make the group rebalance for ever (KAFKA-8653).
@@ -100,18 +105,22 @@ impl Group {
         }
     }
 
-    /// Checks that the group has room for the joining member, in number and in bytes (`acceptJoiningMember`). Kafka
-    /// accepts a member with too much metadata, and then the syncs of all members fail.
+    /// Checks that the group has room for the joining member, in number and in bytes
+    /// (`acceptJoiningMember`). Kafka accepts a member with too much metadata, and then the syncs
+    /// of all members fail.
     fn has_room(&self, turn: &mut Turn<'_>, join: &Join) -> Result<(), ErrorCode> {
         let known = self.roster.members.get_key_value(join.member_id.as_str());
         let most = turn.config.max_size;
         let in_number = match self.state {
             State::Empty => true,
-            // Only members that have joined count here: the group may have been larger before the limit was lowered.
+            // Only members that have joined count here: the group may have been larger before the
+            // limit was lowered.
             State::PreparingRebalance => {
                 known.is_some_and(|(_, m)| m.joining.is_some()) || self.roster.joined() < most
             }
-            State::CompletingRebalance | State::Stable => known.is_some() || self.roster.members.len() < most,
+            State::CompletingRebalance | State::Stable => {
+                known.is_some() || self.roster.members.len() < most
+            }
         };
         if !in_number {
             return Err(ErrorCode::GROUP_MAX_SIZE_REACHED);
@@ -136,8 +145,9 @@ impl Group {
             && self.roster.shares(&join.protocols)
     }
 
-    /// Adds a new dynamic member. From JoinGroup version 4 on, the client first gets a member id and must join again
-    /// with it (KIP-394). So a client that loses the responses does not fill the group with unused members.
+    /// Adds a new dynamic member. From JoinGroup version 4 on, the client first gets a member id
+    /// and must join again with it (KIP-394). So a client that loses the responses does not fill
+    /// the group with unused members.
     fn join_dynamic(&mut self, turn: &mut Turn<'_>, join: Join) {
         let id = Id::from(turn.ids.next(&join.client_id, turn.now.mono));
         if !join.dialect.join_needs_member_id {
@@ -174,11 +184,15 @@ impl Group {
         match self.state {
             State::Empty => join.refuse(turn, &id, ErrorCode::UNKNOWN_MEMBER_ID),
             State::PreparingRebalance => self.update_member(turn, join, &id, "joins"),
-            // The member did not get the response, or is a follower that joins again. The generation stays.
+            // The member did not get the response, or is a follower that joins again. The
+            // generation stays.
             State::CompletingRebalance if unchanged => turn.answer(join.to, joined(self, &id)),
             State::Stable if unchanged && !leads => turn.answer(join.to, joined(self, &id)),
-            // The leader joins again when something outside the group has changed, such as the partitions of a topic.
-            State::Stable if leads => self.update_member(turn, join, &id, "the leader, joins again"),
+            // The leader joins again when something outside the group has changed, such as the
+            // partitions of a topic.
+            State::Stable if leads => {
+                self.update_member(turn, join, &id, "the leader, joins again")
+            }
             State::CompletingRebalance | State::Stable => {
                 self.update_member(turn, join, &id, "joins with other metadata");
             }
@@ -192,8 +206,8 @@ impl Group {
         let mut member = join.member();
         member.joining = Some(turn.park(join.to, &self.id, &id));
         self.roster.add(id.clone(), member, &join.protocol_type);
-        // The member does not know its id until it gets the response, so it cannot send heartbeats. A longer timeout
-        // applies instead of its session timeout.
+        // The member does not know its id until it gets the response, so it cannot send heartbeats.
+        // A longer timeout applies instead of its session timeout.
         let alarm = Alarm::Session { group: self.id.clone(), member: id.clone() };
         turn.alarm(alarm, turn.config.new_member_join_timeout_ms);
         self.rebalance_begins(
@@ -217,8 +231,8 @@ impl Group {
         member.rebalance_timeout_ms = join.rebalance_timeout_ms;
         member.session_timeout_ms = join.session_timeout_ms;
         if let Some(earlier) = member.joining.take() {
-            // The client has given up its earlier request and sent a new one, but the earlier one still needs an
-            // answer.
+            // The client has given up its earlier request and sent a new one, but the earlier one
+            // still needs an answer.
             let answer = join_refused(id, ErrorCode::REBALANCE_IN_PROGRESS);
             turn.release(earlier, answer);
         }

@@ -9,9 +9,14 @@ use crate::wire::messages::heartbeat::HeartbeatRequest;
 use crate::wire::messages::leave_group::{MemberIdentity, MemberResponse};
 
 impl Group {
-    /// Handles a heartbeat (`classicGroupHeartbeatToClassicGroup`). During a rebalance, the error tells the member to
-    /// join again. While the leader's assignment is awaited, there is no error: the member has already joined.
-    pub(crate) fn heartbeat(&mut self, turn: &mut Turn<'_>, request: &HeartbeatRequest) -> ErrorCode {
+    /// Handles a heartbeat (`classicGroupHeartbeatToClassicGroup`). During a rebalance, the error
+    /// tells the member to join again. While the leader's assignment is awaited, there is no error:
+    /// the member has already joined.
+    pub(crate) fn heartbeat(
+        &mut self,
+        turn: &mut Turn<'_>,
+        request: &HeartbeatRequest,
+    ) -> ErrorCode {
         let id = Id::from(request.member_id.as_str());
         if let Err(error) = self.roster.check(&id, request.group_instance_id.as_deref()) {
             return error;
@@ -28,7 +33,11 @@ impl Group {
     }
 
     /// Removes several members, then rebalances once (`classicGroupLeaveToClassicGroup`).
-    pub(crate) fn leave(&mut self, turn: &mut Turn<'_>, leaving: Vec<MemberIdentity>) -> Vec<MemberResponse> {
+    pub(crate) fn leave(
+        &mut self,
+        turn: &mut Turn<'_>,
+        leaving: Vec<MemberIdentity>,
+    ) -> Vec<MemberResponse> {
         let before = self.roster.members.len();
         let answers: Vec<MemberResponse> =
             leaving.into_iter().map(|identity| self.leave_one(turn, identity)).collect();
@@ -57,8 +66,8 @@ impl Group {
         MemberResponse { member_id, group_instance_id, error_code }
     }
 
-    /// Returns the id of the leaving member. An administrator may identify a static member by its instance id alone;
-    /// all others must send the member id.
+    /// Returns the id of the leaving member. An administrator may identify a static member by its
+    /// instance id alone; all others must send the member id.
     fn who_leaves(&self, leaving: &MemberIdentity) -> Result<Id, ErrorCode> {
         let instance = leaving.group_instance_id.as_deref();
         if leaving.member_id.is_empty() {

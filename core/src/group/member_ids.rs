@@ -3,8 +3,8 @@
 use crate::mix::mix;
 use crate::time::Instant;
 
-/// The longest prefix of a member id. Longer ones are truncated, so that an id always fits into Kafka's strings with
-/// 16-bit lengths.
+/// The longest prefix of a member id. Longer ones are truncated, so that an id always fits into
+/// Kafka's strings with 16-bit lengths.
 const PREFIX_MAX: usize = 255;
 
 /// The generator of member ids for one run of the broker.
@@ -15,15 +15,18 @@ pub(crate) struct MemberIds {
 }
 
 impl MemberIds {
-    /// Creates the generator. `seed` must differ between runs, so the broker draws it when it starts.
+    /// Creates the generator. `seed` must differ between runs, so the broker draws it when it
+    /// starts.
     pub(crate) fn new(seed: u64) -> MemberIds {
         MemberIds { seed, given: 0 }
     }
 
-    /// Returns the next id, `<prefix>-<128 bits formatted as a UUID>`, like Kafka's `ClassicGroup.generateMemberId`.
+    /// Returns the next id, `<prefix>-<128 bits formatted as a UUID>`, like Kafka's
+    /// `ClassicGroup.generateMemberId`.
     pub(crate) fn next(&mut self, prefix: &str, now: Instant) -> String {
         self.given += 1;
-        // The low half alone never repeats within a run: `mix` is a bijection, and the counter only grows.
+        // The low half alone never repeats within a run: `mix` is a bijection, and the counter only
+        // grows.
         let low = mix(self.seed.wrapping_add(self.given));
         let high = mix(self.seed ^ mix(self.given ^ mix(now.0)));
         let hex = format!("{high:016x}{low:016x}");

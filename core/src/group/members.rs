@@ -19,8 +19,8 @@ pub(crate) struct Member {
     pub session_timeout_ms: i32,
     /// The name and the metadata of each protocol that it supports, in its order of preference.
     pub protocols: Vec<(String, Bytes)>,
-    /// Its first join is not complete, so it may not know its member id. Such a member times out even while its
-    /// request waits.
+    /// Its first join is not complete, so it may not know its member id. Such a member times out
+    /// even while its request waits.
     pub is_new: bool,
     /// Its waiting JoinGroup request, if it has joined the next generation.
     pub joining: Option<Parked>,
@@ -33,11 +33,14 @@ pub(crate) struct Member {
 impl Member {
     /// Returns its metadata for a protocol, if it supports it.
     pub(crate) fn metadata(&self, protocol: Option<&str>) -> Option<&Bytes> {
-        self.protocols.iter().find(|(name, _)| Some(name.as_str()) == protocol).map(|(_, metadata)| metadata)
+        self.protocols
+            .iter()
+            .find(|(name, _)| Some(name.as_str()) == protocol)
+            .map(|(_, metadata)| metadata)
     }
 
-    /// Returns whether one of its requests is waiting here, so that missing heartbeats do not mean that it is dead
-    /// (`hasSatisfiedHeartbeat`).
+    /// Returns whether one of its requests is waiting here, so that missing heartbeats do not mean
+    /// that it is dead (`hasSatisfiedHeartbeat`).
     pub(crate) fn waits(&self) -> bool {
         !self.is_new && (self.joining.is_some() || self.syncing.is_some())
     }
@@ -54,7 +57,8 @@ pub(crate) struct Roster {
     pub members: BTreeMap<Id, Member>,
     /// Member ids that were given out and are not used yet.
     pub pending: BTreeSet<Id>,
-    /// The protocol type of the members, such as `consumer` or `connect`. It is kept when the last one leaves.
+    /// The protocol type of the members, such as `consumer` or `connect`. It is kept when the last
+    /// one leaves.
     pub protocol_type: Option<String>,
     pub leader: Option<Id>,
     statics: BTreeMap<Id, Id>,
@@ -66,7 +70,11 @@ impl Roster {
         if self.members.is_empty() {
             self.protocol_type = Some(protocol_type.to_owned());
         }
-        assert_eq!(self.protocol_type.as_deref(), Some(protocol_type), "checked before a member is let in");
+        assert_eq!(
+            self.protocol_type.as_deref(),
+            Some(protocol_type),
+            "checked before a member is let in"
+        );
         if let Some(instance) = &member.instance {
             let before = self.statics.insert(instance.clone(), id.clone());
             assert!(before.is_none(), "a static member is replaced, not added twice");
@@ -126,9 +134,9 @@ impl Roster {
         protocols.iter().any(|(name, _)| self.members.values().all(|m| m.speaks(name)))
     }
 
-    /// Selects the protocol of the next generation: of those that all members support, the one that most members
-    /// prefer. If several have equal votes, the first by name is selected, so the result is deterministic (Kafka
-    /// depends on its hash map's order).
+    /// Selects the protocol of the next generation: of those that all members support, the one that
+    /// most members prefer. If several have equal votes, the first by name is selected, so the
+    /// result is deterministic (Kafka depends on its hash map's order).
     pub(crate) fn select_protocol(&self) -> Option<String> {
         let first = self.members.values().next()?;
         let names = first.protocols.iter().map(|(name, _)| name.as_str());
@@ -136,7 +144,8 @@ impl Roster {
             names.filter(|name| self.members.values().all(|m| m.speaks(name))).collect();
         let mut votes: BTreeMap<&str, usize> = BTreeMap::new();
         for member in self.members.values() {
-            let best = member.protocols.iter().map(|(name, _)| name.as_str()).find(|n| shared.contains(n));
+            let best =
+                member.protocols.iter().map(|(name, _)| name.as_str()).find(|n| shared.contains(n));
             if let Some(best) = best {
                 *votes.entry(best).or_default() += 1;
             }
@@ -160,7 +169,8 @@ impl Roster {
         self.members.values().map(|m| m.rebalance_timeout_ms).max().unwrap_or(0)
     }
 
-    /// Returns how many bytes the members need in the group's fact, without assignments. This is an upper bound.
+    /// Returns how many bytes the members need in the group's fact, without assignments. This is an
+    /// upper bound.
     pub(crate) fn fact_bytes(&self) -> usize {
         self.members.iter().map(|(id, m)| member_bytes(id, m)).sum()
     }

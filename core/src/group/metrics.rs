@@ -26,9 +26,11 @@ pub struct GroupOffsets {
 }
 
 impl Groups {
-    /// Returns about `most` groups and offsets, and moves the cursor past them. Returns nothing at the end.
+    /// Returns about `most` groups and offsets, and moves the cursor past them. Returns nothing at
+    /// the end.
     pub fn offsets_page(&self, cursor: &mut GroupCursor, most: usize) -> Vec<GroupOffsets> {
-        let from = std::mem::replace(cursor, GroupCursor { shard: i32::MAX, ..GroupCursor::default() });
+        let from =
+            std::mem::replace(cursor, GroupCursor { shard: i32::MAX, ..GroupCursor::default() });
         let (mut page, mut room) = (Vec::new(), most.max(1));
         for shard in self.shards.led().filter(|shard| *shard >= from.shard) {
             let state = self.shards.state(shard);
@@ -37,7 +39,8 @@ impl Groups {
                 let (first_topic, first_index) =
                     if **id == *from.group { (&*from.topic, from.partition) } else { ("", 0) };
                 let topics = state.offsets.of(id).into_iter();
-                let topics = topics.flat_map(|all| all.range::<str, _>((Included(first_topic), Unbounded)));
+                let topics =
+                    topics.flat_map(|all| all.range::<str, _>((Included(first_topic), Unbounded)));
                 let mut offsets = topics.flat_map(|(topic, of)| {
                     let rest = of.range(if topic == first_topic { first_index } else { 0 }..);
                     rest.map(|(index, committed)| (topic.clone(), *index, Offset(committed.offset)))

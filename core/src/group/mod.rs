@@ -1,15 +1,16 @@
 //! Consumer groups: membership, assignments and committed offsets, as a state machine
-//! without I/O. The files here have the classic protocol and what both share; `consumer/` has the protocol of KIP-848,
-//! which `streams/` and the members of share groups build on.
+//! without I/O. The files here have the classic protocol and what both share; `consumer/` has the
+//! protocol of KIP-848, which `streams/` and the members of share groups build on.
 //!
-//! A request handler decides facts for `__consumer_offsets`, and answers that wait until these facts are committed.
-//! Hard state changes only when a fact is applied: this is the stored generation of each group and its committed
-//! offsets. Soft state is lost when the coordinator changes: waiting requests, sessions, unused member ids and a
-//! rebalance in progress. It is rebuilt as in Kafka: after loading, every group is in its last stored state, and all
-//! its members get a new session.
+//! A request handler decides facts for `__consumer_offsets`, and answers that wait until these
+//! facts are committed. Hard state changes only when a fact is applied: this is the stored
+//! generation of each group and its committed offsets. Soft state is lost when the coordinator
+//! changes: waiting requests, sessions, unused member ids and a rebalance in progress. It is
+//! rebuilt as in Kafka: after loading, every group is in its last stored state, and all its members
+//! get a new session.
 //!
-//! Deadlines use the monotonic clock, so a jump of the wall clock does not end a session. Only offset retention uses
-//! the wall clock, because it lasts longer than any process.
+//! Deadlines use the monotonic clock, so a jump of the wall clock does not end a session. Only
+//! offset retention uses the wall clock, because it lasts longer than any process.
 
 mod answers;
 mod config;

@@ -1,5 +1,5 @@
-//! The rules of a classic group for its committed offsets: who may commit, which must stay, and how long they are
-//! kept.
+//! The rules of a classic group for its committed offsets: who may commit, which must stay, and how
+//! long they are kept.
 
 use std::collections::BTreeSet;
 
@@ -13,12 +13,14 @@ use crate::wire::ErrorCode;
 use crate::wire::messages::offset_commit as oc;
 
 impl Group {
-    /// Checks whether the member may commit offsets in this generation (`ClassicGroup.validateOffsetCommit`).
+    /// Checks whether the member may commit offsets in this generation
+    /// (`ClassicGroup.validateOffsetCommit`).
     pub(crate) fn check_commit(&self, request: &oc::OffsetCommitRequest) -> Result<(), ErrorCode> {
         let generation = request.generation_id_or_member_epoch;
         let instance = request.group_instance_id.as_deref();
         if generation < 0 && self.state == State::Empty {
-            // An administrator or a consumer without group membership may commit while the group is empty.
+            // An administrator or a consumer without group membership may commit while the group is
+            // empty.
             return Ok(());
         }
         if generation < 0 && request.member_id.is_empty() && instance.is_none() {
@@ -34,12 +36,18 @@ impl Group {
         Ok(())
     }
 
-    /// Checks whether the member may commit offsets in a transaction. Unlike other commits, this is allowed while the
-    /// group completes a rebalance, and old versions of the request do not name the member.
-    pub(crate) fn check_txn_commit(&self, request: &oc::OffsetCommitRequest) -> Result<(), ErrorCode> {
+    /// Checks whether the member may commit offsets in a transaction. Unlike other commits, this is
+    /// allowed while the group completes a rebalance, and old versions of the request do not name
+    /// the member.
+    pub(crate) fn check_txn_commit(
+        &self,
+        request: &oc::OffsetCommitRequest,
+    ) -> Result<(), ErrorCode> {
         let is_nameless = request.member_id.is_empty() && request.group_instance_id.is_none();
         match self.check_commit(request) {
-            Err(ErrorCode::UNKNOWN_MEMBER_ID) if is_nameless && request.generation_id_or_member_epoch < 0 => {
+            Err(ErrorCode::UNKNOWN_MEMBER_ID)
+                if is_nameless && request.generation_id_or_member_epoch < 0 =>
+            {
                 Ok(())
             }
             Err(ErrorCode::REBALANCE_IN_PROGRESS) => Ok(()),
@@ -56,8 +64,8 @@ impl Group {
         }
     }
 
-    /// Returns the topics whose committed offsets cannot be deleted, because members read them. Fails if members may
-    /// read any topic (`ClassicGroup.validateOffsetDelete`).
+    /// Returns the topics whose committed offsets cannot be deleted, because members read them.
+    /// Fails if members may read any topic (`ClassicGroup.validateOffsetDelete`).
     pub(crate) fn topics_in_use(&self) -> Result<InUse<'_>, ErrorCode> {
         self.consumer.check_has_offsets()?;
         if self.consumer.is_active() {
@@ -99,7 +107,8 @@ impl Group {
         }
     }
 
-    /// Deletes expired offsets, and the group if nothing else is left of it. A share group stays until it is deleted.
+    /// Deletes expired offsets, and the group if nothing else is left of it. A share group stays
+    /// until it is deleted.
     pub(crate) fn expire(&self, turn: &mut Turn<'_>) {
         if !turn.config.clock_is_trusted || self.consumer.kind == Kind::Share {
             return;

@@ -9,7 +9,8 @@ use super::turn::Turn;
 use crate::wire::ErrorCode;
 
 impl Group {
-    /// Starts a rebalance, or completes the one in progress if possible (`maybePrepareRebalanceOrCompleteJoin`).
+    /// Starts a rebalance, or completes the one in progress if possible
+    /// (`maybePrepareRebalanceOrCompleteJoin`).
     pub(crate) fn rebalance(&mut self, turn: &mut Turn<'_>, reason: &str) {
         if self.state == State::PreparingRebalance {
             self.complete_join_if_all_in(turn);
@@ -42,8 +43,8 @@ impl Group {
         }
     }
 
-    /// Delays the first rebalance of an empty group. More members are likely to join soon, and each would cause
-    /// another rebalance.
+    /// Delays the first rebalance of an empty group. More members are likely to join soon, and each
+    /// would cause another rebalance.
     fn begin_initial(&mut self, turn: &mut Turn<'_>) {
         let delay_ms = turn.config.initial_rebalance_delay_ms.max(0);
         let remaining_ms = self.roster.rebalance_timeout_ms().saturating_sub(delay_ms).max(0);
@@ -70,21 +71,30 @@ impl Group {
         }
     }
 
-    /// Completes the join phase if all members have joined, but not before the initial delay is over.
+    /// Completes the join phase if all members have joined, but not before the initial delay is
+    /// over.
     pub(crate) fn complete_join_if_all_in(&mut self, turn: &mut Turn<'_>) {
-        if self.state == State::PreparingRebalance && self.initial.is_none() && self.roster.all_joined() {
+        if self.state == State::PreparingRebalance
+            && self.initial.is_none()
+            && self.roster.all_joined()
+        {
             self.complete_join(turn);
         }
     }
 
-    /// Completes the join phase. Members that have not joined are removed, except static ones, which stay until their
-    /// sessions time out.
+    /// Completes the join phase. Members that have not joined are removed, except static ones,
+    /// which stay until their sessions time out.
     fn complete_join(&mut self, turn: &mut Turn<'_>) {
         turn.alarms.cancel(&self.join_alarm());
         self.initial = None;
         let absent = |m: &Member| m.joining.is_none() && m.instance.is_none();
-        let late: Vec<Id> =
-            self.roster.members.iter().filter(|(_, m)| absent(m)).map(|(id, _)| id.clone()).collect();
+        let late: Vec<Id> = self
+            .roster
+            .members
+            .iter()
+            .filter(|(_, m)| absent(m))
+            .map(|(id, _)| id.clone())
+            .collect();
         for id in late {
             self.remove(turn, &id, "did not rejoin within the rebalance timeout");
         }
@@ -93,8 +103,8 @@ impl Group {
         } else if self.elect() {
             self.begin_generation(turn);
         } else {
-            // The group has only static members, and none has joined. Wait until one joins or their sessions time
-            // out.
+            // The group has only static members, and none has joined. Wait until one joins or their
+            // sessions time out.
             turn.alarm(self.join_alarm(), self.roster.rebalance_timeout_ms().max(1));
         }
     }
@@ -103,7 +113,9 @@ impl Group {
     fn elect(&mut self) -> bool {
         let joined = |id: &Id| self.roster.members.get(id).is_some_and(|m| m.joining.is_some());
         if !self.roster.leader.as_ref().is_some_and(joined) {
-            let Some(leader) = self.roster.members.keys().find(|id| joined(id)) else { return false };
+            let Some(leader) = self.roster.members.keys().find(|id| joined(id)) else {
+                return false;
+            };
             self.roster.leader = Some(leader.clone());
         }
         true
@@ -121,7 +133,10 @@ impl Group {
     fn begin_generation(&mut self, turn: &mut Turn<'_>) {
         self.next_generation();
         self.protocol = self.roster.select_protocol();
-        assert!(self.protocol.is_some(), "a member is let in only if it shares a protocol with all others");
+        assert!(
+            self.protocol.is_some(),
+            "a member is let in only if it shares a protocol with all others"
+        );
         self.state = State::CompletingRebalance;
         let ids: Vec<Id> = self.roster.members.keys().cloned().collect();
         for id in &ids {
@@ -137,11 +152,13 @@ impl Group {
     }
 
     fn next_generation(&mut self) {
-        // On the wire, a negative generation means "none", so after the largest one the count starts again at 0.
+        // On the wire, a negative generation means "none", so after the largest one the count
+        // starts again at 0.
         self.generation = self.generation.checked_add(1).unwrap_or(0);
     }
 
-    /// Handles the end of the sync time: removes the members that have not requested their assignment (KAFKA-12890).
+    /// Handles the end of the sync time: removes the members that have not requested their
+    /// assignment (KAFKA-12890).
     pub(crate) fn on_sync_alarm(&mut self, turn: &mut Turn<'_>) {
         if !matches!(self.state, State::CompletingRebalance | State::Stable) {
             return;
@@ -179,8 +196,8 @@ impl Group {
         }
     }
 
-    /// Removes a member. Its waiting requests are answered with UNKNOWN_MEMBER_ID, so that it joins again if it is
-    /// alive.
+    /// Removes a member. Its waiting requests are answered with UNKNOWN_MEMBER_ID, so that it joins
+    /// again if it is alive.
     pub(crate) fn remove(&mut self, turn: &mut Turn<'_>, id: &Id, reason: &str) {
         turn.alarms.cancel(&Alarm::Session { group: self.id.clone(), member: id.clone() });
         let Some(member) = self.roster.remove(id) else { return };
@@ -194,7 +211,8 @@ impl Group {
         }
     }
 
-    /// Answers all waiting SyncGroup requests with an error, and renews the sessions of their members.
+    /// Answers all waiting SyncGroup requests with an error, and renews the sessions of their
+    /// members.
     pub(crate) fn refuse_syncs(&mut self, turn: &mut Turn<'_>, error: ErrorCode) {
         let waiting = self.roster.members.iter().filter(|(_, m)| m.syncing.is_some());
         let waiting: Vec<Id> = waiting.map(|(id, _)| id.clone()).collect();

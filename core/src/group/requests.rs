@@ -30,11 +30,12 @@ struct Asker<'a> {
 }
 
 impl Groups {
-    /// Handles a request: JoinGroup, SyncGroup, Heartbeat, LeaveGroup, DescribeGroups, ListGroups, DeleteGroups,
-    /// OffsetCommit, TxnOffsetCommit, OffsetFetch, OffsetDelete or one in `heartbeat_requests.rs`. Panics on any other.
+    /// Handles a request: JoinGroup, SyncGroup, Heartbeat, LeaveGroup, DescribeGroups, ListGroups,
+    /// DeleteGroups, OffsetCommit, TxnOffsetCommit, OffsetFetch, OffsetDelete or one in
+    /// `heartbeat_requests.rs`. Panics on any other.
     ///
-    /// JoinGroup and SyncGroup may wait. Each request is answered exactly once, by this call or a later one, unless
-    /// its connection is closed first.
+    /// JoinGroup and SyncGroup may wait. Each request is answered exactly once, by this call or a
+    /// later one, unless its connection is closed first.
     pub fn handle(
         &mut self,
         now: Now,
@@ -61,8 +62,8 @@ impl Groups {
             of_one_group => match self.admit(&of_one_group) {
                 Ok(shard) => self.take(shard, asker, of_one_group, &mut out),
                 Err(error) => {
-                    let response =
-                        while_loading(&of_one_group, error).unwrap_or_else(|| refusal(&of_one_group, error));
+                    let response = while_loading(&of_one_group, error)
+                        .unwrap_or_else(|| refusal(&of_one_group, error));
                     out.replies.push(Answer { to, response, after: Vec::new() });
                 }
             },
@@ -73,7 +74,8 @@ impl Groups {
     /// Validates a request about one group, and returns its shard if this broker leads it.
     fn admit(&self, request: &Request) -> Result<i32, ErrorCode> {
         let group_id = group_of(request);
-        // Clients may commit and fetch offsets with an empty group id, for historical reasons, but not join a group.
+        // Clients may commit and fetch offsets with an empty group id, for historical reasons, but
+        // not join a group.
         if group_id.is_empty() {
             return Err(ErrorCode::INVALID_GROUP_ID);
         }
@@ -96,26 +98,36 @@ impl Groups {
                 let group = groups.get_mut(r.group_id.as_str());
                 let error_code =
                     group.map_or(ErrorCode::UNKNOWN_MEMBER_ID, |g| match g.consumer.is_active() {
-                        true => {
-                            g.classic_heartbeat(&mut turn, &r, asker.topics).err().unwrap_or(ErrorCode::NONE)
-                        }
+                        true => g
+                            .classic_heartbeat(&mut turn, &r, asker.topics)
+                            .err()
+                            .unwrap_or(ErrorCode::NONE),
                         false => g.heartbeat(&mut turn, &r),
                     });
-                turn.answer(asker.to, m::heartbeat::HeartbeatResponse { error_code, ..Default::default() });
+                turn.answer(
+                    asker.to,
+                    m::heartbeat::HeartbeatResponse { error_code, ..Default::default() },
+                );
             }
             Request::LeaveGroup(r) => self.leave(shard, asker, r, out),
             Request::OffsetDelete(r) => {
                 let (groups, mut turn) = self.turn(shard, asker.now, out);
                 let group = groups.get(r.group_id.as_str());
-                let answer = match group.map_or(Err(ErrorCode::GROUP_ID_NOT_FOUND), Group::topics_in_use) {
-                    Ok(in_use) => offsets::delete(&mut turn, r, &in_use, asker.topics).into(),
-                    Err(error) => refusal(&Request::OffsetDelete(r), error),
-                };
+                let answer =
+                    match group.map_or(Err(ErrorCode::GROUP_ID_NOT_FOUND), Group::topics_in_use) {
+                        Ok(in_use) => offsets::delete(&mut turn, r, &in_use, asker.topics).into(),
+                        Err(error) => refusal(&Request::OffsetDelete(r), error),
+                    };
                 turn.answer(asker.to, answer);
             }
             other => {
-                let response =
-                    self.heartbeat_by_kind((shard, asker.now), asker.from, other, asker.topics, out);
+                let response = self.heartbeat_by_kind(
+                    (shard, asker.now),
+                    asker.from,
+                    other,
+                    asker.topics,
+                    out,
+                );
                 out.replies.push(Answer { to: asker.to, response, after: vec![shard] });
             }
         }
@@ -136,10 +148,14 @@ impl Groups {
         }
         let group = groups.entry(id.clone()).or_insert_with(|| Group::new(id.clone()));
         let join = Join::new(asker.to, asker.from, asker.dialect, request);
-        if group.consumer.is_active() && !(group.is_empty() && group.downgrade(&mut turn, asker.topics)) {
+        if group.consumer.is_active()
+            && !(group.is_empty() && group.downgrade(&mut turn, asker.topics))
+        {
             let answer = group.classic_join(&mut turn, &join, asker.topics);
-            return turn
-                .answer(asker.to, answer.unwrap_or_else(|error| join_refused(&join.member_id, error)));
+            return turn.answer(
+                asker.to,
+                answer.unwrap_or_else(|error| join_refused(&join.member_id, error)),
+            );
         }
         group.join(&mut turn, join);
         if out.facts.is_empty() {
@@ -147,7 +163,13 @@ impl Groups {
         }
     }
 
-    fn sync(&mut self, shard: i32, asker: Asker<'_>, r: m::sync_group::SyncGroupRequest, out: &mut Decision) {
+    fn sync(
+        &mut self,
+        shard: i32,
+        asker: Asker<'_>,
+        r: m::sync_group::SyncGroupRequest,
+        out: &mut Decision,
+    ) {
         let (groups, mut turn) = self.turn(shard, asker.now, out);
         match groups.get_mut(r.group_id.as_str()) {
             Some(group) if group.consumer.is_active() => {
@@ -190,7 +212,8 @@ impl Groups {
         out.replies.push(Answer { to: asker.to, response: answer.into(), after });
     }
 
-    /// Handles TxnOffsetCommit. The coordinator of the transaction has confirmed that the offsets belong to it.
+    /// Handles TxnOffsetCommit. The coordinator of the transaction has confirmed that the offsets
+    /// belong to it.
     fn txn_commit(
         &mut self,
         asker: Asker<'_>,
@@ -237,7 +260,11 @@ impl Groups {
     }
 
     /// Returns the state of a group's shard. Adds the shard to those that the answer depends on.
-    pub(super) fn look_up(&self, group_id: &str, after: &mut Vec<i32>) -> Result<&Shard, ErrorCode> {
+    pub(super) fn look_up(
+        &self,
+        group_id: &str,
+        after: &mut Vec<i32>,
+    ) -> Result<&Shard, ErrorCode> {
         let shard = self.shards.check(group_id)?;
         if !after.contains(&shard) {
             after.push(shard);
@@ -245,7 +272,12 @@ impl Groups {
         Ok(self.shards.state(shard))
     }
 
-    fn fetch(&self, asker: Asker<'_>, request: m::offset_fetch::OffsetFetchRequest, out: &mut Decision) {
+    fn fetch(
+        &self,
+        asker: Asker<'_>,
+        request: m::offset_fetch::OffsetFetchRequest,
+        out: &mut Decision,
+    ) {
         let mut after = Vec::new();
         let groups = request.groups.into_iter().map(|mut of_group| {
             let asked = offsets::asked(&mut of_group);
@@ -259,13 +291,23 @@ impl Groups {
                 Ok(shard) => {
                     let mut topics = offsets::fetched(shard.offsets.of(&of_group.group_id), asked);
                     if request.require_stable {
-                        offsets::hide_unstable(&mut topics, &of_group.group_id, shard.offsets.pending());
+                        offsets::hide_unstable(
+                            &mut topics,
+                            &of_group.group_id,
+                            shard.offsets.pending(),
+                        );
                     }
                     (topics, ErrorCode::NONE)
                 }
-                Err(error) => (offsets::refused(asked, asker.dialect.fetch_offsets_tells_group_error), error),
+                Err(error) => {
+                    (offsets::refused(asked, asker.dialect.fetch_offsets_tells_group_error), error)
+                }
             };
-            m::offset_fetch::OffsetFetchResponseGroup { group_id: of_group.group_id, topics, error_code }
+            m::offset_fetch::OffsetFetchResponseGroup {
+                group_id: of_group.group_id,
+                topics,
+                error_code,
+            }
         });
         let groups = groups.collect();
         let answer = m::offset_fetch::OffsetFetchResponse { groups, ..Default::default() };
@@ -281,19 +323,30 @@ impl Groups {
         let mut after = Vec::new();
         let asked = request.include_authorized_operations;
         let mut look_up = |id: &str| {
-            Ok(self.look_up(id, &mut after)?.groups.get(id).filter(|g| g.consumer.kind == Kind::Consumer))
+            Ok(self
+                .look_up(id, &mut after)?
+                .groups
+                .get(id)
+                .filter(|g| g.consumer.kind == Kind::Consumer))
         };
         let groups = request.groups.into_iter().map(|group_id| match look_up(&group_id) {
             Ok(Some(group)) if group.consumer.is_active() => {
-                let name =
-                    |id| asker.topics.name(id).filter(|name| asker.topics.is_visible(name)).map(Into::into);
+                let name = |id| {
+                    asker
+                        .topics
+                        .name(id)
+                        .filter(|name| asker.topics.is_visible(name))
+                        .map(Into::into)
+                };
                 m::describe_groups::DescribedGroup {
                     group_id,
                     ..group.consumer.describe_as_classic(&self.config, &name)
                 }
             }
             Ok(Some(group)) => describe::describe(group),
-            Ok(None) => describe::describe_missing(group_id, asker.dialect.describe_tells_missing_group),
+            Ok(None) => {
+                describe::describe_missing(group_id, asker.dialect.describe_tells_missing_group)
+            }
             Err(error_code) => {
                 m::describe_groups::DescribedGroup { error_code, group_id, ..Default::default() }
             }
@@ -303,8 +356,14 @@ impl Groups {
         out.replies.push(Answer { to: asker.to, response: answer.into(), after });
     }
 
-    /// Lists the groups of all shards that are led here. While one of them is loading, the list would be incomplete.
-    fn list(&self, asker: Asker<'_>, request: &m::list_groups::ListGroupsRequest, out: &mut Decision) {
+    /// Lists the groups of all shards that are led here. While one of them is loading, the list
+    /// would be incomplete.
+    fn list(
+        &self,
+        asker: Asker<'_>,
+        request: &m::list_groups::ListGroupsRequest,
+        out: &mut Decision,
+    ) {
         let mut answer = m::list_groups::ListGroupsResponse::default();
         let mut after = Vec::new();
         if self.shards.any_loading() {
@@ -343,7 +402,8 @@ impl Groups {
     }
 }
 
-/// Checks whether a JoinGroup request may continue. Only one without a member id may create a group.
+/// Checks whether a JoinGroup request may continue. Only one without a member id may create a
+/// group.
 fn may_create(known: bool, full: bool, member_id: &str) -> Result<(), ErrorCode> {
     match (known, member_id.is_empty()) {
         (true, _) => Ok(()),
@@ -353,12 +413,12 @@ fn may_create(known: bool, full: bool, member_id: &str) -> Result<(), ErrorCode>
     }
 }
 
-/// Returns the responses to use instead of COORDINATOR_LOAD_IN_PROGRESS where clients do not expect that error
-/// (Kafka: `GroupCoordinator.handleSyncGroup`, `handleHeartbeat`).
+/// Returns the responses to use instead of COORDINATOR_LOAD_IN_PROGRESS where clients do not expect
+/// that error (Kafka: `GroupCoordinator.handleSyncGroup`, `handleHeartbeat`).
 ///
 /// A heartbeat succeeds, since the member's session starts anew after loading. A sync fails with
-/// REBALANCE_IN_PROGRESS, since the rebalance in progress is lost and the member must join again. The Java client
-/// would stop the consumer if a sync returned the loading error.
+/// REBALANCE_IN_PROGRESS, since the rebalance in progress is lost and the member must join again.
+/// The Java client would stop the consumer if a sync returned the loading error.
 fn while_loading(request: &Request, error: ErrorCode) -> Option<Response> {
     match request {
         _ if error != ErrorCode::COORDINATOR_LOAD_IN_PROGRESS => None,

@@ -1,4 +1,5 @@
-//! The members of share groups (KIP-932). They are members as in `consumer/` that never have to give up a partition first.
+//! The members of share groups (KIP-932). They are members as in `consumer/` that never have to
+//! give up a partition first.
 
 use super::consumer::heartbeat::Sender;
 use super::consumer::reconcile::Refusal;
@@ -16,21 +17,31 @@ use crate::wire::messages::consumer_group_heartbeat::{
     ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse,
 };
 use crate::wire::messages::share_group_describe::{DescribedGroup, Member};
-use crate::wire::messages::share_group_heartbeat::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
+use crate::wire::messages::share_group_heartbeat::{
+    ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse,
+};
 
 /// The most bytes of a share group's id, which is stored with each change of its state.
 pub(crate) const MOST_SHARE_ID_BYTES: usize = 1_000;
 
 /// Returns the heartbeat of a consumer that says the same, and reports no partitions.
-fn as_consumer(request: ShareGroupHeartbeatRequest) -> Result<ConsumerGroupHeartbeatRequest, Refusal> {
-    let ShareGroupHeartbeatRequest { group_id, member_id, member_epoch, rack_id, subscribed_topic_names } =
-        request;
+fn as_consumer(
+    request: ShareGroupHeartbeatRequest,
+) -> Result<ConsumerGroupHeartbeatRequest, Refusal> {
+    let ShareGroupHeartbeatRequest {
+        group_id,
+        member_id,
+        member_epoch,
+        rack_id,
+        subscribed_topic_names,
+    } = request;
     if member_id.is_empty()
         || group_id.len() > MOST_SHARE_ID_BYTES
         || member_epoch == 0 && subscribed_topic_names.is_none()
     {
         let why = format!(
-            "GroupId may have {MOST_SHARE_ID_BYTES} bytes. MemberId is needed, and a subscription to join."
+            "GroupId may have {MOST_SHARE_ID_BYTES} bytes. MemberId is needed, and a subscription \
+             to join."
         );
         return Err((ErrorCode::INVALID_REQUEST, why));
     }
@@ -56,9 +67,14 @@ impl Group {
         request: ShareGroupHeartbeatRequest,
         topics: &dyn GroupTopics,
     ) -> Result<ShareGroupHeartbeatResponse, Refusal> {
-        let sender = Sender { from, protocol: Protocol::Share, kind: Some(Kind::Share), process: None };
+        let sender =
+            Sender { from, protocol: Protocol::Share, kind: Some(Kind::Share), process: None };
         let ConsumerGroupHeartbeatResponse {
-            member_id, member_epoch, heartbeat_interval_ms, assignment, ..
+            member_id,
+            member_epoch,
+            heartbeat_interval_ms,
+            assignment,
+            ..
         } = self.consumer_heartbeat(turn, sender, as_consumer(request)?, topics)?;
         Ok(ShareGroupHeartbeatResponse {
             member_id,
@@ -72,7 +88,8 @@ impl Group {
 
 /// Returns the description of a share group from that as a consumer group.
 pub(super) fn described(group: consumer::DescribedGroup) -> DescribedGroup {
-    let consumer::DescribedGroup { group_state, group_epoch, assignment_epoch, members, .. } = group;
+    let consumer::DescribedGroup { group_state, group_epoch, assignment_epoch, members, .. } =
+        group;
     let members = members.into_iter().map(|m| Member {
         member_id: m.member_id,
         rack_id: m.rack_id,
@@ -109,7 +126,11 @@ impl Groups {
     }
 
     /// Checks the same, but creates a group that does not exist.
-    pub(crate) fn need_empty_share_group(&mut self, now: Now, id: &str) -> Result<Decision, ErrorCode> {
+    pub(crate) fn need_empty_share_group(
+        &mut self,
+        now: Now,
+        id: &str,
+    ) -> Result<Decision, ErrorCode> {
         let (shard, mut out) = (self.check(id)?, Decision::default());
         if self.has(id) {
             return self.check_empty_share_group(id).map(|()| out);

@@ -52,8 +52,8 @@ pub(crate) struct Initial {
     pub extend: bool,
 }
 
-/// A group. `stored` is hard state: it results from the log, and only `apply` changes it. All other fields are soft
-/// state, which is rebuilt from `stored` after a failover.
+/// A group. `stored` is hard state: it results from the log, and only `apply` changes it. All other
+/// fields are soft state, which is rebuilt from `stored` after a failover.
 #[derive(Debug)]
 pub(crate) struct Group {
     pub id: Id,
@@ -98,14 +98,16 @@ impl Group {
         let protocol = stored.protocol.clone().unwrap_or_default();
         let protocol_type = stored.protocol_type.clone().unwrap_or_default();
         for (id, member) in &stored.members {
-            let doubled = member.instance.as_deref().is_some_and(|i| self.roster.of_instance(i).is_some());
+            let doubled =
+                member.instance.as_deref().is_some_and(|i| self.roster.of_instance(i).is_some());
             if !doubled {
                 self.roster.add(id.clone(), resumed(member, &protocol), &protocol_type);
                 let alarm = Alarm::Session { group: self.id.clone(), member: id.clone() };
                 turn.alarm(alarm, member.session_timeout_ms);
             }
         }
-        // `add` has made the first member the leader. The stored leader takes its place, if it is still a member.
+        // `add` has made the first member the leader. The stored leader takes its place, if it is
+        // still a member.
         let leads = stored.leader.clone().filter(|id| self.roster.members.contains_key(id));
         self.roster.leader = leads.or(self.roster.leader.take());
     }
@@ -117,9 +119,14 @@ impl Group {
     }
 
     /// Returns the group as it should be stored, with the assignment of each member.
-    pub(crate) fn to_store(&self, since: Timestamp, assigned: impl Fn(&str) -> Bytes) -> StoredGroup {
+    pub(crate) fn to_store(
+        &self,
+        since: Timestamp,
+        assigned: impl Fn(&str) -> Bytes,
+    ) -> StoredGroup {
         let members = self.roster.members.iter().map(|(id, member)| {
-            let subscription = member.metadata(self.protocol.as_deref()).cloned().unwrap_or_default();
+            let subscription =
+                member.metadata(self.protocol.as_deref()).cloned().unwrap_or_default();
             let stored = StoredMember {
                 instance: member.instance.clone(),
                 client_id: member.client_id.clone(),
@@ -190,9 +197,9 @@ impl Group {
                 turn.now.mono.since(began).as_millis()
             ),
         );
-        turn.out
-            .rebalances
-            .extend(self.history.back().map(|(_, event)| format!("group '{}' {event}", quoted(&self.id))));
+        turn.out.rebalances.extend(
+            self.history.back().map(|(_, event)| format!("group '{}' {event}", quoted(&self.id))),
+        );
     }
 
     /// Adds an event to the history that operators can read.

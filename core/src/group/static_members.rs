@@ -1,5 +1,5 @@
-//! Static members (KIP-345): after a restart, such a member gets its place back under a new member id, without a
-//! rebalance if possible.
+//! Static members (KIP-345): after a restart, such a member gets its place back under a new member
+//! id, without a rebalance if possible.
 
 use super::answers::{join_refused, joined, members, sync_refused};
 use super::facts::{Id, StoredGroup, group_stored};
@@ -36,11 +36,14 @@ impl Group {
                     self.prepare_rebalance(turn, "a static member came back with other metadata");
                 }
             },
-            // The leader may know only the old member id. Its assignment would then not include the new one
-            // (KAFKA-9801).
+            // The leader may know only the old member id. Its assignment would then not include the
+            // new one (KAFKA-9801).
             State::CompletingRebalance => {
                 self.wait_for_join(turn, &join, new);
-                self.prepare_rebalance(turn, "a static member came back while its assignment was awaited");
+                self.prepare_rebalance(
+                    turn,
+                    "a static member came back while its assignment was awaited",
+                );
             }
             State::PreparingRebalance | State::Empty => {
                 self.wait_for_join(turn, &join, new);
@@ -49,8 +52,8 @@ impl Group {
         }
     }
 
-    /// Fences the old member id: its waiting requests fail. Otherwise two clients could continue as the same member
-    /// (KAFKA-8500).
+    /// Fences the old member id: its waiting requests fail. Otherwise two clients could continue as
+    /// the same member (KAFKA-8500).
     fn fence(&mut self, turn: &mut Turn<'_>, old: &Id) {
         turn.alarms.cancel(&Alarm::Session { group: self.id.clone(), member: old.clone() });
         let member = self.roster.members.get_mut(old).expect("a static member's id names a member");
@@ -64,10 +67,11 @@ impl Group {
         }
     }
 
-    /// Returns the group to store, with the new member id in place of the old one and all assignments unchanged.
-    /// Returns `None` if a rebalance is needed, because the selected protocol or the consumer's topics have changed.
-    /// Other metadata, such as the owned partitions, differs after every restart and does not matter. (Kafka does not
-    /// compare the topics. With KIP-814 it leaves that to the leader.)
+    /// Returns the group to store, with the new member id in place of the old one and all
+    /// assignments unchanged. Returns `None` if a rebalance is needed, because the selected
+    /// protocol or the consumer's topics have changed. Other metadata, such as the owned
+    /// partitions, differs after every restart and does not matter. (Kafka does not compare the
+    /// topics. With KIP-814 it leaves that to the leader.)
     fn kept_assignment(&self, turn: &Turn<'_>, old: &Id, new: &Id) -> Option<StoredGroup> {
         let stored = self.stored.as_ref()?;
         if self.roster.select_protocol() != self.protocol {
@@ -85,9 +89,9 @@ impl Group {
         (group_stored(&self.id, &kept).bytes() <= turn.config.max_fact_bytes()).then_some(kept)
     }
 
-    /// Returns the response to a static member that keeps its place. Before version 9, it must not become the leader
-    /// under its new id, because it would send assignments that no member waits for. From version 9 on it may lead,
-    /// and the response tells it to skip the assignment.
+    /// Returns the response to a static member that keeps its place. Before version 9, it must not
+    /// become the leader under its new id, because it would send assignments that no member waits
+    /// for. From version 9 on it may lead, and the response tells it to skip the assignment.
     fn welcome_back(&self, join: &Join, new: &Id, old_leader: Option<Id>) -> JoinGroupResponse {
         let answer = JoinGroupResponse { members: Vec::new(), ..joined(self, new) };
         if !join.dialect.join_skips_assignment {

@@ -1,4 +1,5 @@
-//! The topics in a consumer's metadata. This is the only part of members' metadata that the coordinator reads.
+//! The topics in a consumer's metadata. This is the only part of members' metadata that the
+//! coordinator reads.
 
 use std::collections::BTreeSet;
 
@@ -9,8 +10,8 @@ use super::members::Roster;
 /// The protocol type of Kafka's consumers.
 pub(crate) const CONSUMER: &str = "consumer";
 
-/// Returns the topics in a consumer's metadata, or `None` if it cannot be parsed. Every version of the format starts
-/// with the fields of version 0, and only those are read
+/// Returns the topics in a consumer's metadata, or `None` if it cannot be parsed. Every version of
+/// the format starts with the fields of version 0, and only those are read
 /// (`ConsumerProtocol.deserializeConsumerProtocolSubscription`).
 pub(crate) fn topics(metadata: &[u8]) -> Option<BTreeSet<&str>> {
     let mut rest = metadata;
@@ -29,10 +30,13 @@ pub(crate) fn topics(metadata: &[u8]) -> Option<BTreeSet<&str>> {
     Some(topics)
 }
 
-/// Returns all topics that a group of consumers subscribes to. Returns `None` if they are unknown: for other protocol
-/// types, before a protocol is selected, or if the metadata of a member cannot be parsed
-/// (`ClassicGroup.computeSubscribedTopics`).
-pub(crate) fn of_group<'a>(roster: &'a Roster, protocol: Option<&str>) -> Option<BTreeSet<&'a str>> {
+/// Returns all topics that a group of consumers subscribes to. Returns `None` if they are unknown:
+/// for other protocol types, before a protocol is selected, or if the metadata of a member cannot
+/// be parsed (`ClassicGroup.computeSubscribedTopics`).
+pub(crate) fn of_group<'a>(
+    roster: &'a Roster,
+    protocol: Option<&str>,
+) -> Option<BTreeSet<&'a str>> {
     if roster.protocol_type.as_deref() != Some(CONSUMER) {
         return None;
     }
@@ -50,7 +54,8 @@ mod tests {
     #[test]
     fn topics_are_read_from_any_version_and_what_follows_is_ignored() {
         for version in [0u8, 1, 3] {
-            let bytes = [&[0, version][..], b"\0\0\0\x02\0\x01a\0\x02bb\xff\xff\xff\xff rest"].concat();
+            let bytes =
+                [&[0, version][..], b"\0\0\0\x02\0\x01a\0\x02bb\xff\xff\xff\xff rest"].concat();
             assert_eq!(topics(&bytes), Some(BTreeSet::from(["a", "bb"])));
         }
     }

@@ -24,7 +24,8 @@ impl Group {
     ) {
         let id = Id::from(request.member_id.as_str());
         // From version 5 on, the request must name the protocol (KIP-559).
-        if dialect.sync_names_protocol && (request.protocol_type.is_none() || request.protocol_name.is_none())
+        if dialect.sync_names_protocol
+            && (request.protocol_type.is_none() || request.protocol_name.is_none())
         {
             return turn.answer(to, sync_refused(ErrorCode::INCONSISTENT_GROUP_PROTOCOL));
         }
@@ -33,7 +34,9 @@ impl Group {
         }
         match self.state {
             State::Empty => turn.answer(to, sync_refused(ErrorCode::UNKNOWN_MEMBER_ID)),
-            State::PreparingRebalance => turn.answer(to, sync_refused(ErrorCode::REBALANCE_IN_PROGRESS)),
+            State::PreparingRebalance => {
+                turn.answer(to, sync_refused(ErrorCode::REBALANCE_IN_PROGRESS))
+            }
             State::CompletingRebalance => {
                 self.wait_for_sync(turn, to, &id);
                 if self.roster.is_leader(&id) {
@@ -68,13 +71,14 @@ impl Group {
         let parked = turn.park(to, &self.id, id);
         let member = self.roster.members.get_mut(id).expect("checked by the caller");
         if let Some(earlier) = member.syncing.replace(parked) {
-            // The client has given up its earlier request and sent a new one, but the earlier one still needs an
-            // answer.
+            // The client has given up its earlier request and sent a new one, but the earlier one
+            // still needs an answer.
             turn.release(earlier, sync_refused(ErrorCode::REBALANCE_IN_PROGRESS));
         }
     }
 
-    /// Notes that a member has requested its assignment. Once all have, the sync timer is cancelled.
+    /// Notes that a member has requested its assignment. Once all have, the sync timer is
+    /// cancelled.
     fn has_synced(&mut self, turn: &mut Turn<'_>, id: &Id) {
         self.roster.members.get_mut(id).expect("checked by the caller").owes_sync = false;
         if !self.roster.members.values().any(|m| m.owes_sync) {
@@ -82,8 +86,8 @@ impl Group {
         }
     }
 
-    /// Stores the leader's assignment as a fact, and answers all waiting members once it is committed. A member
-    /// without an assignment gets an empty one, not an error.
+    /// Stores the leader's assignment as a fact, and answers all waiting members once it is
+    /// committed. A member without an assignment gets an empty one, not an error.
     fn assign(&mut self, turn: &mut Turn<'_>, assignments: Vec<SyncGroupRequestAssignment>) {
         let shares: BTreeMap<String, Bytes> =
             assignments.into_iter().map(|a| (a.member_id, a.assignment)).collect();
@@ -91,7 +95,10 @@ impl Group {
         let fact = group_stored(&self.id, &self.to_store(turn.now.wall, share));
         if fact.bytes() > turn.config.max_fact_bytes() {
             turn.warn_too_large(&self.id, "its record with the leader's assignment", fact.bytes());
-            self.note(turn.now, format!("the assignment needs {} bytes, more than a record", fact.bytes()));
+            self.note(
+                turn.now,
+                format!("the assignment needs {} bytes, more than a record", fact.bytes()),
+            );
             self.refuse_syncs(turn, ErrorCode::UNKNOWN_SERVER_ERROR);
             return self.prepare_rebalance(turn, "the assignment is too large to be stored");
         }

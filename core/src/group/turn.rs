@@ -1,4 +1,5 @@
-//! The context for handling one input in a shard: the time, the shard's timers, and the decision being built.
+//! The context for handling one input in a shard: the time, the shard's timers, and the decision
+//! being built.
 
 use std::collections::BTreeMap;
 
@@ -41,15 +42,16 @@ impl Turn<'_> {
     /// Warns the operator that a group no longer fits into one record, and names the setting.
     pub(crate) fn warn_too_large(&mut self, group: &str, what: &str, bytes: usize) {
         self.out.warnings.push(format!(
-            "group \"{}\": {what} takes {} bytes, max.message.bytes of __consumer_offsets is {}; raise it, or let the members \
-             subscribe to fewer topics",
+            "group \"{}\": {what} takes {} bytes, max.message.bytes of __consumer_offsets is {}; \
+             raise it, or let the members subscribe to fewer topics",
             quoted(group),
             bytes + BATCH_BYTES,
             self.config.max_message_bytes
         ));
     }
 
-    /// Returns whether this decision already contains facts of this shard. They are applied before the next input.
+    /// Returns whether this decision already contains facts of this shard. They are applied before
+    /// the next input.
     pub(crate) fn has_decided(&self) -> bool {
         self.out.facts.iter().any(|(shard, _)| *shard == self.shard)
     }
@@ -79,7 +81,8 @@ impl Turn<'_> {
 /// A parked JoinGroup or SyncGroup request.
 #[derive(Debug)]
 pub(crate) struct Parked {
-    /// The request to answer, or `None` if its connection is closed. The member still counts as waiting, as in Kafka.
+    /// The request to answer, or `None` if its connection is closed. The member still counts as
+    /// waiting, as in Kafka.
     pub to: Option<Caller>,
 }
 
@@ -98,7 +101,9 @@ pub(crate) struct Place {
 impl Parks {
     /// Removes and returns all requests of a connection.
     pub(crate) fn gone(&mut self, conn: ConnId) -> Vec<(Caller, Place)> {
-        self.0.extract_if(Caller { conn, seq: 0 }..=Caller { conn, seq: u64::MAX }, |_, _| true).collect()
+        self.0
+            .extract_if(Caller { conn, seq: 0 }..=Caller { conn, seq: u64::MAX }, |_, _| true)
+            .collect()
     }
 
     /// Removes and returns all requests of a shard.

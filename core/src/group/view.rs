@@ -37,9 +37,11 @@ pub struct MemberView {
     pub instance: Option<String>,
     /// Its assignment in this generation, which is empty unless the group is stable.
     pub assignment: Bytes,
-    /// Its epoch in a consumer group. The assignment is then all that it holds, with topic ids as names.
+    /// Its epoch in a consumer group. The assignment is then all that it holds, with topic ids as
+    /// names.
     pub epoch: Option<i32>,
-    /// Its process in a streams group. The names are then ids of subtopologies, after `standby ` for standby tasks.
+    /// Its process in a streams group. The names are then ids of subtopologies, after `standby `
+    /// for standby tasks.
     pub process: String,
 }
 
@@ -52,7 +54,8 @@ impl Groups {
     /// Returns the groups of all shards that are led here, ordered by shard and group id.
     pub fn view(&self) -> Vec<GroupView> {
         let led = self.shards.led().map(|shard| self.shards.state(shard));
-        led.flat_map(|s| s.groups.values().map(|group| view(group, s.offsets.of(&group.id)))).collect()
+        led.flat_map(|s| s.groups.values().map(|group| view(group, s.offsets.of(&group.id))))
+            .collect()
     }
 }
 
@@ -63,7 +66,8 @@ fn view(group: &Group, offsets: Option<&ByTopic>) -> GroupView {
         member.map(|m| m.assignment.clone()).unwrap_or_default()
     };
     let offsets = offsets.into_iter().flatten().flat_map(|(topic, of)| {
-        of.iter().map(|(partition, committed)| (topic.clone(), *partition, Offset(committed.offset)))
+        of.iter()
+            .map(|(partition, committed)| (topic.clone(), *partition, Offset(committed.offset)))
     });
     GroupView {
         id: group.id.to_string(),
@@ -91,7 +95,9 @@ fn consumers(group: &ConsumerGroup) -> impl Iterator<Item = MemberView> {
     let name = |id| match (group.topology(), split(id)) {
         (None, _) => Some(id.to_string()),
         (Some(topology), (Role::Active, at)) => Some(topology.parts.get(at)?.id.clone()),
-        (Some(topology), (Role::Standby, at)) => Some(format!("standby {}", topology.parts.get(at)?.id)),
+        (Some(topology), (Role::Standby, at)) => {
+            Some(format!("standby {}", topology.parts.get(at)?.id))
+        }
     };
     group.members.iter().map(move |(id, member)| MemberView {
         id: id.clone(),

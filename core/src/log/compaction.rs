@@ -1,5 +1,5 @@
-//! Which part of a log can be compacted, and how much it needs that (Kafka: `LogCleanerManager.cleanableOffsets`,
-//! `LogToClean`).
+//! Which part of a log can be compacted, and how much it needs that (Kafka:
+//! `LogCleanerManager.cleanableOffsets`, `LogToClean`).
 
 use crate::ids::Offset;
 use crate::log::Log;
@@ -32,11 +32,13 @@ pub struct Cleanable {
 impl Log {
     /// Returns the part of the log that is to be compacted, or `None` if that need not be done yet.
     ///
-    /// It consists of closed segments. All of their records are committed, flushed here, and in no open transaction, so
-    /// none of them can be truncated any more, and each has decided whether its key counts.
+    /// It consists of closed segments. All of their records are committed, flushed here, and in no
+    /// open transaction, so none of them can be truncated any more, and each has decided whether
+    /// its key counts.
     pub fn cleanable(&self, rules: &CompactionRules, now: Timestamp) -> Option<Cleanable> {
         let from = self.compacted_below();
-        // The segment after the end must have begun on disk: a truncation then never restores the one before it.
+        // The segment after the end must have begun on disk: a truncation then never restores the
+        // one before it.
         let settled = self.stable().min(Offset(self.flushed.0 - 1));
         let (mut clean, mut dirty, mut below, mut oldest) = (0, 0, from, None);
         for (span, end) in self.segments.closed().take_while(|(_, end)| *end <= settled) {
@@ -44,15 +46,17 @@ impl Log {
                 clean += span.bytes;
                 continue;
             }
-            if span.max_timestamp.0 > now.0.saturating_sub(rules.min_lag_ms) && rules.min_lag_ms > 0 {
+            if span.max_timestamp.0 > now.0.saturating_sub(rules.min_lag_ms) && rules.min_lag_ms > 0
+            {
                 break;
             }
             oldest = oldest.or(Some(span.first_timestamp));
             (dirty, below) = (dirty + span.bytes, end);
         }
         let dirty_ratio = dirty as f64 / (clean + dirty).max(1) as f64;
-        let is_overdue =
-            oldest.is_some_and(|oldest| oldest.0 >= 0 && now.0.saturating_sub(oldest.0) > rules.max_lag_ms);
+        let is_overdue = oldest.is_some_and(|oldest| {
+            oldest.0 >= 0 && now.0.saturating_sub(oldest.0) > rules.max_lag_ms
+        });
         let is_due = dirty > 0 && (is_overdue || dirty_ratio > rules.min_dirty_ratio);
         is_due.then_some(Cleanable { from, below, dirty_ratio })
     }
@@ -67,7 +71,8 @@ impl Log {
         self.kept_compacted_to = to.min(self.compacted_to);
     }
 
-    /// Notes that nothing from `to` on is compacted. Returns true if it counted as compacted before.
+    /// Notes that nothing from `to` on is compacted. Returns true if it counted as compacted
+    /// before.
     pub fn limit_compacted(&mut self, to: Offset) -> bool {
         let is_lower = to < self.compacted_to;
         self.compacted_to = self.compacted_to.min(to);
@@ -85,9 +90,9 @@ impl Log {
         self.kept_compacted_to.max(self.kept_start)
     }
 
-    /// Notes that compaction has put a new segment in the place of old ones, and drops its records from the tail. If the
-    /// tail began inside the segment, the disk might have no batch between a reader's position and the tail, and the
-    /// reader would never get further.
+    /// Notes that compaction has put a new segment in the place of old ones, and drops its records
+    /// from the tail. If the tail began inside the segment, the disk might have no batch between a
+    /// reader's position and the tail, and the reader would never get further.
     pub fn replaced(&mut self, new: &CleanedSegment, space: &mut TailSpace) {
         self.segments.replace(new);
         self.tail.trim(new.end, space);
@@ -122,7 +127,8 @@ mod tests {
             let mut builder = BatchBuilder::new();
             builder.push(Timestamp(at), Some(b"k"), Some(b"v"));
             let shape = Shape { bytes: u64::MAX, age_ms: i64::MAX };
-            let context = AppendContext { epoch: crate::ids::LeaderEpoch(0), shape, at: Timestamp(at) };
+            let context =
+                AppendContext { epoch: crate::ids::LeaderEpoch(0), shape, at: Timestamp(at) };
             log.append(&mut builder.build(), &context, space);
         }
         log
@@ -152,7 +158,11 @@ mod tests {
         log.compacted(Offset(4));
         assert_eq!(part(&log, RULES, 9), None, "a third is new");
         assert_eq!(part(&log, CompactionRules { min_dirty_ratio: 0.3, ..RULES }, 9), Some((4, 6)));
-        assert_eq!(part(&log, CompactionRules { max_lag_ms: 4, ..RULES }, 9), Some((4, 6)), "it is overdue");
+        assert_eq!(
+            part(&log, CompactionRules { max_lag_ms: 4, ..RULES }, 9),
+            Some((4, 6)),
+            "it is overdue"
+        );
         assert_eq!(part(&log, CompactionRules { max_lag_ms: 5, ..RULES }, 9), None);
         let young = CompactionRules { min_dirty_ratio: 0.3, min_lag_ms: 5, ..RULES };
         assert_eq!((part(&log, young, 9), part(&log, young, 10)), (None, Some((4, 6))));

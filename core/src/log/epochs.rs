@@ -34,7 +34,8 @@ impl Epochs {
         self.starts.retain(|e| e.start < end);
     }
 
-    /// Removes the epochs that end before `start`. The epoch that contains `start` then begins there.
+    /// Removes the epochs that end before `start`. The epoch that contains `start` then begins
+    /// there.
     pub fn trim(&mut self, start: Offset) {
         let holding = self.starts.iter().rposition(|e| e.start <= start).unwrap_or(0);
         self.starts.drain(..holding);
@@ -63,9 +64,9 @@ impl Epochs {
         self.starts.iter().rev().find(|e| e.start <= offset).map(|e| e.epoch)
     }
 
-    /// Returns the largest epoch that is not newer than `asked`, and its end offset, for a log that ends at `end` and
-    /// whose leader is in epoch `current` (Kafka: `LeaderEpochFileCache.endOffsetFor`). Returns `None` if it is
-    /// undefined.
+    /// Returns the largest epoch that is not newer than `asked`, and its end offset, for a log that
+    /// ends at `end` and whose leader is in epoch `current` (Kafka:
+    /// `LeaderEpochFileCache.endOffsetFor`). Returns `None` if it is undefined.
     pub fn end_of(
         &self,
         asked: LeaderEpoch,
@@ -80,7 +81,8 @@ impl Epochs {
         }
         let after = self.starts.iter().position(|e| e.epoch > asked);
         match after {
-            // An epoch without records begins at the log end offset, so the epoch before it ends there.
+            // An epoch without records begins at the log end offset, so the epoch before it ends
+            // there.
             None if asked < current => Some((self.last().map_or(asked, |last| last.epoch), end)),
             None => None,
             Some(0) => Some((asked, self.starts[0].start)),
@@ -90,14 +92,14 @@ impl Epochs {
 }
 
 impl Epochs {
-    /// Returns the offset to which this follower's log must be truncated. The log ends at `end`, and its leader is in
-    /// epoch `current`. `agreed` comes from the leader: the largest epoch there that is not newer than the last one
-    /// here, and its end offset there.
+    /// Returns the offset to which this follower's log must be truncated. The log ends at `end`,
+    /// and its leader is in epoch `current`. `agreed` comes from the leader: the largest epoch
+    /// there that is not newer than the last one here, and its end offset there.
     ///
     /// # Errors
-    /// This log does not have that epoch, and the epoch ends inside an older epoch of this log, perhaps inside a batch.
-    /// Before the log is truncated, the leader must be asked about that older epoch. The error contains it and its end
-    /// offset in this log (KIP-279).
+    /// This log does not have that epoch, and the epoch ends inside an older epoch of this log,
+    /// perhaps inside a batch. Before the log is truncated, the leader must be asked about that
+    /// older epoch. The error contains it and its end offset in this log (KIP-279).
     pub fn parting(
         &self,
         agreed: (LeaderEpoch, Offset),
@@ -125,10 +127,16 @@ mod tests {
     #[test]
     fn an_epoch_ends_where_the_next_one_begins() {
         let e = epochs(&[(1, 0), (3, 10), (4, 25)]);
-        let ask = |asked| e.end_of(LeaderEpoch(asked), LeaderEpoch(4), Offset(40)).map(|(e, o)| (e.0, o.0));
+        let ask = |asked| {
+            e.end_of(LeaderEpoch(asked), LeaderEpoch(4), Offset(40)).map(|(e, o)| (e.0, o.0))
+        };
         assert_eq!(ask(4), Some((4, 40)));
         assert_eq!(ask(3), Some((3, 25)));
-        assert_eq!(ask(2), Some((1, 10)), "an epoch that wrote nothing ends where the one before it did");
+        assert_eq!(
+            ask(2),
+            Some((1, 10)),
+            "an epoch that wrote nothing ends where the one before it did"
+        );
         assert_eq!(ask(0), Some((0, 0)));
         assert_eq!(ask(9), None, "an epoch that has not come yet is undefined");
         assert_eq!(ask(-1), None, "and so is none at all");
@@ -146,13 +154,19 @@ mod tests {
         );
         assert_eq!(e.end_of(LeaderEpoch(6), current, end), None, "6 has not begun");
         let empty = Epochs::default();
-        assert_eq!(empty.end_of(LeaderEpoch(4), current, Offset(0)), Some((LeaderEpoch(4), Offset(0))));
+        assert_eq!(
+            empty.end_of(LeaderEpoch(4), current, Offset(0)),
+            Some((LeaderEpoch(4), Offset(0)))
+        );
     }
 
     #[test]
     fn the_current_epoch_ends_at_the_log_end_even_when_it_has_written_nothing() {
         let e = epochs(&[(1, 0)]);
-        assert_eq!(e.end_of(LeaderEpoch(2), LeaderEpoch(2), Offset(7)), Some((LeaderEpoch(2), Offset(7))));
+        assert_eq!(
+            e.end_of(LeaderEpoch(2), LeaderEpoch(2), Offset(7)),
+            Some((LeaderEpoch(2), Offset(7)))
+        );
     }
 
     #[test]

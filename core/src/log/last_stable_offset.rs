@@ -1,4 +1,5 @@
-//! The last stable offset of a log, and the aborted transactions that consumers of its tail must skip.
+//! The last stable offset of a log, and the aborted transactions that consumers of its tail must
+//! skip.
 
 use crate::ids::Offset;
 use crate::log::Log;
@@ -8,15 +9,17 @@ use crate::record::control::{AbortedTransaction, Ends, Marker};
 use crate::time::Timestamp;
 
 impl Log {
-    /// Returns the last stable offset, below which consumers with `read_committed` read: the first offset of the oldest
-    /// transaction that is open or whose marker is not committed, at most the high watermark.
+    /// Returns the last stable offset, below which consumers with `read_committed` read: the first
+    /// offset of the oldest transaction that is open or whose marker is not committed, at most the
+    /// high watermark.
     pub fn stable(&self) -> Offset {
         let first = self.transactions.first_undecided();
         self.start.max(first.map_or(self.high, |first| first.min(self.high)))
     }
 
-    /// Returns the aborted transactions with records from `from` on and below `below`, ordered by their first offset.
-    /// They belong to a [`Slice::Held`](super::Slice::Held) that was read from there. `below` is not above the last stable offset.
+    /// Returns the aborted transactions with records from `from` on and below `below`, ordered by
+    /// their first offset. They belong to a [`Slice::Held`](super::Slice::Held) that was read from
+    /// there. `below` is not above the last stable offset.
     pub fn aborted(&self, from: Offset, below: Offset) -> Vec<AbortedTransaction> {
         let aborted = &self.transactions.aborted;
         let first = aborted.partition_point(|aborted| aborted.last_offset < from);
@@ -25,8 +28,9 @@ impl Log {
         found
     }
 
-    /// Returns a marker as a batch for [`Log::append`], which must follow at once: the batch names the transaction that
-    /// the producer has open now. Check the marker first ([`check_marker`](crate::producer_state::ProducerTable::check_marker)).
+    /// Returns a marker as a batch for [`Log::append`], which must follow at once: the batch names
+    /// the transaction that the producer has open now. Check the marker first
+    /// ([`check_marker`](crate::producer_state::ProducerTable::check_marker)).
     pub fn marker(&self, marker: Marker, at: Timestamp) -> Batch {
         let open = self.producers.transactions().open_of(marker.producer_id);
         let ends = open.map(|Began { first_offset, .. }| {
@@ -42,7 +46,11 @@ impl Log {
         if !header.is_transactional() {
             return;
         }
-        let open = self.producers.transactions().open_of(header.producer_id).map(|began| began.first_offset);
+        let open = self
+            .producers
+            .transactions()
+            .open_of(header.producer_id)
+            .map(|began| began.first_offset);
         if let Some(marker) = Marker::read(batch) {
             self.producers.end_transaction(&marker, header.base_offset, at);
             self.transactions.markers.extend(open.map(|first| (header.base_offset, first)));

@@ -1,8 +1,8 @@
-//! The state of one log in memory: its offsets, epochs, segments, producers and hot tail. The records themselves are on
-//! disk.
+//! The state of one log in memory: its offsets, epochs, segments, producers and hot tail. The
+//! records themselves are on disk.
 //!
-//! `start <= stable <= high <= end` and `flushed <= end`, always. `end` moves when the machine appends, `flushed` when
-//! the disk has synced, `high` when every in-sync replica has flushed.
+//! `start <= stable <= high <= end` and `flushed <= end`, always. `end` moves when the machine
+//! appends, `flushed` when the disk has synced, `high` when every in-sync replica has flushed.
 
 pub mod compaction;
 pub mod epochs;
@@ -42,8 +42,8 @@ pub struct Log {
     producers: ProducerTable,
     transactions: Transactions,
     tail: Tail,
-    /// The number of truncations and restarts. A disk operation that was sent before a truncation says nothing about
-    /// records appended after it.
+    /// The number of truncations and restarts. A disk operation that was sent before a truncation
+    /// says nothing about records appended after it.
     cuts: u64,
     /// The durable log start offset. After a crash, the log starts at this offset or a later one.
     kept_start: Offset,
@@ -56,8 +56,8 @@ pub struct Log {
 /// The result of an append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Appended {
-    /// The log end offset before the append. It is the offset of the first record, unless the leader of this log has
-    /// removed batches there.
+    /// The log end offset before the append. It is the offset of the first record, unless the
+    /// leader of this log has removed batches there.
     pub base: Offset,
     /// The offset after the last record, which is the new log end offset.
     pub end: Offset,
@@ -106,9 +106,9 @@ impl Log {
         }
     }
 
-    /// Creates an empty log that starts at `start` and replaces another log (Kafka: `truncateFullyAndStartAt`). Nothing
-    /// of it is flushed until [`Log::flushed_to`] is called with `start`: before that, the disk may still come back
-    /// with the old log.
+    /// Creates an empty log that starts at `start` and replaces another log (Kafka:
+    /// `truncateFullyAndStartAt`). Nothing of it is flushed until [`Log::flushed_to`] is called
+    /// with `start`: before that, the disk may still come back with the old log.
     pub fn begun_at(id: LogId, start: Offset) -> Log {
         Log {
             start,
@@ -120,8 +120,8 @@ impl Log {
         }
     }
 
-    /// Creates a log from the result of recovery. Everything in it is flushed. The replica determines the high
-    /// watermark later.
+    /// Creates a log from the result of recovery. Everything in it is flushed. The replica
+    /// determines the high watermark later.
     pub fn recovered(found: &RecoveredLog) -> Log {
         let log = Log {
             id: found.log,
@@ -143,8 +143,14 @@ impl Log {
         log
     }
 
-    /// Appends a batch as the leader: gives it the next offsets and the leader epoch. The caller writes it to disk.
-    pub fn append(&mut self, batch: &mut Batch, context: &AppendContext, space: &mut TailSpace) -> Appended {
+    /// Appends a batch as the leader: gives it the next offsets and the leader epoch. The caller
+    /// writes it to disk.
+    pub fn append(
+        &mut self,
+        batch: &mut Batch,
+        context: &AppendContext,
+        space: &mut TailSpace,
+    ) -> Appended {
         let base = self.end;
         batch.stamp(base, context.epoch);
         let header = *batch.header();
@@ -156,11 +162,13 @@ impl Log {
         self.take_in(batch, context, space)
     }
 
-    /// Appends a batch as a follower, with the offsets and epoch that the leader has given it. The caller writes it to
-    /// disk. There may be a gap before the batch, and it may lack records: compaction on the leader has removed them.
+    /// Appends a batch as a follower, with the offsets and epoch that the leader has given it. The
+    /// caller writes it to disk. There may be a gap before the batch, and it may lack records:
+    /// compaction on the leader has removed them.
     ///
     /// # Errors
-    /// The batch does not follow the end of this log. Nothing has changed, and the message is for people.
+    /// The batch does not follow the end of this log. Nothing has changed, and the message is for
+    /// people.
     pub fn follow(
         &mut self,
         batch: &Batch,
@@ -179,11 +187,17 @@ impl Log {
         Ok(self.take_in(batch, &AppendContext { epoch: header.leader_epoch, shape, at }, space))
     }
 
-    fn take_in(&mut self, batch: &Batch, context: &AppendContext, space: &mut TailSpace) -> Appended {
+    fn take_in(
+        &mut self,
+        batch: &Batch,
+        context: &AppendContext,
+        space: &mut TailSpace,
+    ) -> Appended {
         let (base, header) = (self.end, *batch.header());
-        let roll = self.segments.append(base, (&header, batch.size() as u64), context.shape, context.at);
-        // After all records were deleted, the active segment remained. If this append has rolled a new segment, the old
-        // one can be removed.
+        let roll =
+            self.segments.append(base, (&header, batch.size() as u64), context.shape, context.at);
+        // After all records were deleted, the active segment remained. If this append has rolled a
+        // new segment, the old one can be removed.
         self.segments.trim(self.start);
         self.epochs.assign(context.epoch, base);
         self.producers.append(&header, context.at);
@@ -208,7 +222,8 @@ impl Log {
         self.assert_marks();
     }
 
-    /// Raises the high watermark: every in-sync replica has flushed everything below `to`. Returns true if it moved.
+    /// Raises the high watermark: every in-sync replica has flushed everything below `to`. Returns
+    /// true if it moved.
     pub fn raise_high(&mut self, to: Offset) -> bool {
         assert!(to <= self.end, "{:?}: high watermark {to} beyond the end {}", self.id, self.end);
         let moved = to > self.high;
@@ -218,8 +233,8 @@ impl Log {
         moved
     }
 
-    /// Truncates the log to `to`, for example after the disk has refused an append. `to` must not be below the high
-    /// watermark.
+    /// Truncates the log to `to`, for example after the disk has refused an append. `to` must not
+    /// be below the high watermark.
     pub fn truncate(&mut self, to: Offset, space: &mut TailSpace) {
         assert!(
             self.high <= to && to <= self.end,
@@ -239,13 +254,14 @@ impl Log {
         self.assert_marks();
     }
 
-    /// Removes everything and restarts the log, empty, at `at` (Kafka: `truncateFullyAndStartAt`). `epoch` is the
-    /// leader epoch of the records before `at`, if known.
+    /// Removes everything and restarts the log, empty, at `at` (Kafka: `truncateFullyAndStartAt`).
+    /// `epoch` is the leader epoch of the records before `at`, if known.
     ///
-    /// Everything below `at` counts as committed: the offset comes from the leader's log start offset or from a
-    /// snapshot, and neither is beyond the high watermark. Nothing of the new log is flushed until [`Log::flushed_to`]
-    /// is called. Until then the disk may come back with the old log, and operations that were sent to the disk before
-    /// the restart say nothing about the new log.
+    /// Everything below `at` counts as committed: the offset comes from the leader's log start
+    /// offset or from a snapshot, and neither is beyond the high watermark. Nothing of the new log
+    /// is flushed until [`Log::flushed_to`] is called. Until then the disk may come back with the
+    /// old log, and operations that were sent to the disk before the restart say nothing about the
+    /// new log.
     pub fn restart(&mut self, at: Offset, epoch: Option<LeaderEpoch>, space: &mut TailSpace) {
         self.tail.clear(at, space);
         // After a crash, the disk has either the old log or the new one.
@@ -257,9 +273,15 @@ impl Log {
         self.assert_marks();
     }
 
-    /// Moves the log start offset forward, for retention or DeleteRecords. Returns true if it moved.
+    /// Moves the log start offset forward, for retention or DeleteRecords. Returns true if it
+    /// moved.
     pub fn raise_start(&mut self, to: Offset) -> bool {
-        assert!(to <= self.high, "{:?}: start {to} beyond the high watermark {}", self.id, self.high);
+        assert!(
+            to <= self.high,
+            "{:?}: start {to} beyond the high watermark {}",
+            self.id,
+            self.high
+        );
         if to <= self.start {
             return false;
         }
@@ -270,8 +292,8 @@ impl Log {
         true
     }
 
-    /// Notes that the log start offset `to` is durable. It may belong to the log before a restart, so an offset beyond
-    /// the current start does not count.
+    /// Notes that the log start offset `to` is durable. It may belong to the log before a restart,
+    /// so an offset beyond the current start does not count.
     pub fn start_kept(&mut self, to: Offset) {
         self.kept_start = self.kept_start.max(to.min(self.start));
     }
@@ -302,14 +324,15 @@ impl Log {
         (range.from >= self.tail.start()).then(|| self.tail.batches(range))
     }
 
-    /// Returns true if there are records for another broker that replicates this log from `from` on.
+    /// Returns true if there are records for another broker that replicates this log from `from`
+    /// on.
     pub fn has_for_replica(&self, from: Offset) -> bool {
         // Unflushed batches that have left the tail can be read once they are flushed.
         from < self.end && (from >= self.tail.start() || from < self.flushed)
     }
 
-    /// Returns about `max_bytes` of records for another broker that replicates this log from `from` on. They may
-    /// include records that are not flushed here yet.
+    /// Returns about `max_bytes` of records for another broker that replicates this log from `from`
+    /// on. They may include records that are not flushed here yet.
     pub fn read_for_replica(&self, from: Offset, max_bytes: usize) -> ForReplica {
         let range = LogRange { log: self.id, from, below: self.end, max_bytes, at_least_one: true };
         if from >= self.tail.start() {
@@ -352,8 +375,8 @@ impl Log {
         self.start
     }
 
-    /// Returns the durable log start offset. After a crash, the log starts at this offset or a later one. It is behind
-    /// [`Log::start`] until the next checkpoint.
+    /// Returns the durable log start offset. After a crash, the log starts at this offset or a
+    /// later one. It is behind [`Log::start`] until the next checkpoint.
     pub fn kept_start(&self) -> Offset {
         self.kept_start
     }

@@ -1,5 +1,5 @@
-//! Property tests of a log in memory: after any sequence of appends, truncations and deletions, its leader epochs and
-//! producers match its records.
+//! Property tests of a log in memory: after any sequence of appends, truncations and deletions, its
+//! leader epochs and producers match its records.
 
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -55,7 +55,9 @@ struct World {
 impl World {
     fn take(&mut self, event: &Event) {
         match *event {
-            Event::Append { producer, records, epochs_on } => self.append(producer, records, epochs_on),
+            Event::Append { producer, records, epochs_on } => {
+                self.append(producer, records, epochs_on)
+            }
             Event::Copy { gap, records } => self.copy(gap, records),
             Event::Flush(part) => {
                 let to = self.boundary(self.log.flushed(), part);
@@ -84,7 +86,8 @@ impl World {
             let known = rebuilt(&self.written);
             let newest = known.newest().find(|(id, _)| id.0 == producer);
             let last_sequence = newest.and_then(|(_, newest)| newest.last_sequence);
-            builder = builder.producer(ProducerId(producer), 0, last_sequence.map_or(0, |last| last + 1));
+            builder =
+                builder.producer(ProducerId(producer), 0, last_sequence.map_or(0, |last| last + 1));
         }
         (0..records).for_each(|_| builder.push(Timestamp(5), None, Some(b"v")));
         let mut batch: Batch = builder.build();
@@ -118,12 +121,18 @@ impl World {
     /// Returns the end of a batch, `part` percent of the way from `from` to the end of the log.
     fn boundary(&self, from: Offset, part: i64) -> Offset {
         let wanted = from + (self.log.end() - from) * part / 100;
-        self.written.iter().map(BatchHeader::next_offset).find(|end| *end >= wanted).unwrap_or(from).max(from)
+        self.written
+            .iter()
+            .map(BatchHeader::next_offset)
+            .find(|end| *end >= wanted)
+            .unwrap_or(from)
+            .max(from)
     }
 
     fn check(&self) {
         let (start, end) = (self.log.start(), self.log.end());
-        let before = std::iter::once(Offset(0)).chain(self.written.iter().map(BatchHeader::next_offset));
+        let before =
+            std::iter::once(Offset(0)).chain(self.written.iter().map(BatchHeader::next_offset));
         let epochs: Vec<(Offset, LeaderEpoch)> = before
             .zip(&self.written)
             // The offsets of a gap belong to the epoch of the batches around it.
@@ -133,12 +142,18 @@ impl World {
             .filter(|(offset, _)| *offset >= start)
             .collect();
         for (offset, epoch) in &epochs {
-            assert_eq!(self.log.epochs().of(*offset), Some(*epoch), "the epoch of the record at {offset}");
+            assert_eq!(
+                self.log.epochs().of(*offset),
+                Some(*epoch),
+                "the epoch of the record at {offset}"
+            );
         }
         let current = LeaderEpoch(self.epoch + 1);
         for asked in (0..=self.epoch).map(LeaderEpoch) {
-            let (epoch, ends) = self.log.epochs().end_of(asked, current, end).expect("no epoch to come");
-            let next = epochs.iter().find(|(_, epoch)| *epoch > asked).map_or(end, |(offset, _)| *offset);
+            let (epoch, ends) =
+                self.log.epochs().end_of(asked, current, end).expect("no epoch to come");
+            let next =
+                epochs.iter().find(|(_, epoch)| *epoch > asked).map_or(end, |(offset, _)| *offset);
             let last = epochs.iter().rev().find(|(_, epoch)| *epoch <= asked);
             assert_eq!(ends, next, "where epoch {asked} ends");
             assert!(
@@ -146,18 +161,28 @@ impl World {
                 "{asked} is answered with {epoch}, not {last:?}"
             );
         }
-        assert_eq!(newest(self.log.producers()), newest(&rebuilt(&self.written)), "start {start}, end {end}");
+        assert_eq!(
+            newest(self.log.producers()),
+            newest(&rebuilt(&self.written)),
+            "start {start}, end {end}"
+        );
         self.check_duplicates();
     }
 
-    /// Checks that the last batches of every producer are recognized as duplicates, with their offsets.
+    /// Checks that the last batches of every producer are recognized as duplicates, with their
+    /// offsets.
     fn check_duplicates(&self) {
         for id in 1..4 {
             let of_it = self.written.iter().rev().filter(|batch| batch.producer_id.0 == id);
             for batch in of_it.take(BATCHES_KEPT) {
                 let verdict = self.log.producers().check(batch);
-                let Admission::Duplicate(past) = verdict else { panic!("{batch:?} is new: {verdict:?}") };
-                assert_eq!((past.base_offset, past.last_offset), (batch.base_offset, batch.last_offset()));
+                let Admission::Duplicate(past) = verdict else {
+                    panic!("{batch:?} is new: {verdict:?}")
+                };
+                assert_eq!(
+                    (past.base_offset, past.last_offset),
+                    (batch.base_offset, batch.last_offset())
+                );
             }
         }
     }
@@ -172,7 +197,10 @@ fn rebuilt(written: &[BatchHeader]) -> ProducerTable {
 
 /// Returns the last batches of each producer, which are the part of the table that counts.
 fn newest(table: &ProducerTable) -> Vec<(ProducerId, Vec<PastBatch>)> {
-    table.batches().map(|(id, batches)| (id, batches.rev().take(BATCHES_KEPT).copied().collect())).collect()
+    table
+        .batches()
+        .map(|(id, batches)| (id, batches.rev().take(BATCHES_KEPT).copied().collect()))
+        .collect()
 }
 
 fn of_records(epochs: &[i32]) -> Epochs {
@@ -181,8 +209,8 @@ fn of_records(epochs: &[i32]) -> Epochs {
     out
 }
 
-/// Truncates the follower's log, as fetches do, until it is a prefix of the leader's. Returns the number of questions
-/// to the leader.
+/// Truncates the follower's log, as fetches do, until it is a prefix of the leader's. Returns the
+/// number of questions to the leader.
 fn reconcile(leader: &[i32], follower: &mut Vec<i32>, current: LeaderEpoch) -> usize {
     let leads = of_records(leader);
     let mut older = None;
@@ -191,7 +219,8 @@ fn reconcile(leader: &[i32], follower: &mut Vec<i32>, current: LeaderEpoch) -> u
         let Some(last) = here.last() else { return asked };
         let end = Offset(follower.len() as i64);
         let tip = older.take().unwrap_or((last.epoch, end));
-        let agreed = leads.end_of(tip.0, current, Offset(leader.len() as i64)).expect("no epoch to come");
+        let agreed =
+            leads.end_of(tip.0, current, Offset(leader.len() as i64)).expect("no epoch to come");
         if agreed.0 == tip.0 && agreed.1 >= tip.1 {
             assert_eq!(tip.1, end, "an older epoch agrees, and what follows was cut before");
             return asked;
@@ -218,8 +247,9 @@ proptest! {
         }
     }
 
-    /// Each epoch has one leader: the records of odd epochs were written by the leader, those of even epochs by the
-    /// follower. Both logs share the common epochs, and one of them may have more records of the last common epoch.
+    /// Each epoch has one leader: the records of odd epochs were written by the leader, those of
+    /// even epochs by the follower. Both logs share the common epochs, and one of them may have
+    /// more records of the last common epoch.
     #[test]
     fn logs_that_part_ways_agree_on_just_what_they_have_in_common(
         common in vec(0..2i32, 0..12),

@@ -1,5 +1,5 @@
-//! Rolling and retention: decides from the sizes and timestamps of a log's segments when they are full and when they
-//! expire.
+//! Rolling and retention: decides from the sizes and timestamps of a log's segments when they are
+//! full and when they expire.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -14,16 +14,16 @@ use crate::time::Timestamp;
 pub struct Shape {
     /// The largest size in bytes.
     pub bytes: u64,
-    /// The longest time between the first record of a segment and a new one, in milliseconds. If records have no
-    /// timestamps, the times of the writes count.
+    /// The longest time between the first record of a segment and a new one, in milliseconds. If
+    /// records have no timestamps, the times of the writes count.
     pub age_ms: i64,
 }
 
 /// The retention limits of a log (`retention.ms`, `retention.bytes`); `None` for no limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Retention {
-    /// The longest time since a segment's largest timestamp, in milliseconds. If its records have no timestamps, the
-    /// time of its last write counts.
+    /// The longest time since a segment's largest timestamp, in milliseconds. If its records have
+    /// no timestamps, the time of its last write counts.
     pub age_ms: Option<i64>,
     /// The largest size of the log in bytes.
     pub bytes: Option<u64>,
@@ -34,11 +34,13 @@ pub struct Retention {
 pub struct Segments {
     segments: Vec<Segment>,
     must_roll: bool,
-    /// For each batch that is not flushed yet, the active segment before it. A truncation restores it.
+    /// For each batch that is not flushed yet, the active segment before it. A truncation restores
+    /// it.
     unflushed: VecDeque<Before>,
 }
 
-/// The most markers of transactions in a segment, so that the list of its aborted transactions fits into memory.
+/// The most markers of transactions in a segment, so that the list of its aborted transactions fits
+/// into memory.
 const MOST_MARKERS: u32 = 1 << 16;
 
 /// A segment, with the times at which this broker began it and last wrote to it; -1 if not known.
@@ -55,7 +57,8 @@ struct Segment {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Before {
     batch: Offset,
-    /// The log end offset before the batch. It is lower than the base offset of the batch if there is a gap.
+    /// The log end offset before the batch. It is lower than the base offset of the batch if there
+    /// is a gap.
     end: Offset,
     active: Segment,
     must_roll: bool,
@@ -71,10 +74,15 @@ impl Segments {
 
     /// Returns the segments of a new log that starts at this offset: one empty segment.
     pub fn begun_at(start: Offset) -> Segments {
-        Segments { segments: vec![Segment::at(start)], must_roll: false, unflushed: VecDeque::new() }
+        Segments {
+            segments: vec![Segment::at(start)],
+            must_roll: false,
+            unflushed: VecDeque::new(),
+        }
     }
 
-    /// Returns the segments of a recovered log. `written` contains the last write times of segments without timestamps.
+    /// Returns the segments of a recovered log. `written` contains the last write times of segments
+    /// without timestamps.
     pub fn recovered(spans: &[SegmentSpan], written: &BTreeMap<Offset, Timestamp>) -> Segments {
         assert!(!spans.is_empty(), "a log without a segment");
         let segment = |span: &SegmentSpan| {
@@ -88,9 +96,9 @@ impl Segments {
         }
     }
 
-    /// Adds a batch with its size to a log that ends at `end`, to a new segment if the active one is full (Kafka:
-    /// `LogSegment.shouldRoll`). Returns true if a new segment was rolled. It begins at `end`, even if there is a gap
-    /// before the batch.
+    /// Adds a batch with its size to a log that ends at `end`, to a new segment if the active one
+    /// is full (Kafka: `LogSegment.shouldRoll`). Returns true if a new segment was rolled. It
+    /// begins at `end`, even if there is a gap before the batch.
     pub fn append(
         &mut self,
         end: Offset,
@@ -146,9 +154,10 @@ impl Segments {
         while self.unflushed.pop_front_if(|before| before.batch < to).is_some() {}
     }
 
-    /// Removes everything at or beyond `end`. For batches that were not flushed, the previous state is restored
-    /// exactly. If a segment begins at `end` and existed before the truncated batches, it stays, empty. If flushed
-    /// batches are truncated, the new size of the last segment is not known, and its old size is kept.
+    /// Removes everything at or beyond `end`. For batches that were not flushed, the previous state
+    /// is restored exactly. If a segment begins at `end` and existed before the truncated batches,
+    /// it stays, empty. If flushed batches are truncated, the new size of the last segment is not
+    /// known, and its old size is kept.
     pub fn truncate(&mut self, end: Offset) {
         let first = self.unflushed.partition_point(|before| before.batch < end);
         let cut = self.unflushed.drain(first..).next().filter(|cut| cut.end <= end);
@@ -173,17 +182,19 @@ impl Segments {
         self.segments.drain(..below);
     }
 
-    /// Returns the new log start offset according to the retention limits, or `None` if nothing expires, for a log that
-    /// ends at `end` (Kafka: `UnifiedLog.deleteOldSegments`). By time, even the active segment can expire. By size, a
-    /// segment expires if the segments after it are still at least as large as the limit; with a limit of 0, all
-    /// segments expire.
+    /// Returns the new log start offset according to the retention limits, or `None` if nothing
+    /// expires, for a log that ends at `end` (Kafka: `UnifiedLog.deleteOldSegments`). By time, even
+    /// the active segment can expire. By size, a segment expires if the segments after it are still
+    /// at least as large as the limit; with a limit of 0, all segments expire.
     pub fn expired(&self, keep: Retention, now: Timestamp, end: Offset) -> Option<Offset> {
         let mut size = self.bytes();
         let mut start = None;
         for (i, segment) in self.segments.iter().enumerate() {
             let span = &segment.span;
-            let newest = if span.max_timestamp.0 >= 0 { span.max_timestamp } else { segment.written_at };
-            let old = keep.age_ms.is_some_and(|ms| newest != NONE && now.0.saturating_sub(newest.0) > ms);
+            let newest =
+                if span.max_timestamp.0 >= 0 { span.max_timestamp } else { segment.written_at };
+            let old =
+                keep.age_ms.is_some_and(|ms| newest != NONE && now.0.saturating_sub(newest.0) > ms);
             let large = keep.bytes.is_some_and(|limit| size - span.bytes >= limit);
             if span.bytes == 0 || !(old || large) {
                 break;
@@ -199,12 +210,14 @@ impl Segments {
         self.segments.windows(2).map(|two| (&two[0].span, two[1].span.base))
     }
 
-    /// Puts a compacted segment in the place of those that it was written from, unless they have been trimmed.
+    /// Puts a compacted segment in the place of those that it was written from, unless they have
+    /// been trimmed.
     pub fn replace(&mut self, new: &CleanedSegment) {
         let from = self.segments.partition_point(|s| s.span.base < new.span.base);
         let to = self.segments.partition_point(|s| s.span.base < new.end);
         let Some(last) = self.segments[from..to].last() else { return };
-        // Without timestamps, retention goes by the time of the last write, which was not that of the compaction.
+        // Without timestamps, retention goes by the time of the last write, which was not that of
+        // the compaction.
         let written_at = last.written_at.max(last.span.max_timestamp);
         let segment = Segment { span: new.span, written_at, ..*last };
         self.segments.splice(from..to, [segment]);
@@ -271,8 +284,14 @@ mod tests {
     #[test]
     fn retention_by_time_takes_the_active_segment_too_but_stops_at_the_first_young_one() {
         let s = segments(&[(100, 1_000), (100, 9_000), (100, 2_000)]);
-        assert_eq!(s.expired(keep(Some(5_000), None), Timestamp(10_000), Offset(30)), Some(Offset(10)));
-        assert_eq!(s.expired(keep(Some(5_000), None), Timestamp(20_000), Offset(30)), Some(Offset(30)));
+        assert_eq!(
+            s.expired(keep(Some(5_000), None), Timestamp(10_000), Offset(30)),
+            Some(Offset(10))
+        );
+        assert_eq!(
+            s.expired(keep(Some(5_000), None), Timestamp(20_000), Offset(30)),
+            Some(Offset(30))
+        );
         assert_eq!(s.expired(keep(Some(5_000), None), Timestamp(3_000), Offset(30)), None);
     }
 
@@ -298,10 +317,17 @@ mod tests {
             s.flushed(Offset(flushed));
             s.truncate(Offset(cut));
             let wanted = &states[cut as usize];
-            assert_eq!((&s.segments, s.must_roll), (&wanted.segments, wanted.must_roll), "{flushed} {cut}");
-            let again =
-                (cut..5).map(|at| s.append(Offset(at), (&header(at, 10 - at), 100), shape, Timestamp(0)));
-            assert_eq!(again.filter(|rolled| *rolled).count(), s.segments.len() - wanted.segments.len());
+            assert_eq!(
+                (&s.segments, s.must_roll),
+                (&wanted.segments, wanted.must_roll),
+                "{flushed} {cut}"
+            );
+            let again = (cut..5)
+                .map(|at| s.append(Offset(at), (&header(at, 10 - at), 100), shape, Timestamp(0)));
+            assert_eq!(
+                again.filter(|rolled| *rolled).count(),
+                s.segments.len() - wanted.segments.len()
+            );
             assert_eq!(s.segments, states[5].segments, "{flushed} {cut}");
         }
     }
@@ -310,7 +336,8 @@ mod tests {
     fn a_segment_whose_elder_was_trimmed_is_empty_once_its_only_batch_is_cut_off() {
         let shape = Shape { bytes: 100, age_ms: i64::MAX };
         let mut s = Segments::empty();
-        let rolls = [0, 1].map(|at| s.append(Offset(at), (&header(at, 1), 100), shape, Timestamp(0)));
+        let rolls =
+            [0, 1].map(|at| s.append(Offset(at), (&header(at, 1), 100), shape, Timestamp(0)));
         assert_eq!(rolls, [false, true]);
         s.flushed(Offset(1));
         s.trim(Offset(1));
@@ -321,16 +348,22 @@ mod tests {
     #[test]
     fn an_empty_segment_that_a_start_has_found_stays_when_its_first_batch_is_cut_off_and_the_one_before_it_is_as_it_was()
      {
-        let found = [(100, 7), (0, -1)].into_iter().enumerate().map(|(i, (bytes, at))| SegmentSpan {
-            base: Offset(i as i64 * 10),
-            bytes,
-            first_timestamp: Timestamp(at),
-            max_timestamp: Timestamp(at),
-        });
+        let found =
+            [(100, 7), (0, -1)].into_iter().enumerate().map(|(i, (bytes, at))| SegmentSpan {
+                base: Offset(i as i64 * 10),
+                bytes,
+                first_timestamp: Timestamp(at),
+                max_timestamp: Timestamp(at),
+            });
         let found: Vec<SegmentSpan> = found.collect();
         let mut s = Segments::recovered(&found, &BTreeMap::new());
         let found = s.clone();
-        s.append(Offset(10), (&header(10, 1), 50), Shape { bytes: 250, age_ms: i64::MAX }, Timestamp(0));
+        s.append(
+            Offset(10),
+            (&header(10, 1), 50),
+            Shape { bytes: 250, age_ms: i64::MAX },
+            Timestamp(0),
+        );
         s.truncate(Offset(10));
         assert_eq!(s, found, "the batch found no room");
         s.truncate(Offset(10));
@@ -343,13 +376,14 @@ mod tests {
         let mut s = Segments::empty();
         let shape = Shape { bytes: u64::MAX, age_ms: 1_000 };
         let rolls = [(0, 10_000), (1, 11_000), (2, 11_001), (3, 11_500)];
-        let rolls =
-            rolls.map(|(at, now)| s.append(Offset(at), (&header(at, -1), 100), shape, Timestamp(now)));
+        let rolls = rolls
+            .map(|(at, now)| s.append(Offset(at), (&header(at, -1), 100), shape, Timestamp(now)));
         assert_eq!(rolls, [false, false, true, false]);
         assert_eq!(s.expired(keep, Timestamp(16_000), Offset(4)), None);
         assert_eq!(s.expired(keep, Timestamp(16_001), Offset(4)), Some(Offset(2)));
         assert_eq!(s.expired(keep, Timestamp(16_501), Offset(4)), Some(Offset(4)));
-        // One timestamp in a segment is enough: the time of the write then no longer counts, as in Kafka.
+        // One timestamp in a segment is enough: the time of the write then no longer counts, as in
+        // Kafka.
         s.append(Offset(4), (&header(4, 7), 100), shape, Timestamp(11_600));
         assert_eq!(s.expired(keep, Timestamp(16_001), Offset(5)), Some(Offset(5)));
     }
@@ -358,10 +392,18 @@ mod tests {
     fn after_a_start_segments_without_timestamps_go_by_their_files() {
         let found = segments(&[(100, -1), (100, -1)]);
         let spans: Vec<SegmentSpan> = found.segments.iter().map(|s| s.span).collect();
-        let written = BTreeMap::from([(Offset(0), Timestamp(1_000)), (Offset(10), Timestamp(2_000))]);
+        let written =
+            BTreeMap::from([(Offset(0), Timestamp(1_000)), (Offset(10), Timestamp(2_000))]);
         let mut s = Segments::recovered(&spans, &written);
-        assert_eq!(s.expired(keep(Some(500), None), Timestamp(1_501), Offset(20)), Some(Offset(10)));
-        assert_eq!(found.expired(keep(Some(500), None), Timestamp(i64::MAX), Offset(20)), None, "not known");
+        assert_eq!(
+            s.expired(keep(Some(500), None), Timestamp(1_501), Offset(20)),
+            Some(Offset(10))
+        );
+        assert_eq!(
+            found.expired(keep(Some(500), None), Timestamp(i64::MAX), Offset(20)),
+            None,
+            "not known"
+        );
         let shape = Shape { bytes: u64::MAX, age_ms: 1_000 };
         assert!(s.append(Offset(20), (&header(20, -1), 100), shape, Timestamp(3_001)));
     }
@@ -369,7 +411,8 @@ mod tests {
     #[test]
     fn segment_is_rolled_after_so_many_markers_that_their_index_stays_small() {
         let shape = Shape { bytes: u64::MAX, age_ms: i64::MAX };
-        let marker = BatchHeader { producer_id: ProducerId(7), attributes: 0b11_0000, ..header(0, 1) };
+        let marker =
+            BatchHeader { producer_id: ProducerId(7), attributes: 0b11_0000, ..header(0, 1) };
         let mut s = Segments::empty();
         let rolled: Vec<i64> = (0..3 * i64::from(MOST_MARKERS))
             .filter(|at| {

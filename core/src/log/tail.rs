@@ -1,10 +1,10 @@
-//! The hot tail: the newest batches of all logs, kept in memory for consumers that keep up. One limit applies to the
-//! whole broker.
+//! The hot tail: the newest batches of all logs, kept in memory for consumers that keep up. One
+//! limit applies to the whole broker.
 //!
-//! Batches are evicted in the order in which they arrived, across all logs. Small batches are copied, and so are the
-//! rewritten prefixes of large ones, each into its own memory. Otherwise a batch of a hundred bytes could keep a frame
-//! of a megabyte in memory, or batches of a log that no longer exists. The memory that a large batch keeps allocated is
-//! counted.
+//! Batches are evicted in the order in which they arrived, across all logs. Small batches are
+//! copied, and so are the rewritten prefixes of large ones, each into its own memory. Otherwise a
+//! batch of a hundred bytes could keep a frame of a megabyte in memory, or batches of a log that no
+//! longer exists. The memory that a large batch keeps allocated is counted.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -15,12 +15,14 @@ use crate::ids::{LogId, Offset};
 use crate::log::tail_memory::{FrameId, Pins};
 use crate::record::Batch;
 
-/// Batches smaller than this are copied whole. Frames of such a size may share the memory in which they arrive.
+/// Batches smaller than this are copied whole. Frames of such a size may share the memory in which
+/// they arrive.
 const COPIED_BELOW_BYTES: usize = 16 * 1024;
 /// The memory that a batch takes beside its bytes: its entries here and in the order of eviction.
 const KEPT_OVERHEAD_BYTES: usize = 128;
 
-/// Returns whether a batch in a tail keeps the frame in which it arrived in memory, because it is too large to be copied.
+/// Returns whether a batch in a tail keeps the frame in which it arrived in memory, because it is
+/// too large to be copied.
 pub fn keeps_its_frame(batch: &Batch) -> bool {
     batch.size() >= COPIED_BELOW_BYTES
 }
@@ -42,14 +44,19 @@ impl TailSpace {
         TailSpace { limit, copied: 0, pins: Pins::default(), order: BTreeMap::new(), next: 0 }
     }
 
-    /// Announces that the next batches are slices of a frame of this size. With `None`, each has its own memory.
+    /// Announces that the next batches are slices of a frame of this size. With `None`, each has
+    /// its own memory.
     pub fn arrive(&mut self, frame_bytes: Option<usize>) {
         self.pins.arrive(frame_bytes);
     }
 
     /// Returns the next batch to evict, as long as the tails exceed the limit.
     pub fn overdue(&self) -> Option<(LogId, Offset)> {
-        if self.used() <= self.limit { None } else { self.order.first_key_value().map(|(_, oldest)| *oldest) }
+        if self.used() <= self.limit {
+            None
+        } else {
+            self.order.first_key_value().map(|(_, oldest)| *oldest)
+        }
     }
 
     /// Returns the number of bytes in use.
@@ -57,7 +64,13 @@ impl TailSpace {
         self.copied + self.pins.bytes()
     }
 
-    fn keep(&mut self, log: LogId, base: Offset, copied: usize, pinned: usize) -> (u64, Option<FrameId>) {
+    fn keep(
+        &mut self,
+        log: LogId,
+        base: Offset,
+        copied: usize,
+        pinned: usize,
+    ) -> (u64, Option<FrameId>) {
         let at = self.next;
         self.next += 1;
         self.copied += copied + KEPT_OVERHEAD_BYTES;
@@ -133,8 +146,8 @@ impl Tail {
         self.batches.push_back(Kept { base, next, head, shared, at, frame });
     }
 
-    /// Returns whole batches, beginning with the one that contains `range.from`, as long as they fit. The caller has
-    /// checked that this batch is in the tail.
+    /// Returns whole batches, beginning with the one that contains `range.from`, as long as they
+    /// fit. The caller has checked that this batch is in the tail.
     pub fn read(&self, range: &LogRange) -> Vec<Bytes> {
         let mut chunks = Vec::new();
         for kept in self.fitting(range) {
@@ -151,7 +164,8 @@ impl Tail {
 
     fn fitting(&self, range: &LogRange) -> impl Iterator<Item = &Kept> {
         let first = self.batches.partition_point(|b| b.next <= range.from);
-        let (below, most, mut forced, mut size) = (range.below, range.max_bytes, range.at_least_one, 0);
+        let (below, most, mut forced, mut size) =
+            (range.below, range.max_bytes, range.at_least_one, 0);
         self.batches.range(first..).take_while(move |kept| {
             size += kept.size();
             let whatever_its_size = std::mem::take(&mut forced);
@@ -175,8 +189,8 @@ impl Tail {
         }
     }
 
-    /// Drops the batches at or beyond `end`. If the log now ends in a gap, all batches are dropped: the disk has a batch
-    /// that fills the gap, and the tail does not.
+    /// Drops the batches at or beyond `end`. If the log now ends in a gap, all batches are dropped:
+    /// the disk has a batch that fills the gap, and the tail does not.
     pub fn truncate(&mut self, end: Offset, space: &mut TailSpace) {
         while let Some(kept) = self.batches.pop_back_if(|kept| kept.base >= end) {
             space.drop(&kept);
@@ -204,13 +218,20 @@ mod tests {
     const LOG: LogId = LogId { topic: TopicId([7; 16]), partition: 0 };
 
     fn batch(at: i64, value: &[u8]) -> Batch {
-        let mut b = BatchBuilder::plain(Timestamp(1), &[(None, Some(Bytes::copy_from_slice(value)))]);
+        let mut b =
+            BatchBuilder::plain(Timestamp(1), &[(None, Some(Bytes::copy_from_slice(value)))]);
         b.stamp(Offset(at), LeaderEpoch(3));
         b
     }
 
     fn range(from: i64, below: i64, max_bytes: usize) -> LogRange {
-        LogRange { log: LOG, from: Offset(from), below: Offset(below), max_bytes, at_least_one: true }
+        LogRange {
+            log: LOG,
+            from: Offset(from),
+            below: Offset(below),
+            max_bytes,
+            at_least_one: true,
+        }
     }
 
     fn joined(chunks: Vec<Bytes>) -> Vec<u8> {

@@ -1,9 +1,9 @@
-//! The frames that batches in the tails point into. Each frame is counted once, with its full size, as long as one of
-//! its batches is kept.
+//! The frames that batches in the tails point into. Each frame is counted once, with its full size,
+//! as long as one of its batches is kept.
 //!
-//! A batch is a slice of the frame in which it arrived, and keeps the whole frame in memory, including batches that
-//! were refused. If only the batch were counted, a client could fill the memory with large frames that contain one
-//! small valid batch each.
+//! A batch is a slice of the frame in which it arrived, and keeps the whole frame in memory,
+//! including batches that were refused. If only the batch were counted, a client could fill the
+//! memory with large frames that contain one small valid batch each.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,8 @@ pub(super) type FrameId = u64;
 pub(super) struct Pins {
     frames: BTreeMap<FrameId, Frame>,
     next: FrameId,
-    /// The size of the frame that arriving batches are slices of, or `None` if each has its own memory.
+    /// The size of the frame that arriving batches are slices of, or `None` if each has its own
+    /// memory.
     arriving: Option<usize>,
     bytes: usize,
 }
@@ -23,13 +24,15 @@ pub(super) struct Pins {
 #[derive(Debug)]
 struct Frame {
     bytes: usize,
-    /// The total size of the slices so far. It exceeds the size of the frame if the broker compressed batches again.
+    /// The total size of the slices so far. It exceeds the size of the frame if the broker
+    /// compressed batches again.
     slices: usize,
     batches: usize,
 }
 
 impl Pins {
-    /// Announces that the next batches are slices of a frame of this size. With `None`, each has its own memory.
+    /// Announces that the next batches are slices of a frame of this size. With `None`, each has
+    /// its own memory.
     pub(super) fn arrive(&mut self, frame_bytes: Option<usize>) {
         self.next += 1;
         self.arriving = frame_bytes;

@@ -24,7 +24,10 @@ fn a_log_that_begins_anew_has_nothing_of_before_and_follows_on_from_there() {
         let marks = [log.start(), log.stable(), log.high(), log.end(), log.flushed()];
         assert_eq!(marks, [at, at, at, at, 0].map(Offset));
         assert_eq!((log.cuts(), space.used(), log.producers().len()), (cuts + 1, 0, 0));
-        assert_eq!(log.epochs().last().map(|last| (last.epoch, last.start)), epoch.map(|e| (e, Offset(at))));
+        assert_eq!(
+            log.epochs().last().map(|last| (last.epoch, last.start)),
+            epoch.map(|e| (e, Offset(at)))
+        );
         assert_eq!(log.segments(), &Segments::begun_at(Offset(at)));
         let mut builder = BatchBuilder::new();
         builder.push(Timestamp(1), None, Some(b"w"));
@@ -32,7 +35,9 @@ fn a_log_that_begins_anew_has_nothing_of_before_and_follows_on_from_there() {
         batch.stamp(Offset(at), LeaderEpoch(5));
         let appended = log.follow(&batch, shape, Timestamp(1), &mut space).expect("it follows");
         assert_eq!((appended.base, appended.roll), (Offset(at), false));
-        assert!(matches!(log.read_for_replica(Offset(at), 1), ForReplica::Held(held) if held.len() == 1));
+        assert!(
+            matches!(log.read_for_replica(Offset(at), 1), ForReplica::Held(held) if held.len() == 1)
+        );
     }
 }
 
@@ -55,8 +60,13 @@ fn tail_of_log_with_gap_returns_next_batch_and_is_dropped_by_truncation_into_gap
     }
     log.flushed_to(Offset(8));
     log.truncate(Offset(5), &mut space);
-    let range = LogRange { log: LOG, from: Offset(0), below: Offset(5), max_bytes: 1, at_least_one: true };
-    assert_eq!(log.read(range), Slice::OnDisk(range), "only the disk has the batch that fills the gap");
+    let range =
+        LogRange { log: LOG, from: Offset(0), below: Offset(5), max_bytes: 1, at_least_one: true };
+    assert_eq!(
+        log.read(range),
+        Slice::OnDisk(range),
+        "only the disk has the batch that fills the gap"
+    );
 }
 
 #[test]

@@ -1,5 +1,6 @@
-//! Property tests of transactions in a log in memory: after any history, they are what a plain replay of its batches
-//! gives, also in a follower that copies the batches and in a log that was recovered.
+//! Property tests of transactions in a log in memory: after any history, they are what a plain
+//! replay of its batches gives, also in a follower that copies the batches and in a log that was
+//! recovered.
 
 use std::collections::BTreeMap;
 
@@ -88,7 +89,8 @@ impl World {
             }
             Event::End { producer, outcome } => {
                 let (producer_id, ends) = (ProducerId(producer), None);
-                let marker = Marker { producer_id, producer_epoch: 0, coordinator_epoch: 1, outcome, ends };
+                let marker =
+                    Marker { producer_id, producer_epoch: 0, coordinator_epoch: 1, outcome, ends };
                 self.append(self.log.marker(marker, NOW));
             }
             Event::Commit(part) => {
@@ -118,7 +120,8 @@ impl World {
         }
     }
 
-    /// Returns the end of a batch, `part` percent of the way from the high watermark to the log end offset.
+    /// Returns the end of a batch, `part` percent of the way from the high watermark to the log end
+    /// offset.
     fn boundary(&self, part: i64) -> Offset {
         let (high, end) = (self.log.high(), self.log.end());
         let wanted = high + (end - high) * part / 100;
@@ -135,14 +138,16 @@ fn open(log: &Log) -> BTreeMap<i64, Offset> {
 fn check(log: &Log, batches: &[Batch]) {
     let replayed = replay(batches);
     assert_eq!(open(log), replayed.open);
-    let undecided = replayed.ended.iter().filter(|(_, marker)| *marker >= log.high()).map(|(first, _)| first);
+    let undecided =
+        replayed.ended.iter().filter(|(_, marker)| *marker >= log.high()).map(|(first, _)| first);
     let first = undecided.chain(replayed.open.values()).min().copied();
     let stable = first.unwrap_or(log.high()).min(log.high()).max(log.start());
     assert_eq!(log.stable(), stable, "high watermark {}", log.high());
     for from in (log.tail.start().max(log.start()).0..=stable.0).map(Offset) {
         for below in [from + 1, from + 5, stable] {
             let below = below.min(stable);
-            let overlaps = |(_, first, last): &&(i64, Offset, Offset)| *last >= from && *first < below;
+            let overlaps =
+                |(_, first, last): &&(i64, Offset, Offset)| *last >= from && *first < below;
             let mut wanted: Vec<_> = replayed.aborted.iter().filter(overlaps).copied().collect();
             wanted.sort_by_key(|(_, first, _)| *first);
             let short = |a: &AbortedTransaction| (a.producer_id.0, a.first_offset, a.last_offset);

@@ -1,4 +1,5 @@
-//! The transactions that hold back the last stable offset, and the aborted ones that consumers of the tail must skip.
+//! The transactions that hold back the last stable offset, and the aborted ones that consumers of
+//! the tail must skip.
 //!
 //! Transactions concern several modules:
 //!
@@ -9,13 +10,14 @@
 //! | here | the last stable offset; the aborted transactions in memory |
 //! | [`Reader::aborted`](crate::storage::Reader::aborted) | the aborted transactions on disk, with an index for each segment |
 //!
-//! To end a transaction, the broker checks the marker with [`ProducerTable::check_marker`], builds it with
-//! [`Log::marker`](super::Log::marker), and appends it like any other batch. Storage updates its index when it writes the batch, so there is
-//! no other operation to send.
+//! To end a transaction, the broker checks the marker with [`ProducerTable::check_marker`], builds
+//! it with [`Log::marker`](super::Log::marker), and appends it like any other batch. Storage
+//! updates its index when it writes the batch, so there is no other operation to send.
 //!
-//! A fetch with `read_committed` reads up to [`Log::stable`](super::Log::stable). If its records are held in the tail, the machine adds the
-//! aborted transactions from [`Log::aborted`](super::Log::aborted). If they are on disk, the thread that reads them asks `Reader::aborted` for
-//! the same range.
+//! A fetch with `read_committed` reads up to [`Log::stable`](super::Log::stable). If its records
+//! are held in the tail, the machine adds the aborted transactions from
+//! [`Log::aborted`](super::Log::aborted). If they are on disk, the thread that reads them asks
+//! `Reader::aborted` for the same range.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -27,8 +29,8 @@ use crate::record::control::AbortedTransaction;
 /// [`Reader::aborted`](crate::storage::Reader::aborted).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Transactions {
-    /// The first offsets of the transactions that are open, or whose marker is not committed yet (Kafka:
-    /// `ongoingTxns` and `unreplicatedTxns`).
+    /// The first offsets of the transactions that are open, or whose marker is not committed yet
+    /// (Kafka: `ongoingTxns` and `unreplicatedTxns`).
     pub(super) undecided: BTreeSet<Offset>,
     /// The markers that are not committed yet, each with the first offset of its transaction.
     pub(super) markers: VecDeque<(Offset, Offset)>,
@@ -66,7 +68,8 @@ impl Transactions {
         }
     }
 
-    /// Restores the state before the offset `to`. `producers` and the high watermark are already those of that state.
+    /// Restores the state before the offset `to`. `producers` and the high watermark are already
+    /// those of that state.
     pub(super) fn truncate(&mut self, to: Offset, producers: &ProducerTable, high: Offset) {
         self.undecided.clear();
         self.learn(producers);
@@ -74,7 +77,8 @@ impl Transactions {
         while self.aborted.pop_back_if(|aborted| aborted.last_offset >= to).is_some() {}
     }
 
-    /// Forgets the aborted transactions that no reader of the tail needs, now that the tail begins at `start`.
+    /// Forgets the aborted transactions that no reader of the tail needs, now that the tail begins
+    /// at `start`.
     pub(super) fn evict(&mut self, start: Offset) {
         while self.aborted.pop_front_if(|aborted| aborted.last_offset < start).is_some() {}
     }

@@ -15,17 +15,18 @@ pub struct Backoff {
 }
 
 impl Default for Backoff {
-    /// The first wait is short: a process that has died refuses new connections just after its old ones broke. The
-    /// sooner this is noticed, the sooner other brokers become leaders of its partitions.
+    /// The first wait is short: a process that has died refuses new connections just after its old
+    /// ones broke. The sooner this is noticed, the sooner other brokers become leaders of its
+    /// partitions.
     fn default() -> Backoff {
         Backoff { first: Duration::from_millis(5), longest: Duration::from_secs(1) }
     }
 }
 
 impl Backoff {
-    /// Returns the wait after `failed` failed attempts in a row. It doubles each time, and differs between brokers, so
-    /// that brokers which lost the same peer do not all reconnect at the same moment. `seed` belongs to the broker that
-    /// connects.
+    /// Returns the wait after `failed` failed attempts in a row. It doubles each time, and differs
+    /// between brokers, so that brokers which lost the same peer do not all reconnect at the same
+    /// moment. `seed` belongs to the broker that connects.
     pub fn pause(&self, seed: u64, to: BrokerId, failed: u32) -> Duration {
         let doublings = failed.saturating_sub(1).min(31);
         let whole = self.first.saturating_mul(1 << doublings).min(self.longest);

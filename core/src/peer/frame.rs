@@ -1,5 +1,5 @@
-//! Frames: the header of a message, encoded with postcard, followed by the bytes of its record batches, which are never
-//! copied.
+//! Frames: the header of a message, encoded with postcard, followed by the bytes of its record
+//! batches, which are never copied.
 
 use bytes::{Buf, Bytes};
 
@@ -13,51 +13,61 @@ use crate::replica::messages::{ReplicaAnswer, ReplicaFetch};
 pub const PREFIX_BYTES: usize = 4;
 /// An empty frame, which a broker sends when it has no message, to show that it is alive.
 pub const KEEP_ALIVE: [u8; PREFIX_BYTES] = [0; PREFIX_BYTES];
-/// The largest total size of the records that are collected for one message. A single larger batch is still sent.
+/// The largest total size of the records that are collected for one message. A single larger batch
+/// is still sent.
 pub const GATHERED_BYTES: usize = 16 << 20;
 /// The size of the largest frame, without its length: the collected records, a batch of the default
 /// `socket.request.max.bytes`, and a header.
 pub const LARGEST_FRAME: usize = 128 << 20;
-/// The size of the largest header. Decoding takes memory in proportion to the actual size of a header, whatever it
-/// claims.
+/// The size of the largest header. Decoding takes memory in proportion to the actual size of a
+/// header, whatever it claims.
 const LARGEST_HEADER: usize = 4 << 20;
 /// The size of the header's length field.
 const HEADER_LENGTH: usize = 4;
 
-/// Encodes a message with its length, in pieces to be written one after the other. The bytes of the records are shared.
+/// Encodes a message with its length, in pieces to be written one after the other. The bytes of the
+/// records are shared.
 ///
 /// # Errors
 /// The message is larger than the largest frame.
 pub fn encode(message: &PeerMessage) -> Result<Vec<Bytes>, String> {
     let lists = message.lists();
-    let sizes: Vec<u64> = lists.iter().map(|list| list.iter().map(|b| b.size() as u64).sum()).collect();
+    let sizes: Vec<u64> =
+        lists.iter().map(|list| list.iter().map(|b| b.size() as u64).sum()).collect();
     let head = postcard::to_extend(&(&sizes, message), vec![0; PREFIX_BYTES + HEADER_LENGTH]);
-    let mut head = head.and_then(|head| append_window(message, head)).expect("plain values always encode");
+    let mut head =
+        head.and_then(|head| append_window(message, head)).expect("plain values always encode");
     let header = head.len() - PREFIX_BYTES - HEADER_LENGTH;
     let rest = (HEADER_LENGTH + header) as u64 + sizes.iter().sum::<u64>();
     if header > LARGEST_HEADER || rest > LARGEST_FRAME as u64 {
-        return Err(format!("a message of {rest} bytes, {header} of them header, is too large for a frame"));
+        return Err(format!(
+            "a message of {rest} bytes, {header} of them header, is too large for a frame"
+        ));
     }
     head[..PREFIX_BYTES].copy_from_slice(&(rest as u32).to_be_bytes());
-    head[PREFIX_BYTES..PREFIX_BYTES + HEADER_LENGTH].copy_from_slice(&(header as u32).to_be_bytes());
+    head[PREFIX_BYTES..PREFIX_BYTES + HEADER_LENGTH]
+        .copy_from_slice(&(header as u32).to_be_bytes());
     Ok(pieces(head, lists.into_iter().flatten()))
 }
 
-/// Appends the fields of a message in a window. They follow the message in its header, which is otherwise as in version 6.
+/// Appends the fields of a message in a window. They follow the message in its header, which is
+/// otherwise as in version 6.
 fn append_window(message: &PeerMessage, head: Vec<u8>) -> postcard::Result<Vec<u8>> {
     match message {
         PeerMessage::ReplicaFetch(ReplicaFetch { window: Some(window), .. }) => {
             postcard::to_extend(window, head)
         }
         PeerMessage::ReplicaAnswer(ReplicaAnswer { number: Some(number), partitions, .. }) => {
-            let ends: Vec<Tip> = partitions.iter().filter_map(|(_, partition)| partition.about).collect();
+            let ends: Vec<Tip> =
+                partitions.iter().filter_map(|(_, partition)| partition.about).collect();
             postcard::to_extend(&(number, ends), head)
         }
         _ => Ok(head),
     }
 }
 
-/// Sets the fields of a message in a window from the rest of its header. Returns `None` if the rest is anything else.
+/// Sets the fields of a message in a window from the rest of its header. Returns `None` if the rest
+/// is anything else.
 fn read_window(message: &mut PeerMessage, rest: &[u8]) -> Option<()> {
     let unread = match message {
         PeerMessage::ReplicaFetch(fetch) => {
@@ -66,7 +76,8 @@ fn read_window(message: &mut PeerMessage, rest: &[u8]) -> Option<()> {
             unread
         }
         PeerMessage::ReplicaAnswer(answer) => {
-            let ((number, ends), unread): ((u64, Vec<Tip>), _) = postcard::take_from_bytes(rest).ok()?;
+            let ((number, ends), unread): ((u64, Vec<Tip>), _) =
+                postcard::take_from_bytes(rest).ok()?;
             if ends.len() != answer.partitions.len() {
                 return None;
             }
@@ -82,8 +93,8 @@ fn read_window(message: &mut PeerMessage, rest: &[u8]) -> Option<()> {
     unread.is_empty().then_some(())
 }
 
-/// Returns the pieces of a frame. The header and the rewritten prefix of each batch are slices of one buffer. Between
-/// them are the batches as they arrived.
+/// Returns the pieces of a frame. The header and the rewritten prefix of each batch are slices of
+/// one buffer. Between them are the batches as they arrived.
 fn pieces<'a>(mut head: Vec<u8>, batches: impl Iterator<Item = &'a Batch>) -> Vec<Bytes> {
     let mut end = head.len();
     let mut bodies = Vec::new();
@@ -118,8 +129,8 @@ pub fn length(prefix: [u8; PREFIX_BYTES], limit: usize) -> Result<usize, String>
     Ok(claimed)
 }
 
-/// Decodes a frame without its length. The record batches are slices of the frame, and each one is checked, including
-/// its CRC.
+/// Decodes a frame without its length. The record batches are slices of the frame, and each one is
+/// checked, including its CRC.
 ///
 /// # Errors
 /// The bytes are not a frame of this protocol version, or a batch in it is damaged.
@@ -141,7 +152,8 @@ pub fn decode(mut frame: Bytes) -> Result<PeerMessage, String> {
     }
     for (list, size) in lists.iter_mut().zip(sizes) {
         let size = usize::try_from(size).ok().filter(|size| *size <= frame.len());
-        let size = size.ok_or_else(|| "a message claims more records than its frame has".to_owned())?;
+        let size =
+            size.ok_or_else(|| "a message claims more records than its frame has".to_owned())?;
         **list = batches(frame.split_to(size))?;
     }
     if !frame.is_empty() {
@@ -156,7 +168,10 @@ fn take_header(frame: &mut Bytes) -> Result<Bytes, String> {
     }
     let claimed = frame.get_u32() as usize;
     if claimed > frame.len().min(LARGEST_HEADER) {
-        return Err(format!("a header claims {claimed} bytes, of {} that the frame has", frame.len()));
+        return Err(format!(
+            "a header claims {claimed} bytes, of {} that the frame has",
+            frame.len()
+        ));
     }
     Ok(frame.split_to(claimed))
 }

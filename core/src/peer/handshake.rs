@@ -10,18 +10,19 @@ use crate::ids::BrokerId;
 use crate::peer::message::Channel;
 use crate::peer::stream_prefix::FRONT;
 
-/// The newest protocol version that this release writes. It uses an older one with brokers that do not read this
-/// version.
+/// The newest protocol version that this release writes. It uses an older one with brokers that do
+/// not read this version.
 pub const SPEAKS: u16 = 9;
 /// The protocol versions that this release reads and can write.
 pub const READS: RangeInclusive<u16> = 2..=9;
 /// The first version in which greetings contain runs.
 const RUNS: u16 = 3;
-/// The first version with a stream for records, and the byte after the runs that marks its greeting.
+/// The first version with a stream for records, and the byte after the runs that marks its
+/// greeting.
 const CHANNELS: u16 = 7;
 const FOR_RECORDS: u8 = 1;
-/// The size of the longest greeting or answer in bytes, without its length. A broker that is not accepted yet gets no
-/// more memory.
+/// The size of the longest greeting or answer in bytes, without its length. A broker that is not
+/// accepted yet gets no more memory.
 pub const LONGEST_GREETING: usize = 4096;
 /// The size of the longest address in bytes: a DNS name and a port.
 const LONGEST_ADDRESS: usize = 262;
@@ -60,10 +61,11 @@ pub struct Hello {
     pub incarnation: u64,
     /// The broker that the sender wants to reach.
     pub to: BrokerId,
-    /// The address for answers to the sender, as `host:port`. A broker that does not know the sender yet has no other
-    /// way to reach it.
+    /// The address for answers to the sender, as `host:port`. A broker that does not know the
+    /// sender yet has no other way to reach it.
     pub address: Option<String>,
-    /// The runs in the sender's log directory that the cluster may know. Appended to the greeting since version 3.
+    /// The runs in the sender's log directory that the cluster may know. Appended to the greeting
+    /// since version 3.
     #[serde(skip)]
     pub runs: Vec<u64>,
     /// What the stream carries.
@@ -82,7 +84,8 @@ pub struct Welcome {
     pub directory: [u8; 16],
     /// The id of its current run.
     pub incarnation: u64,
-    /// The runs in its log directory that the cluster may know. Appended to the answer since version 3.
+    /// The runs in its log directory that the cluster may know. Appended to the answer since
+    /// version 3.
     #[serde(skip)]
     pub runs: Vec<u64>,
 }
@@ -150,8 +153,9 @@ impl Me {
     }
 }
 
-/// Checks whether the sender of a greeting may send messages to this broker. `expected` contains all other brokers
-/// whose address is known here. Any other broker must name an address in its greeting.
+/// Checks whether the sender of a greeting may send messages to this broker. `expected` contains
+/// all other brokers whose address is known here. Any other broker must name an address in its
+/// greeting.
 ///
 /// # Errors
 /// The reason for the refusal, for people on both sides, with the setting to check.
@@ -167,14 +171,15 @@ pub fn judge(hello: &Hello, me: &Me, expected: &BTreeSet<BrokerId>) -> Result<()
     if hello.to != id {
         // `id_probe` reads the id from these words.
         return Err(format!(
-            "broker {from} looks for broker {} at this address, but here is broker {id}: compare the addresses in \
-             quipu.voters with each broker's node.id and quipu.peer.listen",
+            "broker {from} looks for broker {} at this address, but here is broker {id}: compare \
+             the addresses in quipu.voters with each broker's node.id and quipu.peer.listen",
             hello.to
         ));
     }
     if from == id && hello.incarnation == me.incarnation {
         return Err(format!(
-            "broker {id} has connected to itself: quipu.voters names its own address for another broker"
+            "broker {id} has connected to itself: quipu.voters names its own address for another \
+             broker"
         ));
     }
     if from == id {
@@ -186,8 +191,9 @@ pub fn judge(hello: &Hello, me: &Me, expected: &BTreeSet<BrokerId>) -> Result<()
         _ => {
             let known: Vec<String> = expected.iter().map(ToString::to_string).collect();
             Err(format!(
-                "broker {id} knows no broker {from}, only [{}], and is not told where to answer it: look at quipu.voters of broker \
-                 {id}, and at node.id, quipu.peer.advertised and quipu.peer.listen of the other",
+                "broker {id} knows no broker {from}, only [{}], and is not told where to answer \
+                 it: look at quipu.voters of broker {id}, and at node.id, quipu.peer.advertised \
+                 and quipu.peer.listen of the other",
                 known.join(", ")
             ))
         }
@@ -199,21 +205,26 @@ fn is_address(text: &str) -> bool {
     let parts = text.rsplit_once(':');
     text.len() <= LONGEST_ADDRESS
         && !text.contains(char::is_whitespace)
-        && parts.is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok_and(|p| p > 0))
+        && parts.is_some_and(|(host, port)| {
+            !host.is_empty() && port.parse::<u16>().is_ok_and(|p| p > 0)
+        })
 }
 
-/// Returns the error message for an unsupported version. The numbers in it are part of the protocol: [`newest_read`]
-/// parses them, also in the messages of brokers that support only version 2.
+/// Returns the error message for an unsupported version. The numbers in it are part of the
+/// protocol: [`newest_read`] parses them, also in the messages of brokers that support only version
+/// 2.
 fn other_version(version: u16) -> String {
     format!(
-        "the other broker speaks version {version} of the brokers' protocol, this one reads {} to {}: upgrade the older one first",
+        "the other broker speaks version {version} of the brokers' protocol, this one reads {} to \
+         {}: upgrade the older one first",
         READS.start(),
         READS.end()
     )
 }
 
-/// Returns the newest version that another broker reads, from its refusal of a newer one. Returns `None` if the refusal
-/// has another reason, or if this release supports none of the other broker's versions.
+/// Returns the newest version that another broker reads, from its refusal of a newer one. Returns
+/// `None` if the refusal has another reason, or if this release supports none of the other broker's
+/// versions.
 pub fn newest_read(refusal: &str) -> Option<u16> {
     let (_, numbers) = refusal.split_once("of the brokers' protocol, this one reads ")?;
     let (_, newest) = numbers.split_once(" to ")?;
@@ -221,7 +232,8 @@ pub fn newest_read(refusal: &str) -> Option<u16> {
     digits.parse().ok().filter(|version| READS.contains(version))
 }
 
-/// Refuses a broker whose release is too old for the cluster, because it could not read the metadata.
+/// Refuses a broker whose release is too old for the cluster, because it could not read the
+/// metadata.
 ///
 /// # Errors
 /// The broker's version is older than `oldest`.
@@ -230,8 +242,9 @@ pub fn recent_enough(hello: &Hello, oldest: u16) -> Result<(), String> {
         return Ok(());
     }
     Err(format!(
-        "broker {} speaks version {} of the brokers' protocol, and this cluster has been upgraded to features that need version \
-         {oldest}: start broker {} with the release that the others run",
+        "broker {} speaks version {} of the brokers' protocol, and this cluster has been upgraded \
+         to features that need version {oldest}: start broker {} with the release that the others \
+         run",
         hello.from, hello.protocol, hello.from
     ))
 }
@@ -247,7 +260,8 @@ pub fn judge_welcome(welcome: &Welcome, me: &Me, to: BrokerId) -> Result<(), Str
     )?;
     if welcome.from != to {
         return Err(format!(
-            "broker {} answers where broker {to} should: compare the addresses in quipu.voters with each broker's node.id",
+            "broker {} answers where broker {to} should: compare the addresses in quipu.voters \
+             with each broker's node.id",
             welcome.from
         ));
     }
@@ -263,8 +277,9 @@ struct Membership<'a> {
 fn one_cluster(a: Membership<'_>, b: Membership<'_>) -> Result<(), String> {
     match (a.cluster, b.cluster) {
         (Some(one), Some(other)) if one != other => Err(format!(
-            "broker {} belongs to cluster {one:?}, broker {} to cluster {other:?}: look at quipu.voters of both. A broker that \
-             is to join a cluster begins with an empty data directory",
+            "broker {} belongs to cluster {one:?}, broker {} to cluster {other:?}: look at \
+             quipu.voters of both. A broker that is to join a cluster begins with an empty data \
+             directory",
             a.broker, b.broker
         )),
         _ => Ok(()),
@@ -310,7 +325,9 @@ impl Hello {
                 (_, _, rest @ [_, ..]) => Err(too_long(rest)),
                 (hello, Some(runs), []) if hello.protocol >= RUNS => Ok(Hello { runs, ..hello }),
                 (hello, None, []) if hello.protocol < RUNS => Ok(hello),
-                (hello, _, []) => Err(format!("it is not a greeting of version {}", hello.protocol)),
+                (hello, _, []) => {
+                    Err(format!("it is not a greeting of version {}", hello.protocol))
+                }
             },
         }
     }
@@ -331,8 +348,8 @@ impl Reception {
         greeting(self, runs, &[])
     }
 
-    /// Decodes the answer to a greeting, without the front and the length. Control characters in a refusal are
-    /// replaced, so that it can be shown.
+    /// Decodes the answer to a greeting, without the front and the length. Control characters in a
+    /// refusal are replaced, so that it can be shown.
     ///
     /// # Errors
     /// The bytes are not an answer to a greeting.

@@ -1,7 +1,8 @@
-//! Asking which node is at an address, for `controller.quorum.bootstrap.servers`, which names no ids.
+//! Asking which node is at an address, for `controller.quorum.bootstrap.servers`, which names no
+//! ids.
 //!
-//! The question is a greeting for a node that cannot exist. Every release refuses it and names its own id in the refusal,
-//! so the question needs no message of its own and opens no link.
+//! The question is a greeting for a node that cannot exist. Every release refuses it and names its
+//! own id in the refusal, so the question needs no message of its own and opens no link.
 
 use crate::ids::BrokerId;
 use crate::peer::handshake::{Hello, Me, READS};
@@ -33,7 +34,8 @@ pub fn answered(refusal: &str) -> Option<BrokerId> {
 fn refusal_names_the_node_that_was_asked() {
     for id in [0, 7].map(BrokerId) {
         let node = Me { cluster: Some("c".into()), ..unopened(id) };
-        let refusal = crate::peer::handshake::judge(&question(BrokerId(7)), &node, &[].into()).unwrap_err();
+        let refusal =
+            crate::peer::handshake::judge(&question(BrokerId(7)), &node, &[].into()).unwrap_err();
         assert_eq!(answered(&refusal), Some(id));
     }
 }

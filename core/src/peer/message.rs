@@ -18,8 +18,9 @@ use crate::replica::messages::{Incarnation, News, ReplicaAnswer, ReplicaFetch, R
 use crate::share::coordinator::Question;
 use crate::time::{Instant, Timestamp};
 
-/// A message from one broker to another. To add a variant, put it at the end, derive serde's traits for its contents,
-/// skip its lists of record batches (`#[serde(skip)]`), and return these lists in both functions below.
+/// A message from one broker to another. To add a variant, put it at the end, derive serde's traits
+/// for its contents, skip its lists of record batches (`#[serde(skip)]`), and return these lists in
+/// both functions below.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum PeerMessage {
     /// A message of the metadata quorum.
@@ -48,8 +49,8 @@ pub enum PeerMessage {
         /// The result of the request.
         outcome: ForwardOutcome,
     },
-    /// Tells the receiver that it runs on an older copy of its log directory: a later run of the same directory is
-    /// known. Since version 3.
+    /// Tells the receiver that it runs on an older copy of its log directory: a later run of the
+    /// same directory is known. Since version 3.
     OlderCopy {
         /// The id of the directory.
         directory: DirectoryId,
@@ -81,7 +82,8 @@ pub enum PeerMessage {
         /// The client.
         origin: Origin,
     },
-    /// A question to the share coordinator. The frame of its `Response` is the verdict as postcard. Since version 3.
+    /// A question to the share coordinator. The frame of its `Response` is the verdict as postcard.
+    /// Since version 3.
     ShareState {
         /// The id of the request.
         id: RequestId,
@@ -112,14 +114,16 @@ pub struct Origin {
     pub has_token: bool,
     /// Its address.
     pub host: String,
-    /// Whether its version of the request knows THROTTLING_QUOTA_EXCEEDED. The frame has the newest version.
+    /// Whether its version of the request knows THROTTLING_QUOTA_EXCEEDED. The frame has the newest
+    /// version.
     pub refuses_mutations: bool,
     /// The former name of its user. Only `ForwardForRenamed` sends it.
     #[serde(skip)]
     pub former_user: Option<FormerUser>,
 }
 
-/// The id of a request from one broker to another. It also shows whether the request arrives too late.
+/// The id of a request from one broker to another. It also shows whether the request arrives too
+/// late.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RequestId {
     /// The run of the broker that sends the request.
@@ -148,7 +152,8 @@ pub struct ForwardId {
 pub enum ForwardOutcome {
     /// The response frame, without its length.
     Answer(Vec<u8>),
-    /// The receiver is not the active controller, or no longer. The request must be sent to another broker.
+    /// The receiver is not the active controller, or no longer. The request must be sent to another
+    /// broker.
     NotController,
     /// No broker will be able to answer, for this reason.
     Unanswerable(String),
@@ -167,12 +172,14 @@ pub enum ToController {
     Isr(Incarnation, Vec<(LogId, Proposal)>),
     /// Clients have asked for topics that do not exist and are created on first use.
     Topics(Vec<String>),
-    /// The broker's logs of these partitions are damaged, in these leader epochs, and other replicas have intact
-    /// copies. The broker asks not to be their leader or an in-sync replica any more.
+    /// The broker's logs of these partitions are damaged, in these leader epochs, and other
+    /// replicas have intact copies. The broker asks not to be their leader or an in-sync replica
+    /// any more.
     Damaged(Incarnation, Vec<(LogId, LeaderEpoch)>),
     /// A heartbeat with the broker's state. Since version 3, in place of `Heartbeat`.
     Report(Heartbeat, Report),
-    /// `Topics` for a dedicated controller. As in Kafka, the sender's configs shape the topics. Since version 3.
+    /// `Topics` for a dedicated controller. As in Kafka, the sender's configs shape the topics.
+    /// Since version 3.
     ShapedTopics(Vec<String>, TopicShape),
     /// The broker asks for a lease on its ACLs, from this time of its clock. Since version 3.
     Lease(Incarnation, Instant),
@@ -182,7 +189,8 @@ pub enum ToController {
     HandOver(Incarnation, HandOver),
     /// The broker has compacted these logs beyond their compaction watermarks. Since version 6.
     Compacted(Incarnation, Vec<CompactedLog>),
-    /// The broker finds no room to append to these logs, which it follows, and asks to leave their ISRs. Since version 8.
+    /// The broker finds no room to append to these logs, which it follows, and asks to leave their
+    /// ISRs. Since version 8.
     NoRoom(Incarnation, Vec<LogId>),
 }
 
@@ -226,8 +234,8 @@ pub enum FromController {
     Standing(Incarnation, Option<BrokerControlState>),
     /// The broker's ISR proposals for these partition epochs were not applied.
     NotChanged(Incarnation, Vec<(LogId, i32, NotChanged)>),
-    /// The result of comparing the broker's wall clock with those of the other brokers, and what the clock showed in the
-    /// report that it is about. Since version 3.
+    /// The result of comparing the broker's wall clock with those of the other brokers, and what
+    /// the clock showed in the report that it is about. Since version 3.
     Clock(Incarnation, ClockVerdict, Timestamp),
 }
 
@@ -277,7 +285,8 @@ impl PeerMessage {
             )
             | PeerMessage::FromController(FromController::Clock(..)) => 3,
             PeerMessage::ToController(ToController::Logs(_, reports)) => {
-                let has_tail = reports.iter().any(|report| matches!(report.condition, Condition::Damaged(_)));
+                let has_tail =
+                    reports.iter().any(|report| matches!(report.condition, Condition::Damaged(_)));
                 if has_tail { 8 } else { 4 }
             }
             PeerMessage::ToController(ToController::HandOver(..)) => 5,
@@ -290,7 +299,8 @@ impl PeerMessage {
         }
     }
 
-    /// Returns the lists of record batches in the message, in the order in which they follow the header.
+    /// Returns the lists of record batches in the message, in the order in which they follow the
+    /// header.
     pub(super) fn lists(&self) -> Vec<&Vec<Batch>> {
         match self {
             PeerMessage::Quorum(message) => match &message.body {
@@ -307,10 +317,11 @@ impl PeerMessage {
                 | Body::Flushed(_) => Vec::new(),
             },
             PeerMessage::ReplicaAnswer(answer) => {
-                let lists = answer.partitions.iter().filter_map(|(_, partition)| match &partition.news {
-                    News::Records { records, .. } => Some(&records.batches),
-                    News::Diverging(_) | News::Restart(_) | News::Refused(_) => None,
-                });
+                let lists =
+                    answer.partitions.iter().filter_map(|(_, partition)| match &partition.news {
+                        News::Records { records, .. } => Some(&records.batches),
+                        News::Diverging(_) | News::Restart(_) | News::Refused(_) => None,
+                    });
                 lists.collect()
             }
             PeerMessage::ToController(_)
@@ -346,7 +357,9 @@ impl PeerMessage {
             },
             PeerMessage::ReplicaAnswer(answer) => {
                 let lists =
-                    answer.partitions.iter_mut().filter_map(|(_, partition)| match &mut partition.news {
+                    answer.partitions.iter_mut().filter_map(|(_, partition)| match &mut partition
+                        .news
+                    {
                         News::Records { records, .. } => Some(&mut records.batches),
                         News::Diverging(_) | News::Restart(_) | News::Refused(_) => None,
                     });

@@ -1,6 +1,8 @@
-//! The first bytes of a stream between brokers. They identify connections that were not meant for this port.
+//! The first bytes of a stream between brokers. They identify connections that were not meant for
+//! this port.
 
-/// The first bytes that each side sends: the mark of a Quipu broker, and the version of the greeting.
+/// The first bytes that each side sends: the mark of a Quipu broker, and the version of the
+/// greeting.
 pub const FRONT: [u8; 6] = *b"QPEER\x01";
 
 /// Checks the first bytes of a stream.
@@ -13,22 +15,30 @@ pub fn check(first: [u8; FRONT.len()]) -> Result<(), String> {
     }
     Err(match &first {
         [b'Q', b'P', b'E', b'E', b'R', version] => format!(
-            "it uses version {version} of the greeting, this release supports only version {}; upgrade the older of the two",
+            "it uses version {version} of the greeting, this release supports only version {}; \
+             upgrade the older of the two",
             FRONT[5]
         ),
         [0x16, 3, 0..=4, ..] => "this looks like TLS, but brokers talk plaintext here".to_owned(),
         _ if HTTP.iter().any(|verb| first.starts_with(verb)) => {
-            "this looks like HTTP, but here only brokers of one cluster talk (quipu.peer.listen)".to_owned()
+            "this looks like HTTP, but here only brokers of one cluster talk (quipu.peer.listen)"
+                .to_owned()
         }
         // The length of a Kafka request, and its API key.
-        [0, _, _, _, 0, _] => "this looks like a Kafka client, but here only brokers of one cluster talk \
-                               (quipu.peer.listen); clients connect to one of the listeners"
-            .to_owned(),
-        other => format!("this is no broker of Quipu: it begins with {:?}", other.escape_ascii().to_string()),
+        [0, _, _, _, 0, _] => {
+            "this looks like a Kafka client, but here only brokers of one cluster talk \
+             (quipu.peer.listen); clients connect to one of the listeners"
+                .to_owned()
+        }
+        other => format!(
+            "this is no broker of Quipu: it begins with {:?}",
+            other.escape_ascii().to_string()
+        ),
     })
 }
 
-const HTTP: [&[u8]; 9] = [b"GET ", b"POST", b"PUT ", b"HEAD", b"OPTI", b"DELE", b"CONN", b"PRI ", b"HTTP"];
+const HTTP: [&[u8]; 9] =
+    [b"GET ", b"POST", b"PUT ", b"HEAD", b"OPTI", b"DELE", b"CONN", b"PRI ", b"HTTP"];
 
 #[cfg(test)]
 mod tests {

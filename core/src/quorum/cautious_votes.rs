@@ -1,5 +1,6 @@
-//! The votes of a node that has crashed, or whose metadata log was truncated by recovery. It may have lost records that
-//! were committed with its help, even without a trace, so its own log end does not show which candidates have them.
+//! The votes of a node that has crashed, or whose metadata log was truncated by recovery. It may
+//! have lost records that were committed with its help, even without a trace, so its own log end
+//! does not show which candidates have them.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,14 +14,16 @@ use crate::replica::divergence::Tip;
 use crate::time::Instant;
 
 impl Quorum {
-    /// Lets this node vote only after it has seen the log ends of all other voters that are not `gone`, or has heard
-    /// from some of them for as long as `patience`. A majority of the others elects a leader without it.
+    /// Lets this node vote only after it has seen the log ends of all other voters that are not
+    /// `gone`, or has heard from some of them for as long as `patience`. A majority of the others
+    /// elects a leader without it.
     pub fn distrust_log(&mut self, patience: Option<Duration>, gone: BTreeSet<BrokerId>) {
         self.distrusted = Some(DistrustedLog::new(patience, gone));
     }
 
-    /// Notes that this node's distrusted log lacks records that were committed up to this log end. For a candidate that
-    /// lacks them too, it votes only after it has seen the log ends of all other voters, however long that takes.
+    /// Notes that this node's distrusted log lacks records that were committed up to this log end.
+    /// For a candidate that lacks them too, it votes only after it has seen the log ends of all
+    /// other voters, however long that takes.
     pub fn lacks_committed(&mut self, committed: Tip) {
         if let Some(distrusted) = &mut self.distrusted {
             distrusted.lacks(committed);
@@ -32,7 +35,8 @@ impl Quorum {
         self.distrusted = None;
     }
 
-    /// Returns the absent voters whose logs this node must see before it votes for one that is present.
+    /// Returns the absent voters whose logs this node must see before it votes for one that is
+    /// present.
     pub fn awaited_voters(&self) -> Vec<BrokerId> {
         let others = self.voters.others(self.config.me.id);
 
@@ -44,18 +48,24 @@ impl Quorum {
         self.distrusted.as_ref().is_none_or(DistrustedLog::has_limit)
     }
 
-    /// Returns the node with the longest log, among this one and the voters that it has heard from since its crash.
+    /// Returns the node with the longest log, among this one and the voters that it has heard from
+    /// since its crash.
     pub fn longest_log(&self, log: &Log) -> BrokerId {
         let other = self.distrusted.as_ref().and_then(DistrustedLog::longest);
 
         other.filter(|(_, tip)| *tip >= self.tip(log)).map_or(self.config.me.id, |(voter, _)| voter)
     }
 
-    /// Notes the log end in a fetch. A voter that has lost its directory has nothing that was committed with its vote.
+    /// Notes the log end in a fetch. A voter that has lost its directory has nothing that was
+    /// committed with its vote.
     pub(super) fn saw_fetch(&mut self, now: Instant, fetch: &Fetch) {
         let nothing = Tip { epoch: LeaderEpoch(-1), end: Offset(0) };
 
-        self.saw_log(now, fetch.by.id, if self.voters.holds(fetch.by) { fetch.tip } else { nothing });
+        self.saw_log(
+            now,
+            fetch.by.id,
+            if self.voters.holds(fetch.by) { fetch.tip } else { nothing },
+        );
     }
 
     /// Notes the log end of another voter.

@@ -8,11 +8,12 @@ use crate::quorum::voters::Voter;
 /// The timeouts of the quorum.
 #[derive(Clone, Copy, Debug)]
 pub struct QuorumTimeouts {
-    /// `controller.quorum.election.timeout.ms`: how long a candidate waits for votes. A random part of up to the same
-    /// length is added.
+    /// `controller.quorum.election.timeout.ms`: how long a candidate waits for votes. A random part
+    /// of up to the same length is added.
     pub election: Duration,
-    /// `controller.quorum.fetch.timeout.ms`: how long a follower goes without an answer before it gives up the
-    /// leader. A leader steps down after one and a half times as long without fetches from a majority.
+    /// `controller.quorum.fetch.timeout.ms`: how long a follower goes without an answer before it
+    /// gives up the leader. A leader steps down after one and a half times as long without fetches
+    /// from a majority.
     pub fetch: Duration,
     /// `controller.quorum.request.timeout.ms`: how long to wait for an answer before a retry.
     pub request: Duration,
@@ -27,10 +28,10 @@ pub struct Config {
     pub times: QuorumTimeouts,
     /// The seed for the random parts of timeouts.
     pub seed: u64,
-    /// Nodes that are asked for the leader, besides the voters (Kafka: `controller.quorum.bootstrap.servers`). The
-    /// voters that this node knows may be out of date.
+    /// Nodes that are asked for the leader, besides the voters (Kafka:
+    /// `controller.quorum.bootstrap.servers`). The voters that this node knows may be out of date.
     pub listed: Vec<BrokerId>,
-    /// How long a node that is a majority by itself waits before it leads. Other brokers may connect in that time and
-    /// report newer metadata.
+    /// How long a node that is a majority by itself waits before it leads. Other brokers may
+    /// connect in that time and report newer metadata.
     pub leads_after: Duration,
 }

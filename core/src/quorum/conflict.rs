@@ -1,4 +1,5 @@
-//! Contradictions between nodes of the metadata quorum. Only lost or restored data causes them, so the node stops.
+//! Contradictions between nodes of the metadata quorum. Only lost or restored data causes them, so
+//! the node stops.
 
 use std::fmt;
 
@@ -39,23 +40,23 @@ impl fmt::Display for Conflict {
         match self {
             Conflict::TwoLeaders { epoch, leaders: [one, other] } => write!(
                 f,
-                "brokers {one} and {other} both lead the metadata quorum in epoch {epoch}: a voter has voted twice, \
-                 probably because its disk was restored from an older copy. Stop both brokers and compare their \
-                 metadata logs"
+                "brokers {one} and {other} both lead the metadata quorum in epoch {epoch}: a \
+                 voter has voted twice, probably because its disk was restored from an older \
+                 copy. Stop both brokers and compare their metadata logs"
             ),
             Conflict::CommittedDiffers { epoch, from, high } => write!(
                 f,
-                "the metadata log of the leader of epoch {epoch} differs from offset {from} on, but this broker knows \
-                 that everything below offset {high} is committed. {LOST}"
+                "the metadata log of the leader of epoch {epoch} differs from offset {from} on, \
+                 but this broker knows that everything below offset {high} is committed. {LOST}"
             ),
             Conflict::SnapshotTooOld { epoch, end, high } => write!(
                 f,
-                "the leader of epoch {epoch} has the metadata only up to offset {end}, but this broker knows that \
-                 everything below offset {high} is committed. {LOST}"
+                "the leader of epoch {epoch} has the metadata only up to offset {end}, but this \
+                 broker knows that everything below offset {high} is committed. {LOST}"
             ),
         }
     }
 }
 
-const LOST: &str =
-    "One of the two brokers has lost data: compare both metadata logs before you start either again";
+const LOST: &str = "One of the two brokers has lost data: compare both metadata logs before you \
+                    start either again";

@@ -32,22 +32,30 @@ impl DistrustedLog {
         self.committed = self.committed.max(Some(committed));
     }
 
-    /// Notes the log end of another voter. A voter without a leader is heard at least once per `interval`.
+    /// Notes the log end of another voter. A voter without a leader is heard at least once per
+    /// `interval`.
     pub(super) fn saw(&mut self, now: Instant, voter: BrokerId, tip: Tip, interval: Duration) {
         self.tips.insert(voter, tip);
 
-        // The time in which this node is cut off from all voters says nothing about the absent ones.
-        let waited = self.heard.replace(now).map_or(Duration::ZERO, |before| now.since(before).min(interval));
+        // The time in which this node is cut off from all voters says nothing about the absent
+        // ones.
+        let waited = self
+            .heard
+            .replace(now)
+            .map_or(Duration::ZERO, |before| now.since(before).min(interval));
         self.patience = self.patience.map(|patience| patience.saturating_sub(waited));
     }
 
     /// Returns those of these voters that are still awaited, once another one has been heard.
     pub(super) fn awaited(&self, mut voters: Vec<BrokerId>) -> Vec<BrokerId> {
         let is_awaited = |voter: &BrokerId| {
-            self.is_lacked_by_all() || self.patience != Some(Duration::ZERO) && !self.gone.contains(voter)
+            self.is_lacked_by_all()
+                || self.patience != Some(Duration::ZERO) && !self.gone.contains(voter)
         };
 
-        voters.retain(|voter| self.heard.is_some() && !self.tips.contains_key(voter) && is_awaited(voter));
+        voters.retain(|voter| {
+            self.heard.is_some() && !self.tips.contains_key(voter) && is_awaited(voter)
+        });
         voters
     }
 
@@ -61,8 +69,8 @@ impl DistrustedLog {
         self.patience.is_some() && !self.is_lacked_by_all()
     }
 
-    /// Returns whether no log of these voters is longer than the candidate's, or they had enough time to show one. No
-    /// time is enough for a candidate that lacks committed records.
+    /// Returns whether no log of these voters is longer than the candidate's, or they had enough
+    /// time to show one. No time is enough for a candidate that lacks committed records.
     pub(super) fn is_covered(&self, voters: &[BrokerId], candidate: Tip) -> bool {
         let lacks_committed = self.committed > Some(candidate);
         if self.patience == Some(Duration::ZERO) && !lacks_committed {

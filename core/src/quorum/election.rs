@@ -1,4 +1,5 @@
-//! Changes of the election state, and sending messages: none leaves before the state that it depends on is durable.
+//! Changes of the election state, and sending messages: none leaves before the state that it
+//! depends on is durable.
 
 use crate::ids::{BrokerId, LeaderEpoch};
 use crate::quorum::Quorum;
@@ -19,8 +20,8 @@ impl Quorum {
         self.outgoing.keep(self.election, out);
     }
 
-    /// Changes the election state: to a later epoch, or with a vote or a leader in the current one. Messages sent
-    /// after this wait until the change is durable.
+    /// Changes the election state: to a later epoch, or with a vote or a leader in the current one.
+    /// Messages sent after this wait until the change is durable.
     pub(super) fn elect(&mut self, election: ElectionState, out: &mut Vec<Output>) {
         let before = self.election;
         assert!(election.epoch >= before.epoch, "epoch {} after {}", election.epoch, before.epoch);
@@ -52,7 +53,8 @@ impl Quorum {
         assert_ne!(leader, self.config.me.id, "it follows itself in epoch {}", self.election.epoch);
         self.attempts = 0;
         self.elect(ElectionState { leader: Some(leader), ..self.election }, out);
-        self.role = QuorumRole::Following(FollowerState::new(leader, now + self.config.times.fetch));
+        self.role =
+            QuorumRole::Following(FollowerState::new(leader, now + self.config.times.fetch));
     }
 
     /// Sends a question to a node, and returns its correlation number.
@@ -83,7 +85,8 @@ impl Quorum {
         answer: QuorumAnswer,
         out: &mut Vec<Output>,
     ) {
-        let message = Message { correlation, epoch: self.election.epoch, body: Body::Answer(answer) };
+        let message =
+            Message { correlation, epoch: self.election.epoch, body: Body::Answer(answer) };
         self.outgoing.send(to, message, out);
     }
 

@@ -25,9 +25,8 @@ impl ElectionState {
     /// Decodes the state. The error is a message for an operator.
     pub fn decode(bytes: &[u8]) -> Result<ElectionState, String> {
         match bytes.split_first() {
-            Some((&FORMAT, body)) => {
-                postcard::from_bytes(body).map_err(|e| format!("the election state cannot be read: {e}"))
-            }
+            Some((&FORMAT, body)) => postcard::from_bytes(body)
+                .map_err(|e| format!("the election state cannot be read: {e}")),
             other => Err(format!(
                 "the election state has format {:?}, this version reads {FORMAT}",
                 other.map(|(format, _)| format)

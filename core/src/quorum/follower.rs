@@ -19,12 +19,14 @@ const NO_QUESTION: u64 = 0;
 impl Quorum {
     /// Returns the next fetch.
     pub(super) fn fetch(&self, log: &Log) -> Fetch {
-        let older = if let QuorumRole::Following(following) = &self.role { following.older } else { None };
+        let older =
+            if let QuorumRole::Following(following) = &self.role { following.older } else { None };
         let tip = older.unwrap_or_else(|| self.tip(log));
         Fetch { by: self.config.me, tip, flushed: log.flushed().min(tip.end) }
     }
 
-    /// Sends the next fetch if none is in flight. Otherwise reports the flushed offset, if it has risen.
+    /// Sends the next fetch if none is in flight. Otherwise reports the flushed offset, if it has
+    /// risen.
     pub(super) fn follow_on(&mut self, now: Instant, log: &Log, out: &mut Vec<Output>) {
         let QuorumRole::Following(following) = &self.role else { return };
         let (leader, flushed) = (following.leader, log.flushed());
@@ -32,7 +34,8 @@ impl Quorum {
         let news = following.agrees && flushed > following.told;
         let stores = following.gathering.as_ref().is_some_and(Gathering::is_whole);
         if !waits && !stores {
-            let wanted = following.gathering.as_ref().map(|snapshot| snapshot.wants(self.config.me));
+            let wanted =
+                following.gathering.as_ref().map(|snapshot| snapshot.wants(self.config.me));
             let question = wanted.map_or_else(|| Question::Fetch(self.fetch(log)), Question::Piece);
             let correlation = self.ask(leader, question, out);
             let again = now + self.config.times.request;
@@ -43,8 +46,8 @@ impl Quorum {
         }
     }
 
-    /// Notes that the link to a node broke. If that node is the leader, the question in flight may be lost, so it is
-    /// retried at once.
+    /// Notes that the link to a node broke. If that node is the leader, the question in flight may
+    /// be lost, so it is retried at once.
     pub fn unlinked(&mut self, now: Instant, node: BrokerId, log: &Log, out: &mut Vec<Output>) {
         if matches!(&self.role, QuorumRole::Following(following) if following.leader() == node) {
             self.following(|f| f.under_way = None);
@@ -52,11 +55,11 @@ impl Quorum {
         }
     }
 
-    /// Notes that the end of this node's log was removed because its disk is full. The leader is asked for these
-    /// records again after a pause, since the disk may stay full for long.
+    /// Notes that the end of this node's log was removed because its disk is full. The leader is
+    /// asked for these records again after a pause, since the disk may stay full for long.
     ///
-    /// Votes that were requested with the removed records no longer count, because other nodes may have committed
-    /// them.
+    /// Votes that were requested with the removed records no longer count, because other nodes may
+    /// have committed them.
     pub fn found_no_room(&mut self, now: Instant) {
         if matches!(self.role, QuorumRole::Canvassing(_)) {
             self.role = self.unattached(now);
@@ -85,8 +88,8 @@ impl Quorum {
             QuorumAnswer::Vote { by, granted, leader } => {
                 let epoch = self.election.epoch;
                 self.got_vote(now, from, correlation, granted.then_some(by), log, out);
-                // If this was the last vote that it needed, this node may be in a new epoch now. The leader in the
-                // answer belongs to the old one.
+                // If this was the last vote that it needed, this node may be in a new epoch now.
+                // The leader in the answer belongs to the old one.
                 if self.election.epoch == epoch {
                     self.heard_of(now, from, leader, out);
                 }
@@ -100,7 +103,9 @@ impl Quorum {
                 self.heard(now);
                 self.diverges(agreed, log, out);
             }
-            QuorumAnswer::Snapshot(_) | QuorumAnswer::Piece(_) if self.is_awaited(from, correlation) => {
+            QuorumAnswer::Snapshot(_) | QuorumAnswer::Piece(_)
+                if self.is_awaited(from, correlation) =>
+            {
                 self.heard(now);
                 self.snapshot_answered(now, answer, log, out);
             }
@@ -112,8 +117,8 @@ impl Quorum {
         }
     }
 
-    /// Returns whether this answers the question in flight. Any other answer may be stale and describe a log that has
-    /// changed since.
+    /// Returns whether this answers the question in flight. Any other answer may be stale and
+    /// describe a log that has changed since.
     fn is_awaited(&self, from: BrokerId, correlation: u64) -> bool {
         matches!(&self.role, QuorumRole::Following(f)
             if f.leader == from && f.under_way.is_some_and(|(number, _)| number == correlation))
@@ -125,9 +130,16 @@ impl Quorum {
         self.following(|f| (f.until, f.under_way, f.older) = (until, None, None));
     }
 
-    /// Handles the leader's confirmation that the log agrees up to the fetched position. If that was the end of an
-    /// older epoch, the records after it are not confirmed yet.
-    fn agreed(&mut self, now: Instant, batches: Vec<Batch>, high: Offset, log: &Log, out: &mut Vec<Output>) {
+    /// Handles the leader's confirmation that the log agrees up to the fetched position. If that
+    /// was the end of an older epoch, the records after it are not confirmed yet.
+    fn agreed(
+        &mut self,
+        now: Instant,
+        batches: Vec<Batch>,
+        high: Offset,
+        log: &Log,
+        out: &mut Vec<Output>,
+    ) {
         let whole = matches!(&self.role, QuorumRole::Following(f) if f.older.is_none());
         self.heard(now);
         if whole {
@@ -158,7 +170,11 @@ impl Quorum {
 
     /// Truncates this log to the last offset where it may agree with the leader's.
     fn diverges(&mut self, agreed: Tip, log: &Log, out: &mut Vec<Output>) {
-        let to = match log.epochs().parting((agreed.epoch, agreed.end), self.election.epoch, log.end()) {
+        let to = match log.epochs().parting(
+            (agreed.epoch, agreed.end),
+            self.election.epoch,
+            log.end(),
+        ) {
             Ok(to) => to.min(log.end()),
             Err((epoch, end)) => return self.following(|f| f.older = Some(Tip { epoch, end })),
         };
@@ -178,7 +194,8 @@ impl Quorum {
         leader: Option<BrokerId>,
         out: &mut Vec<Output>,
     ) {
-        if why == QuorumRefusal::NotLeader && leader.is_none() && self.election.leader == Some(from) {
+        if why == QuorumRefusal::NotLeader && leader.is_none() && self.election.leader == Some(from)
+        {
             // The node has resigned, or has restarted and no longer leads.
             return self.lose_leader(now, out);
         }
@@ -194,35 +211,49 @@ impl Quorum {
         }
     }
 
-    /// Handles a leader that an answer names. If this node has already given that leader up, only a message from the
-    /// leader itself counts.
-    fn heard_of(&mut self, now: Instant, from: BrokerId, leader: Option<BrokerId>, out: &mut Vec<Output>) {
+    /// Handles a leader that an answer names. If this node has already given that leader up, only a
+    /// message from the leader itself counts.
+    fn heard_of(
+        &mut self,
+        now: Instant,
+        from: BrokerId,
+        leader: Option<BrokerId>,
+        out: &mut Vec<Output>,
+    ) {
         if leader != self.election.leader || leader == Some(from) {
             self.heard_from(now, leader, out);
         }
     }
 
     fn heard_from(&mut self, now: Instant, leader: Option<BrokerId>, out: &mut Vec<Output>) {
-        let looking = matches!(self.role, QuorumRole::Unattached { .. } | QuorumRole::Canvassing(_));
+        let looking =
+            matches!(self.role, QuorumRole::Unattached { .. } | QuorumRole::Canvassing(_));
         if let Some(leader) = leader.filter(|leader| looking && *leader != self.config.me.id) {
             self.follow(now, leader, out);
         }
     }
 
     /// Handles `Begin`: a node says that it leads this epoch.
-    pub(super) fn begun(&mut self, now: Instant, from: BrokerId, correlation: u64, out: &mut Vec<Output>) {
+    pub(super) fn begun(
+        &mut self,
+        now: Instant,
+        from: BrokerId,
+        correlation: u64,
+        out: &mut Vec<Output>,
+    ) {
         match self.election.leader {
-            Some(leader) if leader != from => {
-                out.push(Output::Fatal(Conflict::TwoLeaders { epoch: self.epoch(), leaders: [leader, from] }))
-            }
+            Some(leader) if leader != from => out.push(Output::Fatal(Conflict::TwoLeaders {
+                epoch: self.epoch(),
+                leaders: [leader, from],
+            })),
             Some(_) if matches!(self.role, QuorumRole::Following(_)) => {}
             _ => self.follow(now, from, out),
         }
         self.reply(from, correlation, QuorumAnswer::Heard, out);
     }
 
-    /// Handles the resignation of the leader. The successors that it names stand for election without delay, one
-    /// after the other.
+    /// Handles the resignation of the leader. The successors that it names stand for election
+    /// without delay, one after the other.
     pub(super) fn ended(
         &mut self,
         now: Instant,

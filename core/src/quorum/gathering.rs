@@ -5,7 +5,8 @@ use crate::quorum::voters::Voter;
 use crate::record::batch::crc32c;
 use crate::replica::divergence::Tip;
 
-/// The largest snapshot that is accepted from another node, in bytes. It is held in memory until it is complete.
+/// The largest snapshot that is accepted from another node, in bytes. It is held in memory until it
+/// is complete.
 pub(super) const LARGEST: u64 = 256 << 20;
 
 /// A snapshot that a follower is fetching.
@@ -31,7 +32,8 @@ impl Gathering {
     /// Adds the next piece. Returns whether the snapshot is complete.
     pub(super) fn take(&mut self, piece: &Piece) -> Result<bool, String> {
         let Tip { epoch, end } = self.of;
-        let wrong = |why: &str| format!("the snapshot of the metadata up to {end} (epoch {epoch}) {why}");
+        let wrong =
+            |why: &str| format!("the snapshot of the metadata up to {end} (epoch {epoch}) {why}");
         if piece.whole > LARGEST {
             let why = format!("has {} bytes, the limit is {LARGEST}", piece.whole);
             return Err(wrong(&why));

@@ -1,12 +1,20 @@
-//! Random parts of timeouts. They are computed by a pure function, so no other random number can change them.
+//! Random parts of timeouts. They are computed by a pure function, so no other random number can
+//! change them.
 
 use std::time::Duration;
 
 use crate::ids::{BrokerId, LeaderEpoch};
 use crate::mix::mix;
 
-/// Returns a duration between one and two times `base`, which depends on the seed, node, epoch and attempt.
-pub(super) fn within(base: Duration, seed: u64, me: BrokerId, epoch: LeaderEpoch, attempt: u32) -> Duration {
+/// Returns a duration between one and two times `base`, which depends on the seed, node, epoch and
+/// attempt.
+pub(super) fn within(
+    base: Duration,
+    seed: u64,
+    me: BrokerId,
+    epoch: LeaderEpoch,
+    attempt: u32,
+) -> Duration {
     let mut x = seed;
     for part in [me.0 as u64, epoch.0 as u64, u64::from(attempt)] {
         x = mix(x ^ mix(part));

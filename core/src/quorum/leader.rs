@@ -1,5 +1,5 @@
-//! Leading the quorum: tracks the other nodes, commits what a majority has flushed, and steps down without a
-//! majority.
+//! Leading the quorum: tracks the other nodes, commits what a majority has flushed, and steps down
+//! without a majority.
 
 use std::time::Duration;
 
@@ -15,18 +15,23 @@ use crate::quorum::voters::Voter;
 use crate::replica::divergence::{Tip, diverging_epoch};
 use crate::time::Instant;
 
-/// An observer that has not fetched for this long is forgotten (Kafka: `LeaderState.OBSERVER_SESSION_TIMEOUT_MS`).
+/// An observer that has not fetched for this long is forgotten (Kafka:
+/// `LeaderState.OBSERVER_SESSION_TIMEOUT_MS`).
 const OBSERVER_SESSION: Duration = Duration::from_secs(300);
 
 impl Quorum {
     /// Returns the progress of the other nodes, if this node leads.
     pub fn progress(&self) -> impl Iterator<Item = (BrokerId, &NodeProgress)> {
-        let progress =
-            if let QuorumRole::Leading(leading) = &self.role { Some(&leading.progress) } else { None };
+        let progress = if let QuorumRole::Leading(leading) = &self.role {
+            Some(&leading.progress)
+        } else {
+            None
+        };
         progress.into_iter().flatten().map(|(id, progress)| (*id, progress))
     }
 
-    /// Resigns as leader. The other nodes are told, and those with the most records stand for election first.
+    /// Resigns as leader. The other nodes are told, and those with the most records stand for
+    /// election first.
     pub fn resign(&mut self, now: Instant, out: &mut Vec<Output>) {
         let QuorumRole::Leading(leading) = &self.role else { return };
         let me = self.config.me.id;
@@ -48,8 +53,8 @@ impl Quorum {
         self.role = self.unattached(now);
     }
 
-    /// Steps down if no majority has fetched for too long. Such a leader may have been replaced long ago, and its
-    /// clients must find the new one.
+    /// Steps down if no majority has fetched for too long. Such a leader may have been replaced
+    /// long ago, and its clients must find the new one.
     pub(super) fn check_majority(&mut self, now: Instant, out: &mut Vec<Output>) {
         let QuorumRole::Leading(leading) = &self.role else { return };
         let ends = leading.loses_majority(&self.voters, self.config.me, self.config.times);
@@ -74,7 +79,8 @@ impl Quorum {
         let QuorumRole::Leading(leading) = &mut self.role else {
             return self.answer(from, correlation, QuorumRefusal::NotLeader, out);
         };
-        if let Some(of) = self.snapshot.filter(|snapshot| has_lost_touch(fetch.tip, *snapshot, log)) {
+        if let Some(of) = self.snapshot.filter(|snapshot| has_lost_touch(fetch.tip, *snapshot, log))
+        {
             leading.listens(from, fetch.by.directory, now);
             return self.reply(from, correlation, QuorumAnswer::Snapshot(of), out);
         }
@@ -95,13 +101,13 @@ impl Quorum {
         };
         leading.progress.insert(from, progress);
         let (voters, me) = (self.voters.ids(), self.config.me.id);
-        leading
-            .progress
-            .retain(|id, p| *id != me && (voters.contains(id) || now.since(p.fetched) <= OBSERVER_SESSION));
+        leading.progress.retain(|id, p| {
+            *id != me && (voters.contains(id) || now.since(p.fetched) <= OBSERVER_SESSION)
+        });
     }
 
-    /// Notes that a follower has flushed everything below `to`. Records that it has not fetched in this epoch do not
-    /// count.
+    /// Notes that a follower has flushed everything below `to`. Records that it has not fetched in
+    /// this epoch do not count.
     pub(super) fn acknowledged(&mut self, from: BrokerId, to: Offset) {
         if let QuorumRole::Leading(leading) = &mut self.role
             && let Some(progress) = leading.progress.get_mut(&from)
@@ -110,7 +116,8 @@ impl Quorum {
         }
     }
 
-    /// Commits what a majority has flushed, and answers the parked fetches that have news or time out.
+    /// Commits what a majority has flushed, and answers the parked fetches that have news or time
+    /// out.
     pub(super) fn lead_on(&mut self, now: Instant, log: &Log, out: &mut Vec<Output>) {
         let (me, epoch, kept) = (self.config.me, self.election.epoch, self.is_kept());
         let voters = &self.voters;
@@ -118,10 +125,15 @@ impl Quorum {
         let flushed = |id: BrokerId| {
             let progress = leading.progress.get(&id);
             let holds = |p: &&NodeProgress| voters.holds(Voter { id, directory: p.directory });
-            if id == me.id { log.flushed() } else { progress.filter(holds).map_or(Offset(0), |p| p.flushed) }
+            if id == me.id {
+                log.flushed()
+            } else {
+                progress.filter(holds).map_or(Offset(0), |p| p.flushed)
+            }
         };
         let majority = voters.majority(flushed).min(log.end());
-        // Records of earlier epochs are committed together with the first record of this one, not before.
+        // Records of earlier epochs are committed together with the first record of this one, not
+        // before.
         if majority > leading.start && majority > leading.high.max(log.high()) {
             leading.high = majority;
             out.push(Output::Commit(majority));
@@ -132,7 +144,8 @@ impl Quorum {
         let high = leading.high.max(log.high());
         for (id, progress) in &mut leading.progress {
             let Some(parked) = progress.parked else { continue };
-            let has_news = log.has_for_replica(progress.end) || progress.told.is_none_or(|told| told < high);
+            let has_news =
+                log.has_for_replica(progress.end) || progress.told.is_none_or(|told| told < high);
             if has_news || parked.until <= now {
                 (progress.parked, progress.told) = (None, Some(high));
                 let (to, correlation, from) = (*id, parked.correlation, progress.end);
@@ -156,9 +169,9 @@ impl Quorum {
     }
 }
 
-/// Returns when a node that fetches from `end` last had all records: now, or at its previous fetch if it now has
-/// everything from that time. Without the second case, a node that follows closely would never seem caught up while
-/// the log keeps growing.
+/// Returns when a node that fetches from `end` last had all records: now, or at its previous fetch
+/// if it now has everything from that time. Without the second case, a node that follows closely
+/// would never seem caught up while the log keeps growing.
 fn caught_up(
     before: Option<&NodeProgress>,
     end: Offset,
@@ -171,9 +184,9 @@ fn caught_up(
     before.and_then(|p| if end >= p.leader_end { Some(p.fetched) } else { p.caught_up })
 }
 
-/// Returns whether a log with this end can no longer be compared with this one, which continues after a snapshot. It
-/// ends before this log starts, or in an epoch of which this log has no records left (Kafka:
-/// `ReplicatedLog.validateOffsetAndEpoch`).
+/// Returns whether a log with this end can no longer be compared with this one, which continues
+/// after a snapshot. It ends before this log starts, or in an epoch of which this log has no
+/// records left (Kafka: `ReplicatedLog.validateOffsetAndEpoch`).
 fn has_lost_touch(tip: Tip, snapshot: Tip, log: &Log) -> bool {
     let before_first = log.epochs().first().is_some_and(|first| tip.epoch < first.epoch);
     log.start() > Offset(0) && tip != snapshot && (tip.end < log.start() || before_first)

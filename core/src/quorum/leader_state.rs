@@ -43,17 +43,31 @@ pub struct NodeProgress {
 }
 
 impl NodeProgress {
-    /// Creates the progress of a node whose log is not known to agree with the leader's. None of its records count.
-    pub(super) fn apart(directory: [u8; 16], now: Instant, caught_up: Option<Instant>) -> NodeProgress {
+    /// Creates the progress of a node whose log is not known to agree with the leader's. None of
+    /// its records count.
+    pub(super) fn apart(
+        directory: [u8; 16],
+        now: Instant,
+        caught_up: Option<Instant>,
+    ) -> NodeProgress {
         let (end, flushed, fetched) = (Offset(0), Offset(0), now);
         // Its next fetch does not prove that it had all records that exist now.
         let leader_end = Offset(i64::MAX);
-        NodeProgress { directory, end, flushed, fetched, caught_up, leader_end, told: None, parked: None }
+        NodeProgress {
+            directory,
+            end,
+            flushed,
+            fetched,
+            caught_up,
+            leader_end,
+            told: None,
+            parked: None,
+        }
     }
 
-    /// Returns the high watermark that a node was last sent, for its question with this number. If another question
-    /// is still parked, the node has given it up and may not know that the leader is alive. Then this returns `None`,
-    /// so the new question is answered at once.
+    /// Returns the high watermark that a node was last sent, for its question with this number. If
+    /// another question is still parked, the node has given it up and may not know that the leader
+    /// is alive. Then this returns `None`, so the new question is answered at once.
     pub(super) fn told_already(&self, correlation: u64) -> Option<Offset> {
         let asks_again = self.parked.is_some_and(|parked| parked.correlation != correlation);
         self.told.filter(|_| !asks_again)
@@ -68,7 +82,13 @@ pub(super) struct ParkedFetch {
 
 impl LeaderState {
     pub(super) fn new(start: Offset, now: Instant) -> LeaderState {
-        LeaderState { start, since: now, progress: BTreeMap::new(), high: Offset(0), next_begin: now }
+        LeaderState {
+            start,
+            since: now,
+            progress: BTreeMap::new(),
+            high: Offset(0),
+            next_begin: now,
+        }
     }
 
     /// Returns when something is due next. Nothing is sent before the election state is durable.
@@ -95,12 +115,13 @@ impl LeaderState {
 
     /// Notes that a node fetches a snapshot: it is alive and follows this leader.
     pub(super) fn listens(&mut self, id: BrokerId, directory: [u8; 16], now: Instant) {
-        let caught_up = self.progress.get(&id).filter(|p| p.directory == directory).and_then(|p| p.caught_up);
+        let caught_up =
+            self.progress.get(&id).filter(|p| p.directory == directory).and_then(|p| p.caught_up);
         self.progress.insert(id, NodeProgress::apart(directory, now, caught_up));
     }
 
-    /// Returns when this leader loses its majority, if no node fetches until then. Returns `None` if it needs no
-    /// other node.
+    /// Returns when this leader loses its majority, if no node fetches until then. Returns `None`
+    /// if it needs no other node.
     pub(super) fn loses_majority(
         &self,
         voters: &Voters,
@@ -115,7 +136,8 @@ impl LeaderState {
         let mut last: Vec<Instant> = voters.others(me.id).iter().map(heard).collect();
         last.sort_unstable_by(|a, b| b.cmp(a));
         let own = usize::from(voters.holds(me));
-        let others = (1..=last.len() + 1).find(|count| voters.are_majority(*count))?.checked_sub(own)?;
+        let others =
+            (1..=last.len() + 1).find(|count| voters.are_majority(*count))?.checked_sub(own)?;
         Some(*last.get(others.checked_sub(1)?)? + times.fetch * 3 / 2)
     }
 }

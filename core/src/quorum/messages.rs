@@ -27,8 +27,8 @@ pub enum Body {
     Question(Question),
     /// An answer.
     Answer(QuorumAnswer),
-    /// A follower's report that it has flushed everything below this offset. Only records that it has fetched in this
-    /// epoch count.
+    /// A follower's report that it has flushed everything below this offset. Only records that it
+    /// has fetched in this epoch count.
     Flushed(Offset),
 }
 
@@ -53,8 +53,8 @@ pub enum Question {
 /// A request for a vote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Vote {
-    /// Whether this is a pre-vote (KIP-996). It asks only whether the vote would be granted, binds nobody, and does
-    /// not start a new epoch.
+    /// Whether this is a pre-vote (KIP-996). It asks only whether the vote would be granted, binds
+    /// nobody, and does not start a new epoch.
     pub pre: bool,
     /// The candidate.
     pub candidate: Voter,
@@ -78,7 +78,8 @@ pub struct Fetch {
 pub struct SnapshotFetch {
     /// The node that fetches.
     pub by: Voter,
-    /// The snapshot, identified by its end offset and the epoch of its last record (Kafka: `SnapshotId`).
+    /// The snapshot, identified by its end offset and the epoch of its last record (Kafka:
+    /// `SnapshotId`).
     pub of: Tip,
     /// The position of the first requested byte.
     pub from: u64,
@@ -127,8 +128,8 @@ pub enum QuorumAnswer {
         /// The leader's high watermark.
         high: Offset,
     },
-    /// The leader's answer to a fetch if the logs diverge: the last epoch in which they may agree, and its end offset
-    /// in the leader's log.
+    /// The leader's answer to a fetch if the logs diverge: the last epoch in which they may agree,
+    /// and its end offset in the leader's log.
     Diverging(Tip),
     /// Refuses any question.
     Refused {
@@ -139,8 +140,8 @@ pub enum QuorumAnswer {
     },
     /// Confirms `Begin`.
     Heard,
-    /// The leader's answer if its log no longer has the records after the other node's, or if another snapshot was
-    /// requested. The node must fetch this snapshot.
+    /// The leader's answer if its log no longer has the records after the other node's, or if
+    /// another snapshot was requested. The node must fetch this snapshot.
     Snapshot(Tip),
     /// The leader's answer to a request for a piece of a snapshot.
     Piece(Piece),

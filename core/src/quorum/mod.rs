@@ -1,13 +1,15 @@
-//! Elects the leader of the metadata log and replicates that log: pull-based Raft like KRaft (KIP-595, KIP-853,
-//! KIP-996), over the same log type as partitions.
+//! Elects the leader of the metadata log and replicates that log: pull-based Raft like KRaft
+//! (KIP-595, KIP-853, KIP-996), over the same log type as partitions.
 //!
-//! This module reads the log and never changes it. It returns [`Output`]s, which the caller carries out in order.
-//! Then the caller calls [`Quorum::settle`], until there are no more outputs. Four rules keep the quorum consistent:
+//! This module reads the log and never changes it. It returns [`Output`]s, which the caller carries
+//! out in order. Then the caller calls [`Quorum::settle`], until there are no more outputs. Four
+//! rules keep the quorum consistent:
 //!
 //! - No message of an epoch is sent before the epoch, and the vote in it, are durable.
-//! - A voter's records count up to its flushed offset. Nothing is committed in an epoch before the epoch's own first
-//!   record.
-//! - An answer is used only if it belongs to the question in flight: a stale "diverging" must not truncate a log.
+//! - A voter's records count up to its flushed offset. Nothing is committed in an epoch before the
+//!   epoch's own first record.
+//! - An answer is used only if it belongs to the question in flight: a stale "diverging" must not
+//!   truncate a log.
 //! - A node that led an epoch and has restarted never leads in that epoch again.
 
 mod cautious_votes;
@@ -48,11 +50,13 @@ pub use crate::quorum::voters::{Voter, Voters};
 use crate::replica::divergence::Tip;
 use crate::time::Instant;
 
-/// After the leader is lost, voters stand for election in turns, which are this fraction of the election timeout
-/// apart. That is long enough for all voters to notice the loss, and for one to be elected.
+/// After the leader is lost, voters stand for election in turns, which are this fraction of the
+/// election timeout apart. That is long enough for all voters to notice the loss, and for one to be
+/// elected.
 const TURNS: u32 = 20;
 
-/// How long another broker needs, after its handshake, to report that this data directory is an out-of-date copy.
+/// How long another broker needs, after its handshake, to report that this data directory is an
+/// out-of-date copy.
 const OBJECTS_WITHIN: Duration = Duration::from_millis(100);
 
 /// One node of the quorum: a voter or an observer.
@@ -65,24 +69,29 @@ pub struct Quorum {
     outgoing: Outgoing,
     /// The number of the last question. Numbers are unique.
     asked: u64,
-    /// How many times this node has stood for election or asked for the leader since it last had one.
+    /// How many times this node has stood for election or asked for the leader since it last had
+    /// one.
     attempts: u32,
-    /// The newest durable snapshot, if there is one. The log continues it and reaches at least as far.
+    /// The newest durable snapshot, if there is one. The log continues it and reaches at least as
+    /// far.
     snapshot: Option<Tip>,
-    /// Whether a record that may not be committed yet removes this node from the voters, see [`Quorum::set_leaving`].
+    /// Whether a record that may not be committed yet removes this node from the voters, see
+    /// [`Quorum::set_leaving`].
     is_leaving: bool,
-    /// Whether this node must not form a quorum because one exists already, see [`Quorum::know_cluster`].
+    /// Whether this node must not form a quorum because one exists already, see
+    /// [`Quorum::know_cluster`].
     knows_cluster: bool,
-    /// Whether outputs that change the log are not carried out yet. Until then, decisions based on the log have to
-    /// wait.
+    /// Whether outputs that change the log are not carried out yet. Until then, decisions based on
+    /// the log have to wait.
     log_changes: bool,
     /// Set from a start that may have lost records until this node has caught up with a leader.
     distrusted: Option<DistrustedLog>,
 }
 
 impl Quorum {
-    /// Creates a node after a start, from the election state on its disk. It does not lead, even if it did before. A
-    /// voter that needs no other stands for election at the first [`Quorum::tick`].
+    /// Creates a node after a start, from the election state on its disk. It does not lead, even if
+    /// it did before. A voter that needs no other stands for election at the first
+    /// [`Quorum::tick`].
     pub fn new(config: Config, voters: Voters, found: ElectionState, now: Instant) -> Quorum {
         let mut quorum = Quorum {
             role: QuorumRole::Unattached { until: now, named: false },
@@ -120,9 +129,12 @@ impl Quorum {
             QuorumRole::Unattached { until, .. } => Some(*until),
             QuorumRole::Canvassing(canvass) => Some(canvass.until),
             QuorumRole::Following(following) => Some(following.next_deadline()),
-            QuorumRole::Leading(leading) => {
-                leading.next_deadline(&self.voters, self.config.me, self.config.times, self.is_kept())
-            }
+            QuorumRole::Leading(leading) => leading.next_deadline(
+                &self.voters,
+                self.config.me,
+                self.config.times,
+                self.is_kept(),
+            ),
         }
     }
 
@@ -164,8 +176,12 @@ impl Quorum {
         }
         let stale = message.epoch < self.election.epoch;
         match message.body {
-            Body::Question(_) if stale => self.answer(from, message.correlation, QuorumRefusal::Epoch, out),
-            Body::Question(question) => self.question(now, from, message.correlation, question, log, out),
+            Body::Question(_) if stale => {
+                self.answer(from, message.correlation, QuorumRefusal::Epoch, out)
+            }
+            Body::Question(question) => {
+                self.question(now, from, message.correlation, question, log, out)
+            }
             Body::Answer(_) if stale => {}
             Body::Answer(answer) => self.answered(now, from, message.correlation, answer, log, out),
             Body::Flushed(_) if stale => {}
@@ -174,9 +190,9 @@ impl Quorum {
         self.go_on(now, log, out);
     }
 
-    /// Notes that a node refuses connections. If it is the leader, this node does not wait for the fetch timeout: the
-    /// voters stand for election one after the other. If the leader still has a majority, no other node is elected
-    /// (KIP-996).
+    /// Notes that a node refuses connections. If it is the leader, this node does not wait for the
+    /// fetch timeout: the voters stand for election one after the other. If the leader still has a
+    /// majority, no other node is elected (KIP-996).
     pub fn lost(&mut self, now: Instant, node: BrokerId) {
         if !matches!(&self.role, QuorumRole::Following(following) if following.leader() == node) {
             return;
@@ -195,13 +211,14 @@ impl Quorum {
         };
     }
 
-    /// Gives up a leader that has been silent for too long. Voters usually notice this at the same moment. Without
-    /// turns, all would become candidates at once, each with its own vote.
+    /// Gives up a leader that has been silent for too long. Voters usually notice this at the same
+    /// moment. Without turns, all would become candidates at once, each with its own vote.
     fn given_up(&mut self, now: Instant, leader: BrokerId, log: &Log, out: &mut Vec<Output>) {
         if self.may_stand() { self.lost(now, leader) } else { self.stand(now, log, out) }
     }
 
-    /// Continues after the outputs were carried out, or after the log has changed by an append or a flush.
+    /// Continues after the outputs were carried out, or after the log has changed by an append or a
+    /// flush.
     pub fn settle(&mut self, now: Instant, log: &Log, out: &mut Vec<Output>) {
         self.log_changes = false;
         self.go_on(now, log, out);
@@ -218,19 +235,21 @@ impl Quorum {
         }
     }
 
-    /// Notes that a cluster exists. If this node's log has no quorum yet, it no longer forms one and does not vote
-    /// for the first leader of another one. It waits for a leader of the existing cluster.
+    /// Notes that a cluster exists. If this node's log has no quorum yet, it no longer forms one
+    /// and does not vote for the first leader of another one. It waits for a leader of the existing
+    /// cluster.
     pub fn know_cluster(&mut self) {
         self.knows_cluster = true;
     }
 
-    /// Returns whether this node must not take part in forming a quorum, because one exists already.
+    /// Returns whether this node must not take part in forming a quorum, because one exists
+    /// already.
     fn must_not_form(&self) -> bool {
         self.knows_cluster && matches!(self.voters, Voters::Forming(_))
     }
 
-    /// Notes that another broker has completed its handshake. If this node is a majority by itself, it then needs to
-    /// wait only a little longer for objections.
+    /// Notes that another broker has completed its handshake. If this node is a majority by itself,
+    /// it then needs to wait only a little longer for objections.
     pub fn greeted(&mut self, now: Instant) {
         let soon = now + OBJECTS_WITHIN;
         if let QuorumRole::Unattached { until, .. } = &mut self.role
@@ -250,15 +269,15 @@ impl Quorum {
         }
     }
 
-    /// Sets the voters, as listed in the last such record of the log (KIP-853: voters change as soon as the record is
-    /// in the log).
+    /// Sets the voters, as listed in the last such record of the log (KIP-853: voters change as
+    /// soon as the record is in the log).
     pub fn set_voters(&mut self, voters: Voters) {
         self.voters = voters;
     }
 
-    /// Sets whether a record that may not be committed yet removes this node from the voters. Such a node still
-    /// stands for election, without a vote for itself: the other voters may lack committed records and could not
-    /// elect a leader without it (Raft dissertation, 4.2.2).
+    /// Sets whether a record that may not be committed yet removes this node from the voters. Such
+    /// a node still stands for election, without a vote for itself: the other voters may lack
+    /// committed records and could not elect a leader without it (Raft dissertation, 4.2.2).
     pub fn set_leaving(&mut self, is_leaving: bool) {
         self.is_leaving = is_leaving;
     }
@@ -278,8 +297,8 @@ impl Quorum {
         self.election.leader
     }
 
-    /// Returns whether this node leads or follows a leader. [`Quorum::leader`] may still name a leader that this node
-    /// has given up.
+    /// Returns whether this node leads or follows a leader. [`Quorum::leader`] may still name a
+    /// leader that this node has given up.
     pub fn has_leader(&self) -> bool {
         matches!(self.role, QuorumRole::Leading(_) | QuorumRole::Following(_))
     }
@@ -335,14 +354,16 @@ impl Quorum {
         self.asked
     }
 
-    /// Returns the role of a node without a leader. An observer soon asks the other nodes for the leader.
+    /// Returns the role of a node without a leader. An observer soon asks the other nodes for the
+    /// leader.
     fn unattached(&self, now: Instant) -> QuorumRole {
         let until = if self.may_stand() { self.patience(now) } else { now + self.asks_after() };
         QuorumRole::Unattached { until, named: false }
     }
 
-    /// Returns how long an observer waits before it asks for the leader again. This is much shorter than an election,
-    /// so a new leader hears from the observer long before it would count as dead.
+    /// Returns how long an observer waits before it asks for the leader again. This is much shorter
+    /// than an election, so a new leader hears from the observer long before it would count as
+    /// dead.
     fn asks_after(&self) -> Duration {
         self.config.times.request.min(self.config.times.election) / 4
     }

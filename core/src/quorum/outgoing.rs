@@ -7,7 +7,8 @@ use crate::quorum::election_state::{ElectionState, WriteId};
 use crate::quorum::messages::Message;
 use crate::quorum::outputs::Output;
 
-/// The most messages that may wait. Beyond that, the oldest are dropped, as if they were lost on the network.
+/// The most messages that may wait. Beyond that, the oldest are dropped, as if they were lost on
+/// the network.
 const WAITING: usize = 1_000;
 
 /// The messages that wait until the election state is durable.
@@ -38,7 +39,9 @@ impl Outgoing {
     /// Sends the messages that waited for this write.
     pub(super) fn kept(&mut self, write: WriteId, out: &mut Vec<Output>) {
         self.kept = self.kept.max(write);
-        while let Some((_, to, message)) = self.waiting.pop_front_if(|(write, _, _)| *write <= self.kept) {
+        while let Some((_, to, message)) =
+            self.waiting.pop_front_if(|(write, _, _)| *write <= self.kept)
+        {
             out.push(Output::Send(to, message));
         }
     }

@@ -41,10 +41,11 @@ pub enum Output {
     Commit(Offset),
     /// Log a warning for the operator.
     Warn(String),
-    /// The leader has changed, or there is none. Decisions of this node that are not committed are no longer its own
-    /// to make.
+    /// The leader has changed, or there is none. Decisions of this node that are not committed are
+    /// no longer its own to make.
     Leader(LeaderEpoch, Option<BrokerId>),
-    /// A guarantee of the quorum is violated. This node must stop, and an operator must investigate.
+    /// A guarantee of the quorum is violated. This node must stop, and an operator must
+    /// investigate.
     Fatal(Conflict),
 }
 

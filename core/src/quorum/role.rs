@@ -11,7 +11,8 @@ use crate::time::Instant;
 /// The current role of a node.
 #[derive(Debug)]
 pub(super) enum QuorumRole {
-    /// It knows no leader. At `until` it stands for election, or, as an observer, asks other nodes for the leader.
+    /// It knows no leader. At `until` it stands for election, or, as an observer, asks other nodes
+    /// for the leader.
     Unattached {
         until: Instant,
         /// The last leader has named it as a successor, so it needs no pre-vote.
@@ -45,13 +46,15 @@ pub(super) struct FollowerState {
     pub(super) until: Instant,
     /// The number of the question in flight, and when to retry it.
     pub(super) under_way: Option<(u64, Instant)>,
-    /// The snapshot that is being fetched, if the leader's log no longer has the records after this one.
+    /// The snapshot that is being fetched, if the leader's log no longer has the records after this
+    /// one.
     pub(super) gathering: Option<Gathering>,
     /// True once the leader has confirmed, in this epoch, that this log is a prefix of its own.
     pub(super) agrees: bool,
     /// The flushed offset that the leader was last sent.
     pub(super) told: Offset,
-    /// The end of an older epoch of this log. The leader is asked about it before anything is truncated.
+    /// The end of an older epoch of this log. The leader is asked about it before anything is
+    /// truncated.
     pub(super) older: Option<Tip>,
 }
 

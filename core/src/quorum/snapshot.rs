@@ -1,5 +1,5 @@
-//! Catching up from a snapshot (KIP-630): a follower fetches it piece by piece if the leader's log no longer has the
-//! records that it needs.
+//! Catching up from a snapshot (KIP-630): a follower fetches it piece by piece if the leader's log
+//! no longer has the records that it needs.
 
 use crate::ids::BrokerId;
 use crate::log::Log;
@@ -23,9 +23,17 @@ impl Quorum {
         self.snapshot
     }
 
-    /// Notes whether the snapshot from [`Output::KeepSnapshot`] is durable. `kept` is false if it could not be read
-    /// or stored. If this node still waits for the snapshot, its log restarts at the snapshot's end.
-    pub fn snapshot_kept(&mut self, now: Instant, of: Tip, kept: bool, log: &Log, out: &mut Vec<Output>) {
+    /// Notes whether the snapshot from [`Output::KeepSnapshot`] is durable. `kept` is false if it
+    /// could not be read or stored. If this node still waits for the snapshot, its log restarts at
+    /// the snapshot's end.
+    pub fn snapshot_kept(
+        &mut self,
+        now: Instant,
+        of: Tip,
+        kept: bool,
+        log: &Log,
+        out: &mut Vec<Output>,
+    ) {
         if let QuorumRole::Following(following) = &mut self.role
             && following.gathering.take_if(|snapshot| snapshot.whole && snapshot.of == of).is_some()
         {
@@ -54,7 +62,8 @@ impl Quorum {
         }
     }
 
-    /// Starts to fetch the leader's snapshot, because its log no longer has the records after this one.
+    /// Starts to fetch the leader's snapshot, because its log no longer has the records after this
+    /// one.
     fn falls_behind(&mut self, of: Tip, log: &Log, out: &mut Vec<Output>) {
         self.following(|f| f.gathering = None);
         if of.end < log.high() {
@@ -66,7 +75,9 @@ impl Quorum {
             out.push(Output::Cut(of.end));
             self.log_changes = true;
         } else {
-            self.following(|f| f.gathering = Some(Gathering { of, bytes: Vec::new(), whole: false }));
+            self.following(|f| {
+                f.gathering = Some(Gathering { of, bytes: Vec::new(), whole: false })
+            });
         }
     }
 
@@ -110,7 +121,8 @@ impl Quorum {
             return self.answer(from, correlation, QuorumRefusal::NotLeader, out);
         };
         leading.listens(from, wanted.by.directory, now);
-        // Nothing of this epoch is sent before the election state is durable. A node without an answer retries.
+        // Nothing of this epoch is sent before the election state is durable. A node without an
+        // answer retries.
         if kept {
             let (to, of, from) = (from, wanted.of, wanted.from);
             out.push(Output::ServePiece(ServingPiece { to, correlation, epoch, of, from }));

@@ -15,19 +15,24 @@ use crate::replica::divergence::Tip;
 use crate::time::Instant;
 
 impl Quorum {
-    /// Returns the end of the log. If no record is left after a snapshot, the snapshot gives the epoch of the last
-    /// record.
+    /// Returns the end of the log. If no record is left after a snapshot, the snapshot gives the
+    /// epoch of the last record.
     pub(super) fn tip(&self, log: &Log) -> Tip {
         let epoch = log.epochs().last().map_or(LeaderEpoch(-1), |last| last.epoch);
-        Tip { epoch: epoch.max(self.snapshot.map_or(epoch, |snapshot| snapshot.epoch)), end: log.end() }
+        Tip {
+            epoch: epoch.max(self.snapshot.map_or(epoch, |snapshot| snapshot.epoch)),
+            end: log.end(),
+        }
     }
 
-    /// Acts on a missing leader: a voter stands for election, an observer asks the other nodes for the leader.
+    /// Acts on a missing leader: a voter stands for election, an observer asks the other nodes for
+    /// the leader.
     pub(super) fn stand(&mut self, now: Instant, log: &Log, out: &mut Vec<Output>) {
         self.attempts = self.attempts.saturating_add(1);
         if self.may_stand() && !self.must_not_form() {
             // The previous leader may still be alive. If it answers, this node follows it again.
-            if let Some(leader) = self.election.leader.filter(|leader| *leader != self.config.me.id) {
+            if let Some(leader) = self.election.leader.filter(|leader| *leader != self.config.me.id)
+            {
                 self.ask(leader, Question::Fetch(self.fetch(log)), out);
             }
             let named = matches!(self.role, QuorumRole::Unattached { named: true, .. });
@@ -46,16 +51,22 @@ impl Quorum {
         }
         let vote = Vote { pre, candidate: me, tip: self.tip(log) };
         let others = self.voters.others(me.id);
-        let asked = others.into_iter().map(|id| (id, self.ask(id, Question::Vote(vote), out))).collect();
+        let asked =
+            others.into_iter().map(|id| (id, self.ask(id, Question::Vote(vote), out))).collect();
         let until = self.patience(now);
         let has_own_vote = self.is_voter() && self.covers_lost_records(vote.tip);
         let own = has_own_vote.then_some((me.id, me.directory));
-        self.role =
-            QuorumRole::Canvassing(CandidateState { pre, until, asked, granted: own.into_iter().collect() });
+        self.role = QuorumRole::Canvassing(CandidateState {
+            pre,
+            until,
+            asked,
+            granted: own.into_iter().collect(),
+        });
         self.count_votes(now, log, out);
     }
 
-    /// Asks all voters and the configured nodes for the leader. Each answers with the leader that it knows.
+    /// Asks all voters and the configured nodes for the leader. Each answers with the leader that
+    /// it knows.
     fn ask_around(&mut self, now: Instant, log: &Log, out: &mut Vec<Output>) {
         self.role = QuorumRole::Unattached { until: now + self.asks_after(), named: false };
         let me = self.config.me.id;
@@ -86,7 +97,8 @@ impl Quorum {
             let free = self.election.voted.is_none_or(|voted| voted == vote.candidate);
             long_enough && free && self.election.leader.is_none()
         };
-        // A candidate with records belongs to a quorum that already exists. It does not form a second one.
+        // A candidate with records belongs to a quorum that already exists. It does not form a
+        // second one.
         let granted = granted && (vote.tip.end > Offset(0) || !self.must_not_form());
         if granted && !vote.pre {
             self.elect(ElectionState { voted: Some(vote.candidate), ..self.election }, out);

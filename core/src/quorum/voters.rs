@@ -1,10 +1,12 @@
 //! The voters of the metadata quorum, and how many votes are needed.
 //!
-//! A voter is a node *and* the directory of its log. A node that returns with a wiped disk has forgotten its votes
-//! and its acknowledged records. So it is a different voter, without a vote until the log adds it (KIP-853).
+//! A voter is a node *and* the directory of its log. A node that returns with a wiped disk has
+//! forgotten its votes and its acknowledged records. So it is a different voter, without a vote
+//! until the log adds it (KIP-853).
 //!
-//! The log lists these directories. While the log is empty, a wiped disk cannot be distinguished from a new one. So
-//! the first leader needs the votes of all nodes, and the first record lists the directories that have voted.
+//! The log lists these directories. While the log is empty, a wiped disk cannot be distinguished
+//! from a new one. So the first leader needs the votes of all nodes, and the first record lists the
+//! directories that have voted.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,7 +28,8 @@ pub struct Voter {
 pub enum Voters {
     /// The quorum is not formed yet. The first election needs the votes of all these nodes.
     Forming(BTreeSet<BrokerId>),
-    /// The quorum is formed. Elections need a majority of these voters, listed with their directories.
+    /// The quorum is formed. Elections need a majority of these voters, listed with their
+    /// directories.
     Formed(BTreeMap<BrokerId, [u8; 16]>),
 }
 
@@ -63,7 +66,11 @@ impl Voters {
             Voters::Forming(ids) => (Some(ids), None),
             Voters::Formed(all) => (None, Some(all)),
         };
-        forming.into_iter().flatten().copied().chain(formed.into_iter().flat_map(BTreeMap::keys).copied())
+        forming
+            .into_iter()
+            .flatten()
+            .copied()
+            .chain(formed.into_iter().flat_map(BTreeMap::keys).copied())
     }
 
     /// Returns how many votes are needed to elect a leader.
@@ -74,8 +81,8 @@ impl Voters {
         }
     }
 
-    /// Returns whether this many voters are a majority. This is enough to keep a leader and to commit, but not to
-    /// elect the first leader.
+    /// Returns whether this many voters are a majority. This is enough to keep a leader and to
+    /// commit, but not to elect the first leader.
     pub fn are_majority(&self, count: usize) -> bool {
         let all = match self {
             Voters::Forming(ids) => ids.len(),
@@ -84,7 +91,8 @@ impl Voters {
         count > all / 2
     }
 
-    /// Returns the offset that a majority of voters has reached. `of` returns the offset of one voter.
+    /// Returns the offset that a majority of voters has reached. `of` returns the offset of one
+    /// voter.
     pub fn majority(&self, of: impl Fn(BrokerId) -> Offset) -> Offset {
         let mut all: Vec<Offset> = self.ids().into_iter().map(of).collect();
         all.sort_unstable_by(|a, b| b.cmp(a));

@@ -1,11 +1,13 @@
-//! Where a follower's log diverges from its leader's. The logs of partitions and the metadata log share this rule.
+//! Where a follower's log diverges from its leader's. The logs of partitions and the metadata log
+//! share this rule.
 
 use serde::{Deserialize, Serialize};
 
 use crate::ids::{LeaderEpoch, Offset};
 use crate::log::Log;
 
-/// The end of a log. Of two logs, the one with the later epoch, then with the higher offset, is more up to date.
+/// The end of a log. Of two logs, the one with the later epoch, then with the higher offset, is
+/// more up to date.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Tip {
     /// The epoch of its last record, or -1 if it has none (Kafka: `lastFetchedEpoch`, KIP-595).
@@ -15,16 +17,17 @@ pub struct Tip {
 }
 
 impl Tip {
-    /// Returns the end of a log. A log without records agrees with every other, whatever it once held.
+    /// Returns the end of a log. A log without records agrees with every other, whatever it once
+    /// held.
     pub fn of(log: &Log) -> Tip {
         let last = log.epochs().last().filter(|_| log.start() < log.end());
         Tip { epoch: last.map_or(LeaderEpoch(-1), |last| last.epoch), end: log.end() }
     }
 }
 
-/// Returns the last epoch in which a follower's log with this end may agree with the leader's `log`, and the end of
-/// that epoch in `log` (Kafka: `divergingEpoch`, KIP-595). `current` is the epoch of the leader. Returns `None` if the
-/// follower's log is a prefix of `log`.
+/// Returns the last epoch in which a follower's log with this end may agree with the leader's
+/// `log`, and the end of that epoch in `log` (Kafka: `divergingEpoch`, KIP-595). `current` is the
+/// epoch of the leader. Returns `None` if the follower's log is a prefix of `log`.
 pub fn diverging_epoch(follower: Tip, current: LeaderEpoch, log: &Log) -> Option<Tip> {
     if follower.epoch < LeaderEpoch(0) {
         return None;

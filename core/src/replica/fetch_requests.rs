@@ -1,29 +1,32 @@
-//! The follower's end of a link: the fetches that this broker sends to a leader, for all partitions that it follows
-//! there, and the answers that it accepts.
+//! The follower's end of a link: the fetches that this broker sends to a leader, for all partitions
+//! that it follows there, and the answers that it accepts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::ids::{BrokerId, LogId};
 use crate::replica::messages::{
-    Incarnation, OnDisk, PartitionAnswer, Position, ReplicaAnswer, ReplicaFetch, ReplicaFlushed, Window,
+    Incarnation, OnDisk, PartitionAnswer, Position, ReplicaAnswer, ReplicaFetch, ReplicaFlushed,
+    Window,
 };
 use crate::time::Instant;
 
 /// The fetches that this broker sends to one leader.
 ///
-/// This state is kept for the whole run of the broker, even while it follows no partition of that leader: the
-/// correlation numbers of its fetches must never repeat.
+/// This state is kept for the whole run of the broker, even while it follows no partition of that
+/// leader: the correlation numbers of its fetches must never repeat.
 ///
-/// A fetch names only the partitions whose position has changed since the last answered fetch. After a timeout, a
-/// lost connection or a new partition, it names all of them. With a window, each fetch also acknowledges the answers
-/// before it, and the leader sends further ones without waiting for that.
+/// A fetch names only the partitions whose position has changed since the last answered fetch.
+/// After a timeout, a lost connection or a new partition, it names all of them. With a window, each
+/// fetch also acknowledges the answers before it, and the leader sends further ones without waiting
+/// for that.
 #[derive(Clone, Debug)]
 pub struct Asking {
     leader: BrokerId,
     incarnation: Incarnation,
     limits: FetchLimits,
-    /// The partitions that are followed there, each with the position that was last sent to the leader.
+    /// The partitions that are followed there, each with the position that was last sent to the
+    /// leader.
     followed: BTreeMap<LogId, Option<Position>>,
     changed: BTreeSet<LogId>,
     /// Those among them that [`Asking::tell`] has not looked at since they changed.
@@ -54,10 +57,11 @@ const NONE: u64 = 0;
 /// The limits of fetches to a leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FetchLimits {
-    /// How long to wait for an answer before a fetch with all positions is sent (`replica.socket.timeout.ms`). This
-    /// is longer than the leader parks a fetch.
+    /// How long to wait for an answer before a fetch with all positions is sent
+    /// (`replica.socket.timeout.ms`). This is longer than the leader parks a fetch.
     pub patience: Duration,
-    /// How long to wait after the leader has rejected a fetch with all positions (`replica.fetch.backoff.ms`).
+    /// How long to wait after the leader has rejected a fetch with all positions
+    /// (`replica.fetch.backoff.ms`).
     pub backoff: Duration,
     /// The most record bytes in one answer (`replica.fetch.response.max.bytes`).
     pub max_bytes: u32,
@@ -83,8 +87,8 @@ impl Asking {
         }
     }
 
-    /// Follows a partition of this leader, or follows it in a new epoch. The next fetch replaces the one in flight
-    /// and includes this partition.
+    /// Follows a partition of this leader, or follows it in a new epoch. The next fetch replaces
+    /// the one in flight and includes this partition.
     pub fn follow(&mut self, log: LogId) {
         self.followed.insert(log, None);
         self.gone.remove(&log);
@@ -112,12 +116,14 @@ impl Asking {
         self.start_over();
     }
 
-    /// Holds back further fetches, or lets them go again. What is flushed meanwhile is still reported.
+    /// Holds back further fetches, or lets them go again. What is flushed meanwhile is still
+    /// reported.
     pub fn set_paused(&mut self, is_paused: bool) {
         self.is_paused = is_paused;
     }
 
-    /// Sets the record bytes that the leader may have in flight. With `None`, each fetch gets one answer.
+    /// Sets the record bytes that the leader may have in flight. With `None`, each fetch gets one
+    /// answer.
     pub fn set_window(&mut self, bytes: Option<u32>) {
         if std::mem::replace(&mut self.window_bytes, bytes).is_some() != bytes.is_some() {
             self.start_over();
@@ -130,8 +136,8 @@ impl Asking {
         self.answers = None;
     }
 
-    /// Returns the next fetch, if one is due. `position` returns this broker's position in a partition, or `None` if
-    /// the partition cannot be followed now.
+    /// Returns the next fetch, if one is due. `position` returns this broker's position in a
+    /// partition, or `None` if the partition cannot be followed now.
     pub fn ask(
         &mut self,
         now: Instant,
@@ -163,8 +169,12 @@ impl Asking {
         })
     }
 
-    /// Returns the positions to send: those that have changed since the fetch that is amended, or all.
-    fn positions(&mut self, position: &mut impl FnMut(LogId) -> Option<Position>) -> Vec<(LogId, Position)> {
+    /// Returns the positions to send: those that have changed since the fetch that is amended, or
+    /// all.
+    fn positions(
+        &mut self,
+        position: &mut impl FnMut(LogId) -> Option<Position>,
+    ) -> Vec<(LogId, Position)> {
         let asked: Vec<LogId> = match self.amends {
             Some(_) => std::mem::take(&mut self.changed).into_iter().collect(),
             None => self.followed.keys().copied().collect(),
@@ -190,8 +200,8 @@ impl Asking {
         partitions
     }
 
-    /// Returns the part of an answer about partitions that are followed there. Only the next answer is used. Any
-    /// other may be stale and describe logs that have changed since.
+    /// Returns the part of an answer about partitions that are followed there. Only the next answer
+    /// is used. Any other may be stale and describe logs that have changed since.
     pub fn take<R>(
         &mut self,
         now: Instant,
@@ -202,8 +212,8 @@ impl Asking {
             return Vec::new();
         }
         if answer.resync {
-            // The leader does not know this run of the broker yet. Another fetch would be rejected too until the
-            // leader has newer metadata, so this waits for the backoff.
+            // The leader does not know this run of the broker yet. Another fetch would be rejected
+            // too until the leader has newer metadata, so this waits for the backoff.
             let rests = self.amends.is_none().then(|| (NONE, now + self.limits.backoff));
             self.start_over();
             self.under_way = rests;
@@ -235,15 +245,18 @@ impl Asking {
                 (first_fetch..=self.last).contains(&answer.correlation)
                     && (answer.resync || answer.number > Some(taken))
             }
-            None => self.under_way.is_some_and(|(number, _)| number != NONE && number == answer.correlation),
+            None => self
+                .under_way
+                .is_some_and(|(number, _)| number != NONE && number == answer.correlation),
         }
     }
 
-    /// Returns the flushed offsets and durable log starts that the leader does not know yet, to send them at once
-    /// while a fetch is in flight or held back. Otherwise the next fetch contains them.
+    /// Returns the flushed offsets and durable log starts that the leader does not know yet, to
+    /// send them at once while a fetch is in flight or held back. Otherwise the next fetch contains
+    /// them.
     ///
-    /// The message may get lost, since the next fetch repeats its content. `flushed` returns the news about a
-    /// partition, if there is any ([`crate::replica::follower::Following::flushed`]).
+    /// The message may get lost, since the next fetch repeats its content. `flushed` returns the
+    /// news about a partition, if there is any ([`crate::replica::follower::Following::flushed`]).
     pub fn tell(&mut self, flushed: impl FnMut(LogId) -> Option<OnDisk>) -> Option<ReplicaFlushed> {
         if self.under_way.is_none() && !self.is_paused {
             return None;

@@ -1,4 +1,5 @@
-//! The leader's end of a link: the fetch that each follower has parked here, and which of its partitions have news.
+//! The leader's end of a link: the fetch that each follower has parked here, and which of its
+//! partitions have news.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -28,7 +29,8 @@ pub struct Serving {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Received {
     /// The fetch is parked. The caller must now pass on the position of each partition
-    /// ([`crate::replica::leader::Leading::fetched`]), and may then answer at once ([`Serving::answer`]).
+    /// ([`crate::replica::leader::Leading::fetched`]), and may then answer at once
+    /// ([`Serving::answer`]).
     Parked,
     /// The fetch must be answered with `resync`: its sender has to send all positions again.
     Resync,
@@ -42,8 +44,8 @@ impl Serving {
         Serving { park, sessions: BTreeMap::new(), turns: 0 }
     }
 
-    /// Receives a fetch. `registered` is the current run of its sender according to the metadata. A fetch of any
-    /// other run is rejected.
+    /// Receives a fetch. `registered` is the current run of its sender according to the metadata. A
+    /// fetch of any other run is rejected.
     pub fn receive(
         &mut self,
         now: Instant,
@@ -60,8 +62,11 @@ impl Serving {
             (Some(session), Some(amends)) if amends == session.last => session,
             (_, Some(_)) => return Received::Resync,
             (_, None) => {
-                let before = self.sessions.remove(&from).filter(|s| s.incarnation == fetch.incarnation);
-                self.sessions.entry(from).or_insert(FollowerSession::after(before, fetch.incarnation))
+                let before =
+                    self.sessions.remove(&from).filter(|s| s.incarnation == fetch.incarnation);
+                self.sessions
+                    .entry(from)
+                    .or_insert(FollowerSession::after(before, fetch.incarnation))
             }
         };
         session.amend(now, fetch);
@@ -69,20 +74,24 @@ impl Serving {
         Received::Parked
     }
 
-    /// Notes that a partition has changed: its log end, high watermark or log start, its replicas or leader epoch, or
-    /// whether this broker leads it.
+    /// Notes that a partition has changed: its log end, high watermark or log start, its replicas
+    /// or leader epoch, or whether this broker leads it.
     pub fn changed(&mut self, log: LogId) {
         self.sessions.values_mut().filter(|s| s.held.contains_key(&log)).for_each(|s| s.queue(log));
     }
 
-    /// Notes that a refusal has taken the place of a partition's answer, so that the follower lacks its offsets.
+    /// Notes that a refusal has taken the place of a partition's answer, so that the follower lacks
+    /// its offsets.
     pub fn withheld(&mut self, follower: BrokerId, log: LogId) {
-        if let Some(held) = self.sessions.get_mut(&follower).and_then(|session| session.held.get_mut(&log)) {
+        if let Some(held) =
+            self.sessions.get_mut(&follower).and_then(|session| session.held.get_mut(&log))
+        {
             held.told = None;
         }
     }
 
-    /// Lets these partitions go first in the next answer to a follower, because the last one had no room for them.
+    /// Lets these partitions go first in the next answer to a follower, because the last one had no
+    /// room for them.
     pub fn serve_first(&mut self, follower: BrokerId, logs: &BTreeSet<LogId>) {
         if let Some(session) = self.sessions.get_mut(&follower).filter(|_| !logs.is_empty()) {
             session.put_first(logs);
@@ -94,8 +103,8 @@ impl Serving {
         self.sessions.get(&follower).and_then(|session| session.window.room()).unwrap_or(0)
     }
 
-    /// Notes that the in-sync replicas of a partition have changed. The quota may no longer apply to followers that
-    /// wait for it there.
+    /// Notes that the in-sync replicas of a partition have changed. The quota may no longer apply
+    /// to followers that wait for it there.
     pub fn isr_changed(&mut self, log: LogId) {
         self.sessions.values_mut().filter(|s| s.is_resting(log)).for_each(|s| s.queue(log));
     }
@@ -105,8 +114,8 @@ impl Serving {
         self.sessions.values_mut().for_each(FollowerSession::rest_no_longer);
     }
 
-    /// Returns the followers whose fetches may be answered now. Those that wait for the quota come before those that
-    /// have had a part of it.
+    /// Returns the followers whose fetches may be answered now. Those that wait for the quota come
+    /// before those that have had a part of it.
     pub fn due(&self, now: Instant) -> Vec<BrokerId> {
         let due = self.sessions.iter().filter(|(_, s)| s.is_due(now)).map(|(id, s)| (s.turn, *id));
         let mut due: Vec<(u64, BrokerId)> = due.collect();
@@ -119,9 +128,10 @@ impl Serving {
         self.sessions.values().filter_map(FollowerSession::deadline).min()
     }
 
-    /// Returns the answer to a follower's fetch, if there is news or the fetch was parked for long enough. `look`
-    /// returns what a partition has for it. In-sync partitions go first, or they would drop out of the ISR while
-    /// others catch up. The caller must pass the complete answer to [`Serving::sent`].
+    /// Returns the answer to a follower's fetch, if there is news or the fetch was parked for long
+    /// enough. `look` returns what a partition has for it. In-sync partitions go first, or they
+    /// would drop out of the ISR while others catch up. The caller must pass the complete answer to
+    /// [`Serving::sent`].
     pub fn answer<R>(
         &mut self,
         now: Instant,
@@ -167,7 +177,12 @@ impl Serving {
     }
 
     /// Notes that an answer has all its records and is sent. The next one may then continue it.
-    pub fn sent<R: AsRef<[Batch]>>(&mut self, now: Instant, to: BrokerId, answer: &ReplicaAnswer<R>) {
+    pub fn sent<R: AsRef<[Batch]>>(
+        &mut self,
+        now: Instant,
+        to: BrokerId,
+        answer: &ReplicaAnswer<R>,
+    ) {
         let Some(number) = answer.number else { return };
         let Some(session) = self.sessions.get_mut(&to) else { return };
         if session.incarnation != answer.incarnation || session.first > answer.correlation {
@@ -177,11 +192,13 @@ impl Serving {
         let mut bytes = 0;
         let mut ends = Vec::new();
         for (log, partition) in &answer.partitions {
-            let (News::Records { records, .. }, Some(about)) = (&partition.news, partition.about) else {
+            let (News::Records { records, .. }, Some(about)) = (&partition.news, partition.about)
+            else {
                 continue;
             };
             let last = records.as_ref().last().map(Batch::header);
-            let end = last.map_or(about, |last| Tip { epoch: last.leader_epoch, end: last.next_offset() });
+            let end = last
+                .map_or(about, |last| Tip { epoch: last.leader_epoch, end: last.next_offset() });
 
             session.sent(*log, number, about, end);
             bytes += records.as_ref().iter().map(Batch::size).sum::<usize>();
@@ -190,8 +207,8 @@ impl Serving {
         session.window.sent(now, bytes, ends);
     }
 
-    /// Notes that the connection to a follower is lost. Unacknowledged answers may be lost, too: if there are any,
-    /// returns an answer that makes the follower send all positions again.
+    /// Notes that the connection to a follower is lost. Unacknowledged answers may be lost, too: if
+    /// there are any, returns an answer that makes the follower send all positions again.
     pub fn disconnected<R>(&self, follower: BrokerId) -> Option<ReplicaAnswer<R>> {
         let session = self.sessions.get(&follower).filter(|session| !session.window.is_empty())?;
 

@@ -1,5 +1,5 @@
-//! The session of one follower at a leader: what each side has last sent, and the order in which partitions are
-//! checked for news.
+//! The session of one follower at a leader: what each side has last sent, and the order in which
+//! partitions are checked for news.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -22,20 +22,23 @@ pub(super) struct FollowerSession {
     pub(super) parked_until: Instant,
     pub(super) window: AnswerWindow,
     pub(super) held: BTreeMap<LogId, CachedPartition>,
-    /// The turn in which this follower last had a part of the quota. Turns are counted over all followers.
+    /// The turn in which this follower last had a part of the quota. Turns are counted over all
+    /// followers.
     pub(super) turn: u64,
-    /// In-sync partitions that may have news. Those that were served last are at the end, so that each has its turn.
+    /// In-sync partitions that may have news. Those that were served last are at the end, so that
+    /// each has its turn.
     tail: VecDeque<LogId>,
     /// The same for partitions in which the follower is not in sync.
     behind: VecDeque<LogId>,
     /// The partitions in either queue. The value is true for `tail`.
     queued: BTreeMap<LogId, bool>,
-    /// Partitions to check again for the next answer: first those that did not fit into this one, then those that had
-    /// records in it.
+    /// Partitions to check again for the next answer: first those that did not fit into this one,
+    /// then those that had records in it.
     again: [Vec<LogId>; 2],
     /// The partitions in which the follower was in sync before it sent all positions again.
     in_sync: BTreeSet<LogId>,
-    /// The partitions whose records wait for the quota, numbered in the order in which they began to wait.
+    /// The partitions whose records wait for the quota, numbered in the order in which they began
+    /// to wait.
     resting: BTreeMap<LogId, u64>,
     rests: u64,
     /// When the quota has room again, as last reported.
@@ -90,11 +93,18 @@ impl FollowerSession {
         }
     }
 
-    /// Starts a session in which the follower sends all positions again. It keeps its turn for the quota.
-    pub(super) fn after(before: Option<FollowerSession>, incarnation: Incarnation) -> FollowerSession {
+    /// Starts a session in which the follower sends all positions again. It keeps its turn for the
+    /// quota.
+    pub(super) fn after(
+        before: Option<FollowerSession>,
+        incarnation: Incarnation,
+    ) -> FollowerSession {
         let new = FollowerSession::new(incarnation);
-        let Some(FollowerSession { turn, held, resting, rests, rest_until, .. }) = before else { return new };
-        let in_sync = held.into_iter().filter(|(_, held)| held.in_sync).map(|(log, _)| log).collect();
+        let Some(FollowerSession { turn, held, resting, rests, rest_until, .. }) = before else {
+            return new;
+        };
+        let in_sync =
+            held.into_iter().filter(|(_, held)| held.in_sync).map(|(log, _)| log).collect();
         FollowerSession { turn, in_sync, resting, rests, rest_until, ..new }
     }
 
@@ -113,10 +123,14 @@ impl FollowerSession {
             let in_sync = before.map_or(self.in_sync.contains(log), |held| held.in_sync);
             let before = before.filter(|held| held.position.epoch == position.epoch);
             let ahead = before.and_then(|held| held.ahead);
-            // The follower may have truncated or restarted its log. Then it must be sent everything again.
-            let before = before
-                .filter(|held| held.position.tip == position.tip || held.position.tip.end < position.tip.end);
-            let told = before.and_then(|held| held.told).filter(|told| matches!(told, News::Records { .. }));
+            // The follower may have truncated or restarted its log. Then it must be sent everything
+            // again.
+            let before = before.filter(|held| {
+                held.position.tip == position.tip || held.position.tip.end < position.tip.end
+            });
+            let told = before
+                .and_then(|held| held.told)
+                .filter(|told| matches!(told, News::Records { .. }));
             self.held.insert(*log, CachedPartition { position: *position, told, in_sync, ahead });
             self.queue(*log);
         }
@@ -127,14 +141,15 @@ impl FollowerSession {
         }
     }
 
-    /// Compares the follower's position with the end that an acknowledged answer should have led to.
+    /// Compares the follower's position with the end that an acknowledged answer should have led
+    /// to.
     fn acknowledged(&mut self, log: LogId, number: u64, end: Tip) {
         let Some(held) = self.held.get_mut(&log) else { return };
         let Some(ahead) = held.ahead.filter(|ahead| ahead.first <= number) else { return };
 
         if held.position.tip != end {
-            // The follower has not used the answer, for example because its disk was full. It will not use the later
-            // ones either, so the leader continues from its position.
+            // The follower has not used the answer, for example because its disk was full. It will
+            // not use the later ones either, so the leader continues from its position.
             held.ahead = None;
             self.tell_again(log);
         } else if ahead.last == number {
@@ -176,7 +191,8 @@ impl FollowerSession {
         let room = Room { sent_below: held.ahead.map(|ahead| ahead.end.end), ..room };
         let mut found = look(log, &held.position, self.incarnation, room);
 
-        // Only records continue the answers in flight. All other news is about the position that the follower has sent.
+        // Only records continue the answers in flight. All other news is about the position that
+        // the follower has sent.
         found.answer.about = self.window.is_offered().then(|| match found.answer.news {
             News::Records { .. } => held.expected_end(),
             _ => held.position.tip,
@@ -206,7 +222,8 @@ impl FollowerSession {
         }
     }
 
-    /// Queues the partitions to check again. Those that did not fit come before those that had records in the answer.
+    /// Queues the partitions to check again. Those that did not fit come before those that had
+    /// records in the answer.
     pub(super) fn queue_again(&mut self) {
         let again = std::mem::take(&mut self.again);
         again.into_iter().flatten().for_each(|log| self.queue(log));
@@ -231,7 +248,8 @@ impl FollowerSession {
         !self.behind.is_empty()
     }
 
-    /// Notes that a partition waits until the quota has room. It keeps its place in the order of waiting.
+    /// Notes that a partition waits until the quota has room. It keeps its place in the order of
+    /// waiting.
     fn rest(&mut self, log: LogId, until: Instant) {
         self.rests += 1;
         self.resting.entry(log).or_insert(self.rests);
@@ -248,18 +266,20 @@ impl FollowerSession {
         self.resting.contains_key(&log)
     }
 
-    /// Makes all waiting partitions due for a check, because the quota or the set of its partitions has changed.
+    /// Makes all waiting partitions due for a check, because the quota or the set of its partitions
+    /// has changed.
     pub(super) fn rest_no_longer(&mut self) {
         self.rest_until = Instant::default();
     }
 
-    /// Once the quota has room again, queues the partitions that wait for it before the others, the longest waiting
-    /// first.
+    /// Once the quota has room again, queues the partitions that wait for it before the others, the
+    /// longest waiting first.
     pub(super) fn wake(&mut self, now: Instant) {
         if !self.is_rested(now) {
             return;
         }
-        let mut waited: Vec<(u64, LogId)> = self.resting.iter().map(|(log, since)| (*since, *log)).collect();
+        let mut waited: Vec<(u64, LogId)> =
+            self.resting.iter().map(|(log, since)| (*since, *log)).collect();
         waited.sort_unstable();
         self.behind.retain(|log| !self.resting.contains_key(log));
         for (_, log) in waited.into_iter().rev() {
@@ -280,7 +300,8 @@ impl FollowerSession {
         self.window.is_open(now) && (ready || self.is_overdue(now))
     }
 
-    /// Returns whether the follower must get an answer even without news, to know that its leader is alive.
+    /// Returns whether the follower must get an answer even without news, to know that its leader
+    /// is alive.
     pub(super) fn is_overdue(&self, now: Instant) -> bool {
         self.window.is_empty() && self.parked_until <= now
     }
@@ -292,7 +313,8 @@ impl FollowerSession {
         let paused_until = self.window.paused_until();
         let idle = self.window.is_empty().then_some(self.parked_until);
         let news = paused_until.filter(|_| !self.queued.is_empty());
-        let quota = (!self.resting.is_empty()).then(|| self.rest_until.max(paused_until.unwrap_or_default()));
+        let quota = (!self.resting.is_empty())
+            .then(|| self.rest_until.max(paused_until.unwrap_or_default()));
 
         [idle, news, quota].into_iter().flatten().min()
     }

@@ -1,4 +1,5 @@
-//! Following one partition: finds where this log diverges from the leader's, and decides what to use of each answer.
+//! Following one partition: finds where this log diverges from the leader's, and decides what to
+//! use of each answer.
 
 use crate::ids::{BrokerId, LeaderEpoch, Offset};
 use crate::log::Log;
@@ -13,25 +14,26 @@ pub enum FollowerStep {
     Take(Vec<Batch>),
     /// Truncate the log to this end offset.
     Cut(Offset),
-    /// Delete the whole log and start an empty one at this offset, because the leader has no older records (Kafka:
-    /// `truncateFullyAndStartAt`). Nothing in the new log counts before the restart is durable ([`Log::begun_at`]):
-    /// after a crash, the disk may still have the old log.
+    /// Delete the whole log and start an empty one at this offset, because the leader has no older
+    /// records (Kafka: `truncateFullyAndStartAt`). Nothing in the new log counts before the restart
+    /// is durable ([`Log::begun_at`]): after a crash, the disk may still have the old log.
     Restart(Offset),
     /// Raise the high watermark to this offset.
     Commit(Offset),
     /// Raise the log start offset to this offset.
     Start(Offset),
-    /// The leader lacks records that are committed here. This is expected after an unclean election, and the replica
-    /// then starts an empty log at `anew`. Otherwise a broker has lost data and an operator must decide. This log
-    /// keeps its records until then.
+    /// The leader lacks records that are committed here. This is expected after an unclean
+    /// election, and the replica then starts an empty log at `anew`. Otherwise a broker has lost
+    /// data and an operator must decide. This log keeps its records until then.
     Lost {
         /// Where the logs diverge, or where the leader's log starts.
         to: Offset,
         /// The high watermark of this replica.
         high: Offset,
-        /// Where the leader's log starts or, if the leader has not sent that, where this one does. It is not the
-        /// offset where the logs diverge: a committed record cannot be removed alone, because the state of its
-        /// producer depends on it. So the records that both logs have are fetched again, too.
+        /// Where the leader's log starts or, if the leader has not sent that, where this one does.
+        /// It is not the offset where the logs diverge: a committed record cannot be removed alone,
+        /// because the state of its producer depends on it. So the records that both logs have are
+        /// fetched again, too.
         anew: Offset,
     },
     /// The leader does not serve this partition for now. It sends more once that changes.
@@ -47,8 +49,8 @@ pub struct Following {
     reconciled: bool,
     /// The end of this log when the last fetch was sent.
     asked: Option<Tip>,
-    /// The end of an older epoch of this log. The leader is asked about it before anything is truncated
-    /// ([`Epochs::parting`]).
+    /// The end of an older epoch of this log. The leader is asked about it before anything is
+    /// truncated ([`Epochs::parting`]).
     ///
     /// [`Epochs::parting`]: crate::log::epochs::Epochs::parting
     older: Option<Tip>,
@@ -57,10 +59,17 @@ pub struct Following {
 }
 
 impl Following {
-    /// Follows a leader in its epoch. What was confirmed about the log in an earlier epoch no longer counts, even if
-    /// the leader is the same (KAFKA-7164).
+    /// Follows a leader in its epoch. What was confirmed about the log in an earlier epoch no
+    /// longer counts, even if the leader is the same (KAFKA-7164).
     pub fn new(leader: BrokerId, epoch: LeaderEpoch) -> Following {
-        Following { leader, epoch, reconciled: false, asked: None, older: None, told: Default::default() }
+        Following {
+            leader,
+            epoch,
+            reconciled: false,
+            asked: None,
+            older: None,
+            told: Default::default(),
+        }
     }
 
     /// Returns this replica's position, for the next fetch.
@@ -68,11 +77,16 @@ impl Following {
         let tip = Tip::of(log);
         (self.asked, self.told) = (Some(tip), (log.flushed(), log.kept_start()));
         let tip = self.older.unwrap_or(tip);
-        Position { epoch: self.epoch, tip, flushed: log.flushed().min(tip.end), start: log.kept_start() }
+        Position {
+            epoch: self.epoch,
+            tip,
+            flushed: log.flushed().min(tip.end),
+            start: log.kept_start(),
+        }
     }
 
-    /// Returns how far the log is flushed, if the leader does not know yet. Returns `None` until the leader has
-    /// confirmed that the logs agree.
+    /// Returns how far the log is flushed, if the leader does not know yet. Returns `None` until
+    /// the leader has confirmed that the logs agree.
     pub fn flushed(&mut self, log: &Log) -> Option<OnDisk> {
         let (flushed, start) = (log.flushed(), log.kept_start());
         let news = self.reconciled && (flushed > self.told.0 || start > self.told.1);
@@ -82,9 +96,14 @@ impl Following {
         news.then_some(OnDisk { log: log.id(), epoch: self.epoch, flushed, start })
     }
 
-    /// Returns what to do after an awaited answer ([`crate::replica::fetch_requests::Asking::take`]). An answer for
-    /// another epoch, or about another end of this log, is ignored: a stale "diverging" must not truncate anything.
-    pub fn answered(&mut self, answer: PartitionAnswer<Vec<Batch>>, log: &Log) -> Vec<FollowerStep> {
+    /// Returns what to do after an awaited answer
+    /// ([`crate::replica::fetch_requests::Asking::take`]). An answer for another epoch, or about
+    /// another end of this log, is ignored: a stale "diverging" must not truncate anything.
+    pub fn answered(
+        &mut self,
+        answer: PartitionAnswer<Vec<Batch>>,
+        log: &Log,
+    ) -> Vec<FollowerStep> {
         match answer.about {
             Some(about) if about != self.older.unwrap_or(Tip::of(log)) => return Vec::new(),
             // The answer may continue the previous one, before any fetch has named this end.
@@ -97,27 +116,41 @@ impl Following {
             return Vec::new();
         }
         match answer.news {
-            // The leader was asked about an older epoch. Its answer does not confirm the records after that epoch.
+            // The leader was asked about an older epoch. Its answer does not confirm the records
+            // after that epoch.
             News::Records { .. } if older.is_some() => Vec::new(),
             News::Records { records, high, start } => self.take(records, high, start, log),
             News::Diverging(agreed) => self.cut(agreed, log).into_iter().collect(),
             // Nothing beyond that offset is committed here: the logs diverged before it.
             News::Restart(start) if start >= log.high() => vec![FollowerStep::Restart(start)],
-            News::Restart(start) => vec![FollowerStep::Lost { to: start, high: log.high(), anew: start }],
+            News::Restart(start) => {
+                vec![FollowerStep::Lost { to: start, high: log.high(), anew: start }]
+            }
             News::Refused(why) => vec![FollowerStep::Wait(why)],
         }
     }
 
-    fn take(&mut self, records: Vec<Batch>, high: Offset, start: Offset, log: &Log) -> Vec<FollowerStep> {
+    fn take(
+        &mut self,
+        records: Vec<Batch>,
+        high: Offset,
+        start: Offset,
+        log: &Log,
+    ) -> Vec<FollowerStep> {
         self.reconciled = true;
         let mut steps = Vec::new();
         let within = begins_within(&records, log);
         let mut tip = within.map_or(Tip::of(log), |end| Tip { end, ..Tip::of(log) });
         let good = records.into_iter().take_while(|batch| {
             let header = batch.header();
-            let follows =
-                header.follows(tip.end, tip.epoch) && header.leader_epoch <= self.epoch && header.count >= 0;
-            tip = if follows { Tip { epoch: header.leader_epoch, end: header.next_offset() } } else { tip };
+            let follows = header.follows(tip.end, tip.epoch)
+                && header.leader_epoch <= self.epoch
+                && header.count >= 0;
+            tip = if follows {
+                Tip { epoch: header.leader_epoch, end: header.next_offset() }
+            } else {
+                tip
+            };
             follows
         });
         let good: Vec<Batch> = good.collect();
@@ -126,7 +159,8 @@ impl Following {
         if !good.is_empty() {
             steps.push(FollowerStep::Take(good));
         }
-        // The leader's high watermark applies here only up to where this log agrees with the leader's.
+        // The leader's high watermark applies here only up to where this log agrees with the
+        // leader's.
         let high = high.min(tip.end).max(log.high());
         if high > within.unwrap_or(log.high()) {
             steps.push(FollowerStep::Commit(high));
@@ -137,9 +171,9 @@ impl Following {
         steps
     }
 
-    /// Truncates this log to the last offset where it may agree with the leader's. If the leader has no records of
-    /// this log's epochs, one step may not be enough, or the offset may not be known yet. The next fetch then
-    /// continues (KIP-279).
+    /// Truncates this log to the last offset where it may agree with the leader's. If the leader
+    /// has no records of this log's epochs, one step may not be enough, or the offset may not be
+    /// known yet. The next fetch then continues (KIP-279).
     fn cut(&mut self, agreed: Tip, log: &Log) -> Option<FollowerStep> {
         self.reconciled = false;
         let to = match log.epochs().parting((agreed.epoch, agreed.end), self.epoch, log.end()) {
@@ -150,8 +184,13 @@ impl Following {
             }
         };
         if to < log.high() || to >= log.end() {
-            // There is nothing to truncate, and the next fetch would get the same answer, again and again.
-            return Some(FollowerStep::Lost { to: to.min(log.end()), high: log.high(), anew: log.start() });
+            // There is nothing to truncate, and the next fetch would get the same answer, again and
+            // again.
+            return Some(FollowerStep::Lost {
+                to: to.min(log.end()),
+                high: log.high(),
+                anew: log.start(),
+            });
         }
         Some(FollowerStep::Cut(to))
     }
@@ -167,9 +206,9 @@ impl Following {
     }
 }
 
-/// Returns the base offset of these records if the log is empty and starts in the middle of their first batch. This
-/// happens when the leader's log starts there after records were deleted, since a batch is never split (Kafka:
-/// `Partition.appendRecordsToFollowerOrFutureReplica`).
+/// Returns the base offset of these records if the log is empty and starts in the middle of their
+/// first batch. This happens when the leader's log starts there after records were deleted, since a
+/// batch is never split (Kafka: `Partition.appendRecordsToFollowerOrFutureReplica`).
 fn begins_within(records: &[Batch], log: &Log) -> Option<Offset> {
     let first = records.first()?.header();
     let is_within = first.base_offset < log.end() && log.end() < first.next_offset();

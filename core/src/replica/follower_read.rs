@@ -7,7 +7,8 @@ use crate::time::Instant;
 /// What a partition has for a follower.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FollowerRead<R> {
-    /// The answer. Without records, it is sent only if it differs from the last one for the same position.
+    /// The answer. Without records, it is sent only if it differs from the last one for the same
+    /// position.
     pub answer: PartitionAnswer<R>,
     /// The bytes of its records, 0 if there are none.
     pub bytes: usize,
@@ -37,6 +38,7 @@ pub struct Room {
     pub bytes: usize,
     /// Whether the first batch may exceed the limit (KIP-74), because the answer is still empty.
     pub at_least_one: bool,
-    /// The end of the partition's records in unacknowledged answers, if there are any. The next records begin there.
+    /// The end of the partition's records in unacknowledged answers, if there are any. The next
+    /// records begin there.
     pub sent_below: Option<Offset>,
 }

@@ -1,5 +1,5 @@
-//! The in-sync replicas of a partition, as its leader knows them: the committed ones, the proposed ones, and those
-//! that an earlier proposal may still add.
+//! The in-sync replicas of a partition, as its leader knows them: the committed ones, the proposed
+//! ones, and those that an earlier proposal may still add.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,19 +10,21 @@ use crate::ids::{BrokerId, LeaderEpoch};
 use crate::replica::messages::Incarnation;
 use crate::time::Instant;
 
-/// A change of the in-sync replicas that a leader requests from the controller (Kafka: `AlterPartition`, KIP-497).
+/// A change of the in-sync replicas that a leader requests from the controller (Kafka:
+/// `AlterPartition`, KIP-497).
 ///
-/// The controller accepts it only if both epochs are current, every member is alive, and each member is in the run
-/// that the proposal names, if it names one (KIP-903). An accepted proposal raises the partition epoch even if it
-/// changes nothing. This tells the leader that earlier proposals can no longer be applied.
+/// The controller accepts it only if both epochs are current, every member is alive, and each
+/// member is in the run that the proposal names, if it names one (KIP-903). An accepted proposal
+/// raises the partition epoch even if it changes nothing. This tells the leader that earlier
+/// proposals can no longer be applied.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Proposal {
     /// The epoch in which the leader leads.
     pub epoch: LeaderEpoch,
     /// The partition epoch that the proposal is based on.
     pub partition_epoch: i32,
-    /// The proposed in-sync replicas, each with the run that the leader has heard from, or `None` if it has heard
-    /// from none.
+    /// The proposed in-sync replicas, each with the run that the leader has heard from, or `None`
+    /// if it has heard from none.
     pub isr: Vec<(BrokerId, Option<Incarnation>)>,
 }
 
@@ -34,7 +36,8 @@ pub enum NotChanged {
     /// The leader's metadata of the partition is out of date (Kafka: `INVALID_UPDATE_VERSION`,
     /// `FENCED_LEADER_EPOCH`). The update is on its way.
     Stale,
-    /// The broker that was asked is not the active controller, or cannot decide now (Kafka: `NOT_CONTROLLER`).
+    /// The broker that was asked is not the active controller, or cannot decide now (Kafka:
+    /// `NOT_CONTROLLER`).
     Unavailable,
 }
 
@@ -43,10 +46,12 @@ pub enum NotChanged {
 pub(super) struct Isr {
     pub(super) committed: BTreeSet<BrokerId>,
     pub(super) partition_epoch: i32,
-    /// All replicas that this leader has proposed since the partition epoch last changed. Until it changes again,
-    /// each proposal may still be applied, even a refused one: a copy of it may still be in flight.
+    /// All replicas that this leader has proposed since the partition epoch last changed. Until it
+    /// changes again, each proposal may still be applied, even a refused one: a copy of it may
+    /// still be in flight.
     doubtful: BTreeSet<BrokerId>,
-    /// The proposal in flight and the time when it was sent. Without a time, it must be sent again at once.
+    /// The proposal in flight and the time when it was sent. Without a time, it must be sent again
+    /// at once.
     in_flight: Option<(Proposal, Option<Instant>)>,
     not_before: Instant,
 }
@@ -85,7 +90,8 @@ impl Isr {
         proposal
     }
 
-    /// Returns the proposal in flight to send it again unchanged, if it has had no answer for `retry`.
+    /// Returns the proposal in flight to send it again unchanged, if it has had no answer for
+    /// `retry`.
     pub(super) fn overdue(&mut self, now: Instant, retry: Duration) -> Option<Proposal> {
         let is_due = |since: Option<Instant>| since.is_none_or(|since| now.since(since) >= retry);
         let (proposal, since) = self.in_flight.as_mut().filter(|(_, since)| is_due(*since))?;
@@ -93,8 +99,8 @@ impl Isr {
         Some(proposal.clone())
     }
 
-    /// Marks the proposal in flight to be sent again, because the broker that received it may not answer any more.
-    /// Returns whether there is one.
+    /// Marks the proposal in flight to be sent again, because the broker that received it may not
+    /// answer any more. Returns whether there is one.
     pub(super) fn ask_again(&mut self) -> bool {
         self.in_flight.as_mut().map(|(_, since)| *since = None).is_some()
     }
@@ -113,8 +119,8 @@ impl Isr {
         true
     }
 
-    /// Notes that the controller has refused the proposal based on this partition epoch. A copy of it may still be
-    /// applied.
+    /// Notes that the controller has refused the proposal based on this partition epoch. A copy of
+    /// it may still be applied.
     pub(super) fn refused(&mut self, now: Instant, partition_epoch: i32, retry: Duration) {
         if self.in_flight.as_ref().is_some_and(|(p, _)| p.partition_epoch == partition_epoch) {
             (self.in_flight, self.not_before) = (None, now + retry);

@@ -15,19 +15,22 @@ impl Leading {
         self.replicas.contains(&id) && terms.alive.get(&id) == Some(&progress.incarnation())
     }
 
-    /// Proposes to remove the in-sync replicas whose log or flushed offset has not kept up for `lag_max`. A replica
-    /// that has all records stays, however long it has been silent: the controller finds out whether it is alive.
+    /// Proposes to remove the in-sync replicas whose log or flushed offset has not kept up for
+    /// `lag_max`. A replica that has all records stays, however long it has been silent: the
+    /// controller finds out whether it is alive.
     ///
-    /// A replica from an earlier proposal that may still be applied is ruled out in the same way, if it no longer
-    /// keeps up or is no longer alive.
+    /// A replica from an earlier proposal that may still be applied is ruled out in the same way,
+    /// if it no longer keeps up or is no longer alive.
     pub fn shrink(&mut self, now: Instant, log: &Log, terms: &LeaderTerms) -> Option<Proposal> {
         if !self.isr.is_free(now) {
             return None;
         }
-        let comes = |id: &BrokerId| self.progress.get(id).is_some_and(|p| self.may_join(*id, p, terms));
+        let comes =
+            |id: &BrokerId| self.progress.get(id).is_some_and(|p| self.may_join(*id, p, terms));
         let may_be = |id: &BrokerId| self.isr.committed.contains(id) || comes(id);
-        let stays =
-            |id: &BrokerId| *id == self.me || may_be(id) && self.keeps_up(*id, now, log, terms.lag_max);
+        let stays = |id: &BrokerId| {
+            *id == self.me || may_be(id) && self.keeps_up(*id, now, log, terms.lag_max)
+        };
         if self.isr.maximal().iter().all(stays) {
             return None;
         }
@@ -43,9 +46,9 @@ impl Leading {
         }
     }
 
-    /// Returns whether this partition needs no checks on a timer: no proposal is in flight, all in-sync replicas have
-    /// all records, and no other replica can join. Otherwise time alone can change something, since followers start
-    /// to lag and proposals are sent again.
+    /// Returns whether this partition needs no checks on a timer: no proposal is in flight, all
+    /// in-sync replicas have all records, and no other replica can join. Otherwise time alone can
+    /// change something, since followers start to lag and proposals are sent again.
     pub fn rests(&self, log: &Log, terms: &LeaderTerms) -> bool {
         let has_all = |p: &Progress| p.records().at() >= log.end() && p.disk().at() >= log.end();
         let rests = |id: &BrokerId| match self.progress.get(id) {
@@ -58,9 +61,10 @@ impl Leading {
         self.isr.is_settled() && replicas.into_iter().all(rests)
     }
 
-    /// Proposes to add the replicas that have caught up to the ISR. Such a replica has flushed up to the high
-    /// watermark and to the start of this epoch, has deleted all records below the low watermark, keeps up, and is
-    /// alive in the run that has fetched (Kafka: `Partition.isFollowerInSync`, `isReplicaIsrEligible`).
+    /// Proposes to add the replicas that have caught up to the ISR. Such a replica has flushed up
+    /// to the high watermark and to the start of this epoch, has deleted all records below the low
+    /// watermark, keeps up, and is alive in the run that has fetched (Kafka:
+    /// `Partition.isFollowerInSync`, `isReplicaIsrEligible`).
     pub fn expand(&mut self, now: Instant, log: &Log, terms: &LeaderTerms) -> Option<Proposal> {
         if !self.isr.is_free(now) {
             return None;
@@ -75,7 +79,8 @@ impl Leading {
                 && progress.start() >= least_start
                 && progress.keeps_up(now, log.end(), terms.lag_max)
         };
-        let joining: Vec<BrokerId> = self.progress.iter().filter(joins).map(|(id, _)| *id).collect();
+        let joining: Vec<BrokerId> =
+            self.progress.iter().filter(joins).map(|(id, _)| *id).collect();
         if joining.is_empty() {
             return None;
         }
@@ -95,14 +100,15 @@ impl Leading {
         self.isr.overdue(now, terms.retry)
     }
 
-    /// Marks the proposal in flight to be sent at once to a new active controller. Returns whether there is one.
+    /// Marks the proposal in flight to be sent at once to a new active controller. Returns whether
+    /// there is one.
     pub fn propose_again(&mut self) -> bool {
         self.isr.ask_again()
     }
 
-    /// Applies the controller's decision about the in-sync replicas in this leader epoch, proposed by this leader or
-    /// not. A decision that is not newer changes nothing. Returns whether anything changed: then the high watermark
-    /// may rise (KAFKA-13091).
+    /// Applies the controller's decision about the in-sync replicas in this leader epoch, proposed
+    /// by this leader or not. A decision that is not newer changes nothing. Returns whether
+    /// anything changed: then the high watermark may rise (KAFKA-13091).
     pub fn decided(&mut self, isr: &[BrokerId], partition_epoch: i32) -> bool {
         let removed: Vec<BrokerId> =
             self.isr.committed.iter().copied().filter(|id| !isr.contains(id)).collect();
@@ -116,16 +122,23 @@ impl Leading {
         true
     }
 
-    /// Sets the replicas in this leader epoch. Returns whether they have changed: then brokers that were no replicas
-    /// may be served now.
+    /// Sets the replicas in this leader epoch. Returns whether they have changed: then brokers that
+    /// were no replicas may be served now.
     pub fn reassigned(&mut self, replicas: &[BrokerId]) -> bool {
         let replicas = replicas.iter().copied().collect();
         std::mem::replace(&mut self.replicas, replicas) != self.replicas
     }
 
-    /// Notes that the controller has refused the proposal based on this partition epoch. Whatever the reason, the
-    /// proposed replicas still count for the high watermark until the partition epoch changes.
-    pub fn refused(&mut self, now: Instant, partition_epoch: i32, why: NotChanged, retry: Duration) {
+    /// Notes that the controller has refused the proposal based on this partition epoch. Whatever
+    /// the reason, the proposed replicas still count for the high watermark until the partition
+    /// epoch changes.
+    pub fn refused(
+        &mut self,
+        now: Instant,
+        partition_epoch: i32,
+        why: NotChanged,
+        retry: Duration,
+    ) {
         let rests = match why {
             NotChanged::Ineligible | NotChanged::Unavailable => retry,
             // Newer metadata is on its way, and this leader waits for that.

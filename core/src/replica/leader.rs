@@ -1,4 +1,5 @@
-//! Leading one partition: how far each follower has replicated, which replicas are in sync, and what is committed.
+//! Leading one partition: how far each follower has replicated, which replicas are in sync, and
+//! what is committed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -17,8 +18,8 @@ use crate::time::Instant;
 pub struct Leadership {
     /// This broker.
     pub me: BrokerId,
-    /// The leader epoch. It belongs to this run of the broker alone: a leader that restarts must get a new epoch, or
-    /// the same offsets could hold other records in the same epoch.
+    /// The leader epoch. It belongs to this run of the broker alone: a leader that restarts must
+    /// get a new epoch, or the same offsets could hold other records in the same epoch.
     pub epoch: LeaderEpoch,
     /// All replicas.
     pub replicas: Vec<BrokerId>,
@@ -35,14 +36,16 @@ pub struct LeaderTerms<'a> {
     pub lag_max: Duration,
     /// `min.insync.replicas`.
     pub min_isr: MinIsr,
-    /// How long to wait for an answer of the controller, and how long to wait after a refused proposal.
+    /// How long to wait for an answer of the controller, and how long to wait after a refused
+    /// proposal.
     pub retry: Duration,
-    /// The brokers that are neither fenced nor shutting down, each with its current run, according to the metadata.
+    /// The brokers that are neither fenced nor shutting down, each with its current run, according
+    /// to the metadata.
     pub alive: &'a BTreeMap<BrokerId, Incarnation>,
 }
 
-/// The records to send to a follower: whole batches from `from` on and below `below`, whether or not they are flushed
-/// here.
+/// The records to send to a follower: whole batches from `from` on and below `below`, whether or
+/// not they are flushed here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RecordRange {
     /// The first offset.
@@ -65,8 +68,8 @@ pub struct Leading {
     pub(super) epoch: LeaderEpoch,
     /// The offset where this epoch begins. All records that were committed before lie below it.
     pub(super) start: Offset,
-    /// The log start that was durable here when this epoch began. Every deletion that was acknowledged before lies
-    /// below it.
+    /// The log start that was durable here when this epoch began. Every deletion that was
+    /// acknowledged before lies below it.
     pub(super) found: Offset,
     pub(super) low: Offset,
     pub(super) since: Instant,
@@ -95,14 +98,21 @@ impl Leading {
         }
     }
 
-    /// Updates the progress of a follower from its fetch position, and returns the answer. The follower's flushed
-    /// offset counts only once its log is known to be a prefix of this one: a diverging fetch is no progress
-    /// (KAFKA-13141).
+    /// Updates the progress of a follower from its fetch position, and returns the answer. The
+    /// follower's flushed offset counts only once its log is known to be a prefix of this one: a
+    /// diverging fetch is no progress (KAFKA-13141).
     ///
-    /// Call this for every position when a fetch arrives, and again whenever the partition is checked for news; the
-    /// outcome is the same. The caller has already checked that the follower is in the run that the metadata names
+    /// Call this for every position when a fetch arrives, and again whenever the partition is
+    /// checked for news; the outcome is the same. The caller has already checked that the follower
+    /// is in the run that the metadata names
     /// ([`crate::replica::fetch_responses::Serving::receive`]).
-    pub fn fetched(&mut self, now: Instant, from: Follower, at: &Position, log: &Log) -> News<RecordRange> {
+    pub fn fetched(
+        &mut self,
+        now: Instant,
+        from: Follower,
+        at: &Position,
+        log: &Log,
+    ) -> News<RecordRange> {
         let news = self.answer(from.id, at, log);
         if matches!(news, News::Records { .. }) {
             let Follower { id, run } = from;
@@ -112,11 +122,14 @@ impl Leading {
                 next.fetched(now, at, log.end());
                 self.progress.insert(id, next);
             } else {
-                // A follower that left the ISR must first show in its new run that it keeps up. If its previous run
-                // counted, all producers would wait until it has copied the records that it lacks; with an empty
-                // disk, that is the whole log.
+                // A follower that left the ISR must first show in its new run that it keeps up. If
+                // its previous run counted, all producers would wait until it has copied the
+                // records that it lacks; with an empty disk, that is the whole log.
                 let in_sync = self.isr.committed.contains(&id);
-                let had = before.and_then(Progress::had_everything).max(Some(self.since)).filter(|_| in_sync);
+                let had = before
+                    .and_then(Progress::had_everything)
+                    .max(Some(self.since))
+                    .filter(|_| in_sync);
                 self.progress.insert(id, Progress::new(now, run, at, log.end(), had));
             }
         }
@@ -136,15 +149,16 @@ impl Leading {
         } else if let Some(agreed) = diverging_epoch(at.tip, self.epoch, log) {
             return News::Diverging(agreed);
         } else if from_end > log.end() {
-            // The follower's log has no records that could diverge, and starts beyond the end of this one.
+            // The follower's log has no records that could diverge, and starts beyond the end of
+            // this one.
             return News::Restart(log.start());
         }
         let records = RecordRange { from: from_end, below: log.end() };
         News::Records { records, high: log.high(), start: log.start() }
     }
 
-    /// Notes that a follower has flushed more, or that a later log start is durable there. Returns whether that was
-    /// new.
+    /// Notes that a follower has flushed more, or that a later log start is durable there. Returns
+    /// whether that was new.
     pub fn flushed(&mut self, now: Instant, from: Follower, told: &OnDisk, log: &Log) -> bool {
         let known = self.progress.get_mut(&from.id).filter(|p| p.incarnation() == from.run);
         let Some(progress) = known.filter(|_| told.epoch == self.epoch) else { return false };
@@ -154,18 +168,20 @@ impl Leading {
         before != (progress.disk().at(), progress.start())
     }
 
-    /// Notes that records are appended to a log that ended at `before`. A follower that had all records up to there
-    /// was caught up until now. So a follower that has long waited at the log end does not lag at once.
+    /// Notes that records are appended to a log that ended at `before`. A follower that had all
+    /// records up to there was caught up until now. So a follower that has long waited at the log
+    /// end does not lag at once.
     pub fn appended(&mut self, now: Instant, before: Offset) {
         self.progress.values_mut().for_each(|p| p.appended(now, before));
     }
 
     /// Returns the high watermark that the log should have.
     ///
-    /// It never falls. It does not move while fewer replicas are in sync than `min.insync.replicas` requires
-    /// (KIP-966). Otherwise it is the lowest offset that all members of the maximal ISR, the leader among them, have
-    /// flushed and reported in this epoch. Followers that keep up and are about to join the ISR count as well, or the
-    /// high watermark would stay ahead of them (Kafka: `maybeIncrementLeaderHW`).
+    /// It never falls. It does not move while fewer replicas are in sync than `min.insync.replicas`
+    /// requires (KIP-966). Otherwise it is the lowest offset that all members of the maximal ISR,
+    /// the leader among them, have flushed and reported in this epoch. Followers that keep up and
+    /// are about to join the ISR count as well, or the high watermark would stay ahead of them
+    /// (Kafka: `maybeIncrementLeaderHW`).
     pub fn high(&self, now: Instant, log: &Log, terms: &LeaderTerms) -> Offset {
         if !self.is_shared() {
             return log.flushed().max(log.high());
@@ -179,14 +195,15 @@ impl Leading {
 
     /// Raises the low watermark and returns it.
     ///
-    /// It is the lowest log start that is durable here and at all members of the maximal ISR, as reported in this
-    /// epoch. Whichever of them leads next, no record below it comes back (Kafka: `Partition.lowWatermarkIfLeader`,
-    /// which uses the log starts that followers have in memory).
+    /// It is the lowest log start that is durable here and at all members of the maximal ISR, as
+    /// reported in this epoch. Whichever of them leads next, no record below it comes back (Kafka:
+    /// `Partition.lowWatermarkIfLeader`, which uses the log starts that followers have in memory).
     ///
-    /// It does not move while fewer replicas are in sync than `min.insync.replicas` requires, because a replica
-    /// outside the ISR may then be elected (KIP-966). Followers that keep up and are about to join the ISR count as
-    /// well. A follower joins only once its log start has reached the low watermark, so the low watermark must stop
-    /// as soon as the follower keeps up with the log.
+    /// It does not move while fewer replicas are in sync than `min.insync.replicas` requires,
+    /// because a replica outside the ISR may then be elected (KIP-966). Followers that keep up and
+    /// are about to join the ISR count as well. A follower joins only once its log start has
+    /// reached the low watermark, so the low watermark must stop as soon as the follower keeps up
+    /// with the log.
     pub fn raise_low(&mut self, now: Instant, log: &Log, terms: &LeaderTerms) -> Offset {
         if !self.is_shared() {
             self.low = self.low.max(log.kept_start());
@@ -197,8 +214,8 @@ impl Leading {
         self.low
     }
 
-    /// Returns the lowest value of `has` among the other replicas that are in the maximal ISR or about to join it, or
-    /// `None` if there are none.
+    /// Returns the lowest value of `has` among the other replicas that are in the maximal ISR or
+    /// about to join it, or `None` if there are none.
     fn least(
         &self,
         now: Instant,
@@ -217,14 +234,17 @@ impl Leading {
         in_sync.chain(joining.map(|(_, progress)| has(progress))).min()
     }
 
-    /// Returns an error if too few replicas are in sync. Then nothing more is committed and acks=all is refused.
+    /// Returns an error if too few replicas are in sync. Then nothing more is committed and
+    /// acks=all is refused.
     pub fn check_isr(&self, min_isr: MinIsr) -> Result<(), TooFew> {
         min_isr.check(self.isr.committed.len(), self.replicas.len())
     }
 
     /// Returns whether this run of a follower has reported its position in this epoch.
     pub fn has_heard(&self, follower: Follower) -> bool {
-        self.progress.get(&follower.id).is_some_and(|progress| progress.incarnation() == follower.run)
+        self.progress
+            .get(&follower.id)
+            .is_some_and(|progress| progress.incarnation() == follower.run)
     }
 
     /// Returns whether there are other replicas.
@@ -242,8 +262,8 @@ impl Leading {
         self.start
     }
 
-    /// Returns the low watermark, as far as it is known in this epoch. No record below it comes back, whichever
-    /// in-sync replica leads next.
+    /// Returns the low watermark, as far as it is known in this epoch. No record below it comes
+    /// back, whichever in-sync replica leads next.
     pub fn low(&self) -> Offset {
         self.low
     }
@@ -269,14 +289,16 @@ impl Leading {
     }
 }
 
-/// Returns whether a log with this end has nothing in common with this one: it ends before this log starts, or ends
-/// exactly there and its last epoch can no longer be compared.
+/// Returns whether a log with this end has nothing in common with this one: it ends before this log
+/// starts, or ends exactly there and its last epoch can no longer be compared.
 fn lies_below(tip: Tip, log: &Log) -> bool {
     let unknown = || log.epochs().of(log.start()).is_none_or(|first| tip.epoch < first);
-    // Its last epoch was over before this log starts. So it diverges from this log below the start, even if it
-    // reaches beyond it.
+    // Its last epoch was over before this log starts. So it diverges from this log below the start,
+    // even if it reaches beyond it.
     let trimmed = log.start() > Offset(0);
-    let parts_below = || trimmed && log.epochs().of(log.start()).is_some_and(|first| tip.epoch < first);
+    let parts_below =
+        || trimmed && log.epochs().of(log.start()).is_some_and(|first| tip.epoch < first);
     tip.end < log.start()
-        || tip.epoch >= LeaderEpoch(0) && if tip.end == log.start() { unknown() } else { parts_below() }
+        || tip.epoch >= LeaderEpoch(0)
+            && if tip.end == log.start() { unknown() } else { parts_below() }
 }

@@ -5,8 +5,8 @@ use serde::{Deserialize, Serialize};
 use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset};
 use crate::replica::divergence::Tip;
 
-/// One run of a broker, as registered by the controller (Kafka: the broker epoch, KIP-903). Compare it only for
-/// equality; the metadata says which run is the current one.
+/// One run of a broker, as registered by the controller (Kafka: the broker epoch, KIP-903). Compare
+/// it only for equality; the metadata says which run is the current one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Incarnation(pub u64);
 
@@ -28,8 +28,8 @@ pub struct Position {
     pub tip: Tip,
     /// The offset up to which its log is flushed.
     pub flushed: Offset,
-    /// The log start that is durable on its disk (Kafka: `logStartOffset` in a follower's fetch, KIP-107, which need
-    /// not be durable).
+    /// The log start that is durable on its disk (Kafka: `logStartOffset` in a follower's fetch,
+    /// KIP-107, which need not be durable).
     pub start: Offset,
 }
 
@@ -40,8 +40,8 @@ pub struct ReplicaFetch {
     pub correlation: u64,
     /// The run of the follower.
     pub incarnation: Incarnation,
-    /// The answered fetch that this one amends: its positions still hold for all partitions that are not named here
-    /// (KIP-227). `None` if only the positions in this fetch hold.
+    /// The answered fetch that this one amends: its positions still hold for all partitions that
+    /// are not named here (KIP-227). `None` if only the positions in this fetch hold.
     pub amends: Option<u64>,
     /// The partitions that are new or whose position has changed, with their positions.
     pub partitions: Vec<(LogId, Position)>,
@@ -49,8 +49,8 @@ pub struct ReplicaFetch {
     pub gone: Vec<LogId>,
     /// The most record bytes that the answer should have.
     pub max_bytes: u32,
-    /// Set if the follower takes several answers without another fetch. It follows the message in its frame, since
-    /// version 7.
+    /// Set if the follower takes several answers without another fetch. It follows the message in
+    /// its frame, since version 7.
     #[serde(skip)]
     pub window: Option<Window>,
 }
@@ -64,21 +64,23 @@ pub struct Window {
     pub bytes: u32,
 }
 
-/// The answer to a [`ReplicaFetch`]. `R` is either the record batches, or the place that the sender reads them from.
+/// The answer to a [`ReplicaFetch`]. `R` is either the record batches, or the place that the sender
+/// reads them from.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaAnswer<R> {
     /// The number of the last fetch that the leader has received.
     pub correlation: u64,
-    /// The run of the follower that this answers. Another run uses the same fetch numbers, and its log may be
-    /// different.
+    /// The run of the follower that this answers. Another run uses the same fetch numbers, and its
+    /// log may be different.
     pub incarnation: Incarnation,
-    /// True if the leader could not use the fetch, because it does not have the fetch that is amended, or does not
-    /// know this run of the follower. The follower must send all positions again.
+    /// True if the leader could not use the fetch, because it does not have the fetch that is
+    /// amended, or does not know this run of the follower. The follower must send all positions
+    /// again.
     pub resync: bool,
     /// The partitions with news, each at most once.
     pub partitions: Vec<(LogId, PartitionAnswer<R>)>,
-    /// In a window, the number of the answer. It counts from 1 after each fetch with all positions. It follows the
-    /// message in its frame, since version 7.
+    /// In a window, the number of the answer. It counts from 1 after each fetch with all positions.
+    /// It follows the message in its frame, since version 7.
     #[serde(skip)]
     pub number: Option<u64>,
 }
@@ -86,7 +88,13 @@ pub struct ReplicaAnswer<R> {
 impl<R> ReplicaAnswer<R> {
     /// Returns the answer that makes a follower send all positions again.
     pub fn resync(correlation: u64, incarnation: Incarnation) -> ReplicaAnswer<R> {
-        ReplicaAnswer { correlation, incarnation, resync: true, partitions: Vec::new(), number: None }
+        ReplicaAnswer {
+            correlation,
+            incarnation,
+            resync: true,
+            partitions: Vec::new(),
+            number: None,
+        }
     }
 }
 
@@ -97,8 +105,9 @@ pub struct PartitionAnswer<R> {
     pub epoch: LeaderEpoch,
     /// The news.
     pub news: News<R>,
-    /// In a window, the end of the follower's log that the news is about. Earlier answers may have moved it beyond the
-    /// position in the fetch. It follows the message in its frame, since version 7.
+    /// In a window, the end of the follower's log that the news is about. Earlier answers may have
+    /// moved it beyond the position in the fetch. It follows the message in its frame, since
+    /// version 7.
     #[serde(skip)]
     pub about: Option<Tip>,
 }
@@ -113,8 +122,8 @@ impl<R> PartitionAnswer<R> {
 /// A leader's answer to a follower's position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum News<R> {
-    /// The follower's log is a prefix of the leader's. These are the next records, with the high watermark and the
-    /// log start.
+    /// The follower's log is a prefix of the leader's. These are the next records, with the high
+    /// watermark and the log start.
     Records {
         /// Whole batches, in order. There may be none.
         records: R,
@@ -123,8 +132,8 @@ pub enum News<R> {
         /// The log start offset.
         start: Offset,
     },
-    /// The logs diverge. This is the last epoch in which they may agree, and its end offset in the leader's log
-    /// (KIP-320, KIP-595).
+    /// The logs diverge. This is the last epoch in which they may agree, and its end offset in the
+    /// leader's log (KIP-320, KIP-595).
     Diverging(Tip),
     /// The leader's log no longer has the records at the follower's end. It starts at this offset.
     Restart(Offset),
@@ -173,7 +182,9 @@ impl<R> News<R> {
     /// Converts the records.
     pub fn map<S>(self, carry: impl FnOnce(R) -> S) -> News<S> {
         match self {
-            News::Records { records, high, start } => News::Records { records: carry(records), high, start },
+            News::Records { records, high, start } => {
+                News::Records { records: carry(records), high, start }
+            }
             News::Diverging(tip) => News::Diverging(tip),
             News::Restart(start) => News::Restart(start),
             News::Refused(why) => News::Refused(why),
@@ -183,7 +194,9 @@ impl<R> News<R> {
     /// Returns the news without the records.
     pub fn marks(&self) -> News<()> {
         match self {
-            News::Records { high, start, .. } => News::Records { records: (), high: *high, start: *start },
+            News::Records { high, start, .. } => {
+                News::Records { records: (), high: *high, start: *start }
+            }
             News::Diverging(tip) => News::Diverging(*tip),
             News::Restart(start) => News::Restart(*start),
             News::Refused(why) => News::Refused(*why),

@@ -1,21 +1,24 @@
-//! One replica of one partition: its log, its role as leader or follower, and the requests that wait for its high
-//! watermark.
+//! One replica of one partition: its log, its role as leader or follower, and the requests that
+//! wait for its high watermark.
 //!
-//! Replication is decided here, too. [`leader`] and [`follower`] are the two roles of a replica. [`fetch_requests`] and
-//! [`fetch_responses`] are the two ends of a link: a follower has one session at each leader, for all partitions that
-//! they share. These state machines read logs and never change them; they return what is to be done as values. Four
-//! rules, from Kafka's TLA+ specification (KIP-320, KIP-497, KIP-966), keep replicas consistent:
+//! Replication is decided here, too. [`leader`] and [`follower`] are the two roles of a replica.
+//! [`fetch_requests`] and [`fetch_responses`] are the two ends of a link: a follower has one
+//! session at each leader, for all partitions that they share. These state machines read logs and
+//! never change them; they return what is to be done as values. Four rules, from Kafka's TLA+
+//! specification (KIP-320, KIP-497, KIP-966), keep replicas consistent:
 //!
-//! - In every epoch, a follower first finds out where its log diverges from the leader's. Nothing that it has counts
-//!   before that.
-//! - A follower truncates only on the word of the leader of its own epoch, in an answer about its current log end.
-//! - The high watermark is the offset up to which every member of the *maximal* ISR (committed and proposed) has
-//!   flushed and reported this in the leader's epoch. The leader is one of the members.
-//! - A replica joins the ISR only if it has flushed up to the high watermark and up to the start of the leader's
-//!   epoch.
+//! - In every epoch, a follower first finds out where its log diverges from the leader's. Nothing
+//!   that it has counts before that.
+//! - A follower truncates only on the word of the leader of its own epoch, in an answer about its
+//!   current log end.
+//! - The high watermark is the offset up to which every member of the *maximal* ISR (committed and
+//!   proposed) has flushed and reported this in the leader's epoch. The leader is one of the
+//!   members.
+//! - A replica joins the ISR only if it has flushed up to the high watermark and up to the start of
+//!   the leader's epoch.
 //!
-//! The same holds for log starts. The low watermark is the lowest log start that is durable at every member of the
-//! maximal ISR, and a replica joins the ISR only if its log starts no lower.
+//! The same holds for log starts. The low watermark is the lowest log start that is durable at
+//! every member of the maximal ISR, and a replica joins the ISR only if its log starts no lower.
 
 pub mod divergence;
 pub mod fetch_requests;
@@ -59,8 +62,8 @@ pub enum Role {
     Follows(Following),
 }
 
-/// A partition on this broker. `W` is a request that waits for an offset to be committed, `F` identifies a parked
-/// fetch.
+/// A partition on this broker. `W` is a request that waits for an offset to be committed, `F`
+/// identifies a parked fetch.
 #[derive(Debug)]
 pub struct Partition<W, F> {
     /// Its log.
@@ -71,8 +74,8 @@ pub struct Partition<W, F> {
     pub epoch: LeaderEpoch,
     /// This broker's role.
     pub role: Role,
-    /// The leader's high watermark and log start, as this follower has last received them. They apply here only up to
-    /// the flushed offset.
+    /// The leader's high watermark and log start, as this follower has last received them. They
+    /// apply here only up to the flushed offset.
     pub heard: (Offset, Offset),
     /// The requests that wait for the high watermark.
     pub waiters: Waiters<W>,
@@ -86,14 +89,19 @@ pub struct Partition<W, F> {
     pub offline: Option<String>,
     /// Set while the log is copied anew, because it was outdated.
     pub copy: Option<LogCopy>,
-    /// The end of the committed metadata when the last record was appended. A broker that has registered since has
-    /// restarted, and its disk may have lost that record.
+    /// The end of the committed metadata when the last record was appended. A broker that has
+    /// registered since has restarted, and its disk may have lost that record.
     pub appended_at: Offset,
 }
 
 impl<W, F: Ord> Partition<W, F> {
     /// Creates a replica with no role yet.
-    pub fn new(log: Log, topic: String, epoch: LeaderEpoch, offline: Option<String>) -> Partition<W, F> {
+    pub fn new(
+        log: Log,
+        topic: String,
+        epoch: LeaderEpoch,
+        offline: Option<String>,
+    ) -> Partition<W, F> {
         Partition {
             log,
             topic,
@@ -110,13 +118,14 @@ impl<W, F: Ord> Partition<W, F> {
         }
     }
 
-    /// Removes and returns all requests that wait for the high watermark, the low watermark or a flush.
+    /// Removes and returns all requests that wait for the high watermark, the low watermark or a
+    /// flush.
     pub fn take_waiting(&mut self) -> Vec<W> {
         self.waiters.drain().chain(self.local.drain()).chain(self.deleting.drain()).collect()
     }
 
-    /// Returns whether the high watermark has reached the start of the leader's epoch. Before that, it may be below
-    /// offsets that were acknowledged as committed.
+    /// Returns whether the high watermark has reached the start of the leader's epoch. Before that,
+    /// it may be below offsets that were acknowledged as committed.
     pub fn knows_end(&self) -> bool {
         match &self.role {
             Role::Leads(leading) => self.log.high() >= leading.epoch_start(),
@@ -124,8 +133,9 @@ impl<W, F: Ord> Partition<W, F> {
         }
     }
 
-    /// Raises a follower's high watermark to the leader's, at most to the flushed offset. Returns whether it moved,
-    /// and the offset to which the log start may be raised now, if that is higher.
+    /// Raises a follower's high watermark to the leader's, at most to the flushed offset. Returns
+    /// whether it moved, and the offset to which the log start may be raised now, if that is
+    /// higher.
     pub fn follow_marks(&mut self) -> (bool, Option<Offset>) {
         let moved = self.log.raise_high(self.heard.0.min(self.log.flushed()).max(self.log.high()));
         let start = self.heard.1.min(self.log.high());

@@ -1,4 +1,5 @@
-//! The progress of a follower: how far it has replicated, and since when it lags. This decides whether it is in sync.
+//! The progress of a follower: how far it has replicated, and since when it lags. This decides
+//! whether it is in sync.
 
 use std::time::Duration;
 
@@ -11,7 +12,8 @@ use crate::time::Instant;
 pub struct Pace {
     at: Offset,
     caught_up: Option<Instant>,
-    /// The leader's log end at some moment. A follower that reaches it has all records of that moment.
+    /// The leader's log end at some moment. A follower that reaches it has all records of that
+    /// moment.
     mark: (Offset, Instant),
 }
 
@@ -31,8 +33,8 @@ impl Pace {
         }
     }
 
-    /// Notes that the leader appends to a log that ended at `before`. A follower that had all records up to there was
-    /// caught up until now.
+    /// Notes that the leader appends to a log that ended at `before`. A follower that had all
+    /// records up to there was caught up until now.
     fn appended(&mut self, now: Instant, before: Offset) {
         if self.at >= before {
             self.caught_up = Some(now);
@@ -49,7 +51,8 @@ impl Pace {
         self.caught_up
     }
 
-    /// Returns whether it has all records, or had them within `lag_max` (Kafka: `ReplicaState.isCaughtUp`).
+    /// Returns whether it has all records, or had them within `lag_max` (Kafka:
+    /// `ReplicaState.isCaughtUp`).
     fn keeps_up(&self, now: Instant, end: Offset, lag_max: Duration) -> bool {
         self.at >= end || self.caught_up.is_some_and(|then| now.since(then) <= lag_max)
     }
@@ -69,8 +72,8 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// Creates the progress from the first fetch of a run. `caught_up` is the last time when this follower is known
-    /// to have had all records.
+    /// Creates the progress from the first fetch of a run. `caught_up` is the last time when this
+    /// follower is known to have had all records.
     pub(super) fn new(
         now: Instant,
         by: Incarnation,
@@ -92,8 +95,9 @@ impl Progress {
     /// Updates the progress from a fetch, while the leader's log ends at `end` (Kafka:
     /// `Replica.updateFetchStateOrThrow`).
     ///
-    /// Kafka compares each fetch with the leader's log end at the previous one. That does not work here: under a steady
-    /// load, records are in flight or wait for a sync during many fetches. So a mark stays until it is reached.
+    /// Kafka compares each fetch with the leader's log end at the previous one. That does not work
+    /// here: under a steady load, records are in flight or wait for a sync during many fetches. So
+    /// a mark stays until it is reached.
     pub(super) fn fetched(&mut self, now: Instant, at: &Position, end: Offset) {
         self.fetched = now;
         self.records.reached(now, at.tip.end, end);
@@ -106,7 +110,8 @@ impl Progress {
         self.start = self.start.max(start);
     }
 
-    /// Sets the flushed offset. It cannot exceed the log end that the follower has reported, and never falls.
+    /// Sets the flushed offset. It cannot exceed the log end that the follower has reported, and
+    /// never falls.
     pub(super) fn flushed(&mut self, now: Instant, to: Offset, end: Offset) {
         let to = to.min(self.records.at).max(self.disk.at);
         if to > self.disk.at {
@@ -121,8 +126,8 @@ impl Progress {
         self.disk.appended(now, before);
     }
 
-    /// Notes that the follower was taken out of the ISR. The high watermark does not wait for it before its disk has
-    /// caught up anew.
+    /// Notes that the follower was taken out of the ISR. The high watermark does not wait for it
+    /// before its disk has caught up anew.
     pub(super) fn left_isr(&mut self) {
         self.disk.caught_up = None;
     }
@@ -152,8 +157,9 @@ impl Progress {
         self.start
     }
 
-    /// Returns whether the follower keeps up, both with its log and with its disk (`replica.lag.time.max.ms`). A
-    /// follower whose disk has stalled must leave the ISR, or the high watermark would wait for it for ever.
+    /// Returns whether the follower keeps up, both with its log and with its disk
+    /// (`replica.lag.time.max.ms`). A follower whose disk has stalled must leave the ISR, or the
+    /// high watermark would wait for it for ever.
     pub fn keeps_up(&self, now: Instant, end: Offset, lag_max: Duration) -> bool {
         self.records.keeps_up(now, end, lag_max) && self.disk.keeps_up(now, end, lag_max)
     }

@@ -1,11 +1,11 @@
-//! Remembers which batches of idempotent producers this broker has refused, to recognize the sequence gaps that it
-//! has caused itself.
+//! Remembers which batches of idempotent producers this broker has refused, to recognize the
+//! sequence gaps that it has caused itself.
 //!
-//! A producer sends up to five batches before the first is answered. When the broker refuses one of them with a
-//! retriable error, the next batches arrive with a sequence gap before them. Kafka answers those with
-//! OUT_OF_ORDER_SEQUENCE_NUMBER. librdkafka then renumbers the records of all its partitions and writes those twice
-//! that had no answer yet. So this broker answers a batch that follows a refused one with a retriable error, too. All
-//! other gaps are the producer's own.
+//! A producer sends up to five batches before the first is answered. When the broker refuses one of
+//! them with a retriable error, the next batches arrive with a sequence gap before them. Kafka
+//! answers those with OUT_OF_ORDER_SEQUENCE_NUMBER. librdkafka then renumbers the records of all
+//! its partitions and writes those twice that had no answer yet. So this broker answers a batch
+//! that follows a refused one with a retriable error, too. All other gaps are the producer's own.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -16,28 +16,30 @@ use crate::producer_state::distance;
 use crate::record::BatchHeader;
 use crate::time::Instant;
 
-/// How long a refused batch is remembered. Clients retry sooner than that (`retry.backoff.max.ms`, one second).
+/// How long a refused batch is remembered. Clients retry sooner than that (`retry.backoff.max.ms`,
+/// one second).
 const PATIENCE_MS: i64 = 5_000;
-/// The most refused batches that are remembered, over all partitions: about 6 MiB. Beyond that, each new one
-/// displaces the oldest, and batches that follow a displaced one get the same answer as in Kafka.
+/// The most refused batches that are remembered, over all partitions: about 6 MiB. Beyond that,
+/// each new one displaces the oldest, and batches that follow a displaced one get the same answer
+/// as in Kafka.
 const MOST_REFUSED: usize = 1 << 16;
 
-/// The batches refused in the last seconds, for all partitions that clients have named, whether or not they exist on
-/// this broker.
+/// The batches refused in the last seconds, for all partitions that clients have named, whether or
+/// not they exist on this broker.
 #[derive(Debug, Default)]
 pub struct Gaps {
     /// The time at which each refusal is forgotten.
     refused: BTreeMap<Numbered, Instant>,
-    /// The refusals in the order of these times. It may still contain batches that were refused again or appended
-    /// since.
+    /// The refusals in the order of these times. It may still contain batches that were refused
+    /// again or appended since.
     by_time: VecDeque<(Instant, Numbered)>,
 }
 
 /// The batches that a producer sends to one partition in one epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Sequence {
-    /// A hash of the topic's name and the partition's index. A partition that this broker does not have yet may have
-    /// no other id.
+    /// A hash of the topic's name and the partition's index. A partition that this broker does not
+    /// have yet may have no other id.
     partition: u64,
     producer: ProducerId,
     epoch: i16,
@@ -47,7 +49,8 @@ pub struct Sequence {
 type Numbered = (Sequence, i32);
 
 impl Sequence {
-    /// Returns the sequence of a batch for this partition, or `None` if the batch has no producer id.
+    /// Returns the sequence of a batch for this partition, or `None` if the batch has no producer
+    /// id.
     pub fn of(topic: &str, partition: i32, batch: &BatchHeader) -> Option<Sequence> {
         batch.has_producer().then(|| Sequence {
             partition: hash(topic, partition),
@@ -58,7 +61,8 @@ impl Sequence {
 }
 
 impl Gaps {
-    /// Remembers that a batch was refused with a retriable error. `first` is the sequence number of its first record.
+    /// Remembers that a batch was refused with a retriable error. `first` is the sequence number of
+    /// its first record.
     pub fn refused(&mut self, now: Instant, sequence: Sequence, first: i32) {
         self.forget(now);
         if self.by_time.len() == MOST_REFUSED {
@@ -69,12 +73,16 @@ impl Gaps {
         self.by_time.push_back((until, (sequence, first)));
     }
 
-    /// Remembers the batches of a log that reach beyond `from` as refused: no producer gets an acknowledgement for
-    /// them.
+    /// Remembers the batches of a log that reach beyond `from` as refused: no producer gets an
+    /// acknowledgement for them.
     pub fn lost(&mut self, now: Instant, topic: &str, log: &Log, from: Offset) {
         let partition = hash(topic, log.id().partition);
         for (producer, batch) in log.producers().beyond(from) {
-            self.refused(now, Sequence { partition, producer, epoch: batch.epoch }, batch.first_sequence);
+            self.refused(
+                now,
+                Sequence { partition, producer, epoch: batch.epoch },
+                batch.first_sequence,
+            );
         }
     }
 
@@ -83,29 +91,39 @@ impl Gaps {
         if self.refused.is_empty() {
             return;
         }
-        let stored: Vec<i32> = self.of(sequence).filter(|first| distance(*first, last).is_some()).collect();
+        let stored: Vec<i32> =
+            self.of(sequence).filter(|first| distance(*first, last).is_some()).collect();
         for first in stored {
             self.refused.remove(&(sequence, first));
         }
     }
 
-    /// Returns whether the batch with the sequence number `expected` is missing because it was refused. `first` is
-    /// the sequence number that arrived instead.
-    pub fn has_made(&mut self, now: Instant, sequence: Sequence, expected: i32, first: i32) -> bool {
+    /// Returns whether the batch with the sequence number `expected` is missing because it was
+    /// refused. `first` is the sequence number that arrived instead.
+    pub fn has_made(
+        &mut self,
+        now: Instant,
+        sequence: Sequence,
+        expected: i32,
+        first: i32,
+    ) -> bool {
         self.forget(now);
         self.refused.contains_key(&(sequence, expected)) && distance(expected, first).is_some()
     }
 
-    /// Returns the newest refused batch before the sequence number `first`, for a producer that the partition does
-    /// not know.
+    /// Returns the newest refused batch before the sequence number `first`, for a producer that the
+    /// partition does not know.
     pub fn before(&mut self, now: Instant, sequence: Sequence, first: i32) -> Option<i32> {
         self.forget(now);
-        let earlier = self.of(sequence).filter_map(|refused| Some((distance(refused, first)?, refused)));
+        let earlier =
+            self.of(sequence).filter_map(|refused| Some((distance(refused, first)?, refused)));
         earlier.filter(|(ahead, _)| *ahead > 0).min().map(|(_, refused)| refused)
     }
 
     fn of(&self, sequence: Sequence) -> impl Iterator<Item = i32> + '_ {
-        self.refused.range((sequence, i32::MIN)..=(sequence, i32::MAX)).map(|((_, first), _)| *first)
+        self.refused
+            .range((sequence, i32::MIN)..=(sequence, i32::MAX))
+            .map(|((_, first), _)| *first)
     }
 
     fn forget(&mut self, now: Instant) {
@@ -153,10 +171,17 @@ mod tests {
         assert!(!gaps.has_made(NOW, own, 4, 6), "sequence 4 was never refused");
         assert!(!gaps.has_made(NOW, own, 5, 3), "an old batch, and no gap");
         assert_eq!([5, 6, 9].map(|first| gaps.before(NOW, own, first)), [None, Some(5), Some(5)]);
-        let others =
-            [sequence("t", 1, 7, 0), sequence("u", 0, 7, 0), sequence("t", 0, 8, 0), sequence("t", 0, 7, 1)];
+        let others = [
+            sequence("t", 1, 7, 0),
+            sequence("u", 0, 7, 0),
+            sequence("t", 0, 8, 0),
+            sequence("t", 0, 7, 1),
+        ];
         for other in others {
-            assert!(!gaps.has_made(NOW, other, 5, 6) && gaps.before(NOW, other, 6).is_none(), "{other:?}");
+            assert!(
+                !gaps.has_made(NOW, other, 5, 6) && gaps.before(NOW, other, 6).is_none(),
+                "{other:?}"
+            );
         }
     }
 

@@ -1,4 +1,5 @@
-//! The replication throttle: how many bytes may be sent now to replicas that catch up, and when more may be sent.
+//! The replication throttle: how many bytes may be sent now to replicas that catch up, and when
+//! more may be sent.
 
 use std::time::Duration;
 
@@ -6,15 +7,17 @@ use crate::time::Instant;
 
 /// How long an unused rate can be saved up (Kafka: `replication.quota.window.size.seconds`).
 const CREDIT: Duration = Duration::from_secs(1);
-/// The longest time that sent bytes count (Kafka: `replication.quota.window.num` times the window above). So a batch
-/// gets through from time to time, however large it is and however small the rate.
+/// The longest time that sent bytes count (Kafka: `replication.quota.window.num` times the window
+/// above). So a batch gets through from time to time, however large it is and however small the
+/// rate.
 const WINDOW: Duration = Duration::from_secs(11);
-/// Once the quota is used up, this much must accumulate before the next records are sent. Otherwise every small batch
-/// would be sent alone.
+/// Once the quota is used up, this much must accumulate before the next records are sent. Otherwise
+/// every small batch would be sent alone.
 const PIECE: Duration = Duration::from_millis(100);
 
-/// A rate in bytes per second, and how much of it is used (KIP-73; Kafka: `ReplicationQuotaManager`). Batches are
-/// never split: if one exceeds the quota, the next has to wait longer.
+/// A rate in bytes per second, and how much of it is used (KIP-73; Kafka:
+/// `ReplicationQuotaManager`). Batches are never split: if one exceeds the quota, the next has to
+/// wait longer.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Quota {
     /// Bytes per second, or `None` for no limit.
@@ -69,7 +72,8 @@ impl Quota {
         }
     }
 
-    /// Corrects the quota when `gone` bytes were sent, of `reserved` bytes that were counted before.
+    /// Corrects the quota when `gone` bytes were sent, of `reserved` bytes that were counted
+    /// before.
     pub fn settle(&mut self, now: Instant, reserved: usize, gone: usize) {
         if gone > reserved {
             self.used(now, gone - reserved);

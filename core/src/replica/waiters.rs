@@ -1,5 +1,5 @@
-//! Requests that wait for an offset, in offset order: acknowledgements, answers of coordinators, and commits of
-//! metadata.
+//! Requests that wait for an offset, in offset order: acknowledgements, answers of coordinators,
+//! and commits of metadata.
 
 use std::collections::VecDeque;
 
@@ -69,16 +69,24 @@ mod tests {
         let mut w = Waiters::default();
         [(3, 'a'), (3, 'b'), (5, 'c')].into_iter().for_each(|(at, who)| w.push(Offset(at), who));
         assert_eq!(w.pop(Offset(2)), None);
-        assert_eq!((w.pop(Offset(4)), w.pop(Offset(4)), w.pop(Offset(4))), (Some('a'), Some('b'), None));
+        assert_eq!(
+            (w.pop(Offset(4)), w.pop(Offset(4)), w.pop(Offset(4))),
+            (Some('a'), Some('b'), None)
+        );
         assert_eq!(w.drain().collect::<Vec<_>>(), ['c']);
     }
 
     #[test]
     fn removed_waiters_leave_the_others_in_order() {
         let mut w = Waiters::default();
-        [(3, 'a'), (5, 'b'), (6, 'c'), (7, 'd')].into_iter().for_each(|(at, who)| w.push(Offset(at), who));
+        [(3, 'a'), (5, 'b'), (6, 'c'), (7, 'd')]
+            .into_iter()
+            .for_each(|(at, who)| w.push(Offset(at), who));
         assert_eq!(w.take_if(|who| *who == 'b'), ['b']);
         assert_eq!(w.take_beyond(Offset(6)), ['d']);
-        assert_eq!((w.pop(Offset(9)), w.pop(Offset(9)), w.pop(Offset(9))), (Some('a'), Some('c'), None));
+        assert_eq!(
+            (w.pop(Offset(9)), w.pop(Offset(9)), w.pop(Offset(9))),
+            (Some('a'), Some('c'), None)
+        );
     }
 }

@@ -1,7 +1,9 @@
-//! The answers that a leader has sent to one follower, and that the follower has not acknowledged yet.
+//! The answers that a leader has sent to one follower, and that the follower has not acknowledged
+//! yet.
 //!
-//! A follower that offers a [`Window`] gets further answers while earlier ones are in flight, so that a round trip
-//! limits neither latency nor throughput. Without one, each fetch gets one answer.
+//! A follower that offers a [`Window`] gets further answers while earlier ones are in flight, so
+//! that a round trip limits neither latency nor throughput. Without one, each fetch gets one
+//! answer.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -11,21 +13,23 @@ use crate::replica::divergence::Tip;
 use crate::replica::messages::Window;
 use crate::time::Instant;
 
-/// The least time between two answers in flight. What arrives meanwhile shares one answer. On a link with a shorter
-/// round trip, waiting for the acknowledgement does the same without a timer.
+/// The least time between two answers in flight. What arrives meanwhile shares one answer. On a
+/// link with a shorter round trip, waiting for the acknowledgement does the same without a timer.
 const PAUSE: Duration = Duration::from_millis(1);
 
 /// The most answers in flight.
 const MOST_ANSWERS: usize = 256;
 
-/// Beyond one full answer, no more bytes are in flight than the follower has acknowledged in about this time. More would
-/// only queue up on a slow link, and delay the answer to a new fetch beyond its timeout.
+/// Beyond one full answer, no more bytes are in flight than the follower has acknowledged in about
+/// this time. More would only queue up on a slow link, and delay the answer to a new fetch beyond
+/// its timeout.
 const QUEUE_TIME: Duration = Duration::from_millis(500);
 
 /// The unacknowledged answers to one follower.
 #[derive(Clone, Debug, Default)]
 pub(super) struct AnswerWindow {
-    /// The bytes that the follower allows in flight, or `None` if it takes one answer for each fetch.
+    /// The bytes that the follower allows in flight, or `None` if it takes one answer for each
+    /// fetch.
     offered: Option<usize>,
     /// The most record bytes in one answer.
     answer_bytes: usize,
@@ -53,8 +57,8 @@ struct InFlight {
 }
 
 impl AnswerWindow {
-    /// Handles a fetch. Returns the log ends that the follower should have after the answers that it acknowledges, each
-    /// with the number of the answer that leads there.
+    /// Handles a fetch. Returns the log ends that the follower should have after the answers that
+    /// it acknowledges, each with the number of the answer that leads there.
     pub(super) fn fetched(
         &mut self,
         now: Instant,
@@ -85,7 +89,8 @@ impl AnswerWindow {
         ends
     }
 
-    /// Returns the most record bytes for the next answer, or `None` if it must wait for an acknowledgement.
+    /// Returns the most record bytes for the next answer, or `None` if it must wait for an
+    /// acknowledgement.
     pub(super) fn room(&self) -> Option<usize> {
         if self.is_empty() {
             return Some(self.answer_bytes);
@@ -104,7 +109,8 @@ impl AnswerWindow {
         self.room().is_some() && self.paused_until.is_none_or(|until| until <= now)
     }
 
-    /// Returns the end of the pause after the last answer, unless the leader has looked for news since.
+    /// Returns the end of the pause after the last answer, unless the leader has looked for news
+    /// since.
     pub(super) fn paused_until(&self) -> Option<Instant> {
         self.paused_until
     }
@@ -124,15 +130,22 @@ impl AnswerWindow {
         self.offered.is_some()
     }
 
-    /// Begins the next answer, and returns its number. No other answer begins until this one is sent.
+    /// Begins the next answer, and returns its number. No other answer begins until this one is
+    /// sent.
     pub(super) fn begin(&mut self, now: Instant) -> u64 {
         self.last += 1;
-        self.in_flight.push_back(InFlight { number: self.last, sent_at: now, bytes: 0, ends: Vec::new() });
+        self.in_flight.push_back(InFlight {
+            number: self.last,
+            sent_at: now,
+            bytes: 0,
+            ends: Vec::new(),
+        });
         self.is_preparing = true;
         self.last
     }
 
-    /// Notes that the answer that was begun is sent, with so many record bytes, and where it takes the follower's logs.
+    /// Notes that the answer that was begun is sent, with so many record bytes, and where it takes
+    /// the follower's logs.
     pub(super) fn sent(&mut self, now: Instant, bytes: usize, ends: Vec<(LogId, Tip)>) {
         let is_alone = self.in_flight.len() == 1;
         let Some(answer) = self.in_flight.back_mut() else { return };
@@ -141,7 +154,8 @@ impl AnswerWindow {
         self.in_flight_bytes += bytes;
         self.is_preparing = false;
 
-        // A new high watermark comes just before the next record of a producer that has waited for it.
+        // A new high watermark comes just before the next record of a producer that has waited for
+        // it.
         if bytes > 0 || !is_alone {
             self.paused_until = Some(now + PAUSE);
         }

@@ -20,7 +20,8 @@ pub const MATCH: i8 = 2;
 /// The most bytes in the resource name, principal and host of one ACL together.
 const MOST_BYTES: usize = 1_000;
 
-/// Defines enums whose values have numbers in the protocol. The metadata stores their positions: add only at the end.
+/// Defines enums whose values have numbers in the protocol. The metadata stores their positions:
+/// add only at the end.
 macro_rules! numbered {
     ($($(#[$doc:meta])* $name:ident { $($value:ident = $code:literal),* })*) => {$(
         $(#[$doc])*
@@ -90,17 +91,23 @@ impl Acl {
         };
         if acl.name.len() + acl.principal.len() + acl.host.len() > MOST_BYTES {
             return Err(format!(
-                "the resource name, principal and host of an ACL may have {MOST_BYTES} bytes together"
+                "the resource name, principal and host of an ACL may have {MOST_BYTES} bytes \
+                 together"
             ));
         }
         if acl.name.is_empty() {
-            return Err(format!("the resource name is empty; the literal name {WILDCARD} stands for all"));
+            return Err(format!(
+                "the resource name is empty; the literal name {WILDCARD} stands for all"
+            ));
         }
         if acl.resource == ResourceType::Cluster && acl.name != CLUSTER {
             return Err(format!("the name of the cluster resource is {CLUSTER}"));
         }
         if !acl.principal.contains(':') {
-            return Err(format!("the principal '{0}' has no type; write User:{0}", quoted(&acl.principal)));
+            return Err(format!(
+                "the principal '{0}' has no type; write User:{0}",
+                quoted(&acl.principal)
+            ));
         }
         host::check(&acl.host).map(|()| acl)
     }
@@ -117,7 +124,8 @@ impl Acl<&str> {
     /// Returns whether a filter selects this ACL.
     pub fn matches(&self, filter: &DeleteAclsFilter) -> bool {
         let code = |wanted: i8, own: i8| wanted == ANY || wanted == own;
-        let text = |wanted: &Option<String>, own: &str| wanted.as_ref().is_none_or(|wanted| wanted == own);
+        let text =
+            |wanted: &Option<String>, own: &str| wanted.as_ref().is_none_or(|wanted| wanted == own);
         let names = match (filter.pattern_type_filter, &filter.resource_name_filter, self.pattern) {
             (MATCH, None, _) => true,
             (MATCH, Some(name), PatternType::Literal) => self.name == name || self.name == WILDCARD,
@@ -148,10 +156,12 @@ pub fn check_filter(filter: &DeleteAclsFilter) -> Result<(), String> {
 impl fmt::Display for Acl {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Acl { resource, pattern, operation, permission, .. } = self;
-        let [name, principal, host] = [&self.name, &self.principal, &self.host].map(|text| quoted(text));
+        let [name, principal, host] =
+            [&self.name, &self.principal, &self.host].map(|text| quoted(text));
         write!(
             f,
-            "{permission:?} '{principal}' at '{host}' to {operation:?} {resource:?} '{name}' ({pattern:?})"
+            "{permission:?} '{principal}' at '{host}' to {operation:?} {resource:?} '{name}' \
+             ({pattern:?})"
         )
     }
 }

@@ -19,9 +19,13 @@ pub struct Acls {
 
 impl Acls {
     pub(super) fn insert(&mut self, acl: Acl) {
-        let entries = self.names.entry((acl.resource, acl.pattern)).or_default().entry(acl.name).or_default();
-        let is_new =
-            entries.entry(acl.principal).or_default().insert((acl.permission, acl.operation, acl.host));
+        let entries =
+            self.names.entry((acl.resource, acl.pattern)).or_default().entry(acl.name).or_default();
+        let is_new = entries.entry(acl.principal).or_default().insert((
+            acl.permission,
+            acl.operation,
+            acl.host,
+        ));
         self.count += usize::from(is_new);
     }
 
@@ -46,9 +50,10 @@ impl Acls {
 
     /// Returns all ACLs. Those of one resource follow each other.
     pub fn all(&self) -> impl Iterator<Item = Acl<&str>> {
-        let names = self.names.iter().flat_map(|(kind, names)| names.iter().map(|named| (*kind, named)));
-        let principals =
-            names.flat_map(|(kind, (name, entries))| entries.iter().map(move |own| (kind, name, own)));
+        let names =
+            self.names.iter().flat_map(|(kind, names)| names.iter().map(|named| (*kind, named)));
+        let principals = names
+            .flat_map(|(kind, (name, entries))| entries.iter().map(move |own| (kind, name, own)));
         principals.flat_map(|((resource, pattern), name, (principal, own))| {
             own.iter().map(move |&(permission, operation, ref host)| {
                 let [name, principal, host] = [name, principal, host].map(String::as_str);
@@ -78,8 +83,12 @@ impl Acls {
     }
 }
 
-/// Returns the entries of all keys that `name` begins with, the longest first. Each lookup shortens the name.
-fn prefixes<'a>(all: &'a BTreeMap<String, Entries>, mut name: &'a str) -> impl Iterator<Item = &'a Entries> {
+/// Returns the entries of all keys that `name` begins with, the longest first. Each lookup shortens
+/// the name.
+fn prefixes<'a>(
+    all: &'a BTreeMap<String, Entries>,
+    mut name: &'a str,
+) -> impl Iterator<Item = &'a Entries> {
     std::iter::from_fn(move || {
         loop {
             let (key, entries) = all.range::<str, _>((Unbounded, Included(name))).next_back()?;

@@ -13,7 +13,8 @@ const EVERYONE: &str = "User:*";
 #[derive(Debug)]
 pub struct Access<'a> {
     acls: &'a Acls,
-    /// The client's principals. Empty if ACLs do not apply: there is no authorizer, or the client is a super user.
+    /// The client's principals. Empty if ACLs do not apply: there is no authorizer, or the client
+    /// is a super user.
     principals: Vec<String>,
     address: &'a str,
     allows_without_acl: bool,
@@ -27,7 +28,12 @@ impl<'a> Access<'a> {
             false => Vec::new(),
         };
 
-        Access { acls, principals, address: client.address(), allows_without_acl: config.allows_without_acl }
+        Access {
+            acls,
+            principals,
+            address: client.address(),
+            allows_without_acl: config.allows_without_acl,
+        }
     }
 
     /// Returns whether ACLs apply to the client.
@@ -50,12 +56,15 @@ impl<'a> Access<'a> {
         for entries in self.acls.of(resource, name) {
             has_acls = true;
             let own = self.principals().filter_map(|principal| entries.get(principal)).flatten();
-            for (permission, named, _) in own.filter(|(.., host)| host::covers(host, self.address)) {
+            for (permission, named, _) in own.filter(|(.., host)| host::covers(host, self.address))
+            {
                 let is_named = [operation, Operation::All].contains(named);
                 match permission {
                     Permission::Deny if is_named => return false,
                     Permission::Deny => {}
-                    Permission::Allow => is_allowed |= is_named || implied(*named) == Some(operation),
+                    Permission::Allow => {
+                        is_allowed |= is_named || implied(*named) == Some(operation)
+                    }
                 }
             }
         }
@@ -75,16 +84,20 @@ impl<'a> Access<'a> {
 
         let own = |pattern| {
             let all = self.acls.patterns((resource, pattern));
-            all.filter(|(_, entries)| self.principals().any(|principal| entries.contains_key(principal)))
+            all.filter(|(_, entries)| {
+                self.principals().any(|principal| entries.contains_key(principal))
+            })
         };
         // A name that ends with a zero stands for all that no other ACL names.
-        let allows_below = |prefix: &str| self.allows(operation, resource, &[prefix, "\0"].concat());
+        let allows_below =
+            |prefix: &str| self.allows(operation, resource, &[prefix, "\0"].concat());
         allows_below("")
             || own(PatternType::Prefixed).any(|(prefix, _)| allows_below(prefix))
             || own(PatternType::Literal).any(|(name, _)| self.allows(operation, resource, name))
     }
 
-    /// Clears the bits of the operations that the client may not do (KIP-430). `i32::MIN` means that it has not asked.
+    /// Clears the bits of the operations that the client may not do (KIP-430). `i32::MIN` means
+    /// that it has not asked.
     pub fn narrow(&self, operations: &mut i32, resource: ResourceType, name: &str) {
         for operation in Operation::VALUES {
             let bit = 1 << *operation as u8;
@@ -95,7 +108,8 @@ impl<'a> Access<'a> {
     }
 }
 
-/// Returns whether ACLs apply to a client: there is an authorizer, and none of its names is a super user.
+/// Returns whether ACLs apply to a client: there is an authorizer, and none of its names is a super
+/// user.
 pub fn is_restricted(client: &Client, config: &SecurityConfig) -> bool {
     config.has_authorizer && client.user_names().all(|user| config.restricts(user))
 }

@@ -13,7 +13,8 @@ fn network(host: &str) -> Option<(IpAddr, u32)> {
     Some((address.to_canonical(), bits.checked_sub(length.map_or(Ok(bits), str::parse).ok()?)?))
 }
 
-/// Refuses a network that cannot be read. Any other text is accepted, as in Kafka, and a name matches no client.
+/// Refuses a network that cannot be read. Any other text is accepted, as in Kafka, and a name
+/// matches no client.
 pub(super) fn check(host: &str) -> Result<(), String> {
     match host.contains('/') && network(host).is_none() {
         true => Err(format!("the host '{}' is no network; write it like 10.0.0.0/8", quoted(host))),
@@ -30,7 +31,9 @@ pub(super) fn covers(host: &str, client: &str) -> bool {
         (Some((IpAddr::V4(a), free)), Some((IpAddr::V4(b), _))) => {
             (u128::from(a.to_bits() ^ b.to_bits()), free)
         }
-        (Some((IpAddr::V6(a), free)), Some((IpAddr::V6(b), _))) => (a.to_bits() ^ b.to_bits(), free),
+        (Some((IpAddr::V6(a), free)), Some((IpAddr::V6(b), _))) => {
+            (a.to_bits() ^ b.to_bits(), free)
+        }
         _ => return false,
     };
     difference.unbounded_shr(free) == 0

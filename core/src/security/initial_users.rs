@@ -1,4 +1,5 @@
-//! Reads `quipu.scram.initial.users`, which has the form of `kafka-storage --add-scram`. No error quotes it.
+//! Reads `quipu.scram.initial.users`, which has the form of `kafka-storage --add-scram`. No error
+//! quotes it.
 
 use std::collections::BTreeMap;
 
@@ -28,7 +29,10 @@ impl InitialUser {
     pub fn entry(&self) -> String {
         let InitialUser { name, scram, iterations, .. } = self;
         let [salt, salted] = [&self.salt, &self.salted].map(|bytes| Base64::encode_string(bytes));
-        format!("{}=[name={name},iterations={iterations},salt={salt},saltedpassword={salted}]", scram.name())
+        format!(
+            "{}=[name={name},iterations={iterations},salt={salt},saltedpassword={salted}]",
+            scram.name()
+        )
     }
 }
 
@@ -43,20 +47,28 @@ fn user(entry: &str, entropy: &[u8]) -> Result<InitialUser, String> {
     let scram = Scram::named(mechanism).ok_or(FORM)?;
     let mut values = BTreeMap::new();
     for option in options.split(',') {
-        let (key, value) =
-            option.trim_start().split_once('=').filter(|(key, _)| KEYS.contains(key)).ok_or(FORM)?;
-        let value = value.strip_prefix('"').and_then(|value| value.strip_suffix('"')).unwrap_or(value);
+        let (key, value) = option
+            .trim_start()
+            .split_once('=')
+            .filter(|(key, _)| KEYS.contains(key))
+            .ok_or(FORM)?;
+        let value =
+            value.strip_prefix('"').and_then(|value| value.strip_suffix('"')).unwrap_or(value);
         if value.is_empty() || values.insert(key, value).is_some() {
             return Err(FORM.into());
         }
     }
     let bytes = |key| {
-        values.get(key).map(|text| Base64::decode_vec(text).map_err(|_| format!("{key} is not Base64")))
+        values
+            .get(key)
+            .map(|text| Base64::decode_vec(text).map_err(|_| format!("{key} is not Base64")))
     };
     let name = values.get("name").ok_or(FORM)?.to_string();
-    let iterations = values.get("iterations").map_or(*ITERATIONS.start(), |text| text.parse().unwrap_or(0));
-    let salt =
-        bytes("salt").transpose()?.unwrap_or_else(|| scram.hmac(entropy, name.as_bytes())[..24].to_vec());
+    let iterations =
+        values.get("iterations").map_or(*ITERATIONS.start(), |text| text.parse().unwrap_or(0));
+    let salt = bytes("salt")
+        .transpose()?
+        .unwrap_or_else(|| scram.hmac(entropy, name.as_bytes())[..24].to_vec());
     scram::check(&name, &salt, iterations)?;
     let salted = match (values.get("password"), bytes("saltedpassword")) {
         (Some(password), None) => scram.salted(password, &salt, iterations),
@@ -68,14 +80,23 @@ fn user(entry: &str, entropy: &[u8]) -> Result<InitialUser, String> {
 
 #[test]
 fn entries_survive_without_their_password_and_errors_show_none() {
-    let users = parse("SCRAM-SHA-256=[name=a,password=\"se;cret\"]; SCRAM-SHA-256=[name=b,password=x]", b"1")
-        .unwrap();
+    let users = parse(
+        "SCRAM-SHA-256=[name=a,password=\"se;cret\"]; SCRAM-SHA-256=[name=b,password=x]",
+        b"1",
+    )
+    .unwrap();
     assert_eq!(users[0].salted, Scram::Sha256.salted("se;cret", &users[0].salt, 4096));
     assert_ne!(users[0].salt, users[1].salt);
     assert_eq!(parse(&users[0].entry(), b"2").unwrap()[0].entry(), users[0].entry());
-    for wrong in
-        ["password=secret", "name=a,password=x,secret", "name=a,password=secret,iterations=1", "name=a"]
-    {
-        assert!(parse(&format!("SCRAM-SHA-512=[{wrong}]"), b"").is_err_and(|why| !why.contains("secret")));
+    for wrong in [
+        "password=secret",
+        "name=a,password=x,secret",
+        "name=a,password=secret,iterations=1",
+        "name=a",
+    ] {
+        assert!(
+            parse(&format!("SCRAM-SHA-512=[{wrong}]"), b"")
+                .is_err_and(|why| !why.contains("secret"))
+        );
     }
 }

@@ -83,13 +83,20 @@ pub struct Entity(pub [Name; 3]);
 
 impl Entity {
     /// Reads pairs of a type and a name. No name means the default.
-    pub fn parse<'a>(parts: impl IntoIterator<Item = (&'a str, Option<&'a str>)>) -> Result<Entity, String> {
+    pub fn parse<'a>(
+        parts: impl IntoIterator<Item = (&'a str, Option<&'a str>)>,
+    ) -> Result<Entity, String> {
         let mut names: [Name; 3] = Default::default();
         for (kind, name) in parts {
-            let at =
-                ENTITY_TYPES.iter().position(|known| *known == kind).filter(|at| names[*at] == Name::Absent);
+            let at = ENTITY_TYPES
+                .iter()
+                .position(|known| *known == kind)
+                .filter(|at| names[*at] == Name::Absent);
             let at = at.ok_or_else(|| {
-                format!("the entity type '{}' is repeated, or none of {ENTITY_TYPES:?}", quoted(kind))
+                format!(
+                    "the entity type '{}' is repeated, or none of {ENTITY_TYPES:?}",
+                    quoted(kind)
+                )
             })?;
             names[at] = match name {
                 None => Name::Default,
@@ -99,7 +106,9 @@ impl Entity {
                     Name::Exact(address.to_canonical().to_string())
                 }
                 Some(name) if name.len() <= MOST_BYTES => Name::Exact(name.to_owned()),
-                Some(_) => return Err(format!("the name of an entity may have {MOST_BYTES} bytes")),
+                Some(_) => {
+                    return Err(format!("the name of an entity may have {MOST_BYTES} bytes"));
+                }
             };
         }
         match names.each_ref().map(|name| *name != Name::Absent) {
@@ -120,7 +129,9 @@ impl Entity {
     /// Returns the type of quota with this name, if this entity can have it.
     pub fn quota_type(&self, name: &str) -> Result<QuotaType, String> {
         let is_address = self.0[2] != Name::Absent;
-        let own = QuotaType::ALL.into_iter().filter(|kind| (*kind == QuotaType::Connection) == is_address);
+        let own = QuotaType::ALL
+            .into_iter()
+            .filter(|kind| (*kind == QuotaType::Connection) == is_address);
         own.clone().find(|kind| kind.name() == name).ok_or_else(|| {
             let names: Vec<&str> = own.map(QuotaType::name).collect();
             format!("'{}' is no quota for {self}; it can have {}", quoted(name), names.join(", "))
@@ -141,8 +152,8 @@ impl fmt::Display for Entity {
 /// All quotas. No inner map is empty.
 pub type Quotas = BTreeMap<QuotaType, BTreeMap<Entity, Rate>>;
 
-/// Returns the most specific quota for a user, client id and address, and the entity that shares it (Kafka:
-/// `ClientQuotaManager`). The user is more significant than the client id.
+/// Returns the most specific quota for a user, client id and address, and the entity that shares it
+/// (Kafka: `ClientQuotaManager`). The user is more significant than the client id.
 pub(super) fn find(quotas: &Quotas, kind: QuotaType, names: [&str; 3]) -> Option<(Entity, Rate)> {
     let set = quotas.get(&kind)?;
     // The rest of a longer name cannot match, and would only take memory.
@@ -151,10 +162,12 @@ pub(super) fn find(quotas: &Quotas, kind: QuotaType, names: [&str; 3]) -> Option
     let get = |names| set.get_key_value(&Entity(names));
     let (entity, rate) = match kind {
         QuotaType::Connection => choices(2).find_map(|ip| get([Name::Absent, Name::Absent, ip])),
-        _ => choices(0)
-            .find_map(|user| choices(1).find_map(|client| get([user.clone(), client, Name::Absent]))),
+        _ => choices(0).find_map(|user| {
+            choices(1).find_map(|client| get([user.clone(), client, Name::Absent]))
+        }),
     }?;
-    let shared = [0, 1, 2].map(|at| if entity.0[at] == Name::Absent { Name::Absent } else { exact(at) });
+    let shared =
+        [0, 1, 2].map(|at| if entity.0[at] == Name::Absent { Name::Absent } else { exact(at) });
     Some((Entity(shared), *rate))
 }
 

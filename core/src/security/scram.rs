@@ -1,4 +1,5 @@
-//! The arithmetic of SCRAM (RFC 5802), and the credential that a broker stores in place of a password.
+//! The arithmetic of SCRAM (RFC 5802), and the credential that a broker stores in place of a
+//! password.
 
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -86,8 +87,12 @@ impl Scram {
     pub fn salted(self, password: &str, salt: &[u8], iterations: i32) -> Vec<u8> {
         let (password, rounds) = (password.as_bytes(), iterations.unsigned_abs());
         match self {
-            Scram::Sha256 => pbkdf2::pbkdf2_hmac_array::<Sha256, 32>(password, salt, rounds).to_vec(),
-            Scram::Sha512 => pbkdf2::pbkdf2_hmac_array::<Sha512, 64>(password, salt, rounds).to_vec(),
+            Scram::Sha256 => {
+                pbkdf2::pbkdf2_hmac_array::<Sha256, 32>(password, salt, rounds).to_vec()
+            }
+            Scram::Sha512 => {
+                pbkdf2::pbkdf2_hmac_array::<Sha512, 64>(password, salt, rounds).to_vec()
+            }
         }
     }
 
@@ -102,7 +107,8 @@ impl Scram {
         }
     }
 
-    /// Returns a client's proof for the messages of an exchange, and the signature that the server must answer with.
+    /// Returns a client's proof for the messages of an exchange, and the signature that the server
+    /// must answer with.
     pub fn prove(self, salted: &[u8], messages: &str) -> (Vec<u8>, Vec<u8>) {
         let client_key = self.hmac(salted, b"Client Key");
         let proof = xor(&client_key, &self.hmac(&self.hash(&client_key), messages.as_bytes()));
@@ -122,7 +128,11 @@ impl Scram {
 /// Checks what is stored about a user, apart from the password.
 pub fn check(user: &str, salt: &[u8], iterations: i32) -> Result<(), String> {
     if !ITERATIONS.contains(&iterations) {
-        return Err(format!("iterations must be from {} to {}", ITERATIONS.start(), ITERATIONS.end()));
+        return Err(format!(
+            "iterations must be from {} to {}",
+            ITERATIONS.start(),
+            ITERATIONS.end()
+        ));
     }
     match [user.len(), salt.len()].iter().all(|bytes| (1..=MOST_BYTES).contains(bytes)) {
         true => Ok(()),

@@ -1,4 +1,5 @@
-//! What clients have used of their quotas, and how long they must wait: a token bucket for each entity.
+//! What clients have used of their quotas, and how long they must wait: a token bucket for each
+//! entity.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,7 +9,8 @@ use crate::caller::Client;
 use crate::security::quotas::{self, Entity, Name, QuotaType, Quotas, Rate};
 use crate::time::Instant;
 
-/// The most buckets. Clients choose their ids, so further ids of a user, and further addresses, share one.
+/// The most buckets. Clients choose their ids, so further ids of a user, and further addresses,
+/// share one.
 const MOST_BUCKETS: usize = 20_000;
 /// The most time that an entity can owe.
 const MOST_OWED: Duration = Duration::from_secs(600);
@@ -39,7 +41,8 @@ impl Throttles {
         self.find(kind, client).map(|(_, rate)| rate.0 * self.window.as_secs_f64())
     }
 
-    /// Counts an amount, which may be 0. Returns how long the client must wait now, in milliseconds.
+    /// Counts an amount, which may be 0. Returns how long the client must wait now, in
+    /// milliseconds.
     pub fn charge(&mut self, now: Instant, kind: QuotaType, client: &Client, amount: f64) -> i32 {
         let Some((entity, Rate(rate))) = self.find(kind, client) else { return 0 };
         if now.since(self.swept) >= SWEEP {
@@ -52,14 +55,17 @@ impl Throttles {
         }
         let full_at = self.full_at.entry(bucket).or_insert(now);
         let costs_us = (amount / rate * 1e6).round() as u64;
-        *full_at = Instant(now.max(*full_at).0.saturating_add(costs_us)).min(now + self.window + MOST_OWED);
+        *full_at = Instant(now.max(*full_at).0.saturating_add(costs_us))
+            .min(now + self.window + MOST_OWED);
         let owed = full_at.since(now + self.window);
         owed.as_millis().try_into().unwrap_or(i32::MAX)
     }
 
     fn find(&self, kind: QuotaType, client: &Client) -> Option<(Entity, Rate)> {
-        let of_user = |user| quotas::find(&self.quotas, kind, [user, &client.client_id, client.address()]);
-        let is_for_user = |user: &&str| quotas::is_set_for(&self.quotas, kind, user, &client.client_id);
+        let of_user =
+            |user| quotas::find(&self.quotas, kind, [user, &client.client_id, client.address()]);
+        let is_for_user =
+            |user: &&str| quotas::is_set_for(&self.quotas, kind, user, &client.client_id);
 
         // The former name counts only if a quota names it, and none names the present one.
         let former = client.user_names().nth(1).filter(is_for_user);
@@ -75,7 +81,8 @@ mod tests {
 
     /// Returns throttles with a window of a second. The quotas are 100, 200 and so on.
     fn with(entities: &[(Name, Name)]) -> Throttles {
-        let entities = entities.iter().cloned().map(|(user, client)| Entity([user, client, Absent]));
+        let entities =
+            entities.iter().cloned().map(|(user, client)| Entity([user, client, Absent]));
         let set = entities.zip((1..).map(|n| Rate(f64::from(n) * 100.0))).collect();
         let mut throttles = Throttles::default();
         throttles.set(Arc::new([(QuotaType::Fetch, set)].into()), Duration::from_secs(1));
@@ -89,10 +96,16 @@ mod tests {
     #[test]
     fn most_specific_quota_applies() {
         let names = |name: &str| [Exact(name.into()), Name::Default, Absent];
-        let order: Vec<_> =
-            names("u").into_iter().flat_map(|u| names("c").map(|c| (u.clone(), c))).take(8).collect();
+        let order: Vec<_> = names("u")
+            .into_iter()
+            .flat_map(|u| names("c").map(|c| (u.clone(), c)))
+            .take(8)
+            .collect();
         for first in 0..8 {
-            assert_eq!(with(&order[first..]).burst(QuotaType::Fetch, &client("u", "c")), Some(100.0));
+            assert_eq!(
+                with(&order[first..]).burst(QuotaType::Fetch, &client("u", "c")),
+                Some(100.0)
+            );
         }
         assert_eq!(with(&order[..3]).burst(QuotaType::Fetch, &client("other", "c")), None);
     }
@@ -101,8 +114,8 @@ mod tests {
     fn quota_of_the_former_name_applies_before_the_default() {
         let former_user = Some(FormerUser { name: "former".into(), is_derivable: true });
         let client = Client { former_user, ..client("present", "c") };
-        let users =
-            [Name::Default, Exact("former".into()), Exact("present".into())].map(|user| (user, Absent));
+        let users = [Name::Default, Exact("former".into()), Exact("present".into())]
+            .map(|user| (user, Absent));
 
         for (count, quota) in [(1, 100.0), (2, 200.0), (3, 300.0)] {
             assert_eq!(with(&users[..count]).burst(QuotaType::Fetch, &client), Some(quota));
@@ -120,17 +133,25 @@ mod tests {
             [0, 500, 0]
         );
         assert_eq!(
-            [charge(200, "a", "1", 0.0), charge(500, "a", "1", 300.0), charge(3_400, "a", "1", 0.0)],
+            [
+                charge(200, "a", "1", 0.0),
+                charge(500, "a", "1", 300.0),
+                charge(3_400, "a", "1", 0.0)
+            ],
             [300, 3000, 100]
         );
-        assert_eq!([charge(4_000, "a", "1", f64::MAX), charge(604_000, "a", "1", 0.0)], [600_000, 0]);
+        assert_eq!(
+            [charge(4_000, "a", "1", f64::MAX), charge(604_000, "a", "1", 0.0)],
+            [600_000, 0]
+        );
     }
 
     #[test]
     fn endless_client_ids_take_bounded_memory() {
         let mut throttles = with(&[(Absent, Name::Default)]);
-        let charge =
-            |id: usize| throttles.charge(Instant(0), QuotaType::Fetch, &client("u", &id.to_string()), 100.0);
+        let charge = |id: usize| {
+            throttles.charge(Instant(0), QuotaType::Fetch, &client("u", &id.to_string()), 100.0)
+        };
         assert_eq!((0..MOST_BUCKETS + 9).map(charge).filter(|ms| *ms > 0).count(), 8);
         assert_eq!(throttles.full_at.len(), MOST_BUCKETS + 1);
     }

@@ -1,4 +1,5 @@
-//! The share coordinator: it stores the progress of share groups, and lets one leader at a time change it.
+//! The share coordinator: it stores the progress of share groups, and lets one leader at a time
+//! change it.
 //!
 //! One shard has all partitions of a group, so that a reset or a deletion is one decision.
 
@@ -121,10 +122,14 @@ impl ShareCoordinator {
         };
         let more = changes.keys().filter(|log| !own.contains_key(log)).count();
         if more > 0 && self.0.state(shard).snapshots + more > MOST_SNAPSHOTS {
-            out.warnings.push(format!("__share_group_state-{shard} has room for {MOST_SNAPSHOTS} partitions of share groups; delete some groups"));
+            out.warnings.push(format!(
+                "__share_group_state-{shard} has room for {MOST_SNAPSHOTS} partitions of share \
+                 groups; delete some groups"
+            ));
             return (out, Verdict::Unavailable);
         }
-        // A failover may keep only the first facts. With the last partition among them, no other counts as added later.
+        // A failover may keep only the first facts. With the last partition among them, no other
+        // counts as added later.
         let facts = changes
             .iter()
             .rev()
@@ -134,7 +139,11 @@ impl ShareCoordinator {
     }
 
     /// Deletes the state of deleted topics, in one shard or in all.
-    pub(crate) fn prune(&mut self, only: Option<i32>, is_deleted: impl Fn(TopicId) -> bool) -> Decision {
+    pub(crate) fn prune(
+        &mut self,
+        only: Option<i32>,
+        is_deleted: impl Fn(TopicId) -> bool,
+    ) -> Decision {
         let mut out = Decision::default();
         for shard in self.0.led().filter(|shard| only.is_none_or(|only| only == *shard)) {
             for (group, own) in &self.0.state(shard).groups {
@@ -147,26 +156,33 @@ impl ShareCoordinator {
 }
 
 impl Context<'_> {
-    fn decide(&self, own: &Snapshots, question: Question, changes: &mut Changes) -> Option<Verdict> {
+    fn decide(
+        &self,
+        own: &Snapshots,
+        question: Question,
+        changes: &mut Changes,
+    ) -> Option<Verdict> {
         Some(match question {
             Question::Claim(log, leader_epoch) => {
                 let known = self.known(own, log, changes)?;
                 if leader_epoch < known.leader_epoch.max((self.leader_epoch)(log)?) {
                     return None;
                 }
-                let claimed = Snapshot { leader_epoch, progress: known.progress, ..self.unclaimed(-1) };
+                let claimed =
+                    Snapshot { leader_epoch, progress: known.progress, ..self.unclaimed(-1) };
                 changes.insert(log, Some(claimed.clone()));
                 Verdict::Claimed(claimed)
             }
-            Question::Write(log, new) => match own.get(&log).filter(|old| old.state_epoch == new.state_epoch)
-            {
-                None => Verdict::Fenced,
-                Some(old) if new.version.wrapping_sub(old.version) < 0 => Verdict::Stored,
-                Some(_) => {
-                    changes.insert(log, Some(new));
-                    Verdict::Stored
+            Question::Write(log, new) => {
+                match own.get(&log).filter(|old| old.state_epoch == new.state_epoch) {
+                    None => Verdict::Fenced,
+                    Some(old) if new.version.wrapping_sub(old.version) < 0 => Verdict::Stored,
+                    Some(_) => {
+                        changes.insert(log, Some(new));
+                        Verdict::Stored
+                    }
                 }
-            },
+            }
             Question::Describe => Verdict::Partitions(own.iter().map(summary).collect()),
             Question::Reset(starts) => {
                 for (log, start) in starts {
@@ -176,17 +192,17 @@ impl Context<'_> {
                 Verdict::Stored
             }
             Question::Delete(topics) => {
-                let gone = own
-                    .iter()
-                    .filter(|(log, _)| topics.as_ref().is_none_or(|topics| topics.contains(&log.topic)));
+                let gone = own.iter().filter(|(log, _)| {
+                    topics.as_ref().is_none_or(|topics| topics.contains(&log.topic))
+                });
                 changes.extend(gone.clone().map(|(log, _)| (*log, None)));
                 Verdict::Partitions(gone.map(summary).collect())
             }
         })
     }
 
-    /// Returns the state of an existing partition. A group meets all partitions of a topic at once. In those that are added
-    /// later, it begins at offset 0, and so misses nothing.
+    /// Returns the state of an existing partition. A group meets all partitions of a topic at once.
+    /// In those that are added later, it begins at offset 0, and so misses nothing.
     fn known(&self, own: &Snapshots, log: LogId, changes: &mut Changes) -> Option<Snapshot> {
         (self.leader_epoch)(log)?;
         if !own.contains_key(&log) && !changes.contains_key(&log) {
@@ -195,7 +211,8 @@ impl Context<'_> {
             let all = (0..).map(at).take_while(|log| (self.leader_epoch)(*log).is_some());
             let start = |log| if last.is_some_and(|last| last < log) { 0 } else { -1 };
             changes.extend(
-                all.filter(|log| !own.contains_key(log)).map(|log| (log, Some(self.unclaimed(start(log))))),
+                all.filter(|log| !own.contains_key(log))
+                    .map(|log| (log, Some(self.unclaimed(start(log))))),
             );
         }
         own.get(&log).or_else(|| changes.get(&log)?.as_ref()).cloned()
@@ -212,7 +229,12 @@ impl Context<'_> {
 }
 
 fn summary((log, Snapshot { leader_epoch, progress, .. }): (&LogId, &Snapshot)) -> Summary {
-    Summary { log: *log, leader_epoch: *leader_epoch, start: progress.start(), finished: progress.finished() }
+    Summary {
+        log: *log,
+        leader_epoch: *leader_epoch,
+        start: progress.start(),
+        finished: progress.finished(),
+    }
 }
 
 impl Coordinator for ShareCoordinator {

@@ -1,4 +1,5 @@
-//! The unfinished records of a share group in one partition, and their locks (Kafka: `SharePartition`).
+//! The unfinished records of a share group in one partition, and their locks (Kafka:
+//! `SharePartition`).
 //!
 //! ```text
 //! free ──fetch──► reserved ──state stored──► held ──accept, reject──► finished
@@ -16,7 +17,8 @@ use crate::time::Instant;
 use crate::wire::ErrorCode;
 use crate::wire::messages::share_fetch::AcknowledgementBatch;
 
-/// The types of acknowledgements that do not finish a record. The others are gap (0), accept (1) and reject (3).
+/// The types of acknowledgements that do not finish a record. The others are gap (0), accept (1)
+/// and reject (3).
 const RELEASE: i8 = 2;
 const RENEW: i8 = 4;
 
@@ -47,15 +49,19 @@ pub(crate) struct InFlight {
     end: i64,
     /// Rises with each change that must be stored.
     pub version: u64,
-    /// The number of records that have reached the delivery limit, and the offset of one, until that is logged.
+    /// The number of records that have reached the delivery limit, and the offset of one, until
+    /// that is logged.
     pub given_up: Option<(i64, i64)>,
 }
 
 impl InFlight {
-    /// Continues from stored progress, without locks. A log that has lost records uses their offsets again from `log_end` on.
+    /// Continues from stored progress, without locks. A log that has lost records uses their
+    /// offsets again from `log_end` on.
     pub(crate) fn new(progress: &Progress, log_end: i64) -> InFlight {
-        let free = |s: &Span| (s.from, Run { below: s.below, deliveries: s.deliveries, lock: Lock::Free });
-        let (runs, open) = (progress.open.iter().map(free).collect(), progress.end - progress.finished());
+        let free =
+            |s: &Span| (s.from, Run { below: s.below, deliveries: s.deliveries, lock: Lock::Free });
+        let (runs, open) =
+            (progress.open.iter().map(free).collect(), progress.end - progress.finished());
         let mut all = InFlight {
             runs,
             open,
@@ -74,7 +80,8 @@ impl InFlight {
         Progress { open, end: self.end }
     }
 
-    /// Returns whether the group has a place in the partition. [`InFlight::skip`] from -1 on gives it one.
+    /// Returns whether the group has a place in the partition. [`InFlight::skip`] from -1 on gives
+    /// it one.
     pub(crate) fn has_begun(&self) -> bool {
         self.end >= 0
     }
@@ -85,10 +92,12 @@ impl InFlight {
         free.or((self.has_begun() && self.open < rules.most_locks).then_some(self.end))
     }
 
-    /// Returns the first free record that has failed more than once, and has only one delivery left.
+    /// Returns the first free record that has failed more than once, and has only one delivery
+    /// left.
     pub(crate) fn last_chance(&self, rules: &ShareRules) -> Option<i64> {
-        let is_due =
-            |run: &Run| run.lock == Lock::Free && run.deliveries >= (rules.delivery_limit - 1).max(2);
+        let is_due = |run: &Run| {
+            run.lock == Lock::Free && run.deliveries >= (rules.delivery_limit - 1).max(2)
+        };
         self.runs.iter().find(|(_, run)| is_due(run)).map(|(from, _)| *from)
     }
 
@@ -100,7 +109,8 @@ impl InFlight {
             .min()
     }
 
-    /// Finishes offsets that have nothing to deliver. A member that holds some of them may still acknowledge them.
+    /// Finishes offsets that have nothing to deliver. A member that holds some of them may still
+    /// acknowledge them.
     pub(crate) fn skip(&mut self, offsets: Range<i64>) {
         if offsets.contains(&self.end) {
             (self.end, self.version) = (offsets.end, self.version + 1);
@@ -118,7 +128,8 @@ impl InFlight {
     ) -> i64 {
         let more = (offsets.end - self.end).min(rules.most_locks - self.open).min(most);
         if offsets.contains(&self.end) && more > 0 {
-            self.runs.insert(self.end, Run { below: self.end + more, deliveries: 0, lock: Lock::Free });
+            self.runs
+                .insert(self.end, Run { below: self.end + more, deliveries: 0, lock: Lock::Free });
             (self.end, self.open) = (self.end + more, self.open + more);
         }
         self.split(offsets.start);
@@ -129,7 +140,8 @@ impl InFlight {
         {
             at = run.below.min(offsets.end).min(from.saturating_add(most - taken));
             self.change(from..at, |_, run| {
-                (run.lock, run.deliveries) = (Lock::Reserved(request), run.deliveries.saturating_add(1));
+                (run.lock, run.deliveries) =
+                    (Lock::Reserved(request), run.deliveries.saturating_add(1));
                 true
             });
             (taken, self.version) = (taken + at - from, self.version + 1);
@@ -140,7 +152,9 @@ impl InFlight {
     /// Locks what is reserved for a request, and returns it.
     pub(crate) fn deliver(&mut self, request: u64, to: SessionId, until: Instant) -> Vec<Span> {
         let mut spans = Vec::new();
-        for (from, run) in self.runs.iter_mut().filter(|(_, run)| run.lock == Lock::Reserved(request)) {
+        for (from, run) in
+            self.runs.iter_mut().filter(|(_, run)| run.lock == Lock::Reserved(request))
+        {
             run.lock = Lock::Held(to, until);
             push_joined(&mut spans, *from, run);
         }
@@ -156,7 +170,11 @@ impl InFlight {
     }
 
     /// Releases the records whose lock `has_ended`.
-    pub(crate) fn unlock(&mut self, rules: &ShareRules, has_ended: impl Fn(SessionId, Instant) -> bool) {
+    pub(crate) fn unlock(
+        &mut self,
+        rules: &ShareRules,
+        has_ended: impl Fn(SessionId, Instant) -> bool,
+    ) {
         self.release(0..i64::MAX, rules, has_ended);
     }
 
@@ -192,10 +210,12 @@ impl InFlight {
         if !batches.iter().all(|batch| self.holds(by, batch.first_offset..batch.last_offset + 1)) {
             return Err(ErrorCode::INVALID_RECORD_STATE);
         }
-        for AcknowledgementBatch { first_offset, last_offset, acknowledge_types: types } in batches {
+        for AcknowledgementBatch { first_offset, last_offset, acknowledge_types: types } in batches
+        {
             let mut from = *first_offset;
             for same in types.chunk_by(|a, b| a == b) {
-                let below = if types.len() == 1 { last_offset + 1 } else { from + same.len() as i64 };
+                let below =
+                    if types.len() == 1 { last_offset + 1 } else { from + same.len() as i64 };
                 match same[0] {
                     RELEASE => self.release(from..below, rules, |_, _| true),
                     RENEW => self.change(from..below, |_, run| {
@@ -207,7 +227,8 @@ impl InFlight {
                 from = below;
             }
         }
-        // A renewal changes nothing that is stored, but only the write shows that no other leader has taken over.
+        // A renewal changes nothing that is stored, but only the write shows that no other leader
+        // has taken over.
         self.version += 1;
         Ok(())
     }
@@ -239,23 +260,30 @@ impl InFlight {
     }
 
     fn split(&mut self, at: i64) {
-        if let Some((_, run)) = self.runs.range_mut(..at).next_back().filter(|(_, run)| at < run.below) {
+        if let Some((_, run)) =
+            self.runs.range_mut(..at).next_back().filter(|(_, run)| at < run.below)
+        {
             let rest = std::mem::replace(run, Run { below: at, ..*run });
             self.runs.insert(at, rest);
         }
     }
 }
 
-/// Returns whether acknowledgements are in order and of known types, as [`InFlight::acknowledge`] needs them.
+/// Returns whether acknowledgements are in order and of known types, as [`InFlight::acknowledge`]
+/// needs them.
 pub(crate) fn are_valid(batches: &[AcknowledgementBatch], may_renew: bool) -> bool {
-    let is_valid =
-        |AcknowledgementBatch { first_offset: first, last_offset: last, acknowledge_types: types }: &_| {
-            *first >= 0
-                && (*first..i64::MAX).contains(last)
-                && [1, last - first + 1].contains(&(types.len() as i64))
-                && types.iter().all(|kind| (0..RENEW).contains(kind) || *kind == RENEW && may_renew)
-        };
-    batches.iter().all(is_valid) && batches.windows(2).all(|two| two[0].last_offset < two[1].first_offset)
+    let is_valid = |AcknowledgementBatch {
+                        first_offset: first,
+                        last_offset: last,
+                        acknowledge_types: types,
+                    }: &_| {
+        *first >= 0
+            && (*first..i64::MAX).contains(last)
+            && [1, last - first + 1].contains(&(types.len() as i64))
+            && types.iter().all(|kind| (0..RENEW).contains(kind) || *kind == RENEW && may_renew)
+    };
+    batches.iter().all(is_valid)
+        && batches.windows(2).all(|two| two[0].last_offset < two[1].first_offset)
 }
 
 fn push_joined(spans: &mut Vec<Span>, from: i64, &Run { below, deliveries, .. }: &Run) {

@@ -1,4 +1,5 @@
-//! Share sessions: the partitions that a member reads from this broker. A session and its locks end with its connection.
+//! Share sessions: the partitions that a member reads from this broker. A session and its locks end
+//! with its connection.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -56,7 +57,8 @@ pub(crate) struct Sessions {
 }
 
 impl Sessions {
-    /// Finds or opens the session of a request, and advances its epoch. A member that opens its session again keeps its locks.
+    /// Finds or opens the session of a request, and advances its epoch. A member that opens its
+    /// session again keeps its locks.
     pub(crate) fn take_up(
         &mut self,
         conn: ConnId,
@@ -101,7 +103,8 @@ impl Sessions {
         named: impl Iterator<Item = LogId>,
         forgotten: impl Iterator<Item = LogId>,
     ) -> Result<BTreeSet<LogId>, ErrorCode> {
-        let own = &mut self.by_id.get_mut(&id).ok_or(ErrorCode::SHARE_SESSION_NOT_FOUND)?.partitions;
+        let own =
+            &mut self.by_id.get_mut(&id).ok_or(ErrorCode::SHARE_SESSION_NOT_FOUND)?.partitions;
         let new: BTreeSet<LogId> = named.filter(|log| !own.contains_key(log)).collect();
         if self.partitions + new.len() > MOST_PARTITIONS {
             return Err(ErrorCode::SHARE_SESSION_LIMIT_REACHED);

@@ -1,4 +1,5 @@
-//! The stored state of a share group in one partition, and its record in Kafka's format `ShareSnapshot`.
+//! The stored state of a share group in one partition, and its record in Kafka's format
+//! `ShareSnapshot`.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,7 +8,8 @@ use crate::coordinator::{Fact, Unreadable};
 use crate::ids::LogId;
 use crate::time::Timestamp;
 
-/// Kafka's states of records. Accepted records are stored as archived ones: neither is delivered again.
+/// Kafka's states of records. Accepted records are stored as archived ones: neither is delivered
+/// again.
 const AVAILABLE: i8 = 0;
 const ARCHIVED: i8 = 4;
 
@@ -27,7 +29,8 @@ pub struct Span {
 pub struct Progress {
     /// The unfinished records below `end`, in order. All others there are finished.
     pub open: Vec<Span>,
-    /// The first offset that was never delivered. -1 until a leader has applied `share.auto.offset.reset`.
+    /// The first offset that was never delivered. -1 until a leader has applied
+    /// `share.auto.offset.reset`.
     pub end: i64,
 }
 
@@ -70,7 +73,10 @@ pub(super) fn fact(group: &str, log: LogId, snapshot: Option<(&Snapshot, Timesta
     Fact { key: key.done(), value: snapshot.map(|(snapshot, now)| write(snapshot, now).done()) }
 }
 
-fn write(Snapshot { version, state_epoch, leader_epoch, progress }: &Snapshot, now: Timestamp) -> Writer {
+fn write(
+    Snapshot { version, state_epoch, leader_epoch, progress }: &Snapshot,
+    now: Timestamp,
+) -> Writer {
     let mut w = Writer::new(0);
     [*version, *state_epoch, *leader_epoch].into_iter().for_each(|number| w.i32(number));
     [progress.start(), now.0, now.0].into_iter().for_each(|number| w.i64(number));
@@ -100,7 +106,8 @@ pub(super) fn read(fact: &Fact) -> Result<(String, LogId, Option<Snapshot>), Unr
     let (version, state_epoch, leader_epoch) = (r.i32()?, r.i32()?, r.i32()?);
     let (mut progress, _created, _written) = (Progress::at(r.i64()?), r.i64()?, r.i64()?);
     for _ in 0..r.count()? {
-        let (from, below, state, deliveries) = (r.i64()?, r.i64()?.saturating_add(1), r.i8()?, r.i16()?);
+        let (from, below, state, deliveries) =
+            (r.i64()?, r.i64()?.saturating_add(1), r.i8()?, r.i16()?);
         if from < 0 || from != progress.end || below <= from {
             return Err(Unreadable::Malformed);
         }

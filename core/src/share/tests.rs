@@ -1,4 +1,5 @@
-//! Records in flight against a model with one entry for each record; the share coordinator; sessions.
+//! Records in flight against a model with one entry for each record; the share coordinator;
+//! sessions.
 
 use proptest::prelude::*;
 
@@ -60,8 +61,13 @@ fn step(
         _ => {
             let holds = model[at..at + length].iter().all(is_own);
             assert_eq!(
-                all.acknowledge(by, &[batch(at as i64, (at + length - 1) as i64, &types)], Instant(0), rules)
-                    .is_ok(),
+                all.acknowledge(
+                    by,
+                    &[batch(at as i64, (at + length - 1) as i64, &types)],
+                    Instant(0),
+                    rules
+                )
+                .is_ok(),
                 holds
             );
             let each = model[at..].iter_mut().zip(types).filter(|(_, how)| holds && *how != 4);
@@ -89,7 +95,8 @@ proptest! {
 
 #[test]
 fn one_slow_record_does_not_hold_up_the_others_and_a_shorter_log_is_read_again() {
-    let rules = ShareRules { most_locks: 3, ..ConsumerConfig::new(&Settings::new()).share_rules(None) };
+    let rules =
+        ShareRules { most_locks: 3, ..ConsumerConfig::new(&Settings::new()).share_rules(None) };
     let mut all = InFlight::new(&Progress::at(0), 100);
     assert_eq!((all.reserve(1, 0..100, i64::MAX, &rules), all.next_offset(&rules)), (3, None));
     all.deliver(1, SessionId(1), Instant(9));
@@ -124,7 +131,12 @@ fn sessions_and_their_partitions_are_bounded() {
         let id = all.take_up(ConnId(1), ("g", "a"), 0, 1).unwrap();
         assert_eq!(all.take_up(ConnId(1), ("g", "b"), 0, 1).err(), full);
         let add = |count| {
-            all.update(id, (0..count).map(|partition| LogId { partition, ..LOG }), std::iter::empty()).err()
+            all.update(
+                id,
+                (0..count).map(|partition| LogId { partition, ..LOG }),
+                std::iter::empty(),
+            )
+            .err()
         };
         assert_eq!([200_000, 200_001].map(add), [None, full]);
         all.close(id);
@@ -149,12 +161,16 @@ impl Desk {
             leader_epoch: &|log| (log.partition < self.2).then_some(0),
         };
         let (decision, verdict) = self.0.ask(&context, "g", question);
-        decision.facts.iter().for_each(|(shard, fact)| self.0.shard_logs().apply(*shard, fact, None));
+        decision
+            .facts
+            .iter()
+            .for_each(|(shard, fact)| self.0.shard_logs().apply(*shard, fact, None));
         verdict
     }
 
     fn claim(&mut self, partition: i32, leader_epoch: i32) -> Snapshot {
-        let Verdict::Claimed(snapshot) = self.ask(Question::Claim(LogId { partition, ..LOG }, leader_epoch))
+        let Verdict::Claimed(snapshot) =
+            self.ask(Question::Claim(LogId { partition, ..LOG }, leader_epoch))
         else {
             panic!("it is refused")
         };
@@ -192,6 +208,12 @@ fn claims_resets_and_deletions_fence_earlier_writers() {
         "an added partition begins at 0"
     );
     desk.ask(Question::Delete(None));
-    assert_eq!((desk.claim(0, 2).progress.end, desk.ask(write(&first, 9, 90))), (-1, Verdict::Fenced));
-    assert_eq!([false, true].map(|is_deleted| desk.0.prune(None, |_| is_deleted).facts.len()), [0, 3]);
+    assert_eq!(
+        (desk.claim(0, 2).progress.end, desk.ask(write(&first, 9, 90))),
+        (-1, Verdict::Fenced)
+    );
+    assert_eq!(
+        [false, true].map(|is_deleted| desk.0.prune(None, |_| is_deleted).facts.len()),
+        [0, 3]
+    );
 }

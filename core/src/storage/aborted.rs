@@ -1,10 +1,12 @@
-//! The aborted transactions of a segment, in Kafka's `.txnindex` format (Kafka: `TransactionIndex`).
+//! The aborted transactions of a segment, in Kafka's `.txnindex` format (Kafka:
+//! `TransactionIndex`).
 //!
-//! An entry has 34 bytes: a version (0), the producer id, the first offset, the offset of the marker, and the last
-//! stable offset after the marker. Entries are in the order of the markers. The lane collects them from the markers that
-//! it writes. The file is written together with the other index files, and rebuilt from the markers of the segment if
-//! it is missing or damaged: the recovery point has one checksum for the time index and this file, and names the
-//! segments that have entries.
+//! An entry has 34 bytes: a version (0), the producer id, the first offset, the offset of the
+//! marker, and the last stable offset after the marker. Entries are in the order of the markers.
+//! The lane collects them from the markers that it writes. The file is written together with the
+//! other index files, and rebuilt from the markers of the segment if it is missing or damaged: the
+//! recovery point has one checksum for the time index and this file, and names the segments that
+//! have entries.
 
 use bytes::Bytes;
 
@@ -18,7 +20,8 @@ const ENTRY_BYTES: usize = 34;
 pub(crate) fn encode(entries: &[AbortedTransaction]) -> Bytes {
     let mut out = Vec::with_capacity(entries.len() * ENTRY_BYTES);
     for entry in entries {
-        let (first, last, stable) = (entry.first_offset, entry.last_offset, entry.last_stable_offset);
+        let (first, last, stable) =
+            (entry.first_offset, entry.last_offset, entry.last_stable_offset);
         out.extend_from_slice(&[0; 2]);
         for number in [entry.producer_id.0, first.0, last.0, stable.0] {
             out.extend_from_slice(&number.to_be_bytes());

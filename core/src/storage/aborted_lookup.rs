@@ -12,11 +12,12 @@ use crate::ids::{LogId, Offset};
 use crate::record::control::AbortedTransaction;
 
 impl<D: Disk> Reader<D> {
-    /// Returns the aborted transactions that have records from `from` on and below `below`, ordered by their first
-    /// offset. `below` is the end of the records that were read, and not above the last stable offset.
+    /// Returns the aborted transactions that have records from `from` on and below `below`, ordered
+    /// by their first offset. `below` is the end of the records that were read, and not above the
+    /// last stable offset.
     ///
-    /// The search begins in the segment of `from`, skips segments without aborted transactions, and ends when every
-    /// transaction that began below `below` has ended.
+    /// The search begins in the segment of `from`, skips segments without aborted transactions, and
+    /// ends when every transaction that began below `below` has ended.
     ///
     /// # Errors
     /// See [`ReadError`].
@@ -31,8 +32,11 @@ impl<D: Disk> Reader<D> {
             let part = self.stable(log, |state| {
                 let (first, _) = view_at(state, log, from)?;
                 let next = last.map_or(first.span.base, |last: Offset| last + 1);
-                let Some(view) = with_aborted(state, log, next) else { return Ok((first.key, None)) };
-                let (some, done) = self.with_whole_indexes(state, &view, |i| i.aborted(from, below))?;
+                let Some(view) = with_aborted(state, log, next) else {
+                    return Ok((first.key, None));
+                };
+                let (some, done) =
+                    self.with_whole_indexes(state, &view, |i| i.aborted(from, below))?;
                 Ok((view.key, Some((view.span.base, some, done))))
             })?;
             let Some((base, some, done)) = part else { break };
@@ -46,7 +50,8 @@ impl<D: Disk> Reader<D> {
         Ok(found)
     }
 
-    /// Runs `ask` on the indexes of a segment. Unlike the search for a position, it cannot do without a part of them.
+    /// Runs `ask` on the indexes of a segment. Unlike the search for a position, it cannot do
+    /// without a part of them.
     fn with_whole_indexes<T>(
         &self,
         state: &RwLock<LogState>,

@@ -17,8 +17,8 @@ use crate::ids::{LeaderEpoch, LogId, Offset};
 use crate::record::Batch;
 use crate::record::batch::PREFIX_BYTES;
 
-/// The largest number of batches in one write, whatever the options say. A batch has two parts, and one system call
-/// takes at most 1024 parts.
+/// The largest number of batches in one write, whatever the options say. A batch has two parts, and
+/// one system call takes at most 1024 parts.
 pub(crate) const MAX_BATCHES: usize = 500;
 /// The largest number of bytes in one write, unless a single operation has more.
 const MAX_BYTES: usize = 8 << 20;
@@ -31,8 +31,8 @@ pub(crate) struct Pending {
 }
 
 impl<D: Disk> Store<D> {
-    /// Creates a log in memory. Its files are created with the first batch, because ten thousand partitions may be
-    /// created at once and few of them used.
+    /// Creates a log in memory. Its files are created with the first batch, because ten thousand
+    /// partitions may be created at once and few of them used.
     pub(crate) fn create(&mut self, log: LogId, name: &str, interval: u32) {
         self.create_in(log, &names::log_dir(log, name), interval);
     }
@@ -87,8 +87,8 @@ impl<D: Disk> Store<D> {
         self.round.touched.insert(key, (file, dir));
     }
 
-    /// Returns the result of a disk operation. If disk space or file descriptors ran out, the error concerns this log
-    /// only.
+    /// Returns the result of a disk operation. If disk space or file descriptors ran out, the error
+    /// concerns this log only.
     pub(crate) fn or_full<T>(&mut self, log: LogId, result: DiskResult<T>) -> Result<T, Trouble> {
         match result {
             Err(e) if e.is_shortage() => Err(self.full(log, &e)),
@@ -96,7 +96,12 @@ impl<D: Disk> Store<D> {
         }
     }
 
-    pub(crate) fn append(&mut self, log: LogId, batches: Vec<Batch>, roll: bool) -> Result<(), Trouble> {
+    pub(crate) fn append(
+        &mut self,
+        log: LogId,
+        batches: Vec<Batch>,
+        roll: bool,
+    ) -> Result<(), Trouble> {
         self.check_usable(log)?;
         assert!(!batches.is_empty(), "an append to {log:?} has no batches");
         if roll {
@@ -107,15 +112,19 @@ impl<D: Disk> Store<D> {
         let pending = self.round.pending.entry(log).or_default();
         pending.bytes += batches.iter().map(Batch::size).sum::<usize>();
         pending.batches.extend(batches);
-        if pending.bytes >= MAX_BYTES || pending.batches.len() >= at_once { self.flush(log) } else { Ok(()) }
+        if pending.bytes >= MAX_BYTES || pending.batches.len() >= at_once {
+            self.flush(log)
+        } else {
+            Ok(())
+        }
     }
 
     fn batches_at_once(&self) -> usize {
         self.options.batches_at_once.clamp(1, MAX_BATCHES)
     }
 
-    /// Starts a new segment where the log ends, even if the first batch will begin later. A missing segment is therefore
-    /// never taken for a gap.
+    /// Starts a new segment where the log ends, even if the first batch will begin later. A missing
+    /// segment is therefore never taken for a gap.
     fn roll(&mut self, log: LogId) -> Result<(), Trouble> {
         let birth = self.next_birth();
         let state = Arc::clone(&self.lane(log).state);
@@ -191,8 +200,9 @@ impl<D: Disk> Store<D> {
         Ok(())
     }
 
-    /// Marks a log as compacted, so that its offsets may have gaps. The mark is durable with this round, as the batches
-    /// are that follow the first gap; whoever removes synced batches must sync the mark before.
+    /// Marks a log as compacted, so that its offsets may have gaps. The mark is durable with this
+    /// round, as the batches are that follow the first gap; whoever removes synced batches must
+    /// sync the mark before.
     pub(crate) fn mark_compacted(&mut self, log: LogId) -> Result<(), Trouble> {
         let state = Arc::clone(&self.lane(log).state);
         if read(&state).compacted {
@@ -269,8 +279,8 @@ impl<D: Disk> Store<D> {
     }
 }
 
-/// Returns true if there is a gap before one of the batches. Panics if they do not follow the end of the log: otherwise
-/// two records could have the same offset (KAFKA-3047).
+/// Returns true if there is a gap before one of the batches. Panics if they do not follow the end
+/// of the log: otherwise two records could have the same offset (KAFKA-3047).
 fn has_gap(log: LogId, (mut end, mut epoch): (Offset, LeaderEpoch), batches: &[Batch]) -> bool {
     let mut gap = false;
     for batch in batches {
@@ -283,8 +293,8 @@ fn has_gap(log: LogId, (mut end, mut epoch): (Offset, LeaderEpoch), batches: &[B
     gap
 }
 
-/// Returns the parts of a vectored write: for each batch the prefix with its offset and epoch, and the rest as it
-/// arrived. All prefixes share one buffer.
+/// Returns the parts of a vectored write: for each batch the prefix with its offset and epoch, and
+/// the rest as it arrived. All prefixes share one buffer.
 fn parts(batches: &[Batch]) -> Vec<Bytes> {
     let prefixes: Vec<u8> = batches.iter().flat_map(|b| b.prefix()).collect();
     let prefixes = Bytes::from(prefixes);

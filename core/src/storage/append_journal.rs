@@ -1,13 +1,16 @@
-//! The append journal: a round of small appends to many logs is synced with one file instead of one for each log.
+//! The append journal: a round of small appends to many logs is synced with one file instead of one
+//! for each log.
 //!
-//! The appends are written to their segments as always, but only the journal is synced: it has the same bytes, each with
-//! its place. The segments are synced beside the lane once a file of the journal is full. After a power loss, a start writes
-//! what the journal has to the segments again (`journal_frames.rs`), and recovers the logs as if they had been synced. A
-//! checkpoint therefore need not sync them.
+//! The appends are written to their segments as always, but only the journal is synced: it has the
+//! same bytes, each with its place. The segments are synced beside the lane once a file of the
+//! journal is full. After a power loss, a start writes what the journal has to the segments again
+//! (`journal_frames.rs`), and recovers the logs as if they had been synced. A checkpoint therefore
+//! need not sync them.
 //!
-//! The journal must never bring back what has changed since. Before that can happen, everything is synced and the
-//! journal is emptied: before a log is truncated, restarted or removed, and before a compacted segment takes the place of
-//! one with appends in the journal. Trimmed segments are not created again.
+//! The journal must never bring back what has changed since. Before that can happen, everything is
+//! synced and the journal is emptied: before a log is truncated, restarted or removed, and before a
+//! compacted segment takes the place of one with appends in the journal. Trimmed segments are not
+//! created again.
 //!
 //! The metadata log is synced directly, because the quorum relies on it.
 
@@ -25,19 +28,21 @@ use crate::disk::Disk;
 use crate::ids::{LogId, Mark};
 use crate::record::Batch;
 
-/// The most journaled bytes for each segment on the slowest disk. A sync of the segment writes a whole page, too.
+/// The most journaled bytes for each segment on the slowest disk. A sync of the segment writes a
+/// whole page, too.
 const PAGE_BYTES: usize = 4 << 10;
 /// A disk takes about as long for so many syncs as for the bytes of a full round.
 const SYNCS_A_ROUND: usize = 512;
 
 impl<D: Disk> Store<D> {
-    /// Sets the bytes that the disk stores in a full round. The less bandwidth it has, the less is written twice.
+    /// Sets the bytes that the disk stores in a full round. The less bandwidth it has, the less is
+    /// written twice.
     pub fn set_round_bytes(&mut self, round_bytes: usize) {
         self.journaled_bytes = (round_bytes / SYNCS_A_ROUND).clamp(PAGE_BYTES, BYTES_A_SEGMENT);
     }
 
-    /// Returns whether these operations are small appends to many logs. [`Store::run`] may then sync them through the
-    /// journal, which [`Store::write`] never does.
+    /// Returns whether these operations are small appends to many logs. [`Store::run`] may then
+    /// sync them through the journal, which [`Store::write`] never does.
     pub fn suits_journal(&self, round: &[(Mark, StoreOp)]) -> bool {
         let mut logs = BTreeSet::new();
         let mut bytes = 0;
@@ -53,8 +58,8 @@ impl<D: Disk> Store<D> {
             && bytes as u64 <= self.options.journal_bytes / 4
     }
 
-    /// Makes this round durable through the journal. Returns false, and has changed nothing, if the round has other
-    /// changes, or if syncing its segments costs less.
+    /// Makes this round durable through the journal. Returns false, and has changed nothing, if the
+    /// round has other changes, or if syncing its segments costs less.
     pub(crate) fn journal_round(&mut self) -> Result<bool, Trouble> {
         let mut writes = std::mem::take(&mut self.round.writes);
         if !self.options.synced || writes.len() < self.options.journal_from_segments {
@@ -77,12 +82,14 @@ impl<D: Disk> Store<D> {
         self.write_frame(&writes)
     }
 
-    /// Returns the next frame, for the file of the journal that has room for it. Returns `None` if there is no room.
+    /// Returns the next frame, for the file of the journal that has room for it. Returns `None` if
+    /// there is no room.
     fn next_frame(&mut self, writes: &[Write]) -> Result<Option<Bytes>, Trouble> {
         let room = self.options.journal_bytes / 2;
         let frame = |store: &Self| {
             let current = &store.journal.files[store.journal.current];
-            Some(encode(current.generation, writes)).filter(|frame| current.end + frame.len() as u64 <= room)
+            Some(encode(current.generation, writes))
+                .filter(|frame| current.end + frame.len() as u64 <= room)
         };
         match frame(self) {
             None if self.change_journal_file()? => Ok(frame(self)),
@@ -120,7 +127,8 @@ impl<D: Disk> Store<D> {
         Ok(true)
     }
 
-    /// Syncs the journal and what the round has written to the metadata log. The other segments follow later.
+    /// Syncs the journal and what the round has written to the metadata log. The other segments
+    /// follow later.
     fn sync_journal(&mut self, mut files: Vec<D::File>, dirs: &[&str]) -> Result<(), Trouble> {
         for (key, (file, dir)) in std::mem::take(&mut self.round.touched) {
             if key.log == LogId::METADATA {
@@ -132,7 +140,8 @@ impl<D: Disk> Store<D> {
         Ok(self.shelf.disk.sync(&files, dirs)?)
     }
 
-    /// Lets the other file take the next frames. Returns false if it still has appends whose segments are not synced.
+    /// Lets the other file take the next frames. Returns false if it still has appends whose
+    /// segments are not synced.
     fn change_journal_file(&mut self) -> Result<bool, Trouble> {
         let other = 1 - self.journal.current;
         if !self.journal.files[other].segments.is_empty() {
@@ -148,8 +157,8 @@ impl<D: Disk> Store<D> {
         Ok(true)
     }
 
-    /// Hides all frames of a file behind one without writes, which is of the next generation. Returns the file, if there
-    /// is one.
+    /// Hides all frames of a file behind one without writes, which is of the next generation.
+    /// Returns the file, if there is one.
     fn write_empty_frame(&mut self, at: usize) -> Result<Option<D::File>, Trouble> {
         self.journal.generation += 1;
         let emptied = &mut self.journal.files[at];
@@ -176,7 +185,8 @@ impl<D: Disk> Store<D> {
         Ok(())
     }
 
-    /// Removes the journal before an orderly stop, so that older releases can open the directory. The caller syncs that.
+    /// Removes the journal before an orderly stop, so that older releases can open the directory.
+    /// The caller syncs that.
     pub(crate) fn remove_journal(&mut self) -> Result<(), Trouble> {
         assert!(self.journal.is_empty(), "its appends are synced");
         self.journal = AppendJournal::default();

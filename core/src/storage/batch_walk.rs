@@ -12,8 +12,8 @@ use crate::time::Timestamp;
 /// The number of bytes read at once if only headers are needed.
 const HEADERS_CHUNK: usize = 16 << 10;
 
-/// An iterator over the batches of a segment file. Each batch must begin at the offset where the previous one ended,
-/// unless the log is compacted: then [`BatchHeader::follows`] is the rule.
+/// An iterator over the batches of a segment file. Each batch must begin at the offset where the
+/// previous one ended, unless the log is compacted: then [`BatchHeader::follows`] is the rule.
 pub(crate) struct Walk<'a, D: Disk> {
     disk: &'a D,
     file: D::File,
@@ -24,7 +24,8 @@ pub(crate) struct Walk<'a, D: Disk> {
     /// The expected base offset of the next batch, if known, and its lowest possible leader epoch.
     expected: Option<Offset>,
     epoch: LeaderEpoch,
-    /// Set if the log is compacted, so that batches may be missing: the offset where the segment ends at the latest.
+    /// Set if the log is compacted, so that batches may be missing: the offset where the segment
+    /// ends at the latest.
     gaps_below: Option<Offset>,
     /// The largest timestamp of the file's first batch, if it is known.
     first_timestamp: Option<Timestamp>,
@@ -42,7 +43,8 @@ pub(crate) struct Step {
     pub(crate) header: BatchHeader,
     pub(crate) position: u64,
     pub(crate) size: u64,
-    /// The batch itself, if the walk reads whole batches, or if it may hold the marker of a transaction.
+    /// The batch itself, if the walk reads whole batches, or if it may hold the marker of a
+    /// transaction.
     pub(crate) batch: Option<Batch>,
 }
 
@@ -84,13 +86,15 @@ impl<'a, D: Disk> Walk<'a, D> {
         Walk { expected: Some(offset), ..self }
     }
 
-    /// Accepts gaps between batches that end at this offset at the latest. With `None`, a gap is damage.
+    /// Accepts gaps between batches that end at this offset at the latest. With `None`, a gap is
+    /// damage.
     pub(crate) fn with_gaps_below(self, gaps_below: Option<Offset>) -> Walk<'a, D> {
         Walk { gaps_below, ..self }
     }
 
-    /// Sets the largest timestamp that the file's first batch must have. A batch does not name its log, so one that a
-    /// disk has written to the wrong file passes all other checks where its offset fits: most likely at offset 0.
+    /// Sets the largest timestamp that the file's first batch must have. A batch does not name its
+    /// log, so one that a disk has written to the wrong file passes all other checks where its
+    /// offset fits: most likely at offset 0.
     pub(crate) fn with_first_timestamp(self, timestamp: Timestamp) -> Walk<'a, D> {
         Walk { first_timestamp: Some(timestamp), ..self }
     }
@@ -110,7 +114,8 @@ impl<'a, D: Disk> Walk<'a, D> {
         self.position
     }
 
-    /// Reads the next header and passes its batch. From now on the walk reads only headers, and markers of transactions.
+    /// Reads the next header and passes its batch. From now on the walk reads only headers, and
+    /// markers of transactions.
     pub(crate) fn next_header(&mut self) -> Result<Option<Step>, Stumble> {
         self.whole = false;
         self.next()
@@ -137,7 +142,10 @@ impl<'a, D: Disk> Walk<'a, D> {
         let (header, size) = Batch::peek(&here).map_err(|e| bad(e.to_string()))?;
         let size = size as u64;
         if size > self.limit - position {
-            return Err(bad(format!("the batch claims {size} bytes, {} are there", self.limit - position)));
+            return Err(bad(format!(
+                "the batch claims {size} bytes, {} are there",
+                self.limit - position
+            )));
         }
         self.check(&header).map_err(bad)?;
         Ok(Some(Step { header, position, size, batch: None }))
@@ -172,28 +180,40 @@ impl<'a, D: Disk> Walk<'a, D> {
             && header.base_offset.0.checked_add(i64::from(header.last_offset_delta) + 1).is_some();
         if !sane {
             let (base, delta) = (header.base_offset, header.last_offset_delta);
-            return Err(format!("a batch with base offset {base} and last offset delta {delta} cannot be"));
+            return Err(format!(
+                "a batch with base offset {base} and last offset delta {delta} cannot be"
+            ));
         }
         let is_after_gap = |end| self.gaps_below.is_some() && header.follows(end, self.epoch);
-        if let Some(expected) = self.expected.filter(|e| *e != header.base_offset && !is_after_gap(*e)) {
+        if let Some(expected) =
+            self.expected.filter(|e| *e != header.base_offset && !is_after_gap(*e))
+        {
             return Err(format!(
                 "offset {expected} must come here, the batch has base offset {}",
                 header.base_offset
             ));
         }
         if let Some(end) = self.gaps_below.filter(|end| header.next_offset() > *end) {
-            return Err(format!("the segment ends at offset {end}, the batch at {}", header.next_offset()));
+            return Err(format!(
+                "the segment ends at offset {end}, the batch at {}",
+                header.next_offset()
+            ));
         }
         if header.leader_epoch < self.epoch {
             return Err(format!("leader epoch {} comes after {}", header.leader_epoch, self.epoch));
         }
-        if self.position == 0 && self.first_timestamp.is_some_and(|first| first != header.max_timestamp) {
-            return Err("the segment begins with another batch than the one that was written there".into());
+        if self.position == 0
+            && self.first_timestamp.is_some_and(|first| first != header.max_timestamp)
+        {
+            return Err(
+                "the segment begins with another batch than the one that was written there".into(),
+            );
         }
         Ok(())
     }
 
-    /// Returns the batch whose header `peek` has returned, after checking its CRC. The batch is not passed.
+    /// Returns the batch whose header `peek` has returned, after checking its CRC. The batch is not
+    /// passed.
     pub(crate) fn take(&mut self, step: &Step) -> Result<Batch, Stumble> {
         let position = self.position;
         let bad = |why: String| Stumble::Bad { position, why };
@@ -203,7 +223,8 @@ impl<'a, D: Disk> Walk<'a, D> {
         Ok(batch)
     }
 
-    /// Returns the file's bytes from the current position on: at least `bytes`, unless the file ends before.
+    /// Returns the file's bytes from the current position on: at least `bytes`, unless the file
+    /// ends before.
     fn at_least(&mut self, bytes: usize) -> Result<Bytes, Stumble> {
         let skip = self.position.checked_sub(self.chunk_at).and_then(|s| usize::try_from(s).ok());
         if let Some(skip) = skip.filter(|s| s.saturating_add(bytes) <= self.chunk.len()) {

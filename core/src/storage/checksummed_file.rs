@@ -1,7 +1,7 @@
 //! A small file with a checksum: a header with version, length and CRC before the contents.
 //!
-//! The file is written under a temporary name, synced and then renamed, so that it is never incomplete under its own
-//! name.
+//! The file is written under a temporary name, synced and then renamed, so that it is never
+//! incomplete under its own name.
 
 use bytes::Bytes;
 
@@ -37,12 +37,15 @@ pub(crate) fn seal_in_place(version: u32, frame: &mut [u8]) {
 
 /// Returns the length of the contents, according to the header that `bytes` begin with.
 pub(crate) fn length(bytes: &[u8]) -> Option<usize> {
-    let length: [u8; 8] =
-        bytes.get(..FRAME_BYTES).filter(|header| header.starts_with(MAGIC))?[8..16].try_into().ok()?;
+    let length: [u8; 8] = bytes.get(..FRAME_BYTES).filter(|header| header.starts_with(MAGIC))?
+        [8..16]
+        .try_into()
+        .ok()?;
     usize::try_from(u64::from_be_bytes(length)).ok()
 }
 
-/// Returns the contents of a file, or the reason why it is damaged or has another version, for people.
+/// Returns the contents of a file, or the reason why it is damaged or has another version, for
+/// people.
 pub(crate) fn unseal(version: u32, file: &Bytes) -> Result<Bytes, String> {
     if file.len() < FRAME_BYTES || &file[..4] != MAGIC {
         return Err(format!("it is {} bytes and does not begin as such a file does", file.len()));
@@ -61,20 +64,33 @@ pub(crate) fn unseal(version: u32, file: &Bytes) -> Result<Bytes, String> {
         return Err("its checksum does not match its contents".to_string());
     }
     if word(4) != version {
-        return Err(format!("it has format version {}, this program reads version {version}", word(4)));
+        return Err(format!(
+            "it has format version {}, this program reads version {version}",
+            word(4)
+        ));
     }
     Ok(file.slice(FRAME_BYTES..))
 }
 
 /// Reads a file with a checksum. Returns `None` if it is missing or damaged.
-pub(crate) fn read_sealed<D: Disk>(disk: &D, path: &str, version: u32) -> DiskResult<Option<Bytes>> {
+pub(crate) fn read_sealed<D: Disk>(
+    disk: &D,
+    path: &str,
+    version: u32,
+) -> DiskResult<Option<Bytes>> {
     let file = read_whole(disk, path)?;
     Ok(file.and_then(|bytes| unseal(version, &bytes).ok()))
 }
 
-/// Writes a file, replacing one with the same name. With `sync`, the contents are durable before the file is renamed;
-/// the name is durable only after the caller has synced the directory. If the disk is full, nothing has changed.
-pub(crate) fn replace<D: Disk>(disk: &D, path: &str, contents: Bytes, sync: bool) -> DiskResult<()> {
+/// Writes a file, replacing one with the same name. With `sync`, the contents are durable before
+/// the file is renamed; the name is durable only after the caller has synced the directory. If the
+/// disk is full, nothing has changed.
+pub(crate) fn replace<D: Disk>(
+    disk: &D,
+    path: &str,
+    contents: Bytes,
+    sync: bool,
+) -> DiskResult<()> {
     let tmp = format!("{path}{}", names::TMP);
     let written = (|| {
         let file = disk.create(&tmp)?;
@@ -92,8 +108,13 @@ pub(crate) fn replace<D: Disk>(disk: &D, path: &str, contents: Bytes, sync: bool
 }
 
 /// Creates a file. If the disk is full, it returns `None` and leaves no file.
-pub(crate) fn write_new<D: Disk>(disk: &D, path: &str, contents: Bytes) -> DiskResult<Option<D::File>> {
-    let written = disk.create(path).and_then(|file| disk.write_at(&file, 0, &[contents]).map(|()| file));
+pub(crate) fn write_new<D: Disk>(
+    disk: &D,
+    path: &str,
+    contents: Bytes,
+) -> DiskResult<Option<D::File>> {
+    let written =
+        disk.create(path).and_then(|file| disk.write_at(&file, 0, &[contents]).map(|()| file));
     match written {
         Ok(file) => Ok(Some(file)),
         Err(e) if e.is_shortage() => remove_if_there(disk, path).map(|()| None),

@@ -1,5 +1,6 @@
-//! The file `last-crash`: what elections must know about a crash, kept until the broker's replicas were compared with
-//! the others. Recovery replaces the recovery point, so a second crash or an orderly stop would hide the first crash.
+//! The file `last-crash`: what elections must know about a crash, kept until the broker's replicas
+//! were compared with the others. Recovery replaces the recovery point, so a second crash or an
+//! orderly stop would hide the first crash.
 
 use super::ops::Crash;
 use super::recovery_point::{Ending, RecoveryPoint};
@@ -11,10 +12,11 @@ use crate::ids::{LeaderEpoch, LogId, Offset};
 const VERSION: u32 = 1;
 
 /// What must be assumed if the file is damaged.
-const UNKNOWN: Crash = Crash { checkpoint: None, is_journal_damaged: true, has_lost_metadata: false };
+const UNKNOWN: Crash =
+    Crash { checkpoint: None, is_journal_damaged: true, has_lost_metadata: false };
 
-/// Returns the crash that the logs have not been verified after, if there is one. Of several crashes, the first recovery
-/// point counts.
+/// Returns the crash that the logs have not been verified after, if there is one. Of several
+/// crashes, the first recovery point counts.
 pub(crate) fn find<D: Disk>(
     disk: &D,
     point: &RecoveryPoint,
@@ -31,8 +33,8 @@ pub(crate) fn find<D: Disk>(
     Ok(Some(crash))
 }
 
-/// Stores a crash durably and takes it out of `unsaved`. On a full disk it stays there, to be stored later: that must not
-/// keep a broker from starting.
+/// Stores a crash durably and takes it out of `unsaved`. On a full disk it stays there, to be
+/// stored later: that must not keep a broker from starting.
 pub(crate) fn keep<D: Disk>(disk: &D, unsaved: &mut Option<Crash>) -> DiskResult<()> {
     let Some(mut crash) = *unsaved else { return Ok(()) };
 
@@ -57,7 +59,12 @@ pub(crate) fn note_lost_metadata<D: Disk>(disk: &D) -> DiskResult<()> {
 fn save<D: Disk>(disk: &D, crash: Crash) -> DiskResult<()> {
     let contents = postcard::to_stdvec(&crash).expect("plain values always encode");
 
-    checksummed_file::replace(disk, names::CRASH, checksummed_file::seal(VERSION, &contents), true)?;
+    checksummed_file::replace(
+        disk,
+        names::CRASH,
+        checksummed_file::seal(VERSION, &contents),
+        true,
+    )?;
     disk.sync(&[], &[""])
 }
 

@@ -28,8 +28,8 @@ impl<D: Disk> Store<D> {
 
         self.take_out(log, names::aside_dir)?;
 
-        // A recovery point with a later removal by the records' lane must not name this log. That lane is still idle:
-        // only a start sets the metadata aside.
+        // A recovery point with a later removal by the records' lane must not name this log. That
+        // lane is still idle: only a start sets the metadata aside.
         if self.id != RECORDS_LANE {
             self.sync_everything()?;
             self.share_point();
@@ -37,8 +37,8 @@ impl<D: Disk> Store<D> {
         Ok(())
     }
 
-    /// Removes a log from the store and renames its directory. Returns the new name, or `None` if there was no
-    /// directory.
+    /// Removes a log from the store and renames its directory. Returns the new name, or `None` if
+    /// there was no directory.
     fn take_out(
         &mut self,
         log: LogId,

@@ -1,4 +1,5 @@
-//! Keeping the records that a truncation is about to remove, in `.diverged` files. The logs of a round share two syncs.
+//! Keeping the records that a truncation is about to remove, in `.diverged` files. The logs of a
+//! round share two syncs.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -15,8 +16,12 @@ use crate::disk::{Disk, DiskErrorKind, DiskResult};
 use crate::ids::{LogId, Offset};
 
 impl<D: Disk> Store<D> {
-    /// Keeps these offsets of each log in a file, durably. Batches that are not written yet were never reported as stored.
-    pub(crate) fn keep_tails(&mut self, tails: BTreeMap<LogId, Range<Offset>>) -> Result<(), Trouble> {
+    /// Keeps these offsets of each log in a file, durably. Batches that are not written yet were
+    /// never reported as stored.
+    pub(crate) fn keep_tails(
+        &mut self,
+        tails: BTreeMap<LogId, Range<Offset>>,
+    ) -> Result<(), Trouble> {
         let mut copies = Vec::new();
 
         // The new directory entries of this round must not become durable without their segments.
@@ -62,7 +67,12 @@ impl<D: Disk> Store<D> {
     }
 
     /// Returns the bytes of a log from an offset on.
-    fn stretches_from(&self, log: LogId, state: &LogState, from: Offset) -> DiskResult<Vec<Stretch>> {
+    fn stretches_from(
+        &self,
+        log: LogId,
+        state: &LogState,
+        from: Offset,
+    ) -> DiskResult<Vec<Stretch>> {
         let (first, position) = match truncate::find(&self.shelf, log, state, from) {
             Ok(cut) => (cut.segment, cut.position),
             Err(ReadError::Io(error)) => return Err(error),

@@ -1,4 +1,5 @@
-//! Early syncs: segments that were written and not synced are synced beside the lane, so that appends never wait for it.
+//! Early syncs: segments that were written and not synced are synced beside the lane, so that
+//! appends never wait for it.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -6,8 +7,8 @@ use std::sync::{Arc, OnceLock};
 use super::file_cache::SegmentKey;
 use crate::disk::{Disk, DiskErrorKind, DiskResult};
 
-/// The most segments that are synced together. Syncs of the lane must not wait for many of them, but the journal is not
-/// used while they last.
+/// The most segments that are synced together. Syncs of the lane must not wait for many of them,
+/// but the journal is not used while they last.
 const AT_ONCE: usize = 16;
 
 /// Some segments to sync. Any thread may do that, at any time.

@@ -21,7 +21,10 @@ impl<D: Disk> Store<D> {
 
         while let Some((_, op)) = ops.next() {
             // Any other operation may rely on the files of a log being those that its state names.
-            if !matches!(op, StoreOp::Trim { .. } | StoreOp::Producers { .. } | StoreOp::Append { .. }) {
+            if !matches!(
+                op,
+                StoreOp::Trim { .. } | StoreOp::Producers { .. } | StoreOp::Append { .. }
+            ) {
                 let removed = self.remove_trimmed();
                 self.settle(removed)?;
             }
@@ -32,7 +35,8 @@ impl<D: Disk> Store<D> {
         Ok(())
     }
 
-    /// Clears the synced ends that these operations make wrong or unnecessary. The end of the round writes the new ones.
+    /// Clears the synced ends that these operations make wrong or unnecessary. The end of the round
+    /// writes the new ones.
     fn clear_synced_ends(&mut self, round: &[(Mark, StoreOp)]) -> DiskResult<()> {
         let mut logs = BTreeSet::new();
 
@@ -93,9 +97,13 @@ impl<D: Disk> Store<D> {
             StoreOp::AbandonCopy { log } => self.abandon_copy(log),
             StoreOp::Remove { log } => self.remove(log),
             StoreOp::SetAside { log } => self.set_aside(log),
-            StoreOp::HighWatermarks { marks } => Ok(high_watermark_file::save(&self.shelf.disk, &marks)?),
+            StoreOp::HighWatermarks { marks } => {
+                Ok(high_watermark_file::save(&self.shelf.disk, &marks)?)
+            }
             StoreOp::Producers { log, at, table } => self.keep_producers(log, at, &table),
-            StoreOp::Snapshot { log, at, epoch, bytes } => self.keep_snapshot(log, (at, epoch), &bytes),
+            StoreOp::Snapshot { log, at, epoch, bytes } => {
+                self.keep_snapshot(log, (at, epoch), &bytes)
+            }
             StoreOp::Election { state } => self.keep_election(&state),
             StoreOp::Directory { directory_id } => {
                 identity::change_directory_id(&self.shelf.disk, directory_id).map_err(Trouble::Dead)
@@ -113,7 +121,8 @@ impl<D: Disk> Store<D> {
         }
     }
 
-    /// Writes the election state and syncs it at once, because the round itself is not synced if `synced` is off.
+    /// Writes the election state and syncs it at once, because the round itself is not synced if
+    /// `synced` is off.
     fn keep_election(&mut self, state: &[u8]) -> Result<(), Trouble> {
         let disk = &self.shelf.disk;
         let file = match &mut self.election {
@@ -128,7 +137,8 @@ impl<D: Disk> Store<D> {
     }
 }
 
-/// Takes the operations of the same kind that follow `first` and concern other logs. Returns the argument for each log.
+/// Takes the operations of the same kind that follow `first` and concern other logs. Returns the
+/// argument for each log.
 fn together<T>(
     first: &StoreOp,
     later: &mut Peekable<Drain<'_, (Mark, StoreOp)>>,

@@ -5,8 +5,9 @@ use std::sync::{Arc, PoisonError, RwLock, RwLockWriteGuard};
 
 use crate::ids::{LogId, Offset};
 
-/// One state of one segment. A segment that is truncated, or created again at the same offset, gets another `birth`, so
-/// that a file or index which a slow reader caches late is never used for the current segment.
+/// One state of one segment. A segment that is truncated, or created again at the same offset, gets
+/// another `birth`, so that a file or index which a slow reader caches late is never used for the
+/// current segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct SegmentKey {
     pub(crate) log: LogId,
@@ -25,7 +26,8 @@ impl SegmentKey {
     }
 }
 
-/// A cache that drops the least recently used entries when their total cost exceeds its capacity. Clones share it.
+/// A cache that drops the least recently used entries when their total cost exceeds its capacity.
+/// Clones share it.
 pub(crate) struct Cache<V> {
     shared: Arc<RwLock<Held<V>>>,
 }
@@ -47,7 +49,8 @@ impl<V> Clone for Cache<V> {
 impl<V: Clone> Cache<V> {
     /// Creates an empty cache for entries with a total cost of `room`.
     pub(crate) fn new(room: usize) -> Cache<V> {
-        let held = Held { room, cost: 0, tick: 0, by_key: BTreeMap::new(), by_age: BTreeMap::new() };
+        let held =
+            Held { room, cost: 0, tick: 0, by_key: BTreeMap::new(), by_age: BTreeMap::new() };
         Cache { shared: Arc::new(RwLock::new(held)) }
     }
 
@@ -89,12 +92,14 @@ impl<V: Clone> Cache<V> {
     /// Drops all entries of one log.
     pub(crate) fn forget_log(&self, log: LogId) {
         let mut held = self.lock();
-        let keys: Vec<SegmentKey> = SegmentKey::of_log(&held.by_key, log).map(|(key, _)| *key).collect();
+        let keys: Vec<SegmentKey> =
+            SegmentKey::of_log(&held.by_key, log).map(|(key, _)| *key).collect();
         keys.iter().for_each(|key| held.drop_key(key));
     }
 
     fn lock(&self) -> RwLockWriteGuard<'_, Held<V>> {
-        // No operation in here can panic halfway, so the cache is valid even if another thread has panicked.
+        // No operation in here can panic halfway, so the cache is valid even if another thread has
+        // panicked.
         self.shared.write().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -130,7 +135,10 @@ mod tests {
         (0..3).for_each(|n| cache.put(key(n), n, 1));
         assert_eq!(cache.get(&key(0)), Some(0));
         cache.put(key(3), 3, 1);
-        assert_eq!((cache.get(&key(1)), cache.get(&key(0)), cache.get(&key(3))), (None, Some(0), Some(3)));
+        assert_eq!(
+            (cache.get(&key(1)), cache.get(&key(0)), cache.get(&key(3))),
+            (None, Some(0), Some(3))
+        );
         cache.put(key(4), 4, 100);
         assert_eq!((cache.get(&key(4)), cache.get(&key(3))), (Some(4), None), "one is always kept");
         cache.forget(&key(4));
@@ -140,7 +148,11 @@ mod tests {
     #[test]
     fn a_log_is_forgotten_whole_and_no_other() {
         let cache = Cache::new(9);
-        let other = SegmentKey { log: LogId { partition: 1, ..LogId::METADATA }, base: Offset(0), birth: 0 };
+        let other = SegmentKey {
+            log: LogId { partition: 1, ..LogId::METADATA },
+            base: Offset(0),
+            birth: 0,
+        };
         (0..3).for_each(|n| cache.put(key(n), n, 1));
         cache.put(other, 7, 1);
         cache.forget_log(LogId::METADATA);

@@ -1,6 +1,6 @@
-//! The high watermarks of the logs, written from time to time (Kafka: `replication-offset-checkpoint`). After a
-//! restart, a follower still knows which records are committed. The file is never synced, and it is ignored if it is
-//! missing or torn.
+//! The high watermarks of the logs, written from time to time (Kafka:
+//! `replication-offset-checkpoint`). After a restart, a follower still knows which records are
+//! committed. The file is never synced, and it is ignored if it is missing or torn.
 
 use std::collections::BTreeMap;
 
@@ -26,6 +26,7 @@ pub(crate) fn save<D: Disk>(disk: &D, marks: &[(LogId, Offset)]) -> DiskResult<(
 /// Reads the high watermarks.
 pub(crate) fn load<D: Disk>(disk: &D) -> DiskResult<BTreeMap<LogId, Offset>> {
     let contents = checksummed_file::read_sealed(disk, names::HIGH_WATERMARKS, VERSION)?;
-    let marks: Option<Vec<(LogId, Offset)>> = contents.and_then(|bytes| postcard::from_bytes(&bytes).ok());
+    let marks: Option<Vec<(LogId, Offset)>> =
+        contents.and_then(|bytes| postcard::from_bytes(&bytes).ok());
     Ok(marks.unwrap_or_default().into_iter().collect())
 }

@@ -1,4 +1,5 @@
-//! The identity of a log directory: `meta.properties`, as in Kafka, with a checksum in its last line.
+//! The identity of a log directory: `meta.properties`, as in Kafka, with a checksum in its last
+//! line.
 
 use bytes::Bytes;
 
@@ -15,8 +16,8 @@ pub const FORMAT: u32 = 1;
 /// The identity that a new log directory gets, and that an existing one must have.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FreshIdentity {
-    /// The cluster that the directory must belong to. `None` accepts the cluster of an existing directory, and uses
-    /// `new_cluster_id` for a new one.
+    /// The cluster that the directory must belong to. `None` accepts the cluster of an existing
+    /// directory, and uses `new_cluster_id` for a new one.
     pub cluster_id: Option<String>,
     /// The cluster id of a new directory if `cluster_id` is `None`.
     pub new_cluster_id: String,
@@ -41,15 +42,15 @@ impl FreshIdentity {
     pub(crate) fn check(&self, found: &Identity) -> Result<(), StorageError> {
         if found.node_id != self.node_id {
             return Err(StorageError::Refused(format!(
-                "this log directory belongs to the broker with node.id {}, not to node.id {}: set node.id={} or use \
-                 another directory",
+                "this log directory belongs to the broker with node.id {}, not to node.id {}: set \
+                 node.id={} or use another directory",
                 found.node_id, self.node_id, found.node_id
             )));
         }
         match &self.cluster_id {
             Some(wanted) if *wanted != found.cluster_id => Err(StorageError::Refused(format!(
-                "this log directory belongs to the cluster {}, not to {wanted}: use another directory, or the cluster \
-                 id of this one",
+                "this log directory belongs to the cluster {}, not to {wanted}: use another \
+                 directory, or the cluster id of this one",
                 found.cluster_id
             ))),
             _ => Ok(()),
@@ -76,15 +77,18 @@ pub(crate) fn save<D: Disk>(disk: &D, identity: &Identity) -> Result<(), Storage
     Ok(disk.sync(&[], &[""])?)
 }
 
-/// Changes the id of the log directory, durably. The file is overwritten in place and needs no disk space: its length
-/// stays the same, and it fits in one sector, which a disk writes whole or not at all.
+/// Changes the id of the log directory, durably. The file is overwritten in place and needs no disk
+/// space: its length stays the same, and it fits in one sector, which a disk writes whole or not at
+/// all.
 pub(crate) fn change_directory_id<D: Disk>(disk: &D, directory_id: [u8; 16]) -> Result<(), String> {
     let before = load(disk).map_err(|why| why.to_string())?;
     let before = before.ok_or_else(|| format!("{} is missing", names::IDENTITY))?;
     let file = disk.open(names::IDENTITY).map_err(|e| e.message)?;
     let contents = Bytes::from(format(&Identity { directory_id, ..before }));
     assert!(contents.len() <= 512, "{} is longer than a sector", names::IDENTITY);
-    disk.write_at(&file, 0, &[contents]).and_then(|()| disk.sync(&[file], &[])).map_err(|e| e.message)
+    disk.write_at(&file, 0, &[contents])
+        .and_then(|()| disk.sync(&[file], &[]))
+        .map_err(|e| e.message)
 }
 
 fn format(identity: &Identity) -> String {
@@ -106,12 +110,16 @@ fn parse(bytes: &[u8]) -> Result<Identity, String> {
         let line = text.lines().find_map(|l| l.strip_prefix(key)?.strip_prefix('='));
         line.ok_or_else(|| format!("it has no line {key}="))
     };
-    let number = |key: &str| field(key)?.parse::<i64>().map_err(|_| format!("its {key} is no number"));
+    let number =
+        |key: &str| field(key)?.parse::<i64>().map_err(|_| format!("its {key} is no number"));
     let format = number("version")?;
     if format != i64::from(FORMAT) {
-        return Err(format!("its data format is version {format}, this program knows only version {FORMAT}"));
+        return Err(format!(
+            "its data format is version {format}, this program knows only version {FORMAT}"
+        ));
     }
-    let sum = u32::from_str_radix(field("crc32c")?, 16).map_err(|_| "its crc32c is no number".to_string())?;
+    let sum = u32::from_str_radix(field("crc32c")?, 16)
+        .map_err(|_| "its crc32c is no number".to_string())?;
     let body = text.find("crc32c=").map_or("", |at| &text[..at]);
     if crc32c(body.as_bytes()) != sum {
         return Err("its checksum does not match: it was edited or is damaged".to_string());
@@ -119,8 +127,10 @@ fn parse(bytes: &[u8]) -> Result<Identity, String> {
     Ok(Identity {
         format: FORMAT,
         cluster_id: field("cluster.id")?.to_string(),
-        node_id: i32::try_from(number("node.id")?).map_err(|_| "its node.id is too large".to_string())?,
-        directory_id: base64::decode16(field("directory.id")?).ok_or("its directory.id is no id")?,
+        node_id: i32::try_from(number("node.id")?)
+            .map_err(|_| "its node.id is too large".to_string())?,
+        directory_id: base64::decode16(field("directory.id")?)
+            .ok_or("its directory.id is no id")?,
     })
 }
 
@@ -144,7 +154,9 @@ mod tests {
     fn a_newer_format_is_refused_by_its_number() {
         let newer = format(&Identity { format: 2, ..sample() });
         assert!(
-            parse(newer.as_bytes()).unwrap_err().contains("version 2, this program knows only version 1")
+            parse(newer.as_bytes())
+                .unwrap_err()
+                .contains("version 2, this program knows only version 1")
         );
     }
 

@@ -1,9 +1,11 @@
-//! The sparse indexes of a segment: from an offset to a position in the file, and from a timestamp to an offset.
+//! The sparse indexes of a segment: from an offset to a position in the file, and from a timestamp
+//! to an offset.
 //!
-//! The formats are Kafka's (`OffsetIndex`, `TimeIndex`). An offset entry has 8 bytes: relative last offset and
-//! position. A time entry has 12 bytes: the largest timestamp so far, and the relative last offset of the batch that
-//! first reached it. Neither file has a checksum, so the recovery point contains one for each. An index that does not
-//! match is rebuilt from the log. The aborted transactions of the segment ([`super::aborted`]) are kept with them.
+//! The formats are Kafka's (`OffsetIndex`, `TimeIndex`). An offset entry has 8 bytes: relative last
+//! offset and position. A time entry has 12 bytes: the largest timestamp so far, and the relative
+//! last offset of the batch that first reached it. Neither file has a checksum, so the recovery
+//! point contains one for each. An index that does not match is rebuilt from the log. The aborted
+//! transactions of the segment ([`super::aborted`]) are kept with them.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -37,8 +39,9 @@ pub(crate) struct IndexFiles {
     pub(crate) aborted: Bytes,
 }
 
-/// The lengths and checksums that the index files of a segment must have to be used. The format is older than the file
-/// with the aborted transactions, so the checksum of the time index covers both.
+/// The lengths and checksums that the index files of a segment must have to be used. The format is
+/// older than the file with the aborted transactions, so the checksum of the time index covers
+/// both.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct IndexSum {
     offsets_bytes: u32,
@@ -57,17 +60,26 @@ pub(crate) struct Place {
 impl Indexes {
     /// Creates the indexes of an empty segment.
     pub(crate) fn new(base: Offset) -> Indexes {
-        Indexes { base, offsets: Vec::new(), times: Vec::new(), aborted: Vec::new(), peak: None, since: 0 }
+        Indexes {
+            base,
+            offsets: Vec::new(),
+            times: Vec::new(),
+            aborted: Vec::new(),
+            peak: None,
+            since: 0,
+        }
     }
 
-    /// Indexes a batch at the end of the segment. A relative offset or position that does not fit gets no entry, and a
-    /// search then continues from the last entry. (Kafka would roll the segment, KAFKA-6264.)
+    /// Indexes a batch at the end of the segment. A relative offset or position that does not fit
+    /// gets no entry, and a search then continues from the last entry. (Kafka would roll the
+    /// segment, KAFKA-6264.)
     pub(crate) fn note(&mut self, header: &BatchHeader, place: (u64, u64), interval: u32) {
         let (position, size) = place;
         if self.peak.is_none_or(|(largest, _)| header.max_timestamp > largest) {
             self.peak = Some((header.max_timestamp, header.last_offset()));
         }
-        let relative = u32::try_from(header.last_offset() - self.base).ok().filter(|r| *r <= i32::MAX as u32);
+        let relative =
+            u32::try_from(header.last_offset() - self.base).ok().filter(|r| *r <= i32::MAX as u32);
         let position = u32::try_from(position).ok().filter(|p| *p <= i32::MAX as u32);
         if self.since > u64::from(interval)
             && let (Some(relative), Some(position)) = (relative, position)
@@ -86,8 +98,8 @@ impl Indexes {
         }
     }
 
-    /// Returns the aborted transactions that have records from `from` on and below `below`, and whether those are all:
-    /// no later segment has more.
+    /// Returns the aborted transactions that have records from `from` on and below `below`, and
+    /// whether those are all: no later segment has more.
     pub(crate) fn aborted(&self, from: Offset, below: Offset) -> (Vec<AbortedTransaction>, bool) {
         let first = self.aborted.partition_point(|aborted| aborted.last_offset < from);
         AbortedTransaction::below(self.aborted[first..].iter(), below)
@@ -98,8 +110,9 @@ impl Indexes {
         !self.aborted.is_empty()
     }
 
-    /// Adds a time entry for the largest timestamp, unless the last entry has it already. This happens at every index
-    /// entry and when the segment is closed, so that the last time entry has the segment's largest timestamp.
+    /// Adds a time entry for the largest timestamp, unless the last entry has it already. This
+    /// happens at every index entry and when the segment is closed, so that the last time entry has
+    /// the segment's largest timestamp.
     pub(crate) fn note_peak(&mut self) {
         let Some((largest, at)) = self.peak else { return };
         let Ok(relative) = u32::try_from(at - self.base) else { return };
@@ -108,30 +121,37 @@ impl Indexes {
         }
     }
 
-    /// Returns the last indexed position at or before the batch with this offset, or `None` for the start of the
-    /// segment.
+    /// Returns the last indexed position at or before the batch with this offset, or `None` for the
+    /// start of the segment.
     pub(crate) fn place(&self, offset: Offset) -> Option<Place> {
-        let n = self.offsets.partition_point(|(relative, _)| self.base + i64::from(*relative) <= offset);
+        let n = self
+            .offsets
+            .partition_point(|(relative, _)| self.base + i64::from(*relative) <= offset);
         let (relative, position) = *self.offsets.get(n.checked_sub(1)?)?;
         Some(Place { last: self.base + i64::from(relative), position: u64::from(position) })
     }
 
-    /// Returns an offset up to which every record is older than `time`, or `None` if the index has no such entry.
+    /// Returns an offset up to which every record is older than `time`, or `None` if the index has
+    /// no such entry.
     pub(crate) fn older_than(&self, time: Timestamp) -> Option<Offset> {
         let n = self.times.partition_point(|(t, _)| *t < time.0);
         let (_, relative) = *self.times.get(n.checked_sub(1)?)?;
         Some(self.base + i64::from(relative))
     }
 
-    /// Returns the last time entry below the offset `below`. No batch up to that entry has a larger timestamp.
+    /// Returns the last time entry below the offset `below`. No batch up to that entry has a larger
+    /// timestamp.
     pub(crate) fn peak_below(&self, below: Offset) -> Option<(Timestamp, Offset)> {
-        let entries =
-            self.times.iter().map(|(t, relative)| (Timestamp(*t), self.base + i64::from(*relative)));
+        let entries = self
+            .times
+            .iter()
+            .map(|(t, relative)| (Timestamp(*t), self.base + i64::from(*relative)));
         entries.chain(self.peak).rfind(|(_, at)| *at < below)
     }
 
-    /// Removes the entries at and beyond the offset `to`. The caller must then index the batches from the returned
-    /// position on (or from the start of the segment) again with [`Indexes::renote`].
+    /// Removes the entries at and beyond the offset `to`. The caller must then index the batches
+    /// from the returned position on (or from the start of the segment) again with
+    /// [`Indexes::renote`].
     pub(crate) fn truncate(&mut self, to: Offset) -> Option<Place> {
         self.offsets.retain(|(relative, _)| self.base + i64::from(*relative) < to);
         self.times.retain(|(_, relative)| self.base + i64::from(*relative) < to);
@@ -148,7 +168,10 @@ impl Indexes {
     }
 
     fn restart(&mut self) {
-        self.peak = self.times.last().map(|(t, relative)| (Timestamp(*t), self.base + i64::from(*relative)));
+        self.peak = self
+            .times
+            .last()
+            .map(|(t, relative)| (Timestamp(*t), self.base + i64::from(*relative)));
         self.since = 0;
     }
 
@@ -197,8 +220,11 @@ impl IndexSum {
     /// Computes the lengths and checksums of the files.
     pub(crate) fn of(files: &IndexFiles) -> IndexSum {
         let IndexFiles { offsets, times, aborted } = files;
-        let times_crc =
-            if aborted.is_empty() { crc32c(times) } else { crc32c(&[&times[..], aborted].concat()) };
+        let times_crc = if aborted.is_empty() {
+            crc32c(times)
+        } else {
+            crc32c(&[&times[..], aborted].concat())
+        };
         IndexSum {
             offsets_bytes: offsets.len() as u32,
             offsets_crc: crc32c(offsets),

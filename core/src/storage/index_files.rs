@@ -1,5 +1,6 @@
-//! Writing the files beside the records of a log: its indexes and leader epochs. They may be out of date, and are
-//! brought up to date for a few logs at a time, so that appends to other logs never wait long.
+//! Writing the files beside the records of a log: its indexes and leader epochs. They may be out of
+//! date, and are brought up to date for a few logs at a time, so that appends to other logs never
+//! wait long.
 
 use super::index::{IndexFiles, IndexSum};
 use super::names::FileKind;
@@ -14,8 +15,9 @@ use crate::ids::LogId;
 const INDEX_BEHIND: u64 = 1 << 20;
 
 impl<D: Disk> Store<D> {
-    /// Writes the index and epoch files of these logs. If nothing was appended to a log since the last time, or with
-    /// `clean`, its active segment file is also truncated to its batches, and the memory for its indexes is released.
+    /// Writes the index and epoch files of these logs. If nothing was appended to a log since the
+    /// last time, or with `clean`, its active segment file is also truncated to its batches, and
+    /// the memory for its indexes is released.
     pub(crate) fn tidy(&mut self, logs: &[LogId], clean: bool) -> Result<(), Trouble> {
         for log in logs {
             let done = self.flush(*log);
@@ -36,15 +38,18 @@ impl<D: Disk> Store<D> {
         let logs: Vec<LogId> = self.logs.keys().copied().collect();
         for some in logs.chunks(TIDIED_AT_ONCE) {
             self.tidy(some, true)?;
-            if self.round.others.len() + self.round.touched.len() >= self.options.max_open_files.div_ceil(2) {
+            if self.round.others.len() + self.round.touched.len()
+                >= self.options.max_open_files.div_ceil(2)
+            {
                 self.sync_round()?;
             }
         }
         Ok(())
     }
 
-    /// Writes the indexes of closed segments, and those of the active segment if its files are far behind. They are
-    /// never synced: after a power loss, their checksums show whether they are intact.
+    /// Writes the indexes of closed segments, and those of the active segment if its files are far
+    /// behind. They are never synced: after a power loss, their checksums show whether they are
+    /// intact.
     fn file_indexes(&mut self, log: LogId, rests: bool) -> Result<(), Trouble> {
         let state = self.lane(log).state.clone();
         let count = read(&state).segments.len();
@@ -62,7 +67,8 @@ impl<D: Disk> Store<D> {
                 let encoded = indexes.encode();
                 (state.view(log, i), encoded, behind)
             };
-            let filed = if behind > 0 { Some(file_index(&self.shelf.disk, &view, encoded)?) } else { None };
+            let filed =
+                if behind > 0 { Some(file_index(&self.shelf.disk, &view, encoded)?) } else { None };
             let segment = &mut write(&state).segments[i];
             if let Some(filed) = filed {
                 (segment.filed, segment.filed_bytes) = (filed, view.span.bytes);
@@ -74,7 +80,8 @@ impl<D: Disk> Store<D> {
         Ok(())
     }
 
-    /// Writes the epoch file of a log if it is out of date. It is never synced: recovery checks its length.
+    /// Writes the epoch file of a log if it is out of date. It is never synced: recovery checks its
+    /// length.
     fn file_epochs(&mut self, log: LogId) -> Result<(), Trouble> {
         let lane = self.logs.get_mut(&log).expect("looked at just now");
         if !lane.epochs_changed || lane.missing {
@@ -101,8 +108,8 @@ pub(crate) fn remove_indexes<D: Disk>(disk: &D, view: &View) -> DiskResult<()> {
     Ok(())
 }
 
-/// Writes the index files of a segment. Returns `None` if the disk is full; the index is then rebuilt from the
-/// batches when it is needed.
+/// Writes the index files of a segment. Returns `None` if the disk is full; the index is then
+/// rebuilt from the batches when it is needed.
 fn file_index<D: Disk>(disk: &D, view: &View, files: IndexFiles) -> DiskResult<Option<IndexSum>> {
     let sum = IndexSum::of(&files);
     if files == IndexFiles::default() {
@@ -110,9 +117,12 @@ fn file_index<D: Disk>(disk: &D, view: &View, files: IndexFiles) -> DiskResult<O
     }
     let mut written = true;
     if !files.aborted.is_empty() {
-        written &= checksummed_file::write_new(disk, &view.path(FileKind::Aborted), files.aborted)?.is_some();
+        written &= checksummed_file::write_new(disk, &view.path(FileKind::Aborted), files.aborted)?
+            .is_some();
     }
-    written &= checksummed_file::write_new(disk, &view.path(FileKind::Index), files.offsets)?.is_some();
-    written &= checksummed_file::write_new(disk, &view.path(FileKind::TimeIndex), files.times)?.is_some();
+    written &=
+        checksummed_file::write_new(disk, &view.path(FileKind::Index), files.offsets)?.is_some();
+    written &=
+        checksummed_file::write_new(disk, &view.path(FileKind::TimeIndex), files.times)?.is_some();
     Ok(written.then_some(sum))
 }

@@ -13,15 +13,16 @@ use super::recovery_point::RecoveryPoint;
 use crate::disk::{Disk, DiskError, DiskErrorKind, DiskResult};
 use crate::ids::{LogId, Offset};
 
-/// The most bytes for each segment in a frame. Writing more of them a second time costs more than a sync.
+/// The most bytes for each segment in a frame. Writing more of them a second time costs more than a
+/// sync.
 pub(super) const BYTES_A_SEGMENT: usize = 16 << 10;
 /// The version of the journal's frames.
 const VERSION: u32 = 1;
 /// The most frames that are checked after an invalid one.
 const MOST_SEARCHED: usize = 16;
 
-/// The journal of a log directory: two files, which are written in turns. One is emptied once all segments that its
-/// appends belong to are synced.
+/// The journal of a log directory: two files, which are written in turns. One is emptied once all
+/// segments that its appends belong to are synced.
 pub(crate) struct AppendJournal<F> {
     pub(crate) files: [JournalFile<F>; 2],
     /// Which of them takes the next frame.
@@ -66,7 +67,8 @@ struct Place {
 
 impl<F> Default for AppendJournal<F> {
     fn default() -> Self {
-        let file = |generation| JournalFile { file: None, end: 0, generation, segments: BTreeSet::new() };
+        let file =
+            |generation| JournalFile { file: None, end: 0, generation, segments: BTreeSet::new() };
         AppendJournal { files: [file(1), file(2)], current: 0, generation: 2 }
     }
 }
@@ -139,8 +141,8 @@ impl Replayed {
     }
 }
 
-/// Writes what the journal has to the segments again, durably. `dirs` are the directories of the logs. Segments that no
-/// longer exist were trimmed or removed.
+/// Writes what the journal has to the segments again, durably. `dirs` are the directories of the
+/// logs. Segments that no longer exist were trimmed or removed.
 pub(crate) fn replay<D: Disk>(
     disk: &D,
     dirs: &BTreeMap<LogId, String>,
@@ -175,8 +177,9 @@ pub(crate) fn replay<D: Disk>(
     Ok(replayed)
 }
 
-/// Returns whether a frame of this generation follows the invalid bytes that `rest` begins with. Each frame is synced
-/// before the next is written, so no crash leaves that. Such a frame is not replayed: it may be the value of a record.
+/// Returns whether a frame of this generation follows the invalid bytes that `rest` begins with.
+/// Each frame is synced before the next is written, so no crash leaves that. Such a frame is not
+/// replayed: it may be the value of a record.
 fn has_later_frame(rest: &Bytes, generation: Option<u64>) -> bool {
     let starts = (1..rest.len()).filter(|at| checksummed_file::length(&rest[*at..]).is_some());
     let mut frames = starts.take(MOST_SEARCHED).filter_map(|at| decode(&rest.slice(at..)));

@@ -1,7 +1,9 @@
-//! Segments that have lost bytes below the recovery point, before appends that the journal still has.
+//! Segments that have lost bytes below the recovery point, before appends that the journal still
+//! has.
 //!
-//! Replaying those appends gives the file its recorded length again, with a hole that no start would read. So they are
-//! moved to a file of their own, and the segment stays as short as it was found: recovery then takes its log offline.
+//! Replaying those appends gives the file its recorded length again, with a hole that no start
+//! would read. So they are moved to a file of their own, and the segment stays as short as it was
+//! found: recovery then takes its log offline.
 
 use std::collections::BTreeMap;
 
@@ -36,8 +38,15 @@ impl Holes {
         Holes { recorded, found: BTreeMap::new() }
     }
 
-    /// Notes that batches are about to be written at a position of a segment whose file has this length.
-    pub(crate) fn check(&mut self, segment: (LogId, Offset), length: u64, position: u64, batches: &[u8]) {
+    /// Notes that batches are about to be written at a position of a segment whose file has this
+    /// length.
+    pub(crate) fn check(
+        &mut self,
+        segment: (LogId, Offset),
+        length: u64,
+        position: u64,
+        batches: &[u8],
+    ) {
         let is_short = self.recorded.get(&segment).is_some_and(|recorded| length < *recorded);
 
         if is_short && position > length {
@@ -46,8 +55,13 @@ impl Holes {
         }
     }
 
-    /// Truncates each segment where its hole begins, and keeps what follows. `dirs` are the directories of the logs.
-    pub(crate) fn truncate<D: Disk>(self, disk: &D, dirs: &BTreeMap<LogId, String>) -> DiskResult<()> {
+    /// Truncates each segment where its hole begins, and keeps what follows. `dirs` are the
+    /// directories of the logs.
+    pub(crate) fn truncate<D: Disk>(
+        self,
+        disk: &D,
+        dirs: &BTreeMap<LogId, String>,
+    ) -> DiskResult<()> {
         for ((log, base), hole) in self.found {
             let path = names::file(&dirs[&log], base, FileKind::Log);
             let file = disk.open(&path)?;

@@ -1,7 +1,7 @@
 //! Splitting a log directory into one store for each lane.
 //!
-//! Lanes share the caches, the recovery point and `synced-ends`, so the files do not depend on the number of lanes.
-//! All other files of the directory have one lane that writes them.
+//! Lanes share the caches, the recovery point and `synced-ends`, so the files do not depend on the
+//! number of lanes. All other files of the directory have one lane that writes them.
 
 use std::sync::Arc;
 
@@ -46,14 +46,16 @@ impl<D: Disk> Store<D> {
 
         for log in store.logs.values() {
             let own = &read(&log.state).dir;
-            let is_own = |item: &mut Reclaim| matches!(item, Reclaim::Segment { dir, .. } if **dir == **own);
+            let is_own =
+                |item: &mut Reclaim| matches!(item, Reclaim::Segment { dir, .. } if **dir == **own);
 
             store.reclaim.extend(self.reclaim.extract_if(.., is_own));
         }
         store
     }
 
-    /// Lets the recovery points that other lanes write describe this lane's logs as they are now. They must be durable.
+    /// Lets the recovery points that other lanes write describe this lane's logs as they are now.
+    /// They must be durable.
     pub(crate) fn share_point(&self) {
         let point = self.own_point(false);
 

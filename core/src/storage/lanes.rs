@@ -1,4 +1,5 @@
-//! The lanes of a log directory. Each has its own logs, its own store and its own order of operations.
+//! The lanes of a log directory. Each has its own logs, its own store and its own order of
+//! operations.
 
 use super::ops::StoreOp;
 use crate::ids::{LaneId, LogId, Mark};
@@ -17,7 +18,8 @@ pub enum LaneLayout {
 pub const RECORDS_LANE: LaneId = LaneId(0);
 
 impl LaneLayout {
-    /// Returns the layout of a broker. Nothing times out while the metadata of a standalone broker waits.
+    /// Returns the layout of a broker. Nothing times out while the metadata of a standalone broker
+    /// waits.
     pub fn of_broker(is_alone: bool) -> LaneLayout {
         if is_alone { LaneLayout::Single } else { LaneLayout::SeparateMetadata }
     }
@@ -50,8 +52,9 @@ impl LaneLayout {
     }
 }
 
-/// Returns how many of the queued operations make up a round of about so many bytes. A round ends early only after an
-/// append: other operations rely on sharing the round with those that follow them.
+/// Returns how many of the queued operations make up a round of about so many bytes. A round ends
+/// early only after an append: other operations rely on sharing the round with those that follow
+/// them.
 pub fn round_length(queue: &[(Mark, StoreOp)], round_bytes: usize) -> usize {
     let mut bytes = 0;
     let last = queue.iter().position(|(_, op)| {

@@ -1,14 +1,16 @@
-//! Restarting a log at another offset: its old contents are removed, and it is empty there before anything is appended.
+//! Restarting a log at another offset: its old contents are removed, and it is empty there before
+//! anything is appended.
 //!
 //! The recovery point decides which log exists. A restart has three steps:
-//! - Write a recovery point that names no segment of the log, only the offset where it restarts. From then on none of
-//!   its files count.
+//! - Write a recovery point that names no segment of the log, only the offset where it restarts.
+//!   From then on none of its files count.
 //! - Remove the old files and create the new first segment, durably.
 //! - Write a recovery point that names the new segment.
 //!
-//! If a broker starts and finds a recovery point without segments, it repeats the last two steps. Old records therefore
-//! cannot reappear, whichever directory entries a power loss has left. The log takes no appends before the last step is
-//! done, because such a start would remove them. Logs whose restarts follow each other in a round take each step together.
+//! If a broker starts and finds a recovery point without segments, it repeats the last two steps.
+//! Old records therefore cannot reappear, whichever directory entries a power loss has left. The
+//! log takes no appends before the last step is done, because such a start would remove them. Logs
+//! whose restarts follow each other in a round take each step together.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,8 +33,8 @@ use crate::producer_state::ProducerTable;
 pub(crate) enum Rebirth {
     /// Every recovery point from now on names no file of the log. The old files may still be there.
     Due(Beginning),
-    /// The new segment file is durable and the old files are removed. The recovery point on disk does not name the new
-    /// segment yet.
+    /// The new segment file is durable and the old files are removed. The recovery point on disk
+    /// does not name the new segment yet.
     Made,
 }
 
@@ -51,9 +53,11 @@ impl Beginning {
 }
 
 impl<D: Disk> Store<D> {
-    /// Restarts logs, all with the same syncs and recovery points. A log that fails is noted in the round.
+    /// Restarts logs, all with the same syncs and recovery points. A log that fails is noted in the
+    /// round.
     pub(crate) fn restart_all(&mut self, logs: BTreeMap<LogId, Beginning>) -> Result<(), Trouble> {
-        // Failures of the old logs in this round do not concern the new logs, whose operations follow.
+        // Failures of the old logs in this round do not concern the new logs, whose operations
+        // follow.
         self.round.failed.retain(|log, _| !logs.contains_key(log));
         self.begin_anew(logs)
     }
@@ -69,7 +73,8 @@ impl<D: Disk> Store<D> {
 
         // Pending batches would be removed at once, so they are not written.
         self.round.pending.retain(|log, _| !logs.contains_key(log));
-        // Everything is synced as one state, these logs included: an old log is valid until the recovery point changes.
+        // Everything is synced as one state, these logs included: an old log is valid until the
+        // recovery point changes.
         self.sync_everything()?;
         for (log, new) in &logs {
             self.lane(*log).rebirth = Some(Rebirth::Due(*new));
@@ -78,10 +83,9 @@ impl<D: Disk> Store<D> {
         // The recovery point does not contain a log without files yet.
         let has_files = logs.keys().any(|log| !self.lane(*log).missing);
         if has_files && !self.save_point(false)? {
-            self.keep_if(
-                &mut logs,
-                |store, log, _| if store.lane(log).missing { Ok(()) } else { Err(store.no_room(log)) },
-            )?;
+            self.keep_if(&mut logs, |store, log, _| {
+                if store.lane(log).missing { Ok(()) } else { Err(store.no_room(log)) }
+            })?;
         }
 
         self.keep_if(&mut logs, |store, log, new| {
@@ -100,7 +104,8 @@ impl<D: Disk> Store<D> {
         Ok(())
     }
 
-    /// Does a step of the restart for each log. Those for which it fails are noted in the round, and left out from now on.
+    /// Does a step of the restart for each log. Those for which it fails are noted in the round,
+    /// and left out from now on.
     fn keep_if(
         &mut self,
         logs: &mut BTreeMap<LogId, Beginning>,
@@ -116,9 +121,14 @@ impl<D: Disk> Store<D> {
         Ok(())
     }
 
-    /// Continues a restart that failed because the disk was full. `to` is the offset of the restart; the truncation
-    /// also shows that no append is on its way.
-    pub(crate) fn restart_again(&mut self, log: LogId, rebirth: Rebirth, to: Offset) -> Result<(), Trouble> {
+    /// Continues a restart that failed because the disk was full. `to` is the offset of the
+    /// restart; the truncation also shows that no append is on its way.
+    pub(crate) fn restart_again(
+        &mut self,
+        log: LogId,
+        rebirth: Rebirth,
+        to: Offset,
+    ) -> Result<(), Trouble> {
         match rebirth {
             Rebirth::Due(new) => {
                 assert!(to == new.at, "{log:?} is cut to {to}, it begins anew at {}", new.at);
@@ -136,7 +146,8 @@ impl<D: Disk> Store<D> {
 
     fn no_room(&mut self, log: LogId) -> Trouble {
         self.full.insert(log);
-        let message = "the disk is too full to begin the log anew: there is no room for a new recovery point";
+        let message =
+            "the disk is too full to begin the log anew: there is no room for a new recovery point";
         Trouble::Log(LogFailure { log, full: true, message: message.into() })
     }
 
@@ -188,8 +199,8 @@ impl<D: Disk> Store<D> {
     }
 }
 
-/// Removes all files of a log but its snapshots, and creates the file of its first segment. The caller syncs the file
-/// and the directory.
+/// Removes all files of a log but its snapshots, and creates the file of its first segment. The
+/// caller syncs the file and the directory.
 fn sweep<D: Disk>(disk: &D, dir: &str, base: Offset) -> DiskResult<D::File> {
     for (name, _) in disk.list(dir)?.into_iter().filter(|(_, bytes)| bytes.is_some()) {
         if matches!(
@@ -227,7 +238,11 @@ pub(crate) fn is_bare(point: &LogPoint) -> bool {
 }
 
 /// Returns the recovery result of a log that restarts.
-fn empty(log: LogId, state: &LogState, snapshot: Option<(Offset, LeaderEpoch, Bytes)>) -> RecoveredLog {
+fn empty(
+    log: LogId,
+    state: &LogState,
+    snapshot: Option<(Offset, LeaderEpoch, Bytes)>,
+) -> RecoveredLog {
     RecoveredLog {
         log,
         start: state.start,

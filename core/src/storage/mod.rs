@@ -1,12 +1,13 @@
-//! Logs on disk: segment files with their indexes, recovery and retention, over any [`Disk`](crate::disk::Disk).
+//! Logs on disk: segment files with their indexes, recovery and retention, over any
+//! [`Disk`](crate::disk::Disk).
 //!
 //! A log has one writer, the [`Store`] of its lane, and any number of [`Reader`]s.
 //!
 //! Invariants:
 //! - Everything that a round reports as done is durable.
 //! - Nothing below the recovery point is truncated before a new recovery point has been written.
-//! - Damage below the recovery point is reported, and the files are left as they are, unless an operator asks
-//!   to salvage that log.
+//! - Damage below the recovery point is reported, and the files are left as they are, unless an
+//!   operator asks to salvage that log.
 //! - Every batch is checked before it is served.
 
 mod aborted;

@@ -21,7 +21,8 @@ pub(crate) const UNREADABLE: &str = "unreadable-records";
 pub(crate) const CRASH: &str = "last-crash";
 /// The start offsets of a log's leader epochs, in Kafka's text format.
 pub(crate) const EPOCHS: &str = "leader-epoch-checkpoint";
-/// The mark of a log whose offsets may have gaps, because compaction has removed batches here or on its leader.
+/// The mark of a log whose offsets may have gaps, because compaction has removed batches here or on
+/// its leader.
 pub(crate) const COMPACTED: &str = "compacted";
 /// The suffix of a segment that compaction writes, until it is in its place.
 const CLEANED: &str = ".cleaned";
@@ -40,13 +41,14 @@ pub(crate) const ASIDE: &str = ".aside";
 pub(crate) const HIGH_WATERMARKS: &str = "replication-offset-checkpoint";
 /// The suffix of a file that is being written and not complete yet.
 pub(crate) const TMP: &str = ".tmp";
-/// The largest number of characters of a topic name in a directory name, which must stay below the 255 bytes that file
-/// systems allow.
+/// The largest number of characters of a topic name in a directory name, which must stay below the
+/// 255 bytes that file systems allow.
 const TOPIC_CHARS: usize = 200;
 /// The length of a topic id as text.
 const ID_CHARS: usize = 22;
 
-/// Returns the name of a log's directory: `<topic>-<partition>-<topic id>`. Only the last two parts identify the log.
+/// Returns the name of a log's directory: `<topic>-<partition>-<topic id>`. Only the last two parts
+/// identify the log.
 pub(crate) fn log_dir(log: LogId, topic: &str) -> String {
     let safe: String = topic
         .chars()
@@ -82,7 +84,8 @@ pub(crate) fn aside_dir(dir: &str, n: u64) -> String {
     format!("{dir}.{n}{ASIDE}")
 }
 
-/// Returns the new name for the directory of a removed log. `n` distinguishes several removals of one log.
+/// Returns the new name for the directory of a removed log. `n` distinguishes several removals of
+/// one log.
 pub(crate) fn deleted_dir(dir: &str, n: u64) -> String {
     format!("{dir}.{n}{DELETED}")
 }
@@ -131,7 +134,8 @@ pub(crate) fn file(dir: &str, offset: Offset, kind: FileKind) -> String {
     format!("{dir}/{:020}{}", offset.0, kind.suffix())
 }
 
-/// Returns the path of a segment that compaction has written and that is not in its place yet: `<base>.<n>.cleaned`.
+/// Returns the path of a segment that compaction has written and that is not in its place yet:
+/// `<base>.<n>.cleaned`.
 pub(crate) fn cleaned(dir: &str, base: Offset, n: u64) -> String {
     format!("{dir}/{:020}.{n}{CLEANED}", base.0)
 }
@@ -141,15 +145,17 @@ pub(crate) fn snapshot(dir: &str, at: Offset, epoch: LeaderEpoch) -> String {
     format!("{dir}/{:020}-{:010}.checkpoint", at.0, epoch.0)
 }
 
-/// Returns the path of the empty file whose name records the end of the metadata log when this log was created here:
-/// `<offset>-<epoch>.known`.
+/// Returns the path of the empty file whose name records the end of the metadata log when this log
+/// was created here: `<offset>-<epoch>.known`.
 pub(crate) fn known(dir: &str, (at, epoch): (Offset, LeaderEpoch)) -> String {
     format!("{dir}/{:020}-{:010}.known", at.0, epoch.0)
 }
 
-/// Returns the path of the file that keeps the bytes of truncated offsets, such as `<from>-<to>.damaged`.
+/// Returns the path of the file that keeps the bytes of truncated offsets, such as
+/// `<from>-<to>.damaged`.
 pub(crate) fn tail(dir: &str, from: Offset, to: Offset, kind: TailKind) -> String {
-    let (_, suffix) = TAILS.iter().find(|(known, _)| *known == kind).expect("every kind has a suffix");
+    let (_, suffix) =
+        TAILS.iter().find(|(known, _)| *known == kind).expect("every kind has a suffix");
 
     format!("{dir}/{:020}-{:020}{suffix}", from.0, to.0)
 }

@@ -6,9 +6,10 @@
 //! AbandonCopy   the copy is removed, and the outdated directory gets its name back. A start does the same
 //! ```
 //!
-//! Until the copy is finished, every recovery point describes the outdated log and has the name of its directory. `n`
-//! is counted with the removals of logs, so a start also recognizes a directory that is newer than the recovery point.
-//! Meanwhile the outdated log can be read by [`LogId::outdated`].
+//! Until the copy is finished, every recovery point describes the outdated log and has the name of
+//! its directory. `n` is counted with the removals of logs, so a start also recognizes a directory
+//! that is newer than the recovery point. Meanwhile the outdated log can be read by
+//! [`LogId::outdated`].
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -40,7 +41,8 @@ impl<D: Disk> Store<D> {
     pub(crate) fn begin_copy(&mut self, log: LogId) -> Result<(), Trouble> {
         assert!(!self.outdated.contains_key(&log), "{log:?} is being copied already");
 
-        // The files must stay as the recovery points describe them, also that of an orderly shutdown.
+        // The files must stay as the recovery points describe them, also that of an orderly
+        // shutdown.
         self.tidy(&[log], true)?;
         self.sync_everything()?;
 
@@ -52,7 +54,13 @@ impl<D: Disk> Store<D> {
         let replaced = self.replaced.extract_if(.., |replaced| replaced.log == log).collect();
         let trimmed = self.take_trimmed(&dir);
         let known_at = lane.known_at;
-        let old = OutdatedLog { lane, number: self.next_removal(), replaced, trimmed, is_superseded: false };
+        let old = OutdatedLog {
+            lane,
+            number: self.next_removal(),
+            replaced,
+            trimmed,
+            is_superseded: false,
+        };
 
         self.shelf.disk.rename(&dir, &old.outdated_dir())?;
         self.shelf.disk.sync(&[], &[""])?;
@@ -65,8 +73,8 @@ impl<D: Disk> Store<D> {
         Ok(())
     }
 
-    /// Makes the copy of a log the one that counts, if it is not yet. If the disk is full, the log refuses appends until
-    /// a truncation has tried again: a crash would remove them.
+    /// Makes the copy of a log the one that counts, if it is not yet. If the disk is full, the log
+    /// refuses appends until a truncation has tried again: a crash would remove them.
     pub(crate) fn finish_copy(&mut self, log: LogId) -> Result<(), Trouble> {
         let Some(old) = self.outdated.get_mut(&log) else { return Ok(()) };
         old.is_superseded = true;
@@ -78,7 +86,8 @@ impl<D: Disk> Store<D> {
 
         self.round.unkept = true;
         self.full.insert(log);
-        let message = "the disk is too full to finish the copy: there is no room for a new recovery point";
+        let message =
+            "the disk is too full to finish the copy: there is no room for a new recovery point";
         Err(Trouble::Log(LogFailure { log, full: true, message: message.into() }))
     }
 
@@ -111,7 +120,8 @@ impl<D: Disk> Store<D> {
         Ok(())
     }
 
-    /// Removes the outdated log of a log that is being removed. The new number voids its entry in the recovery point.
+    /// Removes the outdated log of a log that is being removed. The new number voids its entry in
+    /// the recovery point.
     pub(crate) fn remove_outdated(&mut self, log: LogId) -> Result<(), Trouble> {
         let Some(old) = self.outdated.remove(&log) else { return Ok(()) };
         let number = self.next_removal();
@@ -134,7 +144,8 @@ impl<D: Disk> Store<D> {
         Ok(())
     }
 
-    /// Returns the recovery point's entry for a log: that of the outdated log, while its copy is not complete.
+    /// Returns the recovery point's entry for a log: that of the outdated log, while its copy is
+    /// not complete.
     pub(crate) fn point_of(&self, log: LogId, lane: &Lane) -> Option<LogPoint> {
         match self.outdated.get(&log).filter(|old| !old.is_superseded) {
             Some(old) => Some(LogPoint { dir: old.outdated_dir(), ..log_point(log, &old.lane)? }),
@@ -142,7 +153,12 @@ impl<D: Disk> Store<D> {
         }
     }
 
-    fn send_outdated_away(&mut self, log: LogId, old: &OutdatedLog, removal: u64) -> Result<(), Trouble> {
+    fn send_outdated_away(
+        &mut self,
+        log: LogId,
+        old: &OutdatedLog,
+        removal: u64,
+    ) -> Result<(), Trouble> {
         self.shelf.take(log.outdated());
 
         let gone = names::deleted_dir(&old.own_dir(), removal);
@@ -152,7 +168,8 @@ impl<D: Disk> Store<D> {
         Ok(())
     }
 
-    /// Takes a log out of the store. All of it is synced. Its failures do not concern the log that takes its place.
+    /// Takes a log out of the store. All of it is synced. Its failures do not concern the log that
+    /// takes its place.
     fn take_lane(&mut self, log: LogId) -> Lane {
         let lane = self.logs.remove(&log).expect("an operation for a log that exists");
         self.shelf.take(log);
@@ -166,8 +183,12 @@ impl<D: Disk> Store<D> {
 
     /// Takes the trimmed segments in a directory that are still to be emptied or removed.
     fn take_trimmed(&mut self, dir: &str) -> Vec<Reclaim> {
-        let is_inside = |item: &mut Reclaim| matches!(item, Reclaim::Segment { dir: of, .. } if of == dir);
-        self.reclaim.extract_if(.., is_inside).chain(self.markers.extract_if(.., is_inside)).collect()
+        let is_inside =
+            |item: &mut Reclaim| matches!(item, Reclaim::Segment { dir: of, .. } if of == dir);
+        self.reclaim
+            .extract_if(.., is_inside)
+            .chain(self.markers.extract_if(.., is_inside))
+            .collect()
     }
 }
 
@@ -185,23 +206,30 @@ impl OutdatedDir {
     pub(crate) fn parse(name: &str) -> Option<OutdatedDir> {
         let (own_name, number) = name.strip_suffix(OUTDATED)?.rsplit_once('.')?;
         let log = names::parse_log_dir(own_name)?;
-        Some(OutdatedDir { log, number: number.parse().ok()?, name: name.into(), own_name: own_name.into() })
+        Some(OutdatedDir {
+            log,
+            number: number.parse().ok()?,
+            name: name.into(),
+            own_name: own_name.into(),
+        })
     }
 
-    /// Puts the outdated log back in the place of its copy, or removes it if the copy was finished. `logs` has the
-    /// directories of all logs.
+    /// Puts the outdated log back in the place of its copy, or removes it if the copy was finished.
+    /// `logs` has the directories of all logs.
     pub(crate) fn recover<D: Disk>(
         self,
         disk: &D,
         point: &RecoveryPoint,
         logs: &mut BTreeMap<LogId, String>,
     ) -> DiskResult<()> {
-        // The recovery point may have its name only in memory. A power loss must not bring back the one before it.
+        // The recovery point may have its name only in memory. A power loss must not bring back the
+        // one before it.
         disk.sync(&[], &[""])?;
 
         let is_named = point.logs.iter().any(|log| log.dir == self.name);
         if !is_named && self.number <= point.removals {
-            if !keep_tails_aside(disk, &self.name, &names::aside_dir(&self.own_name, self.number))? {
+            if !keep_tails_aside(disk, &self.name, &names::aside_dir(&self.own_name, self.number))?
+            {
                 remove_dir_if_there(disk, &self.name)?;
             }
             return disk.sync(&[], &[""]);
@@ -213,11 +241,10 @@ impl OutdatedDir {
     }
 }
 
-/// Sets the directory of a replaced log aside if it has truncated tails that only people may remove, and removes its
-/// other files. Returns whether it did.
+/// Sets the directory of a replaced log aside if it has truncated tails that only people may
+/// remove, and removes its other files. Returns whether it did.
 fn keep_tails_aside<D: Disk>(disk: &D, dir: &str, aside: &str) -> DiskResult<bool> {
-    let is_kept =
-        |name: &str| matches!(names::parse(name), Some(Named::Tail(.., kind)) if kind != TailKind::Torn);
+    let is_kept = |name: &str| matches!(names::parse(name), Some(Named::Tail(.., kind)) if kind != TailKind::Torn);
 
     let entries = match disk.list(dir) {
         Ok(entries) if entries.iter().any(|(name, _)| is_kept(name)) => entries,

@@ -1,12 +1,15 @@
-//! Extending the file of an active segment in advance, for logs that receive many small synced writes.
+//! Extending the file of an active segment in advance, for logs that receive many small synced
+//! writes.
 //!
-//! If a write makes a file longer, the sync must also store the new length, which costs the disk a second write:
-//! measured on ext4, 80 instead of 58 microseconds, and a third of the CPU time. A segment file that receives many
-//! small writes is therefore extended in advance by zeros, which no batch begins with.
+//! If a write makes a file longer, the sync must also store the new length, which costs the disk a
+//! second write: measured on ext4, 80 instead of 58 microseconds, and a third of the CPU time. A
+//! segment file that receives many small writes is therefore extended in advance by zeros, which no
+//! batch begins with.
 //!
-//! Recovery truncates the zeros like a torn tail. They are also truncated when the segment is rolled, at an orderly
-//! shutdown, and at a checkpoint that finds the log idle, so that the file of a closed segment is as long as its
-//! batches. If that truncation was not durable, recovery repeats it.
+//! Recovery truncates the zeros like a torn tail. They are also truncated when the segment is
+//! rolled, at an orderly shutdown, and at a checkpoint that finds the log idle, so that the file of
+//! a closed segment is as long as its batches. If that truncation was not durable, recovery repeats
+//! it.
 
 use super::names::{self, FileKind};
 use super::recover_log::{Files, standing};
@@ -22,8 +25,9 @@ const MOST: u64 = 1 << 20;
 
 /// Truncates closed segments whose files end with zeros.
 ///
-/// The truncation at the end of a segment may never have become durable. If the process dies between the truncation and
-/// its sync, the next start still finds the short file, and only a power loss brings the old length back.
+/// The truncation at the end of a segment may never have become durable. If the process dies
+/// between the truncation and its sync, the next start still finds the short file, and only a power
+/// loss brings the old length back.
 pub(crate) fn cut_left_over<D: Disk>(
     disk: &D,
     dir: &str,
@@ -49,8 +53,9 @@ pub(crate) fn cut_left_over<D: Disk>(
 }
 
 impl<D: Disk> Store<D> {
-    /// Extends the file of the active segment before a write of `bytes` at its end, if that pays off. It does so only
-    /// from the second write after the last checkpoint on, so that a log with few records has no zeros to truncate.
+    /// Extends the file of the active segment before a write of `bytes` at its end, if that pays
+    /// off. It does so only from the second write after the last checkpoint on, so that a log with
+    /// few records has no zeros to truncate.
     pub(crate) fn reach_ahead(
         &mut self,
         log: LogId,
@@ -104,7 +109,8 @@ impl<D: Disk> Store<D> {
         match self.draw_back(log) {
             // Leave the file as it is. The next start or orderly shutdown tries again.
             Err(e) if e.is_shortage() => Ok(()),
-            // A missing file is damage to this log only. Its readers get an error, and the other logs continue.
+            // A missing file is damage to this log only. Its readers get an error, and the other
+            // logs continue.
             Err(e) if e.kind == DiskErrorKind::NotFound => Ok(()),
             other => Ok(other?),
         }

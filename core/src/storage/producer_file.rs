@@ -1,6 +1,7 @@
 //! The snapshots of a log's producers: a table, and behind it their transactions, if there are any.
 //!
-//! The format is older than transactions. Versions without them read the table, and ignore what follows it.
+//! The format is older than transactions. Versions without them read the table, and ignore what
+//! follows it.
 
 use super::checksummed_file;
 use crate::disk::{Disk, DiskResult};
@@ -10,7 +11,11 @@ use crate::producer_state::ProducerTable;
 const VERSION: u32 = 1;
 
 /// Writes a snapshot. Returns `None` if the disk is full.
-pub(crate) fn write<D: Disk>(disk: &D, path: &str, table: &ProducerTable) -> DiskResult<Option<D::File>> {
+pub(crate) fn write<D: Disk>(
+    disk: &D,
+    path: &str,
+    table: &ProducerTable,
+) -> DiskResult<Option<D::File>> {
     checksummed_file::write_new(disk, path, checksummed_file::seal(VERSION, &encode(table)))
 }
 
@@ -22,7 +27,8 @@ pub(crate) fn read<D: Disk>(disk: &D, path: &str) -> DiskResult<Option<ProducerT
 fn encode(table: &ProducerTable) -> Vec<u8> {
     let mut contents = postcard::to_stdvec(table).expect("plain values always encode");
     if !table.transactions().is_empty() {
-        contents.extend(postcard::to_stdvec(table.transactions()).expect("plain values always encode"));
+        contents
+            .extend(postcard::to_stdvec(table.transactions()).expect("plain values always encode"));
     }
     contents
 }
@@ -44,8 +50,8 @@ mod tests {
     use crate::record::{Batch, BatchBuilder};
     use crate::time::Timestamp;
 
-    /// A snapshot without transactions, as versions wrote it that did not know them: producer 7 with one batch of epoch 3,
-    /// sequences 5 to 6, offsets 0 to 1, and timestamp 9, appended at 9.
+    /// A snapshot without transactions, as versions wrote it that did not know them: producer 7
+    /// with one batch of epoch 3, sequences 5 to 6, offsets 0 to 1, and timestamp 9, appended at 9.
     const BEFORE: [u8; 10] = [1, 14, 1, 6, 10, 12, 0, 2, 18, 18];
 
     fn batch(sequence: i32, transactional: bool) -> Batch {

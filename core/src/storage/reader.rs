@@ -31,8 +31,8 @@ impl<D: Disk> Clone for Reader<D> {
     }
 }
 
-/// The result of a read, with the segments that it came from. [`Reader::stands`] checks later whether it is still
-/// valid.
+/// The result of a read, with the segments that it came from. [`Reader::stands`] checks later
+/// whether it is still valid.
 #[derive(Debug)]
 pub struct Stretch {
     /// The requested range.
@@ -68,7 +68,8 @@ impl From<Vec<Bytes>> for Chunks {
     }
 }
 
-/// The segments that a stretch comes from, each in the state it had. Empty by default: records that come from no disk.
+/// The segments that a stretch comes from, each in the state it had. Empty by default: records that
+/// come from no disk.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Sources(Vec<SegmentKey>);
 
@@ -89,18 +90,21 @@ impl<D: Disk> Reader<D> {
         Reader { shelf }
     }
 
-    /// Reads the bytes of whole batches as they are sent to a consumer, in order and in as few pieces as they were read
-    /// in. The first batch may begin before `range.from` if it contains that offset, or after it if compaction has
-    /// removed the batch that contained it. The result is empty if there are
-    /// no records below `range.below`, or if the first batch is too large and `range.at_least_one` is not set.
+    /// Reads the bytes of whole batches as they are sent to a consumer, in order and in as few
+    /// pieces as they were read in. The first batch may begin before `range.from` if it contains
+    /// that offset, or after it if compaction has removed the batch that contained it. The result
+    /// is empty if there are no records below `range.below`, or if the first batch is too large and
+    /// `range.at_least_one` is not set.
     ///
     /// # Errors
-    /// See [`ReadError`]. A damaged batch is never returned. Batches before it are returned without an error.
+    /// See [`ReadError`]. A damaged batch is never returned. Batches before it are returned without
+    /// an error.
     pub fn read(&self, range: LogRange) -> Result<Chunks, ReadError> {
         self.stretch(range).map(|stretch| stretch.chunks)
     }
 
-    /// Like [`Reader::read`], for batches that are kept for a while. Call [`Reader::stands`] before they are served.
+    /// Like [`Reader::read`], for batches that are kept for a while. Call [`Reader::stands`] before
+    /// they are served.
     ///
     /// # Errors
     /// As [`Reader::read`].
@@ -112,13 +116,16 @@ impl<D: Disk> Reader<D> {
         Ok(Stretch { range, chunks, next, sources: gathered.sources })
     }
 
-    /// Returns true if reading this stretch again would return the same batches, and perhaps more: the log still starts
-    /// at or before it, and none of its segments was truncated, replaced or removed. It looks only in memory.
+    /// Returns true if reading this stretch again would return the same batches, and perhaps more:
+    /// the log still starts at or before it, and none of its segments was truncated, replaced or
+    /// removed. It looks only in memory.
     pub fn stands(&self, stretch: &Stretch) -> bool {
         let Some(state) = self.shelf.log(stretch.range.log) else { return false };
         let state = read(&state);
         let there = |source: &SegmentKey| state.has(source.base, source.birth);
-        state.offline.is_none() && state.start <= stretch.range.from && stretch.sources.0.iter().all(there)
+        state.offline.is_none()
+            && state.start <= stretch.range.from
+            && stretch.sources.0.iter().all(there)
     }
 
     /// Like [`Reader::read`], but returns parsed batches.
@@ -149,7 +156,8 @@ impl<D: Disk> Reader<D> {
         Ok(gathered)
     }
 
-    /// Reads from the segment that contains `from`. Returns the offset where the next segment begins.
+    /// Reads from the segment that contains `from`. Returns the offset where the next segment
+    /// begins.
     fn one_segment(
         &self,
         range: &LogRange,
@@ -171,19 +179,25 @@ impl<D: Disk> Reader<D> {
             gathered.sources.0.push(view.key);
             let mut walk =
                 self.walk_to(state, &view, from, range.max_bytes - had_bytes.min(range.max_bytes))?;
-            Ok((view.key, pick(&mut walk, range, from, gathered).map_err(|s| stumbled(&view, from, s))?))
+            Ok((
+                view.key,
+                pick(&mut walk, range, from, gathered).map_err(|s| stumbled(&view, from, s))?,
+            ))
         })
     }
 
-    /// Runs `attempt` on a log's files. If the lane truncates or removes the files meanwhile, the result or error is
-    /// discarded and `attempt` runs again on the current files.
+    /// Runs `attempt` on a log's files. If the lane truncates or removes the files meanwhile, the
+    /// result or error is discarded and `attempt` runs again on the current files.
     pub(crate) fn stable<T>(
         &self,
         log: LogId,
         mut attempt: impl FnMut(&RwLock<LogState>) -> Result<(SegmentKey, T), ReadError>,
     ) -> Result<T, ReadError> {
         for _ in 0..ATTEMPTS {
-            let state = self.shelf.log(log).ok_or_else(|| ReadError::Gone(format!("{log:?} is not here")))?;
+            let state = self
+                .shelf
+                .log(log)
+                .ok_or_else(|| ReadError::Gone(format!("{log:?} is not here")))?;
             let (seen, replacements) = (outermost(&read(&state)), read(&state).replacements);
             let result = attempt(&state);
             let there = self.shelf.log(log).is_some_and(|now| Arc::ptr_eq(&now, &state));
@@ -203,7 +217,8 @@ impl<D: Disk> Reader<D> {
         Err(ReadError::Gone(format!("{log:?} changes too fast to be read")))
     }
 
-    /// Returns a walk over whole batches that begins at the batch with this offset, or shortly before it.
+    /// Returns a walk over whole batches that begins at the batch with this offset, or shortly
+    /// before it.
     pub(crate) fn walk_to(
         &self,
         state: &RwLock<LogState>,
@@ -215,8 +230,8 @@ impl<D: Disk> Reader<D> {
         let chunk = budget.saturating_add(view.interval as usize).clamp(CHUNK.0, CHUNK.1);
         let walk = self.walk_from(view, place, chunk)?;
         let Some(place) = place else { return Ok(walk) };
-        // A wrong index must not make valid data look damaged: the batch at the indexed position must have the indexed
-        // offset.
+        // A wrong index must not make valid data look damaged: the batch at the indexed position
+        // must have the indexed offset.
         let mut probe = self.walk_from(view, Some(place), CHUNK.0.min(chunk))?;
         match probe.next_header() {
             Ok(Some(step)) if step.header.last_offset() == place.last => Ok(walk),
@@ -228,7 +243,12 @@ impl<D: Disk> Reader<D> {
         }
     }
 
-    fn place(&self, state: &RwLock<LogState>, view: &View, from: Offset) -> Result<Option<Place>, ReadError> {
+    fn place(
+        &self,
+        state: &RwLock<LogState>,
+        view: &View,
+        from: Offset,
+    ) -> Result<Option<Place>, ReadError> {
         self.with_indexes(state, view, |indexes| indexes.place(from))
     }
 
@@ -245,7 +265,12 @@ impl<D: Disk> Reader<D> {
         Ok(ask(&*self.shelf.indexes(view)?))
     }
 
-    fn walk_from(&self, view: &View, place: Option<Place>, chunk: usize) -> Result<Walk<'_, D>, ReadError> {
+    fn walk_from(
+        &self,
+        view: &View,
+        place: Option<Place>,
+        chunk: usize,
+    ) -> Result<Walk<'_, D>, ReadError> {
         let file = self.shelf.file(view).map_err(|e| super::shared_state::gone_or_io(view, e))?;
         Ok(view.walk(&self.shelf.disk, file, place).whole(chunk))
     }
@@ -263,21 +288,25 @@ pub(crate) fn view_at(
     }
     if from < state.start || from > state.end {
         let (start, end) = (state.start, state.end);
-        return Err(ReadError::Gone(format!("{log:?} has the offsets {start} to {end}, not {from}")));
+        return Err(ReadError::Gone(format!(
+            "{log:?} has the offsets {start} to {end}, not {from}"
+        )));
     }
     Ok((state.view(log, state.segment_of(from)), state.end))
 }
 
-/// Returns the base offsets and birth numbers of the first and the last segment. While both exist, the log was neither
-/// trimmed nor truncated: a truncation removes the last segment or changes its birth number.
+/// Returns the base offsets and birth numbers of the first and the last segment. While both exist,
+/// the log was neither trimmed nor truncated: a truncation removes the last segment or changes its
+/// birth number.
 fn outermost(state: &LogState) -> [(Offset, u64); 2] {
-    let name =
-        |segment: Option<&Segment>| segment.map(|s| (s.span.base, s.birth)).expect("a log has a segment");
+    let name = |segment: Option<&Segment>| {
+        segment.map(|s| (s.span.base, s.birth)).expect("a log has a segment")
+    };
     [name(state.segments.first()), name(state.segments.last())]
 }
 
-/// Takes the batches of a range from a walk. Returns the offset where the next segment begins if the walk reached its
-/// end.
+/// Takes the batches of a range from a walk. Returns the offset where the next segment begins if
+/// the walk reached its end.
 fn pick<D: Disk>(
     walk: &mut Walk<'_, D>,
     range: &LogRange,
@@ -310,7 +339,8 @@ fn pick<D: Disk>(
     };
     gathered.runs.extend(run.map(Run::slice));
     match result {
-        // Return the valid batches before the error. The next read begins at the error and returns it.
+        // Return the valid batches before the error. The next read begins at the error and returns
+        // it.
         Err(_) if after.is_some() => {
             gathered.done = true;
             Ok(None)
@@ -319,7 +349,8 @@ fn pick<D: Disk>(
     }
 }
 
-/// Returns true if a batch must not be returned: it ends beyond the range, or there is no room for it.
+/// Returns true if a batch must not be returned: it ends beyond the range, or there is no room for
+/// it.
 fn is_too_much<D: Disk>(
     walk: &mut Walk<'_, D>,
     range: &LogRange,
@@ -328,8 +359,8 @@ fn is_too_much<D: Disk>(
 ) -> Result<bool, Stumble> {
     let first = gathered.batches.is_empty();
     if step.header.last_offset() >= range.below {
-        // Readers ask for ranges that end at a batch boundary. If the first batch begins inside the range and ends
-        // beyond it, its header may be damaged, so the whole batch is checked.
+        // Readers ask for ranges that end at a batch boundary. If the first batch begins inside the
+        // range and ends beyond it, its header may be damaged, so the whole batch is checked.
         return if first { walk.take(step).map(|_| true) } else { Ok(true) };
     }
     let fits = gathered.bytes.saturating_add(step.size as usize) <= range.max_bytes;
@@ -350,7 +381,12 @@ impl Run {
     }
 }
 
-fn extend<D: Disk>(run: Option<Run>, walk: &Walk<'_, D>, step: &Step, runs: &mut Vec<Bytes>) -> Run {
+fn extend<D: Disk>(
+    run: Option<Run>,
+    walk: &Walk<'_, D>,
+    step: &Step,
+    runs: &mut Vec<Bytes>,
+) -> Run {
     let (chunk, chunk_at) = walk.chunk();
     let from = (step.position - chunk_at) as usize;
     let to = from + step.size as usize;

@@ -80,11 +80,17 @@ pub(crate) fn open<D: Disk>(
     let (mut logs, mut leftovers) = (Vec::new(), Vec::new());
     for (log, dir, point) in pair(&root, point) {
         let found = Found { log, dir, point, clean, rescan, salvage: salvaged.get(&log).cloned() };
-        let Some(recovered) = recover_log(&mut store, found, now, &mut leftovers)? else { continue };
+        let Some(recovered) = recover_log(&mut store, found, now, &mut leftovers)? else {
+            continue;
+        };
         logs.push(recovered);
     }
 
-    store.round.others.extend(write(&store.synced_ends).recover(&logs, crash.is_some(), salvaged)?);
+    store.round.others.extend(write(&store.synced_ends).recover(
+        &logs,
+        crash.is_some(),
+        salvaged,
+    )?);
     let lost_ends = read(&store.synced_ends).lost().clone();
     store.sync_other_files()?;
 
@@ -123,8 +129,9 @@ fn look_around<D: Disk>(disk: &D) -> Result<Root, StorageError> {
         }
         if let Some(log) = names::parse_log_dir(&name) {
             if let Some(other) = root.logs.insert(log, name.clone()) {
-                let why =
-                    format!("the directories {other} and {name} are for the same log: move one of them away");
+                let why = format!(
+                    "the directories {other} and {name} are for the same log: move one of them away"
+                );
                 return Err(StorageError::Refused(why));
             }
         } else if let Some((log, n)) = names::parse_deleted_dir(&name) {
@@ -138,27 +145,36 @@ fn look_around<D: Disk>(disk: &D) -> Result<Root, StorageError> {
     Ok(root)
 }
 
-fn identify<D: Disk>(disk: &D, root: &Root, fresh: &FreshIdentity) -> Result<Identity, StorageError> {
+fn identify<D: Disk>(
+    disk: &D,
+    root: &Root,
+    fresh: &FreshIdentity,
+) -> Result<Identity, StorageError> {
     if let Some(found) = identity::load(disk)? {
         fresh.check(&found)?;
         return Ok(found);
     }
     if let Some(dir) = root.logs.values().next() {
         return Err(StorageError::Refused(format!(
-            "there are logs here ({dir}) but no {}: restore it from a copy, or use another log directory",
+            "there are logs here ({dir}) but no {}: restore it from a copy, or use another log \
+             directory",
             names::IDENTITY
         )));
     }
-    // Create these files before the identity: a directory with an identity must have a recovery point, and disk space
-    // for election state.
+    // Create these files before the identity: a directory with an identity must have a recovery
+    // point, and disk space for election state.
     election::make(disk)?;
-    recovery_point::save(disk, &[&RecoveryPoint { ending: Ending::InOrder, ..RecoveryPoint::default() }])?;
+    recovery_point::save(
+        disk,
+        &[&RecoveryPoint { ending: Ending::InOrder, ..RecoveryPoint::default() }],
+    )?;
     let identity = fresh.make();
     identity::save(disk, &identity)?;
     Ok(identity)
 }
 
-/// Loads the recovery point. The flag is true if there is no usable one and `rescan` allows to start without.
+/// Loads the recovery point. The flag is true if there is no usable one and `rescan` allows to
+/// start without.
 fn load_point<D: Disk>(disk: &D, rescan: bool) -> Result<(RecoveryPoint, bool), StorageError> {
     match recovery_point::load(disk) {
         Ok(Some(point)) => Ok((point, false)),
@@ -168,7 +184,8 @@ fn load_point<D: Disk>(disk: &D, rescan: bool) -> Result<(RecoveryPoint, bool), 
     }
 }
 
-/// Returns an odd number that is greater than that of every compacted segment in the recovery point.
+/// Returns an odd number that is greater than that of every compacted segment in the recovery
+/// point.
 fn first_cleaned(point: &RecoveryPoint) -> u64 {
     let named = point.logs.iter().flat_map(|log| log.compaction.moving.values());
     named.max().map_or(1, |last| last + 2)
@@ -179,8 +196,8 @@ fn removed(root: &Root) -> impl Iterator<Item = (LogId, u64)> + '_ {
     root.deleted.iter().map(|(log, n, _)| (*log, *n)).chain(root.aside.iter().copied())
 }
 
-/// Returns every log that has a directory or an entry in the recovery point, with both. Entries of logs that were
-/// removed after the recovery point was written are ignored.
+/// Returns every log that has a directory or an entry in the recovery point, with both. Entries of
+/// logs that were removed after the recovery point was written are ignored.
 fn pair(root: &Root, point: RecoveryPoint) -> Vec<(LogId, Option<String>, Option<LogPoint>)> {
     let removed: BTreeSet<LogId> =
         removed(root).filter(|(_, n)| *n > point.removals).map(|(log, _)| log).collect();
@@ -227,26 +244,30 @@ pub(super) fn empty_store<D: Disk>(shelf: Shelf<D>, options: StoreOptions) -> St
     }
 }
 
-/// Writes the recovered state as the new recovery point, not marked as clean: a crash from now on is a crash
-/// (KAFKA-10471). Returns false if the disk is full.
+/// Writes the recovered state as the new recovery point, not marked as clean: a crash from now on
+/// is a crash (KAFKA-10471). Returns false if the disk is full.
 fn keep<D: Disk>(store: &mut Store<D>) -> Result<bool, StorageError> {
     match store.save_point(false) {
         Ok(true) => Ok(true),
-        // A full disk must not keep a broker from starting. The existing recovery point is still right, except for how
-        // the run ended.
+        // A full disk must not keep a broker from starting. The existing recovery point is still
+        // right, except for how the run ended.
         Ok(false) => {
             recovery_point::reopen_in_place(&store.shelf.disk, store.ending())?;
             Ok(false)
         }
         Err(Trouble::Dead(message)) | Err(Trouble::Log(super::ops::LogFailure { message, .. })) => {
-            Err(StorageError::Disk(crate::disk::DiskError { kind: crate::disk::DiskErrorKind::Io, message }))
+            Err(StorageError::Disk(crate::disk::DiskError {
+                kind: crate::disk::DiskErrorKind::Io,
+                message,
+            }))
         }
     }
 }
 
-/// Keeps the markers of removed segments and directories. The old recovery point stays because the disk is full, and it
-/// still names files that were trimmed or removed since. Without their markers, these files would be reported as
-/// missing. The markers are emptied soon, and removed after the next recovery point.
+/// Keeps the markers of removed segments and directories. The old recovery point stays because the
+/// disk is full, and it still names files that were trimmed or removed since. Without their
+/// markers, these files would be reported as missing. The markers are emptied soon, and removed
+/// after the next recovery point.
 fn spare_markers<D: Disk>(store: &mut Store<D>, root: &mut Root, leftovers: &mut Vec<String>) {
     store.reclaim.extend(root.deleted.drain(..).map(|(_, _, dir)| Reclaim::Directory(dir)));
     leftovers.retain(|path| match path.rsplit_once('/') {
@@ -258,8 +279,9 @@ fn spare_markers<D: Disk>(store: &mut Store<D>, root: &mut Root, leftovers: &mut
     });
 }
 
-/// Removes leftover files that the recovery point no longer names. The removal is durable: if a producer snapshot from
-/// beyond the log end offset reappeared later, it would be taken for a snapshot of the log as it is then.
+/// Removes leftover files that the recovery point no longer names. The removal is durable: if a
+/// producer snapshot from beyond the log end offset reappeared later, it would be taken for a
+/// snapshot of the log as it is then.
 fn clear<D: Disk>(disk: &D, root: Root, leftovers: &[String]) -> DiskResult<()> {
     let mut dirs = BTreeSet::new();
     for (_, _, dir) in root.deleted {

@@ -1,4 +1,5 @@
-//! Recovery of one log: the files are checked against the recovery point, and the valid batches after it are kept.
+//! Recovery of one log: the files are checked against the recovery point, and the valid batches
+//! after it are kept.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -58,18 +59,21 @@ pub(crate) struct Files {
     pub(crate) known_at: Option<(Offset, LeaderEpoch)>,
     /// Whether the log is marked as compacted.
     pub(crate) compacted: bool,
-    /// The segments that compaction has written and that are not in their places, each with its number.
+    /// The segments that compaction has written and that are not in their places, each with its
+    /// number.
     pub(crate) cleaned: BTreeMap<(Offset, u64), u64>,
     /// The base offsets of the files with aborted transactions.
     pub(crate) aborted: Vec<Offset>,
     /// The tails that earlier starts have truncated.
     pub(crate) tails: Vec<TruncatedTail>,
-    /// Whether the directory holds only what other programs have made. Its name may look like a log's by chance.
+    /// Whether the directory holds only what other programs have made. Its name may look like a
+    /// log's by chance.
     are_all_foreign: bool,
 }
 
-/// Recovers a log and adds it to the store. Returns `None` if the log does not exist because its creation was not
-/// finished. Files that can be removed once the new recovery point is written are added to `leftovers`.
+/// Recovers a log and adds it to the store. Returns `None` if the log does not exist because its
+/// creation was not finished. Files that can be removed once the new recovery point is written are
+/// added to `leftovers`.
 pub(crate) fn recover_log<D: Disk>(
     store: &mut Store<D>,
     found: Found,
@@ -90,7 +94,8 @@ pub(crate) fn recover_log<D: Disk>(
     if files.segments.is_empty() && found.trusted_point().is_none() {
         if let Some(salvage) = found.salvage.as_ref().filter(|_| !files.tails.is_empty()) {
             return Err(salvage.refusal(&format!(
-                "it has no segments, but files with truncated records. Move {dir} out of the data directory first"
+                "it has no segments, but files with truncated records. Move {dir} out of the data \
+                 directory first"
             )));
         }
         if !files.are_all_foreign {
@@ -104,8 +109,10 @@ pub(crate) fn recover_log<D: Disk>(
         cut_left_over(&store.shelf.disk, &dir, point, &mut files)?;
     }
     if let Some((salvage, first)) = found.salvage.as_ref().zip(files.segments.keys().next()) {
-        let expected =
-            found.point.as_ref().and_then(|point| standing(point, &files).first().map(|span| span.base));
+        let expected = found
+            .point
+            .as_ref()
+            .and_then(|point| standing(point, &files).first().map(|span| span.base));
         salvage.check_start(expected.unwrap_or(*first), *first)?;
     }
 
@@ -140,30 +147,45 @@ fn recover_files<D: Disk>(
         Err(why) => return Ok(Err(why)),
     };
     leftovers.extend(unused_aborted(dir, files, &scanned));
-    let start = point.map_or(Offset(0), |p| p.start.min(scanned.end)).max(scanned.segments[0].span.base);
+    let start =
+        point.map_or(Offset(0), |p| p.start.min(scanned.end)).max(scanned.segments[0].span.base);
     LogState::trim_epochs(&mut scanned.epochs, start);
     store.shelf.put(found.log, shared(store, found, dir, (start, &scanned)));
     let (table, kept, producer_files) = match producers(store, found, files, now, leftovers)? {
         Ok(producers) => producers,
         Err(why) => return Ok(Err(why)),
     };
-    admit(store, found.log, &scanned, (kept, producer_files), snapshot.as_ref().map(|s| (s.0, s.1)));
+    admit(
+        store,
+        found.log,
+        &scanned,
+        (kept, producer_files),
+        snapshot.as_ref().map(|s| (s.0, s.1)),
+    );
     store.lane(found.log).epochs_changed = !epoch_file::may_have(files.epochs, &scanned.epochs);
     let tails = files.tails.iter().cloned().chain(scanned.truncated.take()).collect();
     let truncated = truncated_tails::at_end(scanned.end, tails, leftovers);
     let log = RecoveredLog { truncated, ..told(found.log, start, scanned) };
     let written = written(&store.shelf.disk, dir, &log.segments)?;
     let compacted_to = compacted_to(point, log.end);
-    let whole =
-        RecoveredLog { producers: table, snapshot, known_at: files.known_at, written, compacted_to, ..log };
+    let whole = RecoveredLog {
+        producers: table,
+        snapshot,
+        known_at: files.known_at,
+        written,
+        compacted_to,
+        ..log
+    };
     Ok(Ok(whole))
 }
 
-/// Returns the index files with aborted transactions that do not belong to the log as it is now. Such a file would not
-/// match the checksum of the index files that are written next.
+/// Returns the index files with aborted transactions that do not belong to the log as it is now.
+/// Such a file would not match the checksum of the index files that are written next.
 fn unused_aborted(dir: &str, files: &Files, scanned: &Scanned) -> Vec<String> {
-    let is_filed = |base: Offset| scanned.segments.iter().any(|s| s.span.base == base && s.filed.is_some());
-    let unused = files.aborted.iter().filter(|base| !(scanned.aborted.contains(base) && is_filed(**base)));
+    let is_filed =
+        |base: Offset| scanned.segments.iter().any(|s| s.span.base == base && s.filed.is_some());
+    let unused =
+        files.aborted.iter().filter(|base| !(scanned.aborted.contains(base) && is_filed(**base)));
     unused.map(|base| names::file(dir, *base, FileKind::Aborted)).collect()
 }
 
@@ -190,7 +212,12 @@ fn told(log: LogId, start: Offset, scanned: Scanned) -> RecoveredLog {
     }
 }
 
-fn shared<D: Disk>(store: &Store<D>, found: &Found, dir: &str, log: (Offset, &Scanned)) -> LogState {
+fn shared<D: Disk>(
+    store: &Store<D>,
+    found: &Found,
+    dir: &str,
+    log: (Offset, &Scanned),
+) -> LogState {
     let (start, scanned) = log;
     LogState {
         dir: Arc::from(dir),
@@ -208,14 +235,22 @@ fn shared<D: Disk>(store: &Store<D>, found: &Found, dir: &str, log: (Offset, &Sc
     }
 }
 
-fn look_inside<D: Disk>(disk: &D, dir: &str, leftovers: &mut Vec<String>) -> Result<Files, StorageError> {
-    let is_own = |(name, bytes): &(String, Option<u64>)| bytes.is_some() && names::parse(name).is_some();
+fn look_inside<D: Disk>(
+    disk: &D,
+    dir: &str,
+    leftovers: &mut Vec<String>,
+) -> Result<Files, StorageError> {
+    let is_own =
+        |(name, bytes): &(String, Option<u64>)| bytes.is_some() && names::parse(name).is_some();
     let (own, foreign): (Vec<_>, Vec<_>) = disk.list(dir)?.into_iter().partition(is_own);
 
-    let mut files = Files { are_all_foreign: own.is_empty() && !foreign.is_empty(), ..Files::default() };
+    let mut files =
+        Files { are_all_foreign: own.is_empty() && !foreign.is_empty(), ..Files::default() };
     for (name, bytes) in own {
         match (names::parse(&name), bytes) {
-            (Some(Named::File(base, FileKind::Log)), Some(bytes)) => drop(files.segments.insert(base, bytes)),
+            (Some(Named::File(base, FileKind::Log)), Some(bytes)) => {
+                drop(files.segments.insert(base, bytes))
+            }
             (Some(Named::File(base, FileKind::DeletedLog)), _) => {
                 files.trimmed.insert(base);
                 leftovers.push(format!("{dir}/{name}"));
@@ -226,10 +261,17 @@ fn look_inside<D: Disk>(disk: &D, dir: &str, leftovers: &mut Vec<String>) -> Res
             (Some(Named::Known(at, epoch)), _) => files.known_at = Some((at, epoch)),
             (Some(Named::Snapshot(at, epoch)), _) => files.snapshots.push((at, epoch)),
             (Some(Named::Compacted), _) => files.compacted = true,
-            (Some(Named::Cleaned(base, n)), Some(bytes)) => drop(files.cleaned.insert((base, n), bytes)),
+            (Some(Named::Cleaned(base, n)), Some(bytes)) => {
+                drop(files.cleaned.insert((base, n), bytes))
+            }
             (Some(Named::Tmp), _) => leftovers.push(format!("{dir}/{name}")),
             (Some(Named::Tail(from, to, kind)), _) => {
-                files.tails.push(TruncatedTail { from, to, kind, file: Some(format!("{dir}/{name}")) });
+                files.tails.push(TruncatedTail {
+                    from,
+                    to,
+                    kind,
+                    file: Some(format!("{dir}/{name}")),
+                });
             }
             _ => {}
         }
@@ -237,8 +279,9 @@ fn look_inside<D: Disk>(disk: &D, dir: &str, leftovers: &mut Vec<String>) -> Res
     Ok(files)
 }
 
-/// Drops the segments below the log start offset: those below a segment that was being removed must be removed as well.
-/// If neither a recovery point nor a removed segment says where the log starts, its first segment must begin at offset
+/// Drops the segments below the log start offset: those below a segment that was being removed must
+/// be removed as well. If neither a recovery point nor a removed segment says where the log starts,
+/// its first segment must begin at offset
 /// 0. Otherwise the crash has removed the segment before it.
 fn drop_trimmed(files: &mut Files, found: &Found, dir: &str, leftovers: &mut Vec<String>) {
     let trimmed = files.trimmed.last().copied();
@@ -264,8 +307,8 @@ fn check<D: Disk>(
     let path = |base: Offset| names::file(dir, base, FileKind::Log);
     let standing = standing(point, files);
     for (i, span) in standing.iter().enumerate() {
-        let active =
-            i + 1 == standing.len() && span.base == point.segments[point.segments.len() - 1].span.base;
+        let active = i + 1 == standing.len()
+            && span.base == point.segments[point.segments.len() - 1].span.base;
         let (recorded, base) = (span.bytes, span.base);
         match files.segments.get(&base) {
             None => return Ok(Some(format!("{} (offset {base} on) is missing", path(base)))),
@@ -273,7 +316,8 @@ fn check<D: Disk>(
                 let at = (*bytes).min(recorded);
                 let file = path(base);
                 return Ok(Some(format!(
-                    "{file} is damaged at byte {at} (offset {base} on): it has {bytes} bytes, {recorded} were synced"
+                    "{file} is damaged at byte {at} (offset {base} on): it has {bytes} bytes, \
+                     {recorded} were synced"
                 )));
             }
             Some(_) => {}
@@ -303,7 +347,9 @@ fn unlike(header: &[u8], witness: &Witness) -> Option<String> {
     match Batch::peek(header) {
         Err(e) => Some(e.to_string()),
         Ok((h, size))
-            if h.base_offset != witness.base || h.crc != witness.crc || size as u64 != witness.size =>
+            if h.base_offset != witness.base
+                || h.crc != witness.crc
+                || size as u64 != witness.size =>
         {
             Some(format!(
                 "another batch than the recovery point names lies here (base offset {})",
@@ -316,8 +362,8 @@ fn unlike(header: &[u8], witness: &Witness) -> Option<String> {
 
 pub(crate) type Snapshot = Option<(Offset, LeaderEpoch, bytes::Bytes)>;
 
-/// Reads the newest snapshot. Snapshots are complete before they get their name, so an invalid or missing one is
-/// damage.
+/// Reads the newest snapshot. Snapshots are complete before they get their name, so an invalid or
+/// missing one is damage.
 pub(crate) fn newest_snapshot<D: Disk>(
     disk: &D,
     dir: &str,
@@ -367,8 +413,8 @@ pub(crate) fn admit<D: Disk>(
     store.logs.insert(log, lane);
 }
 
-/// Adds a damaged log as offline. The damage is below its recovery point or, without one, before its last segment. None
-/// of its files are changed.
+/// Adds a damaged log as offline. The damage is below its recovery point or, without one, before
+/// its last segment. None of its files are changed.
 pub(crate) fn offline<D: Disk>(store: &mut Store<D>, found: Found, why: String) -> RecoveredLog {
     let dir = found.dir.or_else(|| found.point.as_ref().map(|p| p.dir.clone())).unwrap_or_default();
     let why = format!("{why}. The log {dir} is offline; its files are left as they are");

@@ -17,7 +17,8 @@ use crate::time::Timestamp;
 
 type Recovered = (ProducerTable, ProducersKept, Vec<Offset>);
 
-/// Returns the producers at the end of a log that is already in the store, and the snapshots to keep.
+/// Returns the producers at the end of a log that is already in the store, and the snapshots to
+/// keep.
 pub(crate) fn producers<D: Disk>(
     store: &Store<D>,
     found: &Found,
@@ -28,7 +29,8 @@ pub(crate) fn producers<D: Disk>(
     let state = store.shelf.log(found.log).expect("put there by the caller");
     let (dir, first, end) = {
         let state = read(&state);
-        // Batches below the log start offset count while they exist: some producers may appear in no other batch.
+        // Batches below the log start offset count while they exist: some producers may appear in
+        // no other batch.
         (state.dir.clone(), state.segments[0].span.base, state.end)
     };
     let path = |at: Offset| names::file(&dir, at, FileKind::Producers);
@@ -48,7 +50,8 @@ pub(crate) fn producers<D: Disk>(
         }
     }
     let from = replay_from(found, kept.as_ref().map(|k| k.0), first);
-    let (at, mut table) = kept.map_or((None, ProducerTable::default()), |(at, table)| (Some(at), table));
+    let (at, mut table) =
+        kept.map_or((None, ProducerTable::default()), |(at, table)| (Some(at), table));
     match replay(store, found.log, (from.max(first), end), &mut table, now) {
         Ok(first) => Ok(Ok((table, ProducersKept { at, replay_from: first }, good))),
         Err(ReadError::Io(e)) => Err(e.into()),
@@ -56,8 +59,8 @@ pub(crate) fn producers<D: Disk>(
     }
 }
 
-/// Returns the offset from which batches must be replayed. The recovery point says which batches have no producer and
-/// can be skipped.
+/// Returns the offset from which batches must be replayed. The recovery point says which batches
+/// have no producer and can be skipped.
 fn replay_from(found: &Found, kept: Option<Offset>, start: Offset) -> Offset {
     let Some(point) = found.trusted_point() else { return kept.unwrap_or(start) };
     match kept {
@@ -102,7 +105,8 @@ fn replay<D: Disk>(
             // Only headers are read here, and this one has changed since it was written.
             let path = view.path(FileKind::Log);
             let why = format!(
-                "{path} is damaged: its batches end at offset {next}, and the log goes on at {bound}"
+                "{path} is damaged: its batches end at offset {next}, and the log goes on at \
+                 {bound}"
             );
             return Err(ReadError::Damaged(why));
         }
@@ -118,8 +122,8 @@ fn note(table: &mut ProducerTable, step: &Step, now: Timestamp) {
     }
 }
 
-/// Returns the time at which a producer was last active, according to a batch. A time in the future would never expire,
-/// and a missing timestamp would expire at once, so both are replaced by `now`.
+/// Returns the time at which a producer was last active, according to a batch. A time in the future
+/// would never expire, and a missing timestamp would expire at once, so both are replaced by `now`.
 fn heard_at(batch: Timestamp, now: Timestamp) -> Timestamp {
     if batch.0 < 0 { now } else { batch.min(now) }
 }

@@ -1,5 +1,5 @@
-//! The order in which a round executes its operations. Those that need syncs of their own are brought together, so that
-//! they can share them. The operations of each log stay in their order.
+//! The order in which a round executes its operations. Those that need syncs of their own are
+//! brought together, so that they can share them. The operations of each log stay in their order.
 
 use std::collections::BTreeMap;
 
@@ -58,7 +58,8 @@ mod tests {
     #[test]
     fn truncations_pass_only_the_appends_of_other_logs() {
         let log = |partition| LogId { topic: TopicId([1; 16]), partition };
-        let append = |partition| StoreOp::Append { log: log(partition), batches: Vec::new(), roll: false };
+        let append =
+            |partition| StoreOp::Append { log: log(partition), batches: Vec::new(), roll: false };
         let truncate = |partition| StoreOp::Truncate { log: log(partition), to: Offset(0) };
         let checkpoint = StoreOp::Checkpoint { clean: false };
 

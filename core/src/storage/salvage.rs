@@ -1,5 +1,5 @@
-//! The logs that an operator has named with `--salvage`. A start reads them without their recovery point, so that damage
-//! truncates them instead of taking them offline.
+//! The logs that an operator has named with `--salvage`. A start reads them without their recovery
+//! point, so that damage truncates them instead of taking them offline.
 
 use std::collections::BTreeMap;
 
@@ -23,18 +23,21 @@ pub(crate) struct Salvage {
 }
 
 impl Salvage {
-    /// Refuses a log that has lost its first segments, unless the operator has given them up: once this replica leads,
-    /// the others delete those records too. `expected` and `first` are base offsets of segments.
+    /// Refuses a log that has lost its first segments, unless the operator has given them up: once
+    /// this replica leads, the others delete those records too. `expected` and `first` are base
+    /// offsets of segments.
     pub(crate) fn check_start(&self, expected: Offset, first: Offset) -> Result<(), StorageError> {
         let name = &self.name;
 
         match self.from {
             Some(from) if from != first => {
-                Err(self.refusal(&format!("its first segment begins at offset {first}, not at {from}")))
+                Err(self
+                    .refusal(&format!("its first segment begins at offset {first}, not at {from}")))
             }
             None if first > expected.max(self.start) => Err(self.refusal(&format!(
-                "its segments below offset {first} are missing. If another replica has them, start without --salvage \
-                 to copy them. `--salvage {name}:{first}` deletes those records for good, on all replicas"
+                "its segments below offset {first} are missing. If another replica has them, \
+                 start without --salvage to copy them. `--salvage {name}:{first}` deletes those \
+                 records for good, on all replicas"
             ))),
             _ => Ok(()),
         }
@@ -47,8 +50,8 @@ impl Salvage {
         }
 
         Err(self.refusal(&format!(
-            "{damage}. The log starts at offset {}, so no record would remain. Move the damaged segment out of the \
-             partition's directory to keep the later ones",
+            "{damage}. The log starts at offset {}, so no record would remain. Move the damaged \
+             segment out of the partition's directory to keep the later ones",
             self.start
         )))
     }
@@ -59,8 +62,8 @@ impl Salvage {
     }
 }
 
-/// Returns the logs of these partitions, each given as `topic-partition` or `topic-partition:offset`. `dirs` has the
-/// directories that exist.
+/// Returns the logs of these partitions, each given as `topic-partition` or
+/// `topic-partition:offset`. `dirs` has the directories that exist.
 ///
 /// # Errors
 /// A name is not that of a partition with a log here.
@@ -72,20 +75,22 @@ pub(crate) fn named_logs(
     let mut logs = BTreeMap::new();
 
     for argument in partitions {
-        let with_offset =
-            argument.split_once(':').and_then(|(name, from)| Some((name, Some(Offset(from.parse().ok()?)))));
+        let with_offset = argument
+            .split_once(':')
+            .and_then(|(name, from)| Some((name, Some(Offset(from.parse().ok()?)))));
         let (name, from) = with_offset.unwrap_or((argument, None));
 
         let mut known = dirs.iter().chain(point.logs.iter().map(|entry| (&entry.log, &entry.dir)));
         let Some((log, _)) = known.find(|(log, dir)| is_named(name, **log, dir)) else {
             return Err(StorageError::Refused(format!(
-                "--salvage {name:?}: no partition of a topic has a log of that name here. Write TOPIC-PARTITION, as in \
-                 orders-0. No log was changed"
+                "--salvage {name:?}: no partition of a topic has a log of that name here. Write \
+                 TOPIC-PARTITION, as in orders-0. No log was changed"
             )));
         };
 
         let entry = point.logs.iter().find(|entry| entry.log == *log);
-        let epoch = entry.and_then(|entry| entry.epochs.last()).map_or(LeaderEpoch(0), |last| last.epoch);
+        let epoch =
+            entry.and_then(|entry| entry.epochs.last()).map_or(LeaderEpoch(0), |last| last.epoch);
         let start = entry.map_or(Offset(0), |entry| entry.start);
         let end = SyncedEnd { epoch, end: entry.map_or(Offset(0), |entry| entry.end) };
 

@@ -1,4 +1,5 @@
-//! Reading a log after its recovery point: valid batches are kept and synced, and the first invalid batch ends the log.
+//! Reading a log after its recovery point: valid batches are kept and synced, and the first invalid
+//! batch ends the log.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -35,7 +36,8 @@ pub(crate) struct Scanned {
     pub(crate) truncated: Option<TruncatedTail>,
 }
 
-/// Reads a log from its recovery point on, or completely if there is none. The inner error says why the log is damaged.
+/// Reads a log from its recovery point on, or completely if there is none. The inner error says why
+/// the log is damaged.
 pub(crate) fn scan<D: Disk>(
     store: &mut Store<D>,
     found: &Found,
@@ -46,19 +48,21 @@ pub(crate) fn scan<D: Disk>(
     let mut touched = Vec::new();
     let first = scanned.active_base();
     for (base, bytes) in files.segments.range(first..) {
-        let from = scanned.segments.last().filter(|s| s.span.base == *base).map_or(0, |s| s.span.bytes);
+        let from =
+            scanned.segments.last().filter(|s| s.span.base == *base).map_or(0, |s| s.span.bytes);
         let read = match scanned.segments.last().filter(|s| s.span.base == *base) {
             Some(_) => scanned.rest_of(store, dir, *bytes)?,
             None => scanned.next_segment(store, dir, (*base, *bytes))?,
         };
         let next = files.segments.range(Offset(base.0 + 1)..).next().map(|(base, _)| *base);
-        // If the next segment begins exactly at this offset, nothing is missing. The rest of the file was truncated
-        // when the segment was closed, but not durably.
+        // If the next segment begins exactly at this offset, nothing is missing. The rest of the
+        // file was truncated when the segment was closed, but not durably.
         let torn = read.torn.filter(|_| next != Some(scanned.end));
         if let Some(file) = read.file {
             touched.push(Touched { file, from, to: scanned.bytes() });
         } else if next.is_some() && !found.clean && torn.is_none() {
-            // The truncation at its end may not be durable. If a power loss reverted it, later segments could be lost.
+            // The truncation at its end may not be durable. If a power loss reverted it, later
+            // segments could be lost.
             let file = store.shelf.disk.open(&names::file(dir, *base, FileKind::Log))?;
             touched.push(Touched { file, from: scanned.bytes(), to: scanned.bytes() });
         }
@@ -71,15 +75,17 @@ pub(crate) fn scan<D: Disk>(
 
         scanned.truncated =
             scanned.keep_tail(&store.shelf.disk, dir, files, from, found.salvage.is_some())?;
-        if let (Some(salvage), Some(TruncatedTail { file: None, .. })) = (&found.salvage, &scanned.truncated)
+        if let (Some(salvage), Some(TruncatedTail { file: None, .. })) =
+            (&found.salvage, &scanned.truncated)
         {
             return Err(salvage.refusal(&format!(
-                "{why}. The disk has no room for a copy of everything from there on. Free some space, or move the \
-                 later segments to another disk"
+                "{why}. The disk has no room for a copy of everything from there on. Free some \
+                 space, or move the later segments to another disk"
             )));
         }
 
-        // Later segments go before the torn end is truncated: they would seem to follow the truncated segment.
+        // Later segments go before the torn end is truncated: they would seem to follow the
+        // truncated segment.
         drop_later(&store.shelf.disk, dir, files, from)?;
         break;
     }
@@ -90,8 +96,8 @@ pub(crate) fn scan<D: Disk>(
     index_left(store, found, dir, scanned)
 }
 
-/// A segment file whose contents from `from` to `to`, or whose length, may not be durable. The file is truncated to
-/// `to`.
+/// A segment file whose contents from `from` to `to`, or whose length, may not be durable. The file
+/// is truncated to `to`.
 struct Touched<F> {
     file: F,
     from: u64,
@@ -102,8 +108,8 @@ struct Touched<F> {
 struct ReadOn<F> {
     /// The segment file, if it was read.
     file: Option<F>,
-    /// Set if the log ends before the segment does: the base offset from which on segments no longer belong to the log,
-    /// and the reason.
+    /// Set if the log ends before the segment does: the base offset from which on segments no
+    /// longer belong to the log, and the reason.
     torn: Option<(Offset, String)>,
 }
 
@@ -124,14 +130,16 @@ fn begin<D: Disk>(store: &mut Store<D>, found: &Found, files: &Files) -> Scanned
             filed_bytes: if s.index.is_some() { s.span.bytes } else { 0 },
         })
         .collect();
-    // All segments of the recovery point have been trimmed since. The log begins with the first remaining segment.
+    // All segments of the recovery point have been trimmed since. The log begins with the first
+    // remaining segment.
     let end = match segments.is_empty() {
         true => files.segments.keys().next().copied().unwrap_or(point.end),
         false => point.end,
     };
     let last = point.witness.filter(|_| !segments.is_empty());
     let has = |base: &&Offset| segments.iter().any(|segment| segment.span.base == **base);
-    let (epochs, aborted) = (point.epochs.clone(), point.aborted.iter().filter(has).copied().collect());
+    let (epochs, aborted) =
+        (point.epochs.clone(), point.aborted.iter().filter(has).copied().collect());
     let lacks_epochs = segments.is_empty();
     Scanned {
         segments,
@@ -160,7 +168,8 @@ impl Scanned {
         }
     }
 
-    /// Keeps the bytes after the last valid batch, and the segments from `later` on, before they are truncated.
+    /// Keeps the bytes after the last valid batch, and the segments from `later` on, before they
+    /// are truncated.
     fn keep_tail<D: Disk>(
         &self,
         disk: &D,
@@ -169,9 +178,13 @@ impl Scanned {
         later: Offset,
         were_synced: bool,
     ) -> DiskResult<Option<TruncatedTail>> {
-        let stretch =
-            |base: Offset, from: u64| Stretch { path: names::file(dir, base, FileKind::Log), from, to: None };
-        let active = self.segments.last().map(|segment| stretch(segment.span.base, segment.span.bytes));
+        let stretch = |base: Offset, from: u64| Stretch {
+            path: names::file(dir, base, FileKind::Log),
+            from,
+            to: None,
+        };
+        let active =
+            self.segments.last().map(|segment| stretch(segment.span.base, segment.span.bytes));
         let whole = files.segments.range(later..).map(|(base, _)| stretch(*base, 0));
         let stretches: Vec<Stretch> = active.into_iter().chain(whole).collect();
 
@@ -195,7 +208,10 @@ impl Scanned {
     ) -> Result<ReadOn<D::File>, StorageError> {
         let (base, bytes) = segment;
         if base != self.end {
-            let why = format!("the log {dir} ends at offset {}, the next segment begins at {base}", self.end);
+            let why = format!(
+                "the log {dir} ends at offset {}, the next segment begins at {base}",
+                self.end
+            );
             return Ok(ReadOn { file: None, torn: Some((base, why)) });
         }
         self.segments.push(Segment::empty(base, store.next_birth()));
@@ -219,7 +235,8 @@ impl Scanned {
             Ok(()) => Ok(ReadOn { file: Some(file), torn: None }),
             Err(Stumble::Io(e)) => Err(e.into()),
             Err(Stumble::Bad { position, why }) => {
-                let why = format!("{path} is damaged at byte {position} (offset {}): {why}", self.end);
+                let why =
+                    format!("{path} is damaged at byte {position} (offset {}): {why}", self.end);
                 Ok(ReadOn { file: Some(file), torn: Some((Offset(base.0 + 1), why)) })
             }
         }
@@ -282,9 +299,9 @@ fn drop_later<D: Disk>(disk: &D, dir: &str, files: &Files, from: Offset) -> Disk
     disk.sync(&[], &[dir])
 }
 
-/// Writes the recovered bytes again, to be synced with those of other logs. After a crash they may not be on disk even if
-/// they can be read. A sync alone is not enough: after a failed sync, the operating system treats pages and lengths as
-/// clean, and the next sync reports success.
+/// Writes the recovered bytes again, to be synced with those of other logs. After a crash they may
+/// not be on disk even if they can be read. A sync alone is not enough: after a failed sync, the
+/// operating system treats pages and lengths as clean, and the next sync reports success.
 fn make_durable<D: Disk>(
     store: &mut Store<D>,
     dir: &str,
@@ -317,7 +334,8 @@ fn write_again<D: Disk>(disk: &D, touched: &Touched<D::File>) -> DiskResult<()> 
     Ok(())
 }
 
-/// Completes the indexes of a segment that was the last one in the recovery point and is not the last one any more.
+/// Completes the indexes of a segment that was the last one in the recovery point and is not the
+/// last one any more.
 fn index_left<D: Disk>(
     store: &mut Store<D>,
     found: &Found,
@@ -327,7 +345,8 @@ fn index_left<D: Disk>(
     let Some(point) = found.trusted_point() else { return Ok(Ok(scanned)) };
     let old = point.segments.last().map(|s| s.span.base);
     let count = scanned.segments.len();
-    let Some(i) = scanned.segments[..count - 1].iter().position(|s| Some(s.span.base) == old) else {
+    let Some(i) = scanned.segments[..count - 1].iter().position(|s| Some(s.span.base) == old)
+    else {
         return Ok(Ok(scanned));
     };
     let state = LogState {
@@ -347,7 +366,8 @@ fn index_left<D: Disk>(
     match store.shelf.whole_indexes(&state.view(found.log, 0)) {
         Ok(indexes) => scanned.segments[i].loaded = Some(Box::new((*indexes).clone())),
         Err(ReadError::Gone(why) | ReadError::Damaged(why)) => return Ok(Err(why)),
-        // A disk error says nothing about the log. The start fails, as it does after any other disk error.
+        // A disk error says nothing about the log. The start fails, as it does after any other disk
+        // error.
         Err(ReadError::Io(e)) => return Err(e.into()),
     }
     Ok(Ok(scanned))

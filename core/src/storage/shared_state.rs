@@ -1,5 +1,5 @@
-//! The state that the lane and readers share: the segments of every log, behind short locks that are never held during
-//! I/O.
+//! The state that the lane and readers share: the segments of every log, behind short locks that
+//! are never held during I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
@@ -26,11 +26,13 @@ pub(crate) struct LogState {
     pub(crate) interval: u32,
     pub(crate) segments: Vec<Segment>,
     pub(crate) epochs: Vec<EpochStart>,
-    /// Whether the log is compacted: batches may be missing between two others. Otherwise a gap is damage.
+    /// Whether the log is compacted: batches may be missing between two others. Otherwise a gap is
+    /// damage.
     pub(crate) compacted: bool,
     /// The base offsets of the segments with markers of aborted transactions.
     pub(crate) aborted: BTreeSet<Offset>,
-    /// The compacted segments whose files are not in their places yet, by base offset, with the numbers of the files.
+    /// The compacted segments whose files are not in their places yet, by base offset, with the
+    /// numbers of the files.
     pub(crate) moving: BTreeMap<Offset, u64>,
     /// The first offset that was not compacted yet.
     pub(crate) compacted_to: Offset,
@@ -46,9 +48,11 @@ pub(crate) struct Segment {
     pub(crate) span: SegmentSpan,
     /// A number that is unique to this state of the file. It changes when the segment is truncated.
     pub(crate) birth: u64,
-    /// The indexes, while they are in memory. Those of a segment that is being appended to always are.
+    /// The indexes, while they are in memory. Those of a segment that is being appended to always
+    /// are.
     pub(crate) loaded: Option<Box<Indexes>>,
-    /// Lengths and checksums of the index files, if they were written. The files may lack the newest entries.
+    /// Lengths and checksums of the index files, if they were written. The files may lack the
+    /// newest entries.
     pub(crate) filed: Option<IndexSum>,
     /// The size of the segment in bytes when the index files were written.
     pub(crate) filed_bytes: u64,
@@ -66,7 +70,8 @@ pub(crate) struct View {
     gaps_below: Option<Offset>,
     /// Whether the segment has the marker of an aborted transaction.
     pub(crate) has_aborted: bool,
-    /// The number of the segment's file, if compaction has written it and it may not be in its place yet.
+    /// The number of the segment's file, if compaction has written it and it may not be in its
+    /// place yet.
     pub(crate) moving: Option<u64>,
 }
 
@@ -79,7 +84,13 @@ impl Segment {
             first_timestamp: crate::time::Timestamp(-1),
             max_timestamp: crate::time::Timestamp(-1),
         };
-        Segment { span, birth, loaded: Some(Box::new(Indexes::new(base))), filed: None, filed_bytes: 0 }
+        Segment {
+            span,
+            birth,
+            loaded: Some(Box::new(Indexes::new(base))),
+            filed: None,
+            filed_bytes: 0,
+        }
     }
 }
 
@@ -113,9 +124,11 @@ impl LogState {
         segment.is_some_and(|segment| (segment.span.base, segment.birth) == (base, birth))
     }
 
-    /// Returns the indexes of a segment if they are in memory, and the segment is still in the state that the key names.
+    /// Returns the indexes of a segment if they are in memory, and the segment is still in the
+    /// state that the key names.
     pub(crate) fn loaded(&self, key: &SegmentKey) -> Option<&Indexes> {
-        let segment = self.segments.get(self.segment_of(key.base)).filter(|_| self.has(key.base, key.birth));
+        let segment =
+            self.segments.get(self.segment_of(key.base)).filter(|_| self.has(key.base, key.birth));
         segment?.loaded.as_deref()
     }
 
@@ -141,8 +154,8 @@ impl LogState {
         }
     }
 
-    /// Removes the epochs that ended before the new log start offset. The epoch that contains `start` then begins
-    /// there.
+    /// Removes the epochs that ended before the new log start offset. The epoch that contains
+    /// `start` then begins there.
     pub(crate) fn trim_epochs(epochs: &mut Vec<EpochStart>, start: Offset) {
         let below = epochs.partition_point(|e| e.start <= start);
         epochs.drain(..below.saturating_sub(1));
@@ -158,16 +171,26 @@ impl View {
         names::file(&self.dir, self.span.base, kind)
     }
 
-    /// Returns a walk over the batches of the segment, from this place on or from the first batch on.
-    pub(crate) fn walk<'a, D: Disk>(&self, disk: &'a D, file: D::File, from: Option<Place>) -> Walk<'a, D> {
+    /// Returns a walk over the batches of the segment, from this place on or from the first batch
+    /// on.
+    pub(crate) fn walk<'a, D: Disk>(
+        &self,
+        disk: &'a D,
+        file: D::File,
+        from: Option<Place>,
+    ) -> Walk<'a, D> {
         let walk = Walk::headers(disk, file, from.map_or(0, |p| p.position), self.span.bytes);
-        let walk = walk.with_gaps_below(self.gaps_below).with_first_timestamp(self.span.first_timestamp);
+        let walk =
+            walk.with_gaps_below(self.gaps_below).with_first_timestamp(self.span.first_timestamp);
         if from.is_none() { walk.expecting(self.span.base) } else { walk }
     }
 
     /// Returns the error message for damage at this position and offset.
     pub(crate) fn damage(&self, position: u64, offset: Offset, why: &str) -> String {
-        format!("{} is damaged at byte {position} (offset {offset}): {why}", self.path(FileKind::Log))
+        format!(
+            "{} is damaged at byte {position} (offset {offset}): {why}",
+            self.path(FileKind::Log)
+        )
     }
 }
 
@@ -194,7 +217,8 @@ impl<D: Disk> Clone for Shelf<D> {
 }
 
 impl<D: Disk> Shelf<D> {
-    /// Creates an empty shelf that caches up to `open_files` files and `index_bytes` bytes of indexes.
+    /// Creates an empty shelf that caches up to `open_files` files and `index_bytes` bytes of
+    /// indexes.
     pub(crate) fn new(disk: D, open_files: usize, index_bytes: usize) -> Shelf<D> {
         let (files, indexes) = (Cache::new(open_files), Cache::new(index_bytes));
         Shelf { disk, logs: Arc::default(), files, indexes, unreadable: Arc::default() }
@@ -207,7 +231,8 @@ impl<D: Disk> Shelf<D> {
         shared
     }
 
-    /// Removes a log, with its cached files and indexes: an open file would keep its disk space allocated.
+    /// Removes a log, with its cached files and indexes: an open file would keep its disk space
+    /// allocated.
     pub(crate) fn take(&self, log: LogId) {
         write(&self.logs).remove(&log);
         write(&self.unreadable).remove(&log);
@@ -228,7 +253,8 @@ impl<D: Disk> Shelf<D> {
         let file = self.open_segment(view)?;
         self.files.put(view.key, file.clone(), 1);
         if !self.has(&view.key) {
-            // The segment was removed while its file was being opened. Nothing else would drop the file from the cache.
+            // The segment was removed while its file was being opened. Nothing else would drop the
+            // file from the cache.
             self.files.forget(&view.key);
         }
         Ok(file)
@@ -236,9 +262,12 @@ impl<D: Disk> Shelf<D> {
 
     /// Opens the file of a segment. A compacted one may be moved to its place at this moment.
     fn open_segment(&self, view: &View) -> DiskResult<D::File> {
-        let moving = view.moving.map(|n| self.disk.open(&names::cleaned(&view.dir, view.span.base, n)));
+        let moving =
+            view.moving.map(|n| self.disk.open(&names::cleaned(&view.dir, view.span.base, n)));
         match moving {
-            Some(Err(e)) if e.kind == DiskErrorKind::NotFound => self.disk.open(&view.path(FileKind::Log)),
+            Some(Err(e)) if e.kind == DiskErrorKind::NotFound => {
+                self.disk.open(&view.path(FileKind::Log))
+            }
             Some(opened) => opened,
             None => self.disk.open(&view.path(FileKind::Log)),
         }
@@ -249,9 +278,10 @@ impl<D: Disk> Shelf<D> {
         self.log(key.log).is_some_and(|log| read(&log).has(key.base, key.birth))
     }
 
-    /// Returns the indexes of a segment that are not in memory. Entries from the index files are used as far as the
-    /// files match their checksums; the rest is built from the batches. At a damaged batch the indexes end, and a
-    /// reader that continues from there finds the damage itself.
+    /// Returns the indexes of a segment that are not in memory. Entries from the index files are
+    /// used as far as the files match their checksums; the rest is built from the batches. At a
+    /// damaged batch the indexes end, and a reader that continues from there finds the damage
+    /// itself.
     pub(crate) fn indexes(&self, view: &View) -> Result<Arc<Indexes>, ReadError> {
         self.gather(view).map(|(indexes, _)| indexes)
     }
@@ -279,8 +309,10 @@ impl<D: Disk> Shelf<D> {
 
     fn filed(&self, view: &View) -> DiskResult<Option<Indexes>> {
         let Some(sum) = view.filed else { return Ok(None) };
-        let read =
-            |kind| checksummed_file::read_whole(&self.disk, &view.path(kind)).map(Option::unwrap_or_default);
+        let read = |kind| {
+            checksummed_file::read_whole(&self.disk, &view.path(kind))
+                .map(Option::unwrap_or_default)
+        };
         let files = IndexFiles {
             offsets: read(FileKind::Index)?,
             times: read(FileKind::TimeIndex)?,
@@ -328,7 +360,8 @@ impl<D: Disk> Shelf<D> {
     }
 }
 
-/// Converts an error while reading a segment into a read error. `offset` is the offset that was expected there.
+/// Converts an error while reading a segment into a read error. `offset` is the offset that was
+/// expected there.
 pub(crate) fn stumbled(view: &View, offset: Offset, stumble: Stumble) -> ReadError {
     match stumble {
         Stumble::Bad { position, why } => ReadError::Damaged(view.damage(position, offset, &why)),
@@ -336,17 +369,19 @@ pub(crate) fn stumbled(view: &View, offset: Offset, stumble: Stumble) -> ReadErr
     }
 }
 
-/// Converts a disk error into a read error. A missing file is reported as damage; the reader then checks whether the
-/// segment was removed meanwhile.
+/// Converts a disk error into a read error. A missing file is reported as damage; the reader then
+/// checks whether the segment was removed meanwhile.
 pub(crate) fn gone_or_io(view: &View, e: crate::disk::DiskError) -> ReadError {
     match e.kind {
-        DiskErrorKind::NotFound => ReadError::Damaged(view.damage(0, view.span.base, "the file is missing")),
+        DiskErrorKind::NotFound => {
+            ReadError::Damaged(view.damage(0, view.span.base, "the file is missing"))
+        }
         _ => ReadError::Io(e),
     }
 }
 
-/// Locks for reading. A panic in another thread does not invalidate the state, because every change is made in one
-/// piece.
+/// Locks for reading. A panic in another thread does not invalidate the state, because every change
+/// is made in one piece.
 pub(crate) fn read<T>(lock: &RwLock<T>) -> RwLockReadGuard<'_, T> {
     lock.read().unwrap_or_else(PoisonError::into_inner)
 }

@@ -27,20 +27,22 @@ use crate::time::Timestamp;
 /// The options of a log directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoreOptions {
-    /// Whether a round is reported as done only after it was synced. Otherwise written records count as stored although
-    /// a power loss may remove them, and only truncations, recovery points and the metadata log are synced.
+    /// Whether a round is reported as done only after it was synced. Otherwise written records
+    /// count as stored although a power loss may remove them, and only truncations, recovery points
+    /// and the metadata log are synced.
     pub synced: bool,
     /// `index.interval.bytes` for logs that are found without a recovery point.
     pub index_interval_bytes: u32,
-    /// The largest number of segment files that are kept open. Files in use by the current round and by current reads
-    /// come on top.
+    /// The largest number of segment files that are kept open. Files in use by the current round
+    /// and by current reads come on top.
     pub max_open_files: usize,
-    /// The largest number of batches in one write to a log. Further batches are written separately in the same round.
+    /// The largest number of batches in one write to a log. Further batches are written separately
+    /// in the same round.
     pub batches_at_once: usize,
     /// Memory for the indexes of segments that are read but not written, in bytes.
     pub index_cache_bytes: usize,
-    /// The number of bytes by which a segment file with many small writes is extended in advance. Files are not
-    /// extended if this is 0 or without `synced`.
+    /// The number of bytes by which a segment file with many small writes is extended in advance.
+    /// Files are not extended if this is 0 or without `synced`.
     pub ahead_bytes: u64,
     /// The size of the append journal in bytes. There is none if this is 0 or without `synced`.
     pub journal_bytes: u64,
@@ -48,9 +50,11 @@ pub struct StoreOptions {
     pub journal_from_segments: usize,
     /// The number of appended bytes after which segments are synced in advance, without `synced`.
     pub early_bytes: usize,
-    /// Whether to start without a usable recovery point. Every log is then read completely (see [`Store::open`]).
+    /// Whether to start without a usable recovery point. Every log is then read completely (see
+    /// [`Store::open`]).
     pub rescan: bool,
-    /// The partitions, as `--salvage` names them, whose logs are read completely and truncated at their first damage.
+    /// The partitions, as `--salvage` names them, whose logs are read completely and truncated at
+    /// their first damage.
     pub salvage: Vec<String>,
 }
 
@@ -76,19 +80,22 @@ impl Default for StoreOptions {
 pub struct Store<D: Disk> {
     pub(crate) id: LaneId,
     pub(crate) layout: LaneLayout,
-    /// What each of several lanes has put into the recovery point. It is locked while that file is written.
+    /// What each of several lanes has put into the recovery point. It is locked while that file is
+    /// written.
     pub(crate) points: Arc<RwLock<BTreeMap<LaneId, RecoveryPoint>>>,
     pub(crate) shelf: Shelf<D>,
     pub(crate) options: StoreOptions,
     pub(crate) logs: BTreeMap<LogId, Lane>,
     /// The logs that are being copied anew, as they were before. Their copies are in `logs`.
     pub(crate) outdated: BTreeMap<LogId, OutdatedLog>,
-    /// Logs for which the disk was full or no file could be opened. They stay here until they are truncated.
+    /// Logs for which the disk was full or no file could be opened. They stay here until they are
+    /// truncated.
     pub(crate) full: BTreeSet<LogId>,
     /// The error of the disk, once it has failed. It stays set until the process ends.
     pub(crate) dead: Arc<OnceLock<String>>,
     pub(crate) round: Round<D>,
-    /// Segments that were written but not synced: those in the append journal, and all if rounds are not synced.
+    /// Segments that were written but not synced: those in the append journal, and all if rounds
+    /// are not synced.
     pub(crate) unsynced: BTreeMap<SegmentKey, Arc<str>>,
     pub(crate) unsynced_dirs: BTreeSet<String>,
     pub(crate) journal: AppendJournal<D::File>,
@@ -100,24 +107,27 @@ pub struct Store<D: Disk> {
     pub(crate) superseded: Vec<String>,
     /// Files and directories that were renamed for removal and are not empty yet.
     pub(crate) reclaim: Vec<Reclaim>,
-    /// Files and directories that were renamed and emptied. They stay until a new recovery point no longer names them.
+    /// Files and directories that were renamed and emptied. They stay until a new recovery point no
+    /// longer names them.
     pub(crate) markers: Vec<Reclaim>,
     /// The segments that compaction has replaced since the last recovery point.
     pub(crate) replaced: Vec<Replaced>,
-    /// Whether an earlier run may have lost records that it had reported as stored, and no orderly shutdown has
-    /// followed.
+    /// Whether an earlier run may have lost records that it had reported as stored, and no orderly
+    /// shutdown has followed.
     pub(crate) lost_tail: bool,
     /// The crash before this run, while the disk has no room for `last-crash`.
     pub(crate) unsaved_crash: Option<Crash>,
     /// The last number of a segment's state. The lane uses even numbers, and the cleaner odd ones.
     pub(crate) births: u64,
-    /// The first number for files of compacted segments. The recovery point on disk names no such file.
+    /// The first number for files of compacted segments. The recovery point on disk names no such
+    /// file.
     pub(crate) first_cleaned: u64,
     /// The number of the last removal of a log by this lane or an earlier run.
     pub(crate) removals: u64,
     /// The number of the last removal by any lane.
     pub(crate) last_removal: Arc<RwLock<u64>>,
-    /// `None` if the directory was created by an older version, and the disk has been too full for this file since.
+    /// `None` if the directory was created by an older version, and the disk has been too full for
+    /// this file since.
     pub(crate) election: Option<ElectionFile<D::File>>,
     pub(crate) space: (u64, u64),
 }
@@ -125,10 +135,11 @@ pub struct Store<D: Disk> {
 /// The state of a log that only the lane needs.
 pub(crate) struct Lane {
     pub(crate) state: Arc<RwLock<LogState>>,
-    /// Whether the log has no files yet. Its directory and first segment file are created with the first batch.
+    /// Whether the log has no files yet. Its directory and first segment file are created with the
+    /// first batch.
     pub(crate) missing: bool,
-    /// The length to which the file of the active segment was extended in advance, or a value up to the end of its
-    /// batches if it was not extended.
+    /// The length to which the file of the active segment was extended in advance, or a value up to
+    /// the end of its batches if it was not extended.
     pub(crate) reach: u64,
     /// The last batch.
     pub(crate) last: Option<Witness>,
@@ -142,14 +153,15 @@ pub(crate) struct Lane {
     /// The offsets of the existing producer snapshots.
     pub(crate) producer_files: Vec<Offset>,
     pub(crate) snapshot: Option<(Offset, LeaderEpoch)>,
-    /// The recovery point's entry for a log that is offline. It is written again with each recovery point.
+    /// The recovery point's entry for a log that is offline. It is written again with each recovery
+    /// point.
     pub(crate) damaged: Option<super::recovery_point::LogPoint>,
     /// The end of the metadata log when this log was created here.
     pub(crate) known_at: Option<(Offset, LeaderEpoch)>,
     /// Set while the log restarts, until the recovery point on disk names its new segment.
     pub(crate) rebirth: Option<Rebirth>,
-    /// Set while a log that was truncated inside a gap lacks the empty batch that ends there: the new end, and the leader
-    /// epoch of the gap.
+    /// Set while a log that was truncated inside a gap lacks the empty batch that ends there: the
+    /// new end, and the leader epoch of the gap.
     pub(crate) fills_to: Option<(Offset, LeaderEpoch)>,
 }
 
@@ -176,7 +188,8 @@ pub(crate) struct OutdatedLog {
     pub(crate) is_superseded: bool,
 }
 
-/// A segment that compaction has written and that is in use. Its file gets its final name after the next recovery point.
+/// A segment that compaction has written and that is in use. Its file gets its final name after the
+/// next recovery point.
 pub(crate) struct Replaced {
     pub(crate) log: LogId,
     pub(crate) base: Offset,
@@ -199,7 +212,8 @@ pub(crate) struct Round<D: Disk> {
     pub(crate) failed: BTreeMap<LogId, LogFailure>,
     /// The segments that are below the start of their logs, and still have their files.
     pub(crate) trimmed: Vec<View>,
-    /// Logs whose snapshot could not be written. They must not be trimmed, because their records are still needed.
+    /// Logs whose snapshot could not be written. They must not be trimmed, because their records
+    /// are still needed.
     pub(crate) snapless: BTreeSet<LogId>,
     /// Whether a checkpoint could not write a recovery point.
     pub(crate) unkept: bool,
@@ -245,17 +259,19 @@ impl From<DiskError> for Trouble {
 impl<D: Disk> Store<D> {
     /// Opens the log directory and recovers its logs. A new directory is created.
     ///
-    /// After an orderly shutdown, only file lengths are checked. Otherwise each log is read from its recovery point on
-    /// and truncated at the first invalid batch. Damage below the recovery point is reported in
-    /// [`damage`](super::ops::RecoveredLog::damage), and the files are left as they are. The result is durable: a crash
-    /// during `open` or right after it leads to the same result.
+    /// After an orderly shutdown, only file lengths are checked. Otherwise each log is read from
+    /// its recovery point on and truncated at the first invalid batch. Damage below the recovery
+    /// point is reported in [`damage`](super::ops::RecoveredLog::damage), and the files are left as
+    /// they are. The result is durable: a crash during `open` or right after it leads to the same
+    /// result.
     ///
-    /// With `options.rescan`, a missing or damaged recovery point is ignored. Each log is then read completely. It is
-    /// truncated at an invalid batch in its last segment, and taken offline if there is one in an earlier segment.
+    /// With `options.rescan`, a missing or damaged recovery point is ignored. Each log is then read
+    /// completely. It is truncated at an invalid batch in its last segment, and taken offline if
+    /// there is one in an earlier segment.
     ///
     /// # Errors
-    /// The directory belongs to another broker or cluster, has another format, or has no usable recovery point, or the
-    /// disk failed.
+    /// The directory belongs to another broker or cluster, has another format, or has no usable
+    /// recovery point, or the disk failed.
     pub fn open(
         disk: D,
         options: StoreOptions,
@@ -278,8 +294,8 @@ impl<D: Disk> Store<D> {
     /// Executes the operations in order, makes them durable, and empties `round`.
     ///
     /// # Errors
-    /// The disk failed, now or in an earlier call. The log directory is not used any more, and none of this round's
-    /// operations count.
+    /// The disk failed, now or in an earlier call. The log directory is not used any more, and none
+    /// of this round's operations count.
     pub fn run(&mut self, round: &mut Vec<(Mark, StoreOp)>) -> Result<Stored, String> {
         let Some(done) = round.last().map(|(mark, _)| *mark) else {
             return Ok(self.stored(Mark(0)));
@@ -347,10 +363,19 @@ impl<D: Disk> Store<D> {
         // A file that cannot be emptied now is tried again in later rounds.
         let more = round.emptied && !self.reclaim.is_empty();
         let replaced = round.replaced;
-        Stored { done, failed, kept, more, replaced, free_bytes: self.space.0, total_bytes: self.space.1 }
+        Stored {
+            done,
+            failed,
+            kept,
+            more,
+            replaced,
+            free_bytes: self.space.0,
+            total_bytes: self.space.1,
+        }
     }
 
-    /// Returns the log of an operation. The machine sends operations only for existing logs, so a missing log is a bug.
+    /// Returns the log of an operation. The machine sends operations only for existing logs, so a
+    /// missing log is a bug.
     pub(crate) fn lane(&mut self, log: LogId) -> &mut Lane {
         self.logs
             .get_mut(&log)

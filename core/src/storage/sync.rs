@@ -21,20 +21,22 @@ use crate::disk::{Disk, DiskErrorKind, DiskResult};
 use crate::ids::{LeaderEpoch, LogId, Offset};
 use crate::producer_state::ProducerTable;
 
-/// The number of removed files that a round empties at most. Freeing a large file can take the file system many
-/// milliseconds.
+/// The number of removed files that a round empties at most. Freeing a large file can take the file
+/// system many milliseconds.
 const RECLAIMED_A_ROUND: usize = 8;
 /// The version of the frame around snapshots.
 pub(crate) const KEPT_VERSION: u32 = 1;
-/// The number of producer snapshots kept for each log: the newest, and the previous one in case the newest is torn.
+/// The number of producer snapshots kept for each log: the newest, and the previous one in case the
+/// newest is torn.
 const PRODUCER_FILES: usize = 2;
 
 /// A segment that a round has written to, with its file and directory.
 type Touched<D> = (SegmentKey, <D as Disk>::File, Arc<str>);
 
 impl<D: Disk> Store<D> {
-    /// Syncs the files that this round has written and the directories that it has changed, all at once. A new
-    /// segment's directory entry is then synced at the same time as its contents, and neither counts without the other.
+    /// Syncs the files that this round has written and the directories that it has changed, all at
+    /// once. A new segment's directory entry is then synced at the same time as its contents, and
+    /// neither counts without the other.
     pub(crate) fn sync_round(&mut self) -> Result<(), Trouble> {
         if self.journal_round()? { Ok(()) } else { self.sync_files() }
     }
@@ -51,9 +53,9 @@ impl<D: Disk> Store<D> {
         self.drop_superseded()
     }
 
-    /// Syncs what a round has written to the metadata log, and leaves the other logs for later. The leader of the
-    /// quorum relies on stored records as it does on votes: if one broker lost them in a power loss, others could lose
-    /// committed records.
+    /// Syncs what a round has written to the metadata log, and leaves the other logs for later. The
+    /// leader of the quorum relies on stored records as it does on votes: if one broker lost them
+    /// in a power loss, others could lose committed records.
     fn sync_metadata(&mut self, touched: Vec<Touched<D>>) -> Result<(), Trouble> {
         let (metadata, rest): (Vec<_>, Vec<_>) =
             touched.into_iter().partition(|(key, ..)| key.log == LogId::METADATA);
@@ -66,7 +68,8 @@ impl<D: Disk> Store<D> {
         self.sync_with_names(metadata)
     }
 
-    /// Syncs segments, together with the other files and the directories that the round has changed.
+    /// Syncs segments, together with the other files and the directories that the round has
+    /// changed.
     fn sync_with_names(&mut self, segments: Vec<Touched<D>>) -> Result<(), Trouble> {
         let others = std::mem::take(&mut self.round.others);
         let dirs = std::mem::take(&mut self.round.dirs);
@@ -79,7 +82,8 @@ impl<D: Disk> Store<D> {
         Ok(self.shelf.disk.sync(&files, &dirs)?)
     }
 
-    /// Syncs the changed directories and the files that are not in the cache, even if rounds are not synced.
+    /// Syncs the changed directories and the files that are not in the cache, even if rounds are
+    /// not synced.
     pub(crate) fn sync_other_files(&mut self) -> DiskResult<()> {
         let files = std::mem::take(&mut self.round.others);
         let dirs = std::mem::take(&mut self.round.dirs);
@@ -87,15 +91,18 @@ impl<D: Disk> Store<D> {
         self.shelf.disk.sync(&files, &dirs.iter().map(String::as_str).collect::<Vec<_>>())
     }
 
-    /// Returns what to write to `synced-ends` after the sync of this round. An unfinished copy or restart gets no entry,
-    /// because a start removes its records.
+    /// Returns what to write to `synced-ends` after the sync of this round. An unfinished copy or
+    /// restart gets no entry, because a start removes its records.
     pub(crate) fn advance_synced_ends(&mut self) -> DiskResult<Vec<SlotWrite<D>>> {
         let is_durable = |log: &&LogId| {
             (self.options.synced || **log == LogId::METADATA) && !self.outdated.contains_key(log)
         };
 
         let ends = self.round.moved.iter().filter(is_durable).filter_map(|log| {
-            let lane = self.logs.get(log).filter(|lane| lane.rebirth.is_none() && !is_from_before(lane))?;
+            let lane = self
+                .logs
+                .get(log)
+                .filter(|lane| lane.rebirth.is_none() && !is_from_before(lane))?;
             let state = read(&lane.state);
 
             Some((*log, SyncedEnd { epoch: state.epochs.last()?.epoch, end: state.end }))
@@ -115,8 +122,8 @@ impl<D: Disk> Store<D> {
         Ok(())
     }
 
-    /// Empties some of the removed files and directories. Their new names must be durable first; without `synced`, they
-    /// are synced here.
+    /// Empties some of the removed files and directories. Their new names must be durable first;
+    /// without `synced`, they are synced here.
     pub(crate) fn reclaim_some(&mut self) -> Result<(), Trouble> {
         let n = if self.full.is_empty() { RECLAIMED_A_ROUND } else { usize::MAX };
         let now: Vec<Reclaim> = self.reclaim.drain(..n.min(self.reclaim.len())).collect();
@@ -140,8 +147,8 @@ impl<D: Disk> Store<D> {
         Ok(())
     }
 
-    /// Makes everything durable and moves the recovery point. Returns false if the disk is full; the recovery point
-    /// then stays where it was.
+    /// Makes everything durable and moves the recovery point. Returns false if the disk is full;
+    /// the recovery point then stays where it was.
     pub(crate) fn checkpoint(&mut self, clean: bool) -> Result<bool, Trouble> {
         if clean {
             self.flush_all()?;
@@ -170,7 +177,8 @@ impl<D: Disk> Store<D> {
         self.save_point(clean && self.unsaved_crash.is_none())
     }
 
-    /// Removes the files that only a running broker has. The metadata's lane is the last one to stop.
+    /// Removes the files that only a running broker has. The metadata's lane is the last one to
+    /// stop.
     fn remove_files_of_run(&mut self) -> Result<(), Trouble> {
         self.round.moved.clear();
 
@@ -228,7 +236,8 @@ impl<D: Disk> Store<D> {
         Ok(())
     }
 
-    /// Writes a recovery point with the current state of this lane's logs. Returns false if the disk is full.
+    /// Writes a recovery point with the current state of this lane's logs. Returns false if the
+    /// disk is full.
     pub(crate) fn save_point(&mut self, clean: bool) -> Result<bool, Trouble> {
         match self.write_point(self.own_point(clean)) {
             Ok(()) => {}
@@ -243,7 +252,9 @@ impl<D: Disk> Store<D> {
         self.remove_superseded_logs()?;
         for marker in self.markers.drain(..) {
             match marker {
-                Reclaim::Segment { path, .. } => checksummed_file::remove_if_there(&self.shelf.disk, &path)?,
+                Reclaim::Segment { path, .. } => {
+                    checksummed_file::remove_if_there(&self.shelf.disk, &path)?
+                }
                 Reclaim::Directory(path) => remove_dir_if_there(&self.shelf.disk, &path)?,
             }
         }
@@ -265,12 +276,16 @@ impl<D: Disk> Store<D> {
         };
         assert!(at == end, "producers of {log:?} as of {at}, the log ends at {end}");
         let known = lane.producers.replay_from.is_none();
-        if known && (lane.producers.at == Some(at) || (lane.producers.at.is_none() && table.is_empty())) {
+        if known
+            && (lane.producers.at == Some(at) || (lane.producers.at.is_none() && table.is_empty()))
+        {
             return Ok(());
         }
         self.make_files(log)?;
         let path = names::file(&dir, at, FileKind::Producers);
-        let Some(file) = producer_file::write(&self.shelf.disk, &path, table)? else { return Ok(()) };
+        let Some(file) = producer_file::write(&self.shelf.disk, &path, table)? else {
+            return Ok(());
+        };
         self.round.others.push(file);
         self.round.dirs.insert(dir.to_string());
         let lane = self.lane(log);
@@ -279,7 +294,8 @@ impl<D: Disk> Store<D> {
         lane.producer_files.push(at);
         let old = lane.producer_files.len().saturating_sub(PRODUCER_FILES);
         let old: Vec<Offset> = lane.producer_files.drain(..old).collect();
-        self.superseded.extend(old.into_iter().map(|at| names::file(&dir, at, FileKind::Producers)));
+        self.superseded
+            .extend(old.into_iter().map(|at| names::file(&dir, at, FileKind::Producers)));
         Ok(())
     }
 
@@ -304,7 +320,8 @@ impl<D: Disk> Store<D> {
     ) -> Result<(), Trouble> {
         self.check_usable(log)?;
         if self.lane(log).snapshot.is_some_and(|newest| newest > at) {
-            // This snapshot came from another broker, too late to be used. The newer one here contains all of it.
+            // This snapshot came from another broker, too late to be used. The newer one here
+            // contains all of it.
             return Ok(());
         }
         self.make_files(log)?;
@@ -323,16 +340,18 @@ impl<D: Disk> Store<D> {
     }
 }
 
-/// Returns true if recovery found the log damaged, or if it has no files yet. The recovery point then keeps its
-/// previous entry for the log, if any.
+/// Returns true if recovery found the log damaged, or if it has no files yet. The recovery point
+/// then keeps its previous entry for the log, if any.
 fn is_from_before(lane: &Lane) -> bool {
     lane.damaged.is_some() || lane.missing
 }
 
-/// Returns true if the files of a log may contain more than its entry in the recovery point, which an orderly shutdown
-/// must not vouch for. A log that was never written has neither files nor an entry.
+/// Returns true if the files of a log may contain more than its entry in the recovery point, which
+/// an orderly shutdown must not vouch for. A log that was never written has neither files nor an
+/// entry.
 fn may_have_more(lane: &Lane) -> bool {
-    let is_unwritten = lane.missing && lane.rebirth.is_none() && read(&lane.state).offline.is_none();
+    let is_unwritten =
+        lane.missing && lane.rebirth.is_none() && read(&lane.state).offline.is_none();
 
     is_from_before(lane) && !is_unwritten
 }
@@ -346,7 +365,8 @@ pub(crate) fn log_point(log: LogId, lane: &Lane) -> Option<LogPoint> {
         return Some(bare_point(log, lane, *new));
     }
     let state = read(&lane.state);
-    let segments = state.segments.iter().map(|s| SegmentPoint { span: s.span, index: s.filed }).collect();
+    let segments =
+        state.segments.iter().map(|s| SegmentPoint { span: s.span, index: s.filed }).collect();
     // An empty last segment has no last batch to identify it.
     let active = state.segments.last().map(|s| s.span.bytes).filter(|bytes| *bytes > 0);
     Some(LogPoint {

@@ -1,9 +1,9 @@
-//! The file `synced-ends`: up to where each log was synced. A log that a start finds shorter has lost synced records,
-//! even if it looks complete or merely torn.
+//! The file `synced-ends`: up to where each log was synced. A log that a start finds shorter has
+//! lost synced records, even if it looks complete or merely torn.
 //!
-//! An entry is written after the sync of its records and before their acknowledgement. It is not synced itself, so a
-//! power loss may leave an older entry, which hides a loss but never invents one. For the same reason, an entry is
-//! cleared durably before its log becomes shorter on purpose.
+//! An entry is written after the sync of its records and before their acknowledgement. It is not
+//! synced itself, so a power loss may leave an older entry, which hides a loss but never invents
+//! one. For the same reason, an entry is cleared durably before its log becomes shorter on purpose.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -33,7 +33,8 @@ pub(crate) struct SyncedEnds<D: Disk> {
     /// The slot of each log that has an entry.
     slots: BTreeMap<LogId, usize>,
     free_slots: Vec<usize>,
-    /// The entries that the start has found beyond their logs. They stay until the logs have made up for the loss.
+    /// The entries that the start has found beyond their logs. They stay until the logs have made
+    /// up for the loss.
     lost: BTreeMap<LogId, SyncedEnd>,
 }
 
@@ -70,8 +71,9 @@ impl<D: Disk> SyncedEnds<D> {
         }
     }
 
-    /// Compares the recovered logs with their entries, and the salvaged ones also with their former ends. Returns the
-    /// file, which the caller must sync: the last run may have ended between clearing an entry and syncing that.
+    /// Compares the recovered logs with their entries, and the salvaged ones also with their former
+    /// ends. Returns the file, which the caller must sync: the last run may have ended between
+    /// clearing an entry and syncing that.
     pub(crate) fn recover(
         &mut self,
         logs: &[RecoveredLog],
@@ -81,12 +83,14 @@ impl<D: Disk> SyncedEnds<D> {
         let mut entries = self.load(has_crashed)?;
         entries.extend(salvaged.into_iter().map(|(log, salvage)| (log, salvage.end)));
 
-        // Of two entries for one log, the later one counts. Their writes are covered by that of all slots.
+        // Of two entries for one log, the later one counts. Their writes are covered by that of all
+        // slots.
         entries.sort_by_key(|(_, synced)| synced.end);
         self.advance(entries.iter().copied())?;
         self.overwrite((0..self.contents.len() / SLOT_BYTES).collect())?;
 
-        let ends: BTreeMap<LogId, Offset> = logs.iter().map(|found| (found.log, found.end)).collect();
+        let ends: BTreeMap<LogId, Offset> =
+            logs.iter().map(|found| (found.log, found.end)).collect();
         entries.retain(|(log, synced)| ends.get(log).copied().unwrap_or_default() < synced.end);
         self.lost.extend(entries);
 
@@ -103,8 +107,11 @@ impl<D: Disk> SyncedEnds<D> {
         self.contents = vec![0; stored.len().next_multiple_of(SLOT_BYTES)];
 
         for slot in 0..self.contents.len() / SLOT_BYTES {
-            // Without a crash, the file belongs to another run than the logs, as after restoring a backup over it.
-            match decode(&stored, slot).filter(|(log, _)| has_crashed && !self.slots.contains_key(log)) {
+            // Without a crash, the file belongs to another run than the logs, as after restoring a
+            // backup over it.
+            match decode(&stored, slot)
+                .filter(|(log, _)| has_crashed && !self.slots.contains_key(log))
+            {
                 Some((log, synced)) => {
                     self.slots.insert(log, slot);
                     entries.push((log, synced));
@@ -120,8 +127,8 @@ impl<D: Disk> SyncedEnds<D> {
         &self.lost
     }
 
-    /// Moves the entries of logs to these ends. Returns what to [`write()`] once the logs are synced, in the order of
-    /// these calls.
+    /// Moves the entries of logs to these ends. Returns what to [`write()`] once the logs are
+    /// synced, in the order of these calls.
     pub(crate) fn advance(
         &mut self,
         ends: impl Iterator<Item = (LogId, SyncedEnd)>,
@@ -129,7 +136,11 @@ impl<D: Disk> SyncedEnds<D> {
         let mut changed = Vec::new();
 
         for (log, synced) in ends {
-            if self.lost.get(&log).is_some_and(|lost| synced.end < lost.end && synced.epoch <= lost.epoch) {
+            if self
+                .lost
+                .get(&log)
+                .is_some_and(|lost| synced.end < lost.end && synced.epoch <= lost.epoch)
+            {
                 continue;
             }
             self.lost.remove(&log);
@@ -164,14 +175,17 @@ impl<D: Disk> SyncedEnds<D> {
         self.disk.sync(self.file.as_slice(), &[])
     }
 
-    /// Removes the file before an orderly stop, unless it shows a loss: older releases would not keep it up to date. The
-    /// caller syncs the directory.
+    /// Removes the file before an orderly stop, unless it shows a loss: older releases would not
+    /// keep it up to date. The caller syncs the directory.
     pub(crate) fn remove_unless_needed(&mut self) -> DiskResult<()> {
         if self.lost.is_empty() { self.remove() } else { Ok(()) }
     }
 
     fn remove(&mut self) -> DiskResult<()> {
-        *self = SyncedEnds { lost: std::mem::take(&mut self.lost), ..SyncedEnds::empty(self.disk.clone()) };
+        *self = SyncedEnds {
+            lost: std::mem::take(&mut self.lost),
+            ..SyncedEnds::empty(self.disk.clone())
+        };
 
         checksummed_file::remove_if_there(&self.disk, names::SYNCED_ENDS)
     }
@@ -185,7 +199,8 @@ impl<D: Disk> SyncedEnds<D> {
         *self.slots.entry(log).or_insert_with(|| self.free_slots.pop().unwrap_or_else(new_slot))
     }
 
-    /// Writes slots whose old contents must not stay. If the disk has no room for that, the file is removed durably.
+    /// Writes slots whose old contents must not stay. If the disk has no room for that, the file is
+    /// removed durably.
     fn overwrite(&mut self, slots: Vec<usize>) -> DiskResult<()> {
         match self.writes(slots).into_iter().try_for_each(|write| write.run(&self.disk)) {
             Err(error) if error.is_shortage() => {
@@ -208,10 +223,12 @@ impl<D: Disk> SyncedEnds<D> {
             SlotWrite { file: file.clone(), position: from as u64, bytes }
         };
 
-        // Another lane may change the metadata's entry before these writes run, so they must not repeat it.
+        // Another lane may change the metadata's entry before these writes run, so they must not
+        // repeat it.
         let metadata = if slots.len() > 1 { self.slots.get(&LogId::METADATA) } else { None };
         let share_a_write = |slot: &usize, next: &usize| {
-            next - slot <= NEARBY_SLOTS && !metadata.is_some_and(|between| slot < between && between < next)
+            next - slot <= NEARBY_SLOTS
+                && !metadata.is_some_and(|between| slot < between && between < next)
         };
 
         slots.chunk_by(share_a_write).map(write).collect()
@@ -224,7 +241,8 @@ fn bytes_of(slot: usize) -> Range<usize> {
 
 fn encode(log: LogId, synced: SyncedEnd) -> [u8; SLOT_BYTES] {
     let mut frame = [0; SLOT_BYTES];
-    postcard::to_slice(&(log, synced), &mut frame[FRAME_BYTES..]).expect("an entry fits into its slot");
+    postcard::to_slice(&(log, synced), &mut frame[FRAME_BYTES..])
+        .expect("an entry fits into its slot");
 
     checksummed_file::seal_in_place(VERSION, &mut frame);
     frame

@@ -24,15 +24,24 @@ struct Spot {
 }
 
 impl<D: Disk> Reader<D> {
-    /// Searches a log by timestamp. It considers records from the log start offset on, in batches that end below
-    /// `below` (Kafka: `UnifiedLog.fetchOffsetByTimestamp`). Returns `None` if there is no such record.
+    /// Searches a log by timestamp. It considers records from the log start offset on, in batches
+    /// that end below `below` (Kafka: `UnifiedLog.fetchOffsetByTimestamp`). Returns `None` if there
+    /// is no such record.
     ///
     /// # Errors
     /// See [`ReadError`].
-    pub fn look(&self, log: LogId, what: Lookup, below: Offset) -> Result<Option<Found>, ReadError> {
+    pub fn look(
+        &self,
+        log: LogId,
+        what: Lookup,
+        below: Offset,
+    ) -> Result<Option<Found>, ReadError> {
         let mut last_error = None;
         for _ in 0..3 {
-            let state = self.shelf.log(log).ok_or_else(|| ReadError::Gone(format!("{log:?} is not here")))?;
+            let state = self
+                .shelf
+                .log(log)
+                .ok_or_else(|| ReadError::Gone(format!("{log:?} is not here")))?;
             let shape = shape(&state);
             let answer = match what {
                 Lookup::AtOrAfter(time) => self.at_or_after(&state, log, time, below),
@@ -46,7 +55,8 @@ impl<D: Disk> Reader<D> {
                 Ok(_) => {}
             }
         }
-        Err(last_error.unwrap_or_else(|| ReadError::Gone(format!("{log:?} changes too fast to be read"))))
+        Err(last_error
+            .unwrap_or_else(|| ReadError::Gone(format!("{log:?} changes too fast to be read"))))
     }
 
     fn at_or_after(
@@ -85,8 +95,8 @@ impl<D: Disk> Reader<D> {
         below: Offset,
     ) -> Result<Option<Found>, ReadError> {
         let (start, views) = views(state, log)?;
-        // The first records of this batch may have been deleted. Its header and the indexes still include their
-        // timestamps, so the remaining records are searched separately.
+        // The first records of this batch may have been deleted. Its header and the indexes still
+        // include their timestamps, so the remaining records are searched separately.
         let (whole, rest) = self.rest_of_batch(state, &views[0], start)?;
         let mut best = rest.filter(|_| whole <= below);
         for view in views.iter().filter(|v| v.span.base < below) {
@@ -102,9 +112,9 @@ impl<D: Disk> Reader<D> {
         Ok(best)
     }
 
-    /// Handles a log that starts inside a batch. Returns the offset where the next batch begins, and the first of the
-    /// remaining records with the largest timestamp. If the log starts with a whole batch, it returns only the log
-    /// start offset.
+    /// Handles a log that starts inside a batch. Returns the offset where the next batch begins,
+    /// and the first of the remaining records with the largest timestamp. If the log starts with a
+    /// whole batch, it returns only the log start offset.
     fn rest_of_batch(
         &self,
         state: &RwLock<LogState>,
@@ -130,7 +140,8 @@ impl<D: Disk> Reader<D> {
         Ok((start, None))
     }
 
-    /// Returns the first batch with the largest timestamp in a segment, among those between the two offsets.
+    /// Returns the first batch with the largest timestamp in a segment, among those between the two
+    /// offsets.
     fn peak(
         &self,
         state: &RwLock<LogState>,
@@ -187,7 +198,11 @@ impl<D: Disk> Reader<D> {
     }
 }
 
-fn next<D: Disk>(walk: &mut Walk<'_, D>, view: &View, from: Offset) -> Result<Option<Step>, ReadError> {
+fn next<D: Disk>(
+    walk: &mut Walk<'_, D>,
+    view: &View,
+    from: Offset,
+) -> Result<Option<Step>, ReadError> {
     walk.next().map_err(|s| stumbled(view, from, s))
 }
 

@@ -1,4 +1,5 @@
-//! Trimming logs. The segments below the new start offsets of all logs in a round are removed after one shared sync.
+//! Trimming logs. The segments below the new start offsets of all logs in a round are removed after
+//! one shared sync.
 
 use super::index_files::remove_indexes;
 use super::names::{DELETED, FileKind};
@@ -9,7 +10,8 @@ use crate::disk::Disk;
 use crate::ids::{LogId, Offset};
 
 impl<D: Disk> Store<D> {
-    /// Advances the start offset of a log. The segments below it keep their files until [`Store::remove_trimmed`].
+    /// Advances the start offset of a log. The segments below it keep their files until
+    /// [`Store::remove_trimmed`].
     pub(crate) fn trim(&mut self, log: LogId, start: Offset) -> Result<(), Trouble> {
         self.flush(log)?;
         if self.lane(log).rebirth.is_some() {
@@ -17,7 +19,8 @@ impl<D: Disk> Store<D> {
         }
         if self.round.snapless.contains(&log) || read(&self.lane(log).state).offline.is_some() {
             let message =
-                "the log is not trimmed: its snapshot could not be kept, or it is offline".to_string();
+                "the log is not trimmed: its snapshot could not be kept, or it is offline"
+                    .to_string();
             return Err(Trouble::Log(LogFailure { log, full: false, message }));
         }
         let lane = self.lane(log);
@@ -29,7 +32,8 @@ impl<D: Disk> Store<D> {
             }
             state.start = start;
             LogState::trim_epochs(&mut state.epochs, start);
-            // If the disk was too full for a producer snapshot, the producers can be recovered only from the batches.
+            // If the disk was too full for a producer snapshot, the producers can be recovered only
+            // from the batches.
             let needed = lane.producers.replay_from.map_or(start, |from| from.min(start));
             let keep = state.segment_of(needed);
             let below: Vec<View> = (0..keep).map(|i| state.view(log, i)).collect();
@@ -48,8 +52,9 @@ impl<D: Disk> Store<D> {
         Ok(())
     }
 
-    /// Removes the segments that were trimmed. First syncs what remains of their logs: the directory entries of the other
-    /// segments, and the producer snapshots that replace the removed batches.
+    /// Removes the segments that were trimmed. First syncs what remains of their logs: the
+    /// directory entries of the other segments, and the producer snapshots that replace the removed
+    /// batches.
     pub(crate) fn remove_trimmed(&mut self) -> Result<(), Trouble> {
         let trimmed = std::mem::take(&mut self.round.trimmed);
 
@@ -67,7 +72,8 @@ impl<D: Disk> Store<D> {
         Ok(())
     }
 
-    /// Renames a segment that is below the log start offset. It is emptied once the new name is durable.
+    /// Renames a segment that is below the log start offset. It is emptied once the new name is
+    /// durable.
     fn send_away(&mut self, view: &View) -> Result<(), Trouble> {
         self.drop_replacement(view)?;
         let (disk, path) = (&self.shelf.disk, view.path(FileKind::Log));

@@ -1,5 +1,6 @@
-//! Truncating a log. A truncation is durable before anything else is written to the log, so that truncated batches can
-//! never reappear between batches written later. The truncations of a round share their syncs.
+//! Truncating a log. A truncation is durable before anything else is written to the log, so that
+//! truncated batches can never reappear between batches written later. The truncations of a round
+//! share their syncs.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,8 +25,8 @@ pub(super) struct Cut {
     pub(super) position: u64,
     indexes: Indexes,
     last: Option<Witness>,
-    /// The end of the last batch that stays. It is below the new log end offset if that lies in a gap, which is then of
-    /// this leader epoch.
+    /// The end of the last batch that stays. It is below the new log end offset if that lies in a
+    /// gap, which is then of this leader epoch.
     end: Offset,
     gap: Option<LeaderEpoch>,
 }
@@ -110,8 +111,9 @@ impl<D: Disk> Store<D> {
         }))
     }
 
-    /// Ends a log at `to` with an empty batch, after a truncation inside a gap: a log without a batch that ends there
-    /// would seem shorter after a restart, and followers would never reach its end.
+    /// Ends a log at `to` with an empty batch, after a truncation inside a gap: a log without a
+    /// batch that ends there would seem shorter after a restart, and followers would never reach
+    /// its end.
     fn fill_gap(&mut self, log: LogId, to: Offset, epoch: LeaderEpoch) -> Result<(), Trouble> {
         let from = read(&self.lane(log).state).end;
         self.lane(log).fills_to = Some((to, epoch));
@@ -121,9 +123,9 @@ impl<D: Disk> Store<D> {
         Ok(())
     }
 
-    /// Refuses a truncation to an offset beyond the end. The truncation was ordered before the machine learned that an
-    /// append had failed on a full disk. It is refused like the appends after the failed one, and the log stays refused
-    /// until the next truncation arrives.
+    /// Refuses a truncation to an offset beyond the end. The truncation was ordered before the
+    /// machine learned that an append had failed on a full disk. It is refused like the appends
+    /// after the failed one, and the log stays refused until the next truncation arrives.
     fn lacks(&mut self, log: LogId, to: Offset, refused: Option<LogFailure>) -> Trouble {
         let was_full = !self.full.insert(log);
         assert!(refused.is_some() || was_full, "{log:?} is cut to {to}, and ends before that");
@@ -131,10 +133,11 @@ impl<D: Disk> Store<D> {
         Trouble::Log(refused.unwrap_or(LogFailure { log, full: true, message }))
     }
 
-    /// Changes the states first, then the recovery point if it is beyond a new end, and the files last. Takes out the
-    /// truncations for which the disk is too full.
+    /// Changes the states first, then the recovery point if it is beyond a new end, and the files
+    /// last. Takes out the truncations for which the disk is too full.
     fn lower(&mut self, truncations: &mut Vec<Truncation>) -> Result<(), Trouble> {
-        // Unsynced batches may be among the truncated ones, so everything is synced first, as one state.
+        // Unsynced batches may be among the truncated ones, so everything is synced first, as one
+        // state.
         self.sync_everything()?;
         for Truncation { log, cut, .. } in truncations.iter() {
             let birth = self.next_birth();
@@ -167,16 +170,22 @@ impl<D: Disk> Store<D> {
         lane.producer_files = truncation.producer_files;
         *write(&lane.state) = truncation.before;
 
-        let message = "the disk is too full to cut the log: there is no room for a new recovery point";
+        let message =
+            "the disk is too full to cut the log: there is no room for a new recovery point";
         self.full.insert(log);
-        self.round.failed.entry(log).or_insert(LogFailure { log, full: true, message: message.into() });
+        self.round.failed.entry(log).or_insert(LogFailure {
+            log,
+            full: true,
+            message: message.into(),
+        });
     }
 
     /// Removes what a truncation has taken out of a log. The caller syncs that.
     fn cut_files(&mut self, truncation: &Truncation) -> Result<(), Trouble> {
         let Truncation { cut, before, producer_files, .. } = truncation;
         let log = truncation.log;
-        let gone: Vec<View> = (cut.segment..before.segments.len()).map(|i| before.view(log, i)).collect();
+        let gone: Vec<View> =
+            (cut.segment..before.segments.len()).map(|i| before.view(log, i)).collect();
 
         let state = Arc::clone(&self.lane(log).state);
         let view = {
@@ -196,7 +205,10 @@ impl<D: Disk> Store<D> {
             remove_indexes(&disk, old)?;
         }
         for at in producer_files.iter().copied().filter(|at| !kept.contains(at)) {
-            checksummed_file::remove_if_there(&disk, &names::file(&view.dir, at, FileKind::Producers))?;
+            checksummed_file::remove_if_there(
+                &disk,
+                &names::file(&view.dir, at, FileKind::Producers),
+            )?;
         }
         let file = self.shelf.file(&view)?;
         disk.set_len(&file, cut.position)?;
@@ -240,15 +252,21 @@ pub(super) fn find<D: Disk>(
         position = step.position + step.size;
         indexes.renote(&step.header, (step.position, step.size), state.interval);
         let crc = step.header.crc;
-        last = Some(Witness { base: step.header.base_offset, position: step.position, size: step.size, crc });
+        last = Some(Witness {
+            base: step.header.base_offset,
+            position: step.position,
+            size: step.size,
+            crc,
+        });
     }
     if next != to && gap.is_none() {
-        // The epochs of both logs say that they agree up to `to`. So there are two histories of one epoch: a disk has
-        // lost records that it had reported as synced.
+        // The epochs of both logs say that they agree up to `to`. So there are two histories of one
+        // epoch: a disk has lost records that it had reported as synced.
         return Err(ReadError::Damaged(format!(
-            "it should be cut to offset {to}, as its leader's log is, but here that is inside a batch that ends at {next}: one of the two \
-             disks has lost what it had said was written. Nothing was cut; stop this broker, empty its data directory, and it takes a copy \
-             from the others"
+            "it should be cut to offset {to}, as its leader's log is, but here that is inside a \
+             batch that ends at {next}: one of the two disks has lost what it had said was \
+             written. Nothing was cut; stop this broker, empty its data directory, and it takes a \
+             copy from the others"
         )));
     }
     Ok(Cut { segment, position, indexes, last, end: next, gap })
@@ -276,7 +294,8 @@ fn apply(lane: &mut Lane, cut: &Cut, to: Offset, birth: u64) {
     lane.producer_files.retain(|at| *at <= to);
     if lane.producers.at.is_some_and(|at| at > to) {
         lane.producers.at = lane.producer_files.last().copied();
-        lane.producers.replay_from = Some(lane.producers.at.unwrap_or(first)).filter(|from| *from < to);
+        lane.producers.replay_from =
+            Some(lane.producers.at.unwrap_or(first)).filter(|from| *from < to);
     } else {
         lane.producers.replay_from = lane.producers.replay_from.filter(|from| *from < to);
     }

@@ -1,5 +1,6 @@
-//! Truncated bytes that may have been acknowledged records. They are kept in a file beside the segments:
-//! `<first offset>-<end offset>.torn`, `.holed` or `.damaged` if recovery truncates them, `.diverged` if a follower does.
+//! Truncated bytes that may have been acknowledged records. They are kept in a file beside the
+//! segments: `<first offset>-<end offset>.torn`, `.holed` or `.damaged` if recovery truncates them,
+//! `.diverged` if a follower does.
 
 use bytes::Bytes;
 
@@ -17,7 +18,8 @@ const MOST_OF_A_KIND: usize = 4;
 const CHUNK: usize = 256 << 10;
 /// The number of bytes that a disk writes whole or not at all.
 const SECTOR: u64 = 512;
-/// Bytes count as the header of a later batch only if it begins within so many offsets of the known ones.
+/// Bytes count as the header of a later batch only if it begins within so many offsets of the known
+/// ones.
 const NEARBY_OFFSETS: i64 = 1 << 20;
 
 /// The part of a segment file from a position on.
@@ -36,7 +38,8 @@ struct Survey {
     to: Offset,
     /// True if a batch with a readable header begins after the first byte.
     has_later_batches: bool,
-    /// The position in the first file at which the first batch should end, if its header can be read.
+    /// The position in the first file at which the first batch should end, if its header can be
+    /// read.
     first_batch_end: Option<u64>,
     /// For each stretch, the position after its last byte that is not zero.
     written_to: Vec<Option<u64>>,
@@ -44,9 +47,9 @@ struct Survey {
     first_length: u64,
 }
 
-/// Copies what recovery is about to truncate from a log that ends at `end`, durably. Returns `None` if there are only
-/// zeros, as preallocation leaves them. On a full disk, the bytes are not kept. Bytes that were synced count as
-/// damaged, whatever they look like.
+/// Copies what recovery is about to truncate from a log that ends at `end`, durably. Returns `None`
+/// if there are only zeros, as preallocation leaves them. On a full disk, the bytes are not kept.
+/// Bytes that were synced count as damaged, whatever they look like.
 pub(crate) fn keep<D: Disk>(
     disk: &D,
     dir: &str,
@@ -66,8 +69,14 @@ pub(crate) fn keep<D: Disk>(
     Ok(Some(TruncatedTail { from: survey.from, to: survey.to, kind, file }))
 }
 
-/// Writes the stretches to a new file in `dir`, durably. Returns false if the disk has no room for it.
-pub(crate) fn save<D: Disk>(disk: &D, dir: &str, path: &str, stretches: &[Stretch]) -> DiskResult<bool> {
+/// Writes the stretches to a new file in `dir`, durably. Returns false if the disk has no room for
+/// it.
+pub(crate) fn save<D: Disk>(
+    disk: &D,
+    dir: &str,
+    path: &str,
+    stretches: &[Stretch],
+) -> DiskResult<bool> {
     let tmp = format!("{path}{}", names::TMP);
 
     match copy(disk, stretches, &tmp).and_then(|file| disk.sync(&[file], &[])) {
@@ -84,8 +93,8 @@ pub(crate) fn save<D: Disk>(disk: &D, dir: &str, path: &str, stretches: &[Stretc
     }
 }
 
-/// Returns the tail at which a log still ends: this start or an earlier one has truncated it, and nothing was appended
-/// since. Files that are no longer needed are added to `leftovers`.
+/// Returns the tail at which a log still ends: this start or an earlier one has truncated it, and
+/// nothing was appended since. Files that are no longer needed are added to `leftovers`.
 pub(crate) fn at_end(
     end: Offset,
     mut tails: Vec<TruncatedTail>,
@@ -96,7 +105,8 @@ pub(crate) fn at_end(
     let (current, earlier): (Vec<_>, Vec<_>) =
         tails.into_iter().partition(|tail| tail.from == end && tail.kind != TailKind::Diverged);
 
-    // Each kind has its own limit: what ordinary crashes leave must not displace the bytes of a damaged log.
+    // Each kind has its own limit: what ordinary crashes leave must not displace the bytes of a
+    // damaged log.
     for kind in [TailKind::Damaged, TailKind::Holed, TailKind::Diverged, TailKind::Torn] {
         let kept = if kind == TailKind::Torn { 0 } else { MOST_OF_A_KIND };
         let newest_first = earlier.iter().rev().filter(|tail| tail.kind == kind);
@@ -144,7 +154,8 @@ impl Survey {
         Ok(survey)
     }
 
-    /// Notes the batch headers in a chunk. `first_position` is its place in the file, if the tail begins with it.
+    /// Notes the batch headers in a chunk. `first_position` is its place in the file, if the tail
+    /// begins with it.
     fn find_headers(&mut self, bytes: &Bytes, first_position: Option<u64>) {
         let mut at = 0;
 
@@ -190,7 +201,9 @@ impl Survey {
 
     /// Returns whether the tail is one batch whose last sectors were never written.
     fn is_torn(&self) -> bool {
-        let Some(Some(written_to)) = self.written_to.first() else { return !self.has_later_batches };
+        let Some(Some(written_to)) = self.written_to.first() else {
+            return !self.has_later_batches;
+        };
         let present_to = written_to.next_multiple_of(SECTOR).min(self.first_length);
 
         !self.has_later_batches && self.first_batch_end.is_none_or(|end| present_to < end)

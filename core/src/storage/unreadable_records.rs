@@ -1,5 +1,6 @@
-//! The file `unreadable-records`: where reads have met damage. A start reads there again, so that a restart does not
-//! hide the damage, and a restored segment needs no further step. The file is ignored if it is missing or torn.
+//! The file `unreadable-records`: where reads have met damage. A start reads there again, so that a
+//! restart does not hide the damage, and a restored segment needs no further step. The file is
+//! ignored if it is missing or torn.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +14,8 @@ use crate::ids::{LogId, LogRange, Offset};
 /// The version of the file's contents.
 const VERSION: u32 = 1;
 
-/// Writes the offsets at which reads have failed, if there are any. A full disk keeps the previous ones.
+/// Writes the offsets at which reads have failed, if there are any. A full disk keeps the previous
+/// ones.
 pub(crate) fn save<D: Disk>(shelf: &Shelf<D>) -> DiskResult<()> {
     let offsets = read(&shelf.unreadable).clone();
     if offsets.is_empty() {
@@ -29,15 +31,19 @@ pub(crate) fn save<D: Disk>(shelf: &Shelf<D>) -> DiskResult<()> {
     }
 }
 
-/// Reads the recovered logs at the stored offsets. Returns a description of the damage that is still there.
+/// Reads the recovered logs at the stored offsets. Returns a description of the damage that is
+/// still there.
 pub(crate) fn check<D: Disk>(shelf: &Shelf<D>) -> DiskResult<BTreeMap<LogId, String>> {
     let mut damage = BTreeMap::new();
-    let Some(contents) = checksummed_file::read_sealed(&shelf.disk, names::UNREADABLE, VERSION)? else {
+    let Some(contents) = checksummed_file::read_sealed(&shelf.disk, names::UNREADABLE, VERSION)?
+    else {
         return Ok(damage);
     };
 
     let reader = Reader::new(shelf.clone());
-    for (log, from) in postcard::from_bytes::<BTreeMap<LogId, Offset>>(&contents).unwrap_or_default() {
+    for (log, from) in
+        postcard::from_bytes::<BTreeMap<LogId, Offset>>(&contents).unwrap_or_default()
+    {
         let below = Offset(from.0.saturating_add(1));
 
         match reader.batches(LogRange { log, from, below, max_bytes: 1, at_least_one: true }) {

@@ -1,5 +1,6 @@
-//! Segments that rounds have left unsynced: those whose appends are in the append journal, and all if rounds are not
-//! synced. They are synced in advance, with their log's index files, or with a checkpoint.
+//! Segments that rounds have left unsynced: those whose appends are in the append journal, and all
+//! if rounds are not synced. They are synced in advance, with their log's index files, or with a
+//! checkpoint.
 
 use std::collections::BTreeSet;
 use std::mem;
@@ -14,8 +15,8 @@ use crate::disk::{Disk, DiskErrorKind, DiskResult};
 use crate::ids::LogId;
 
 impl<D: Disk> Store<D> {
-    /// Returns segments to sync beside the lane, if it is time: one file of the journal waits to be emptied, or, if rounds
-    /// are not synced, enough was appended since the last time.
+    /// Returns segments to sync beside the lane, if it is time: one file of the journal waits to be
+    /// emptied, or, if rounds are not synced, enough was appended since the last time.
     pub fn early_sync(&mut self) -> Option<EarlySync<D>> {
         let is_due = match self.options.synced {
             true => !self.journal.files[1 - self.journal.current].segments.is_empty(),
@@ -50,20 +51,22 @@ impl<D: Disk> Store<D> {
         }
     }
 
-    /// Syncs the files that earlier rounds have left unsynced, with at most `max_open_files` open at a time.
+    /// Syncs the files that earlier rounds have left unsynced, with at most `max_open_files` open
+    /// at a time.
     pub(crate) fn sync_late(&mut self) -> Result<(), Trouble> {
         self.end_early_sync();
         while self.unsynced.len() > self.options.max_open_files {
             let some = self.unsynced.keys().take(self.options.max_open_files).copied().collect();
             self.sync_segments(some, BTreeSet::new())?;
         }
-        let (rest, dirs) = (self.unsynced.keys().copied().collect(), std::mem::take(&mut self.unsynced_dirs));
+        let (rest, dirs) =
+            (self.unsynced.keys().copied().collect(), std::mem::take(&mut self.unsynced_dirs));
         self.sync_segments(rest, dirs)?;
         self.drop_superseded()
     }
 
-    /// Syncs the files of these logs that earlier rounds have left unsynced, and the index and epoch files written in
-    /// this round.
+    /// Syncs the files of these logs that earlier rounds have left unsynced, and the index and
+    /// epoch files written in this round.
     pub(crate) fn sync_late_of(&mut self, logs: &[LogId]) -> Result<(), Trouble> {
         self.end_early_sync();
         let (mut keys, mut dirs) = (Vec::new(), std::mem::take(&mut self.round.dirs));
@@ -75,9 +78,13 @@ impl<D: Disk> Store<D> {
         self.sync_segments(keys, dirs)
     }
 
-    /// Syncs segments that earlier rounds have left unsynced, together with the other files that this round has
-    /// written.
-    fn sync_segments(&mut self, keys: Vec<SegmentKey>, dirs: BTreeSet<String>) -> Result<(), Trouble> {
+    /// Syncs segments that earlier rounds have left unsynced, together with the other files that
+    /// this round has written.
+    fn sync_segments(
+        &mut self,
+        keys: Vec<SegmentKey>,
+        dirs: BTreeSet<String>,
+    ) -> Result<(), Trouble> {
         let mut files = std::mem::take(&mut self.round.others);
         for key in keys {
             let Some(dir) = self.unsynced.remove(&key) else { continue };
@@ -94,7 +101,8 @@ impl<D: Disk> Store<D> {
         let open = || self.shelf.disk.open(&names::file(dir, key.base, FileKind::Log));
         let opened = match open() {
             Err(e) if e.kind == DiskErrorKind::TooManyOpen => {
-                // Without this sync, the broker could not go on. Other files can be opened again later.
+                // Without this sync, the broker could not go on. Other files can be opened again
+                // later.
                 self.shelf.files.forget_all();
                 open()
             }

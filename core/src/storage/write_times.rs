@@ -1,4 +1,5 @@
-//! The last write times of segments whose records have no timestamps. Retention uses these times instead, as in Kafka.
+//! The last write times of segments whose records have no timestamps. Retention uses these times
+//! instead, as in Kafka.
 
 use std::collections::BTreeMap;
 
@@ -8,9 +9,9 @@ use crate::disk::{Disk, DiskResult};
 use crate::ids::Offset;
 use crate::time::Timestamp;
 
-/// Returns the last write times of the segments without timestamps, by base offset. If recovery truncates the zeros
-/// with which a segment file was extended, that counts as a write. This happens only to segments that were written
-/// within a minute before a crash.
+/// Returns the last write times of the segments without timestamps, by base offset. If recovery
+/// truncates the zeros with which a segment file was extended, that counts as a write. This happens
+/// only to segments that were written within a minute before a crash.
 pub(crate) fn written<D: Disk>(
     disk: &D,
     dir: &str,

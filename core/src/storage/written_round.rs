@@ -1,8 +1,8 @@
-//! Rounds of appends that are written, but not synced yet. The lane writes the next ones while another thread syncs
-//! these.
+//! Rounds of appends that are written, but not synced yet. The lane writes the next ones while
+//! another thread syncs these.
 //!
-//! Only appends overlap with a sync. Every other operation relies on all earlier ones being durable, so
-//! [`Store::run`] must not be called while a written round is not synced.
+//! Only appends overlap with a sync. Every other operation relies on all earlier ones being
+//! durable, so [`Store::run`] must not be called while a written round is not synced.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
@@ -39,15 +39,17 @@ pub fn joined<D: Disk>(waiting: Option<Written<D>>, next: Written<D>) -> Written
 }
 
 impl<D: Disk> Store<D> {
-    /// Returns how many of these operations, from the first one on, can be written while earlier ones are synced.
+    /// Returns how many of these operations, from the first one on, can be written while earlier
+    /// ones are synced.
     pub fn overlapping(&self, round: &[(Mark, StoreOp)]) -> usize {
         // Without syncs there is nothing to overlap with.
-        let appends = round.iter().take_while(|(_, op)| matches!(op, StoreOp::Append { .. })).count();
+        let appends =
+            round.iter().take_while(|(_, op)| matches!(op, StoreOp::Append { .. })).count();
         if self.options.synced { appends } else { 0 }
     }
 
-    /// Writes a round of appends, and empties `round`. Nothing of it is durable before the result was synced. The results
-    /// must be synced in order.
+    /// Writes a round of appends, and empties `round`. Nothing of it is durable before the result
+    /// was synced. The results must be synced in order.
     ///
     /// # Errors
     /// The disk failed, now or in an earlier call. The log directory is not used any more.
@@ -96,7 +98,8 @@ impl<D: Disk> WrittenRound<D> {
         }
         let files: Vec<D::File> = self.files.into_values().chain(self.others).collect();
         let dirs: Vec<&str> = self.dirs.iter().map(String::as_str).collect();
-        match self.disk.sync(&files, &dirs).and_then(|()| synced_ends::write(&self.disk, self.ends)) {
+        match self.disk.sync(&files, &dirs).and_then(|()| synced_ends::write(&self.disk, self.ends))
+        {
             Ok(()) => Ok(self.stored),
             Err(e) => Err(self.dead.get_or_init(|| e.message).clone()),
         }

@@ -1,5 +1,5 @@
-//! AddPartitionsToTxn and AddOffsetsToTxn: a transaction begins with its first partition. Until a partition is stored
-//! here, no record of the transaction may be written to it.
+//! AddPartitionsToTxn and AddOffsetsToTxn: a transaction begins with its first partition. Until a
+//! partition is stored here, no record of the transaction may be written to it.
 
 use super::facts::{Id, stored};
 use super::state::{Partitions, Producer, Status};
@@ -52,8 +52,9 @@ impl Turn<'_> {
 
     fn too_large(&mut self, id: &Id, bytes: usize) -> ErrorCode {
         self.out.decision.warnings.push(format!(
-            "transactional id \"{}\": its record with more partitions takes {bytes} bytes, max.message.bytes of \
-             __transaction_state is {}; raise it, or write to fewer partitions in one transaction",
+            "transactional id \"{}\": its record with more partitions takes {bytes} bytes, \
+             max.message.bytes of __transaction_state is {}; raise it, or write to fewer \
+             partitions in one transaction",
             quoted(id),
             self.config.max_message_bytes
         ));
@@ -98,7 +99,8 @@ pub(crate) fn add_or_verify(
         transactional_id: &asked.transactional_id,
         sender,
         partitions: by_topic(&asked.topics),
-        // Brokers add partitions for producers that do not do it themselves, which is transaction version 2.
+        // Brokers add partitions for producers that do not do it themselves, which is transaction
+        // version 2.
         version: if dialect.txn_from_broker { 2 } else { 0 },
     };
     let result = if addition.partitions.is_empty() { Ok(()) } else { turn.add(&addition) };
@@ -129,8 +131,9 @@ fn missing(
     topics: &[AddPartitionsToTxnTopic],
     known: &dyn TopicView,
 ) -> Option<Vec<AddPartitionsToTxnTopicResult>> {
-    let exists =
-        |name: &str, index: i32| known.partitions(name).is_some_and(|count| (0..count).contains(&index));
+    let exists = |name: &str, index: i32| {
+        known.partitions(name).is_some_and(|count| (0..count).contains(&index))
+    };
     let all_exist = topics.iter().all(|t| t.partitions.iter().all(|index| exists(&t.name, *index)));
     let error = |name: &str, index: i32| match exists(name, index) {
         true => ErrorCode::OPERATION_NOT_ATTEMPTED,

@@ -1,4 +1,5 @@
-//! All shards of the transaction coordinator of this broker: they are loaded, led, resigned from, and woken by timers.
+//! All shards of the transaction coordinator of this broker: they are loaded, led, resigned from,
+//! and woken by timers.
 
 use std::collections::VecDeque;
 
@@ -14,13 +15,14 @@ use crate::ids::{ConnId, ProducerId};
 use crate::time::{Instant, Now};
 use crate::wire::ErrorCode;
 
-/// The most timers to look at in one wake, over all shards. If more have expired, the next wake is due at once.
+/// The most timers to look at in one wake, over all shards. If more have expired, the next wake is
+/// due at once.
 const ALARMS_PER_WAKE: usize = 256;
 /// How much resuming a hundred ids counts towards that limit.
 const RESUME_COST: usize = 63;
 
-/// The transaction coordinator of this broker (Kafka's `TransactionCoordinator`), for all partitions of
-/// `__transaction_state`.
+/// The transaction coordinator of this broker (Kafka's `TransactionCoordinator`), for all
+/// partitions of `__transaction_state`.
 #[derive(Debug)]
 pub struct Transactions {
     pub(super) config: TransactionConfig,
@@ -29,19 +31,26 @@ pub struct Transactions {
     pub(super) waiting: VecDeque<Waiting>,
     /// The number of the last transaction that ended here.
     pub(super) ended: u64,
-    /// The shard that the next wake starts with. It rotates, so that a busy shard does not starve the others.
+    /// The shard that the next wake starts with. It rotates, so that a busy shard does not starve
+    /// the others.
     first: i32,
 }
 
 impl Transactions {
-    /// Creates a coordinator with this many `shards` (`transaction.state.log.num.partitions`, at least one). It leads
-    /// none of them yet.
+    /// Creates a coordinator with this many `shards` (`transaction.state.log.num.partitions`, at
+    /// least one). It leads none of them yet.
     pub fn new(config: TransactionConfig, shards: i32) -> Transactions {
-        Transactions { config, shards: Shards::new(shards), waiting: VecDeque::new(), ended: 0, first: 0 }
+        Transactions {
+            config,
+            shards: Shards::new(shards),
+            waiting: VecDeque::new(),
+            ended: 0,
+            first: 0,
+        }
     }
 
-    /// Sets the number of shards, after the topic was created again. This broker leads none of them yet. The numbers of
-    /// transactions continue, so that late reports of markers are recognized.
+    /// Sets the number of shards, after the topic was created again. This broker leads none of them
+    /// yet. The numbers of transactions continue, so that late reports of markers are recognized.
     pub fn recount(&mut self, shards: i32) {
         assert!(self.waiting.is_empty(), "the old shards were resigned from");
         (self.shards, self.first) = (Shards::new(shards), 0);
@@ -53,13 +62,14 @@ impl Transactions {
         self.shards.shard_of(transactional_id)
     }
 
-    /// Sets whether ids may expire. They may only if this broker's wall clock agrees with the others.
+    /// Sets whether ids may expire. They may only if this broker's wall clock agrees with the
+    /// others.
     pub fn trust_clock(&mut self, is_trusted: bool) {
         self.config.clock_is_trusted = is_trusted;
     }
 
-    /// Sets `max.message.bytes` of `__transaction_state`, which limits the size of a fact and can be altered at any
-    /// time.
+    /// Sets `max.message.bytes` of `__transaction_state`, which limits the size of a fact and can
+    /// be altered at any time.
     pub fn limit_facts(&mut self, max_message_bytes: usize) {
         self.config.max_message_bytes = max_message_bytes;
     }
@@ -75,8 +85,8 @@ impl Transactions {
         !self.waiting.is_empty()
     }
 
-    /// Gives a new producer id to the request that has waited longest. It is lost if the request does not need it any
-    /// more.
+    /// Gives a new producer id to the request that has waited longest. It is lost if the request
+    /// does not need it any more.
     pub fn producer_id_given(&mut self, now: Now, id: ProducerId) -> Outcome {
         let mut out = Outcome::default();
         if let Some(next) = self.waiting.pop_front() {
@@ -87,12 +97,15 @@ impl Transactions {
 
     /// Refuses all requests that wait for a producer id, because none can be had now.
     pub fn no_producer_ids(&mut self) -> Vec<Answer> {
-        self.waiting.drain(..).map(|waiting| waiting.refused(ErrorCode::COORDINATOR_NOT_AVAILABLE)).collect()
+        self.waiting
+            .drain(..)
+            .map(|waiting| waiting.refused(ErrorCode::COORDINATOR_NOT_AVAILABLE))
+            .collect()
     }
 
-    /// Takes the results of markers, which may be a part of those that were sent together. Each part is reported once.
-    /// Partitions in `failed` get their markers again after a while; all others of the part have written them, had them
-    /// already, or do not exist any more.
+    /// Takes the results of markers, which may be a part of those that were sent together. Each
+    /// part is reported once. Partitions in `failed` get their markers again after a while; all
+    /// others of the part have written them, had them already, or do not exist any more.
     pub fn markers_done(&mut self, now: Now, sent: &Markers, failed: &Partitions) -> Outcome {
         let mut out = Outcome::default();
         if sent.shard >= self.shards.count() {
@@ -107,8 +120,8 @@ impl Transactions {
         self.shards.states().filter_map(|shard| shard.alarms.next()).min()
     }
 
-    /// Handles expired timers: of transactions, markers and ids. The work of one call is bounded; if some is left, the
-    /// next deadline is in the past.
+    /// Handles expired timers: of transactions, markers and ids. The work of one call is bounded;
+    /// if some is left, the next deadline is in the past.
     pub fn on_wake(&mut self, now: Now) -> Outcome {
         let mut out = Outcome::default();
         let mut budget = ALARMS_PER_WAKE;
@@ -162,7 +175,8 @@ impl Coordinator for Transactions {
         &mut self.shards
     }
 
-    /// Decides nothing yet: the timers and markers of the loaded ids follow in the next wakes, some at a time.
+    /// Decides nothing yet: the timers and markers of the loaded ids follow in the next wakes, some
+    /// at a time.
     fn loaded(&mut self, now: Now, shard: i32, _topics: &dyn TopicView) -> Decision {
         self.shards.loaded(shard);
         self.shards.state_mut(shard).alarms.set(Alarm::Resume, now.mono);
@@ -171,7 +185,8 @@ impl Coordinator for Transactions {
 
     fn resign(&mut self, shard: i32) -> Vec<Answer> {
         self.shards.resign(shard);
-        let in_shard = |waiting: &Waiting| self.shards.shard_of(waiting.transactional_id()) == shard;
+        let in_shard =
+            |waiting: &Waiting| self.shards.shard_of(waiting.transactional_id()) == shard;
         let (lost, kept): (VecDeque<Waiting>, _) =
             std::mem::take(&mut self.waiting).into_iter().partition(in_shard);
         self.waiting = kept;

@@ -1,4 +1,5 @@
-//! EndTxn: decides whether a transaction is committed or aborted. The decision is final once it is stored.
+//! EndTxn: decides whether a transaction is committed or aborted. The decision is final once it is
+//! stored.
 
 use super::error_responses::end_failed;
 use super::facts::Id;
@@ -20,8 +21,8 @@ enum Step {
 }
 
 impl Turn<'_> {
-    /// Handles EndTxn for an id of this shard. `given` is a new producer id, if the request has waited for one. Returns
-    /// `None` if it must wait.
+    /// Handles EndTxn for an id of this shard. `given` is a new producer id, if the request has
+    /// waited for one. Returns `None` if it must wait.
     pub(crate) fn end_txn(
         &mut self,
         request: &EndTxnRequest,
@@ -32,7 +33,8 @@ impl Turn<'_> {
         let Some(known) = self.transactions.get(&id) else {
             return Some(end_failed(ErrorCode::INVALID_PRODUCER_ID_MAPPING));
         };
-        let sender = Producer { id: ProducerId(request.producer_id), epoch: request.producer_epoch };
+        let sender =
+            Producer { id: ProducerId(request.producer_id), epoch: request.producer_epoch };
         let verdict = if request.committed { Verdict::Commit } else { Verdict::Abort };
         let owner = match step(known, sender, verdict, (dialect.txn_bumps_epoch, given)) {
             Ok(Step::End(by, next_id)) => self.end(&id, verdict, by, next_id).owner(),
@@ -40,12 +42,17 @@ impl Turn<'_> {
             Ok(Step::NeedsProducerId) => return None,
             Err(error) => return Some(end_failed(dialect.txn_error(error))),
         };
-        Some(EndTxnResponse { producer_id: owner.id.0, producer_epoch: owner.epoch, ..Default::default() })
+        Some(EndTxnResponse {
+            producer_id: owner.id.0,
+            producer_epoch: owner.epoch,
+            ..Default::default()
+        })
     }
 }
 
-/// Decides the step (`TransactionCoordinator.endTransaction`). If the producer continues in a new epoch after each
-/// transaction (`bumps`), its epoch tells a retry from the end of the next transaction. Otherwise only the state does.
+/// Decides the step (`TransactionCoordinator.endTransaction`). If the producer continues in a new
+/// epoch after each transaction (`bumps`), its epoch tells a retry from the end of the next
+/// transaction. Otherwise only the state does.
 fn step(
     known: &Transaction,
     sender: Producer,
@@ -70,7 +77,8 @@ fn step(
         }
         Status::Prepared(_) => Err(ErrorCode::CONCURRENT_TRANSACTIONS),
         Status::Complete(_) if retries => Ok(Step::Repeat),
-        // A producer may abort a transaction to which it has added nothing yet, and gets its new epoch.
+        // A producer may abort a transaction to which it has added nothing yet, and gets its new
+        // epoch.
         Status::Empty | Status::Complete(_) if bumps && verdict == Verdict::Abort => Ok(end),
         Status::Empty | Status::Complete(_) => Err(ErrorCode::INVALID_TXN_STATE),
     }

@@ -5,7 +5,11 @@ use crate::wire::{ErrorCode, Response};
 
 /// Returns a failed InitProducerId response.
 pub(crate) fn init_failed(error_code: ErrorCode) -> m::init_producer_id::InitProducerIdResponse {
-    m::init_producer_id::InitProducerIdResponse { error_code, producer_epoch: -1, ..Default::default() }
+    m::init_producer_id::InitProducerIdResponse {
+        error_code,
+        producer_epoch: -1,
+        ..Default::default()
+    }
 }
 
 /// Returns a failed EndTxn response.
@@ -13,16 +17,19 @@ pub(crate) fn end_failed(error_code: ErrorCode) -> m::end_txn::EndTxnResponse {
     m::end_txn::EndTxnResponse { error_code, ..Default::default() }
 }
 
-/// Replaces an answer whose facts could not be appended or were not committed in time. Returns an answer of the same
-/// type, with an error that makes the client find the coordinator and retry. Returns `None` if the answer is not from
-/// the transaction coordinator.
+/// Replaces an answer whose facts could not be appended or were not committed in time. Returns an
+/// answer of the same type, with an error that makes the client find the coordinator and retry.
+/// Returns `None` if the answer is not from the transaction coordinator.
 pub fn taken_back(mut answer: Response, error: ErrorCode) -> Option<Response> {
     match &mut answer {
         Response::InitProducerId(r) => *r = init_failed(error),
         Response::EndTxn(r) => *r = end_failed(error),
         Response::AddOffsetsToTxn(r) => r.error_code = error,
         Response::ListTransactions(r) => {
-            *r = m::list_transactions::ListTransactionsResponse { error_code: error, ..Default::default() };
+            *r = m::list_transactions::ListTransactionsResponse {
+                error_code: error,
+                ..Default::default()
+            };
         }
         Response::DescribeTransactions(r) => r.transaction_states.iter_mut().for_each(|state| {
             let transactional_id = std::mem::take(&mut state.transactional_id);
@@ -35,7 +42,9 @@ pub fn taken_back(mut answer: Response, error: ErrorCode) -> Option<Response> {
         Response::AddPartitionsToTxn(r) => {
             let batched = r.results_by_transaction.iter_mut().flat_map(|t| &mut t.topic_results);
             let topics = batched.chain(&mut r.results_by_topic_v3_and_below);
-            topics.flat_map(|t| &mut t.results_by_partition).for_each(|p| p.partition_error_code = error);
+            topics
+                .flat_map(|t| &mut t.results_by_partition)
+                .for_each(|p| p.partition_error_code = error);
         }
         _ => return None,
     }

@@ -1,5 +1,6 @@
-//! The facts of the transaction coordinator, as stored in `__transaction_state` in Kafka's formats `TransactionLogKey`
-//! and `TransactionLogValue`. Versions 0 and 1 of the value are read, and version 1 is written.
+//! The facts of the transaction coordinator, as stored in `__transaction_state` in Kafka's formats
+//! `TransactionLogKey` and `TransactionLogValue`. Versions 0 and 1 of the value are read, and
+//! version 1 is written.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,6 @@
-//! The pattern for transactional ids in ListTransactions (KIP-1152). Of the regular expressions that Kafka knows, only
-//! the simplest are supported: characters, `.` for any character, and `.*` for any number of them.
+//! The pattern for transactional ids in ListTransactions (KIP-1152). Of the regular expressions
+//! that Kafka knows, only the simplest are supported: characters, `.` for any character, and `.*`
+//! for any number of them.
 
 /// A pattern that must match a whole transactional id.
 #[derive(Debug, PartialEq, Eq)]
@@ -21,7 +22,9 @@ impl IdPattern {
                 '.' if rest.next_if_eq(&'*').is_some() => Piece::AnyNumber,
                 '.' => Piece::Any,
                 '\\' => Piece::One(rest.next().filter(char::is_ascii_punctuation)?),
-                '^' | '$' | '*' | '+' | '?' | '(' | ')' | '[' | ']' | '{' | '}' | '|' => return None,
+                '^' | '$' | '*' | '+' | '?' | '(' | ')' | '[' | ']' | '{' | '}' | '|' => {
+                    return None;
+                }
                 one => Piece::One(one),
             });
         }

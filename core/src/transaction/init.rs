@@ -1,4 +1,5 @@
-//! InitProducerId: gives a producer a new epoch, which fences the earlier users of its transactional id.
+//! InitProducerId: gives a producer a new epoch, which fences the earlier users of its
+//! transactional id.
 
 use super::error_responses::init_failed;
 use super::facts::Id;
@@ -23,7 +24,10 @@ enum Step {
 
 /// Checks a request before its shard is known, and returns its transactional id
 /// (`TransactionCoordinator.handleInitProducerId`).
-pub(crate) fn check(request: &InitProducerIdRequest, max_timeout_ms: i32) -> Result<&str, ErrorCode> {
+pub(crate) fn check(
+    request: &InitProducerIdRequest,
+    max_timeout_ms: i32,
+) -> Result<&str, ErrorCode> {
     let id = request.transactional_id.as_deref().unwrap_or("");
     // A producer that continues sends both its id and its epoch.
     let halved = (request.producer_id < 0) != (request.producer_epoch < 0);
@@ -37,8 +41,8 @@ pub(crate) fn check(request: &InitProducerIdRequest, max_timeout_ms: i32) -> Res
 }
 
 impl Turn<'_> {
-    /// Handles InitProducerId for an id of this shard. `given` is a new producer id, if the request has waited for one.
-    /// Returns `None` if it must wait.
+    /// Handles InitProducerId for an id of this shard. `given` is a new producer id, if the request
+    /// has waited for one. Returns `None` if it must wait.
     pub(crate) fn init(
         &mut self,
         request: &InitProducerIdRequest,
@@ -46,8 +50,10 @@ impl Turn<'_> {
         given: Option<ProducerId>,
     ) -> Option<InitProducerIdResponse> {
         let id = Id::from(request.transactional_id.as_deref().unwrap_or(""));
-        let sender = (request.producer_id >= 0)
-            .then_some(Producer { id: ProducerId(request.producer_id), epoch: request.producer_epoch });
+        let sender = (request.producer_id >= 0).then_some(Producer {
+            id: ProducerId(request.producer_id),
+            epoch: request.producer_epoch,
+        });
         let known = self.transactions.get(&id);
         if known.is_none() && self.transactions.len() >= self.config.max_ids_per_shard {
             return Some(init_failed(ErrorCode::COORDINATOR_NOT_AVAILABLE));
@@ -72,8 +78,9 @@ impl Turn<'_> {
     }
 }
 
-/// Decides the step. `sender` is the producer id and epoch that a producer wants to continue from (KIP-360). The epoch
-/// is checked before the state, so a fenced producer cannot abort the transaction of its successor.
+/// Decides the step. `sender` is the producer id and epoch that a producer wants to continue from
+/// (KIP-360). The epoch is checked before the state, so a fenced producer cannot abort the
+/// transaction of its successor.
 fn step(
     known: Option<&Transaction>,
     sender: Option<Producer>,
@@ -104,7 +111,8 @@ fn step(
                 Some(known.producer.bumped())
             };
             let previous = sender.unwrap_or(known.producer).id;
-            let store = |next| Transaction::initialized(next, Some(previous), sender.is_some(), times);
+            let store =
+                |next| Transaction::initialized(next, Some(previous), sender.is_some(), times);
             Ok(next.map(store).map_or(Step::NeedsProducerId, Step::Store))
         }
     }

@@ -10,7 +10,8 @@ use crate::wire::messages::list_transactions::{self as lt, ListTransactionsReque
 /// The states that Kafka knows besides those that are stored.
 const UNSTORED: [&str; 2] = ["PrepareEpochFence", "Dead"];
 
-/// Describes a transactional id. While the transaction ends, only the partitions without a marker are included.
+/// Describes a transactional id. While the transaction ends, only the partitions without a marker
+/// are included.
 pub(crate) fn describe(shard: &Shard, transactional_id: String) -> TransactionState {
     let Some((id, known)) = shard.transactions.get_key_value(transactional_id.as_str()) else {
         return refused(transactional_id, ErrorCode::TRANSACTIONAL_ID_NOT_FOUND);
@@ -50,7 +51,11 @@ pub(crate) fn unknown_states(request: &ListTransactionsRequest) -> Vec<String> {
 }
 
 /// Returns whether all filters of a request match a transaction, apart from the pattern.
-pub(crate) fn matches(request: &ListTransactionsRequest, known: &Transaction, now: Timestamp) -> bool {
+pub(crate) fn matches(
+    request: &ListTransactionsRequest,
+    known: &Transaction,
+    now: Timestamp,
+) -> bool {
     let (states, producers) = (&request.state_filters, &request.producer_id_filters);
     let runs_ms = known.started.map(|started| now.0.saturating_sub(started.0));
     (states.is_empty() || states.iter().any(|name| known.status.name() == name))

@@ -1,5 +1,5 @@
-//! Markers: each partition of a transaction is told how it has ended. The transaction is complete when all have written
-//! their marker.
+//! Markers: each partition of a transaction is told how it has ended. The transaction is complete
+//! when all have written their marker.
 
 use super::facts::Id;
 use super::shard::{Alarm, Ending, Markers};
@@ -27,7 +27,9 @@ impl Turn<'_> {
     }
 
     fn send_markers(&mut self, id: &Id, known: &Transaction, number: u64, partitions: Partitions) {
-        let Status::Prepared(verdict) = known.status else { panic!("{id} needs no markers: {known:?}") };
+        let Status::Prepared(verdict) = known.status else {
+            panic!("{id} needs no markers: {known:?}")
+        };
         self.out.markers.push(Markers {
             shard: self.shard,
             transactional_id: id.clone(),
@@ -42,7 +44,8 @@ impl Turn<'_> {
     /// Takes the results of markers. The partitions that have not `failed` have written theirs.
     pub(crate) fn markers_done(&mut self, sent: &Markers, failed: &Partitions) {
         let id = &sent.transactional_id;
-        let Some(ending) = self.endings.get_mut(id).filter(|ending| ending.number == sent.number) else {
+        let Some(ending) = self.endings.get_mut(id).filter(|ending| ending.number == sent.number)
+        else {
             return;
         };
         for (topic, indexes) in &sent.partitions {

@@ -1,27 +1,28 @@
-//! The transaction coordinator: it decides whether the transactions of each transactional id are committed or aborted,
-//! as a state machine without I/O (KIP-98, KIP-360, KIP-890).
+//! The transaction coordinator: it decides whether the transactions of each transactional id are
+//! committed or aborted, as a state machine without I/O (KIP-98, KIP-360, KIP-890).
 //!
-//! A request handler decides facts for `__transaction_state`, answers that wait until these facts are committed, and
-//! markers for the partitions of a transaction that ends. State changes only when a fact is applied. Soft state is lost
-//! when the coordinator changes: timers, and which markers are confirmed. A new coordinator sends the markers of every
-//! transaction again that was ending.
+//! A request handler decides facts for `__transaction_state`, answers that wait until these facts
+//! are committed, and markers for the partitions of a transaction that ends. State changes only
+//! when a fact is applied. Soft state is lost when the coordinator changes: timers, and which
+//! markers are confirmed. A new coordinator sends the markers of every transaction again that was
+//! ending.
 //!
 //! What the caller of [`Transactions`] must do:
 //!
-//! - Load, lead and resign from shards as [`crate::coordinator::Coordinator`] says. Append and apply the facts of each
-//!   [`Outcome`] before the next input.
-//! - Write the markers of an outcome only when the log of their shard is committed up to its end at that time: until
-//!   then, a failover could undo the decision. Split them by the leaders of the partitions. Report each part once with
-//!   [`Transactions::markers_done`], also if a connection breaks or a leader is unknown. Drop markers that still wait
-//!   when the shard is resigned from.
-//! - While [`Transactions::wants_producer_id`], pass new producer ids to [`Transactions::producer_id_given`], or call
-//!   [`Transactions::no_producer_ids`].
-//! - Call [`Transactions::on_wake`] at [`Transactions::next_deadline`], and [`Transactions::gone`] when a connection
-//!   closes.
+//! - Load, lead and resign from shards as [`crate::coordinator::Coordinator`] says. Append and
+//!   apply the facts of each [`Outcome`] before the next input.
+//! - Write the markers of an outcome only when the log of their shard is committed up to its end at
+//!   that time: until then, a failover could undo the decision. Split them by the leaders of the
+//!   partitions. Report each part once with [`Transactions::markers_done`], also if a connection
+//!   breaks or a leader is unknown. Drop markers that still wait when the shard is resigned from.
+//! - While [`Transactions::wants_producer_id`], pass new producer ids to
+//!   [`Transactions::producer_id_given`], or call [`Transactions::no_producer_ids`].
+//! - Call [`Transactions::on_wake`] at [`Transactions::next_deadline`], and [`Transactions::gone`]
+//!   when a connection closes.
 //! - Handle InitProducerId without a transactional id, and check authorization.
 //!
-//! An epoch is checked before the state, so that a fenced producer learns that it is fenced, whatever its successor
-//! does.
+//! An epoch is checked before the state, so that a fenced producer learns that it is fenced,
+//! whatever its successor does.
 
 mod add;
 mod config;

@@ -40,14 +40,26 @@ impl Transactions {
     }
 
     /// Handles EndTxn. The answer may wait for a producer id.
-    pub fn end_txn(&mut self, now: Now, to: Caller, dialect: Dialect, request: EndTxnRequest) -> Outcome {
+    pub fn end_txn(
+        &mut self,
+        now: Now,
+        to: Caller,
+        dialect: Dialect,
+        request: EndTxnRequest,
+    ) -> Outcome {
         let mut out = Outcome::default();
         self.decide(now, Waiting { to, dialect, request: Request::End(request) }, None, &mut out);
         self.decided(out)
     }
 
     /// Decides a request that may need the new producer id `given`. Without one, it waits.
-    pub(super) fn decide(&mut self, now: Now, asked: Waiting, given: Option<ProducerId>, out: &mut Outcome) {
+    pub(super) fn decide(
+        &mut self,
+        now: Now,
+        asked: Waiting,
+        given: Option<ProducerId>,
+        out: &mut Outcome,
+    ) {
         let shard = match self.admit(&asked) {
             Ok(shard) => shard,
             Err(error) => return out.decision.replies.push(asked.refused(error)),
@@ -55,7 +67,9 @@ impl Transactions {
         let mut turn = self.turn(shard, now, out);
         let response: Option<Response> = match &asked.request {
             Request::Init(request) => turn.init(request, asked.dialect, given).map(Response::from),
-            Request::End(request) => turn.end_txn(request, asked.dialect, given).map(Response::from),
+            Request::End(request) => {
+                turn.end_txn(request, asked.dialect, given).map(Response::from)
+            }
         };
         if let Some(response) = response {
             out.answer(asked.to, response, [shard]);
@@ -84,17 +98,26 @@ impl Transactions {
         topics: &dyn TopicView,
     ) -> Outcome {
         let (mut out, mut after, mut seen) = (Outcome::default(), BTreeSet::new(), BTreeSet::new());
-        let transactions = if dialect.txn_from_broker { request.transactions } else { vec![single(request)] };
+        let transactions =
+            if dialect.txn_from_broker { request.transactions } else { vec![single(request)] };
         let mut results = Vec::new();
         for asked in transactions {
             // A second entry for an id would not see the partitions that the first one adds.
             let is_first = seen.insert(asked.transactional_id.clone());
-            let shard =
-                if is_first { self.check(&asked.transactional_id) } else { Err(ErrorCode::INVALID_REQUEST) };
+            let shard = if is_first {
+                self.check(&asked.transactional_id)
+            } else {
+                Err(ErrorCode::INVALID_REQUEST)
+            };
             let topic_results = match shard {
                 Ok(shard) => {
                     after.insert(shard);
-                    add::add_or_verify(&mut self.turn(shard, now, &mut out), dialect, &asked, topics)
+                    add::add_or_verify(
+                        &mut self.turn(shard, now, &mut out),
+                        dialect,
+                        &asked,
+                        topics,
+                    )
                 }
                 Err(error) => add::same_for_all(&asked.topics, dialect, error),
             };
@@ -112,8 +135,8 @@ impl Transactions {
         self.decided(out)
     }
 
-    /// Handles AddOffsetsToTxn. `stored_in` is the partition of `__consumer_offsets` that stores the group: it gets a
-    /// marker like every other partition of the transaction.
+    /// Handles AddOffsetsToTxn. `stored_in` is the partition of `__consumer_offsets` that stores
+    /// the group: it gets a marker like every other partition of the transaction.
     pub fn add_offsets_to_txn(
         &mut self,
         now: Now,
@@ -149,7 +172,11 @@ impl Transactions {
             Err(error) => list::refused(id, error),
         });
         let transaction_states = states.collect();
-        out.answer(to, DescribeTransactionsResponse { transaction_states, ..Default::default() }, after);
+        out.answer(
+            to,
+            DescribeTransactionsResponse { transaction_states, ..Default::default() },
+            after,
+        );
         out
     }
 
@@ -162,9 +189,11 @@ impl Transactions {
         } else if let Some(pattern) = pattern {
             response.unknown_state_filters = list::unknown_states(request);
             let all = self.shards.states().flat_map(|shard| &shard.transactions);
-            let selected =
-                all.filter(|(id, known)| list::matches(request, known, now.wall) && pattern.matches(id));
-            response.transaction_states = selected.map(|(id, known)| list::entry(id, known)).collect();
+            let selected = all.filter(|(id, known)| {
+                list::matches(request, known, now.wall) && pattern.matches(id)
+            });
+            response.transaction_states =
+                selected.map(|(id, known)| list::entry(id, known)).collect();
         } else {
             response.error_code = ErrorCode::INVALID_REGULAR_EXPRESSION;
         }

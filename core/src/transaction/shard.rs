@@ -1,4 +1,5 @@
-//! A shard: one partition of `__transaction_state`, with the transactional ids that are stored there.
+//! A shard: one partition of `__transaction_state`, with the transactional ids that are stored
+//! there.
 
 use std::collections::BTreeMap;
 
@@ -13,18 +14,19 @@ use crate::ids::ProducerId;
 pub(crate) enum Alarm {
     /// The next ids of a loaded shard continue where the previous coordinator stopped.
     Resume,
-    /// What comes next for this id, depending on its state: the transaction times out, markers are sent again, or the
-    /// id expires.
+    /// What comes next for this id, depending on its state: the transaction times out, markers are
+    /// sent again, or the id expires.
     Id(Id),
 }
 
 /// Markers of one transaction, to be written by the leaders of these partitions.
 ///
-/// The caller may split them by leader. Each part is reported back once, with the partitions that failed.
+/// The caller may split them by leader. Each part is reported back once, with the partitions that
+/// failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Markers {
-    /// The partition of `__transaction_state` that stores the transaction. Its leader epoch is the coordinator epoch of
-    /// the markers.
+    /// The partition of `__transaction_state` that stores the transaction. Its leader epoch is the
+    /// coordinator epoch of the markers.
     pub shard: i32,
     /// The transactional id.
     pub transactional_id: Id,
@@ -34,8 +36,8 @@ pub struct Markers {
     pub producer: Producer,
     /// How the transaction ends.
     pub verdict: Verdict,
-    /// The transaction version. From 2 on, a partition accepts a marker only if its epoch is later than that of the
-    /// records (KIP-1228).
+    /// The transaction version. From 2 on, a partition accepts a marker only if its epoch is later
+    /// than that of the records (KIP-1228).
     pub transaction_version: i16,
     /// The partitions that need the marker.
     pub partitions: Partitions,

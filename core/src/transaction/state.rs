@@ -6,8 +6,9 @@ use crate::ids::ProducerId;
 use crate::time::Timestamp;
 use crate::wire::ErrorCode;
 
-/// The last epoch that a producer may get. When it is used up, the producer gets a new producer id. The epoch after it
-/// only occurs in the markers that end the last transaction (`TransactionMetadata.isEpochExhausted`).
+/// The last epoch that a producer may get. When it is used up, the producer gets a new producer id.
+/// The epoch after it only occurs in the markers that end the last transaction
+/// (`TransactionMetadata.isEpochExhausted`).
 pub(crate) const LAST_EPOCH: i16 = i16::MAX - 1;
 
 /// Partitions by topic.
@@ -25,7 +26,8 @@ pub struct Producer {
 impl Producer {
     /// Returns this producer in its next epoch.
     pub(crate) fn bumped(self) -> Producer {
-        let epoch = self.epoch.checked_add(1).expect("the epoch after the last one is never bumped");
+        let epoch =
+            self.epoch.checked_add(1).expect("the epoch after the last one is never bumped");
         Producer { epoch, ..self }
     }
 
@@ -44,7 +46,8 @@ pub enum Verdict {
     Abort,
 }
 
-/// The state of a transaction (Kafka: `TransactionState`, without the states that are never stored).
+/// The state of a transaction (Kafka: `TransactionState`, without the states that are never
+/// stored).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Status {
     /// A producer is initialized, and has not started a transaction.
@@ -92,16 +95,17 @@ pub(crate) enum EndedBy {
     Coordinator,
 }
 
-/// A transactional id with its last transaction (Kafka: `TransactionMetadata`). A value is never changed: each step
-/// stores a new one.
+/// A transactional id with its last transaction (Kafka: `TransactionMetadata`). A value is never
+/// changed: each step stores a new one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Transaction {
     /// The producer in whose name markers are written.
     pub producer: Producer,
     /// The producer id before the last change.
     pub previous_id: Option<ProducerId>,
-    /// While the transaction ends: the new producer id, if the epochs of the old one are used up. In the state Empty:
-    /// the current producer id, if the producer itself asked for its new epoch (KIP-360).
+    /// While the transaction ends: the new producer id, if the epochs of the old one are used up.
+    /// In the state Empty: the current producer id, if the producer itself asked for its new epoch
+    /// (KIP-360).
     pub next_id: Option<ProducerId>,
     /// `transaction.timeout.ms` of the producer.
     pub timeout_ms: i32,
@@ -112,13 +116,14 @@ pub(crate) struct Transaction {
     pub updated: Timestamp,
     /// When the transaction began, if there is one.
     pub started: Option<Timestamp>,
-    /// The transaction version by which the transaction runs or ended. From 2 on, the producer continues in a new
-    /// epoch after each transaction.
+    /// The transaction version by which the transaction runs or ended. From 2 on, the producer
+    /// continues in a new epoch after each transaction.
     pub version: i16,
 }
 
 impl Transaction {
-    /// Returns the state after InitProducerId. `renewed` is true if the owner asked for a new epoch (KIP-360).
+    /// Returns the state after InitProducerId. `renewed` is true if the owner asked for a new epoch
+    /// (KIP-360).
     pub(crate) fn initialized(
         producer: Producer,
         previous_id: Option<ProducerId>,
@@ -138,8 +143,8 @@ impl Transaction {
         }
     }
 
-    /// Returns the producer that may use the transactional id now. While a transaction ends, this is already the one
-    /// that may start the next.
+    /// Returns the producer that may use the transactional id now. While a transaction ends, this
+    /// is already the one that may start the next.
     pub(crate) fn owner(&self) -> Producer {
         match (self.status, self.next_id) {
             (Status::Prepared(_), Some(id)) => Producer { id, epoch: 0 },
@@ -159,8 +164,8 @@ impl Transaction {
         }
     }
 
-    /// Returns the producer that asked for the last change of the epoch. A request of this producer is a retry: it has
-    /// not received the response with its new epoch.
+    /// Returns the producer that asked for the last change of the epoch. A request of this producer
+    /// is a retry: it has not received the response with its new epoch.
     pub(crate) fn predecessor(&self) -> Option<Producer> {
         let renewed = match self.status {
             Status::Empty => self.next_id == Some(self.producer.id),
@@ -177,7 +182,12 @@ impl Transaction {
     }
 
     /// Returns the transaction with more partitions. It begins if none is ongoing.
-    pub(crate) fn with_partitions(&self, more: &Partitions, now: Timestamp, version: i16) -> Transaction {
+    pub(crate) fn with_partitions(
+        &self,
+        more: &Partitions,
+        now: Timestamp,
+        version: i16,
+    ) -> Transaction {
         let ongoing = self.status == Status::Ongoing;
         let mut partitions = if ongoing { self.partitions.clone() } else { Partitions::new() };
         for (topic, indexes) in more {
@@ -195,8 +205,8 @@ impl Transaction {
         }
     }
 
-    /// Returns the state in which the markers are written. It is complete at once if there is no partition. `next_id`
-    /// is needed if the producer continues and its epochs are used up.
+    /// Returns the state in which the markers are written. It is complete at once if there is no
+    /// partition. `next_id` is needed if the producer continues and its epochs are used up.
     pub(crate) fn ended(
         &self,
         verdict: Verdict,
@@ -213,8 +223,8 @@ impl Transaction {
             partitions: if ongoing { self.partitions.clone() } else { Partitions::new() },
             updated: now,
             started: if ongoing { self.started } else { Some(now) },
-            // A fenced producer must not be taken for one that retries, so the version says that it did not end the
-            // transaction with a new epoch for itself.
+            // A fenced producer must not be taken for one that retries, so the version says that it
+            // did not end the transaction with a new epoch for itself.
             version: if by == EndedBy::ProducerWithBump { 2 } else { 0 },
             ..*self
         };

@@ -1,4 +1,5 @@
-//! What time does to transactional ids: transactions time out, unused ids expire, and loaded ids are resumed.
+//! What time does to transactional ids: transactions time out, unused ids expire, and loaded ids
+//! are resumed.
 
 use std::ops::Bound::{Excluded, Unbounded};
 use std::time::Duration;
@@ -13,8 +14,8 @@ use crate::time::{Instant, Timestamp};
 const IDS_PER_LOOK: usize = 100;
 
 impl Turn<'_> {
-    /// Does what the state of an id requires next: sends markers, or sets the timer that ends the transaction or removes
-    /// the id.
+    /// Does what the state of an id requires next: sends markers, or sets the timer that ends the
+    /// transaction or removes the id.
     pub(crate) fn follow_up(&mut self, id: &Id, known: &Transaction) {
         let (due, interval_ms) = match known.status {
             Status::Prepared(_) => return self.begin_markers(id, known),
@@ -22,9 +23,10 @@ impl Turn<'_> {
                 let started = known.started.unwrap_or(known.updated);
                 (self.after(started, i64::from(known.timeout_ms)), self.config.abort_interval_ms)
             }
-            Status::Empty | Status::Complete(_) => {
-                (self.after(known.updated, self.config.id_expiration_ms), self.config.expiry_interval_ms)
-            }
+            Status::Empty | Status::Complete(_) => (
+                self.after(known.updated, self.config.id_expiration_ms),
+                self.config.expiry_interval_ms,
+            ),
         };
         self.alarms.set(Alarm::Id(id.clone()), next_multiple(due, interval_ms));
     }
@@ -34,7 +36,8 @@ impl Turn<'_> {
         let Some(known) = self.transactions.get(id) else { return };
         match known.status {
             Status::Ongoing => {
-                // The new epoch fences the producer, which may be alive and would otherwise continue.
+                // The new epoch fences the producer, which may be alive and would otherwise
+                // continue.
                 self.end(id, Verdict::Abort, EndedBy::Coordinator, None);
             }
             Status::Prepared(_) => self.retry_markers(id),
@@ -52,10 +55,11 @@ impl Turn<'_> {
         }
     }
 
-    /// Returns when `ms` milliseconds have passed since a stored time. At most all of them are left, whatever the wall
-    /// clock says.
+    /// Returns when `ms` milliseconds have passed since a stored time. At most all of them are
+    /// left, whatever the wall clock says.
     fn after(&self, since: Timestamp, ms: i64) -> Instant {
-        let passed = if self.config.clock_is_trusted { self.now.wall.0.saturating_sub(since.0) } else { 0 };
+        let passed =
+            if self.config.clock_is_trusted { self.now.wall.0.saturating_sub(since.0) } else { 0 };
         let left = ms.saturating_sub(passed).clamp(0, ms.max(0));
         self.now.mono.after_ms(left) + Duration::from_micros(1)
     }
@@ -67,8 +71,8 @@ fn next_multiple(at: Instant, interval_ms: i64) -> Instant {
     Instant(at.0.div_ceil(interval).saturating_mul(interval))
 }
 
-/// Resumes the next ids after loading, and sets the timer to continue. Returns the last one. The markers of each
-/// transaction that was ending are sent again.
+/// Resumes the next ids after loading, and sets the timer to continue. Returns the last one. The
+/// markers of each transaction that was ending are sent again.
 pub(crate) fn resume(turn: &mut Turn<'_>, after: Option<Id>) -> Option<Id> {
     let transactions = turn.transactions;
     let from = after.as_deref().map_or(Unbounded, Excluded);

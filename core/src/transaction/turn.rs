@@ -18,8 +18,8 @@ use crate::wire::Response;
 pub struct Outcome {
     /// The facts to append and apply at once, and the answers to send once they are committed.
     pub decision: Decision,
-    /// The markers to write once the log of their shard is committed up to its current end, including the facts of this
-    /// decision.
+    /// The markers to write once the log of their shard is committed up to its current end,
+    /// including the facts of this decision.
     pub markers: Vec<Markers>,
 }
 

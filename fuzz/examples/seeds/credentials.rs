@@ -1,4 +1,5 @@
-//! The seeds of the targets for JAAS, keystores, mapping rules and SASL. Their keys protect nothing.
+//! The seeds of the targets for JAAS, keystores, mapping rules and SASL. Their keys protect
+//! nothing.
 
 use std::fs;
 use std::process::Command;
@@ -77,12 +78,19 @@ pub(crate) fn write_all() {
             messages.bytes().map(|byte| if byte == b'|' { SEPARATOR } else { byte }).collect();
 
         write("sasl", &format!("bare-{number}"), &[&[mechanism], &messages[..]].concat());
-        write("sasl", &format!("framed-{number}"), &[&[mechanism | WITH_HEADERS], &messages[..]].concat());
+        write(
+            "sasl",
+            &format!("framed-{number}"),
+            &[&[mechanism | WITH_HEADERS], &messages[..]].concat(),
+        );
     }
 
     let folder = seeds().join("keystore");
     fs::create_dir_all(&folder).expect("a folder for seeds");
-    let made =
-        Command::new("sh").args(["-ec", KEYSTORES]).env("PASSWORD", PASSWORD).current_dir(folder).status();
+    let made = Command::new("sh")
+        .args(["-ec", KEYSTORES])
+        .env("PASSWORD", PASSWORD)
+        .current_dir(folder)
+        .status();
     assert!(made.is_ok_and(|status| status.success()), "openssl or keytool has failed");
 }

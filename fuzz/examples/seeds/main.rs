@@ -1,4 +1,5 @@
-//! Regenerates the committed seeds: `cargo run -p quipu-fuzz --example seeds`. It needs openssl and keytool.
+//! Regenerates the committed seeds: `cargo run -p quipu-fuzz --example seeds`. It needs openssl and
+//! keytool.
 
 mod credentials;
 
@@ -12,7 +13,9 @@ use quipu_core::peer::frame as peer_frame;
 use quipu_core::peer::handshake::{Me, Reception};
 use quipu_core::peer::message::{FromController, PeerMessage};
 use quipu_core::peer::stream_prefix::FRONT;
-use quipu_core::quorum::messages::{Body, Fetch, Message, Question, QuorumAnswer, QuorumRefusal, Vote};
+use quipu_core::quorum::messages::{
+    Body, Fetch, Message, Question, QuorumAnswer, QuorumRefusal, Vote,
+};
 use quipu_core::quorum::voters::Voter;
 use quipu_core::record::{BatchBuilder, Codec};
 use quipu_core::replica::divergence::Tip;
@@ -45,10 +48,15 @@ fn api(key: ApiKey) {
 
         let frame = (0..3).filter_map(|fill| response(key, version, fill)).max_by_key(Vec::len);
         let choice = [key.number() as u8, (version - oldest) as u8];
-        write("response", &name, &[&choice[..], &frame.expect("a response that can be decoded")].concat());
+        write(
+            "response",
+            &name,
+            &[&choice[..], &frame.expect("a response that can be decoded")].concat(),
+        );
     }
 
-    // FindCoordinator creates the topic of the groups, without which their requests are refused at once.
+    // FindCoordinator creates the topic of the groups, without which their requests are refused at
+    // once.
     let find_coordinator = encode_request(ApiKey::FindCoordinator, 0);
     let actions = [find_coordinator, encode_request(key, oldest), encode_request(key, newest)];
     write("machine", key.name(), actions.as_flattened());
@@ -58,7 +66,8 @@ fn api(key: ApiKey) {
 fn interruptions() {
     for (name, kind) in [("hang-up", HANG_UP), ("wait", WAIT), ("power-loss", LOSE_POWER)] {
         let interruption = [kind, 50, 0, 0, 0, 0];
-        let actions = [encode_request(ApiKey::Produce, 3), interruption, encode_request(ApiKey::Fetch, 4)];
+        let actions =
+            [encode_request(ApiKey::Produce, 3), interruption, encode_request(ApiKey::Fetch, 4)];
         write("machine", name, actions.as_flattened());
     }
 }
@@ -79,19 +88,23 @@ fn rights() {
 fn disks_and_configs() {
     for nth in 0..16_u8 {
         let changes =
-            [[nth, nth, 0, nth * 9, 3, 1, 2, 3], [nth / 2, nth + 1, 0, 61, 3, 0, 0xff, 0x7f]].concat();
+            [[nth, nth, 0, nth * 9, 3, 1, 2, 3], [nth / 2, nth + 1, 0, 61, 3, 0, 0xff, 0x7f]]
+                .concat();
         write("disk", &format!("changes-{nth}"), &changes);
         let values = ["1", "-1", "true", "100", "a,b", "9223372036854775807", "", "1.5"];
-        let lines = values.iter().zip(0..).map(|(value, i)| [&[nth * 15 + i], value.as_bytes()].concat());
+        let lines =
+            values.iter().zip(0..).map(|(value, i)| [&[nth * 15 + i], value.as_bytes()].concat());
         write("config", &format!("values-{nth}"), &lines.collect::<Vec<_>>().join(&b'\n'));
     }
 }
 
-/// Returns the shortest response of this version whose body repeats a single byte. Zeros give empty arrays in the
-/// older versions, ones in the newer versions. Twos give arrays and strings of one element.
+/// Returns the shortest response of this version whose body repeats a single byte. Zeros give empty
+/// arrays in the older versions, ones in the newer versions. Twos give arrays and strings of one
+/// element.
 fn response(key: ApiKey, version: i16, fill: u8) -> Option<Vec<u8>> {
     let whole = |body: usize| [&[0, 0, 0, 7][..], &vec![fill; body]].concat();
-    let reads = |frame: &Vec<u8>| decode_response(key, version, &Bytes::copy_from_slice(frame)).is_ok();
+    let reads =
+        |frame: &Vec<u8>| decode_response(key, version, &Bytes::copy_from_slice(frame)).is_ok();
     (0..200).map(whole).find(reads)
 }
 
@@ -100,11 +113,16 @@ fn batches() {
     for (codec, form) in codecs.into_iter().zip(2..) {
         let mut builder = BatchBuilder::new().compression(codec, None);
         let headers: [(&[u8], Option<&[u8]>); 2] = [(b"h", Some(b"1")), (b"h", None)];
-        builder.push_with_headers(Timestamp(1_700_000_000_000), Some(b"k"), Some(b"vvvvvvvvvv"), &headers);
+        builder.push_with_headers(
+            Timestamp(1_700_000_000_000),
+            Some(b"k"),
+            Some(b"vvvvvvvvvv"),
+            &headers,
+        );
         builder.push(Timestamp(-1), None, None);
         let batch = builder.build();
-        // Each batch is written unchanged, for the target to seal, as the codec's frame alone, and as plain records
-        // for the target to wrap.
+        // Each batch is written unchanged, for the target to seal, as the codec's frame alone, and
+        // as plain records for the target to wrap.
         for (kind, form) in [("plain", 0), ("sealed", 1)] {
             let rules = [0, 1, 5, 8];
             for rule in rules {
@@ -119,7 +137,11 @@ fn batches() {
         let mut plain = BatchBuilder::new();
         plain.push(Timestamp(5), Some(b"k"), Some(b"v"));
         plain.push(Timestamp(6), None, Some(b"v"));
-        write("batch", &format!("{codec}-wrapped"), &[&[form, 0, 2], &plain.build().body()[..]].concat());
+        write(
+            "batch",
+            &format!("{codec}-wrapped"),
+            &[&[form, 0, 2], &plain.build().body()[..]].concat(),
+        );
     }
 }
 
@@ -135,31 +157,52 @@ fn peers() {
         ("begin", Body::Question(Question::Begin)),
         ("end", Body::Question(Question::End { successors: vec![BrokerId(2), BrokerId(1)] })),
         ("fetch", Body::Question(Question::Fetch(Fetch { by: voter, tip, flushed: Offset(9) }))),
-        ("voted", Body::Answer(QuorumAnswer::Vote { by: voter, granted: true, leader: Some(BrokerId(1)) })),
+        (
+            "voted",
+            Body::Answer(QuorumAnswer::Vote {
+                by: voter,
+                granted: true,
+                leader: Some(BrokerId(1)),
+            }),
+        ),
         ("records", Body::Answer(QuorumAnswer::Records { batches, high: Offset(12) })),
         ("diverging", Body::Answer(QuorumAnswer::Diverging(tip))),
-        ("refused", Body::Answer(QuorumAnswer::Refused { why: QuorumRefusal::NotLeader, leader: None })),
+        (
+            "refused",
+            Body::Answer(QuorumAnswer::Refused { why: QuorumRefusal::NotLeader, leader: None }),
+        ),
         ("heard", Body::Answer(QuorumAnswer::Heard)),
         ("flushed", Body::Flushed(Offset(12))),
     ];
     for (name, body) in bodies {
-        let message = PeerMessage::Quorum(Message { correlation: 300, epoch: LeaderEpoch(5), body });
+        let message =
+            PeerMessage::Quorum(Message { correlation: 300, epoch: LeaderEpoch(5), body });
         let bytes = peer_frame::encode(&message).expect("it is small").concat();
         write("peer", name, &[&[0], &bytes[peer_frame::PREFIX_BYTES..]].concat());
     }
     controllers();
     write("peer", "batch", &[&[1], &batch.to_bytes()[..]].concat());
     let (id, cluster) = (BrokerId(1), Some("A".to_owned()));
-    let me = Me { cluster, id, directory: [7; 16], incarnation: 9, address: None, runs: vec![7, 9] };
+    let me =
+        Me { cluster, id, directory: [7; 16], incarnation: 9, address: None, runs: vec![7, 9] };
     let greeting = |bytes: Vec<u8>| bytes[FRONT.len() + peer_frame::PREFIX_BYTES..].to_vec();
     write("peer", "hello", &[&[2][..], &greeting(me.hello(BrokerId(2)).to_bytes())].concat());
-    write("peer", "welcome", &[&[3][..], &greeting(Reception::Welcome(me.welcome(3)).to_bytes())].concat());
-    write("peer", "unwelcome", &[&[3][..], &greeting(Reception::refused("no").to_bytes())].concat());
+    write(
+        "peer",
+        "welcome",
+        &[&[3][..], &greeting(Reception::Welcome(me.welcome(3)).to_bytes())].concat(),
+    );
+    write(
+        "peer",
+        "unwelcome",
+        &[&[3][..], &greeting(Reception::refused("no").to_bytes())].concat(),
+    );
     write("peer", "front", &[&[4][..], &FRONT].concat());
 }
 
 fn controllers() {
-    let clock = FromController::Clock(Incarnation(9), ClockVerdict::Wrong { ahead_ms: -7 }, Timestamp(8));
+    let clock =
+        FromController::Clock(Incarnation(9), ClockVerdict::Wrong { ahead_ms: -7 }, Timestamp(8));
     let others = [
         ("older-copy", PeerMessage::OlderCopy { directory: [7; 16], incarnation: 9 }),
         ("clock", PeerMessage::FromController(clock)),

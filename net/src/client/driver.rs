@@ -1,4 +1,5 @@
-//! The task that owns a client: passes inputs to the machine, and its effects to connections and waiting callers.
+//! The task that owns a client: passes inputs to the machine, and its effects to connections and
+//! waiting callers.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,8 +7,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use futures::{FutureExt, select_biased};
 use quipu_client::{
-    CallError, Client, ClientEffect, ClientInput, Command, Event, NewRecord, Outcome, Placed, Target,
-    TopicPartition,
+    CallError, Client, ClientEffect, ClientInput, Command, Event, NewRecord, Outcome, Placed,
+    Target, TopicPartition,
 };
 use quipu_core::ids::{ConnId, Offset};
 use quipu_core::wire::{Request, Response};
@@ -152,7 +153,12 @@ impl Driver {
         for effect in std::mem::take(&mut self.effects) {
             match effect {
                 ClientEffect::Connect { conn, addr } => {
-                    let wire = Wire::open(conn, (addr, self.security.clone()), frame_max, self.hear.clone());
+                    let wire = Wire::open(
+                        conn,
+                        (addr, self.security.clone()),
+                        frame_max,
+                        self.hear.clone(),
+                    );
                     self.wires.insert(conn, wire);
                 }
                 ClientEffect::Send { conn, chunks } => {
@@ -170,8 +176,8 @@ impl Driver {
         }
     }
 
-    /// Sends an event to the caller that waits for it, else to the user's queue. A caller that no longer waits is
-    /// ignored.
+    /// Sends an event to the caller that waits for it, else to the user's queue. A caller that no
+    /// longer waits is ignored.
     fn tell(&mut self, event: Event) {
         match event {
             Event::Produced { tag, outcome } => match self.waiters.produced.remove(&tag) {
@@ -185,10 +191,12 @@ impl Driver {
                 Some(answer) => drop(answer.send(result)),
                 None => self.queue(Event::Answered { tag, result }),
             },
-            Event::Committed { tag: Some(tag), outcome } => match self.waiters.committed.remove(&tag) {
-                Some(answer) => drop(answer.send(outcome)),
-                None => self.queue(Event::Committed { tag: Some(tag), outcome }),
-            },
+            Event::Committed { tag: Some(tag), outcome } => {
+                match self.waiters.committed.remove(&tag) {
+                    Some(answer) => drop(answer.send(outcome)),
+                    None => self.queue(Event::Committed { tag: Some(tag), outcome }),
+                }
+            }
             Event::Left if !self.waiters.left.is_empty() => {
                 for answer in self.waiters.left.drain(..) {
                     let _ = answer.send(());

@@ -8,8 +8,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use quipu_client::{
-    Address, CallError, Client, ClientSettings, Command, Event, Failure, NewRecord, Outcome, Placed,
-    ProducerSettings, Target, TopicPartition,
+    Address, CallError, Client, ClientSettings, Command, Event, Failure, NewRecord, Outcome,
+    Placed, ProducerSettings, Target, TopicPartition,
 };
 use quipu_core::ids::Offset;
 use quipu_core::record::build::record_bytes_bound;
@@ -51,8 +51,8 @@ pub struct Producer {
 }
 
 impl Kafka {
-    /// Creates a client that connects when it gets its first command. Must be called within a runtime, in which its
-    /// task runs.
+    /// Creates a client that connects when it gets its first command. Must be called within a
+    /// runtime, in which its task runs.
     ///
     /// # Panics
     /// When `settings` name no bootstrap server.
@@ -70,7 +70,8 @@ impl Kafka {
         (Kafka { orders }, Events { queue, waiting })
     }
 
-    /// Sends one request to the broker that `target` selects, and waits for the response for at most `limit`.
+    /// Sends one request to the broker that `target` selects, and waits for the response for at
+    /// most `limit`.
     pub async fn call(
         &self,
         target: Target,
@@ -84,16 +85,20 @@ impl Kafka {
         answered.await.unwrap_or_else(|_| Err(CallError::Failed(ended())))
     }
 
-    /// Returns a producer with these settings. A client has one producer: a second call replaces the settings of the
-    /// first.
+    /// Returns a producer with these settings. A client has one producer: a second call replaces
+    /// the settings of the first.
     pub async fn producer(&self, settings: ProducerSettings) -> Producer {
         let room_bytes = u32::try_from(settings.buffer_bytes).unwrap_or(u32::MAX).min(1 << 29);
         self.tell(Command::Producer(settings)).await;
-        Producer { kafka: self.clone(), room: Arc::new(Semaphore::new(room_bytes as usize)), room_bytes }
+        Producer {
+            kafka: self.clone(),
+            room: Arc::new(Semaphore::new(room_bytes as usize)),
+            room_bytes,
+        }
     }
 
-    /// Sends a command. Its results appear in [`Events`]. A caller that sends commands with its own tags must not use
-    /// any other method that waits for an answer.
+    /// Sends a command. Its results appear in [`Events`]. A caller that sends commands with its own
+    /// tags must not use any other method that waits for an answer.
     pub async fn tell(&self, command: Command) {
         self.order(Order::Tell(command)).await;
     }
@@ -105,8 +110,8 @@ impl Kafka {
         answered.await.unwrap_or_else(|_| Outcome::Failed(ended()))
     }
 
-    /// Commits the processed offsets and leaves the group. Returns when the coordinator has confirmed it or cannot be
-    /// reached.
+    /// Commits the processed offsets and leaves the group. Returns when the coordinator has
+    /// confirmed it or cannot be reached.
     pub async fn leave(&self) {
         let (answer, answered) = oneshot::channel();
         self.order(Order::Leave { answer }).await;
@@ -115,8 +120,8 @@ impl Kafka {
     }
 
     async fn order(&self, order: Order) {
-        // The client's task ends only after the last handle, or by a panic that was reported. Callers that wait see
-        // that.
+        // The client's task ends only after the last handle, or by a panic that was reported.
+        // Callers that wait see that.
         let _ = self.orders.send(order).await;
     }
 }
@@ -138,8 +143,8 @@ impl Events {
 }
 
 impl Delivery {
-    /// Waits for the outcome of the record. The future may be dropped and this method called again, until it has
-    /// returned once.
+    /// Waits for the outcome of the record. The future may be dropped and this method called again,
+    /// until it has returned once.
     pub async fn poll_fate(&mut self) -> Outcome<Placed> {
         (&mut self.fate).await.unwrap_or_else(|_| Outcome::Unknown(ended()))
     }

@@ -1,4 +1,5 @@
-//! One connection of a client: connects, reads frames, writes requests, and closes when the client or the broker does.
+//! One connection of a client: connects, reads frames, writes requests, and closes when the client
+//! or the broker does.
 
 use std::io::{self, IoSlice};
 
@@ -18,7 +19,8 @@ const RESERVE_AHEAD: usize = 4 << 20;
 /// The most buffers passed to the operating system in one write.
 const PARTS: usize = 64;
 
-/// The driver's handle of a connection. Dropping it closes the connection once everything is written.
+/// The driver's handle of a connection. Dropping it closes the connection once everything is
+/// written.
 #[derive(Debug)]
 pub(super) struct Wire {
     outgoing: mpsc::UnboundedSender<Vec<Bytes>>,
@@ -42,13 +44,14 @@ impl Wire {
         Wire { outgoing, task }
     }
 
-    /// Queues chunks for writing, in order. Chunks queued after the connection has ended are lost; the client gets
-    /// `Disconnected`.
+    /// Queues chunks for writing, in order. Chunks queued after the connection has ended are lost;
+    /// the client gets `Disconnected`.
     pub(super) fn write(&self, chunks: Vec<Bytes>) {
         let _ = self.outgoing.send(chunks);
     }
 
-    /// Closes the connection at once. The client gets no `Disconnected`, since it closed the connection itself.
+    /// Closes the connection at once. The client gets no `Disconnected`, since it closed the
+    /// connection itself.
     pub(super) fn cut(self) {
         self.task.abort();
     }
@@ -99,17 +102,20 @@ async fn read_frames(
     }
 }
 
-/// Returns the next whole frame without its length. If the frame is incomplete, reserves room for more of it.
+/// Returns the next whole frame without its length. If the frame is incomplete, reserves room for
+/// more of it.
 fn take_frame(buffer: &mut BytesMut, frame_max: usize) -> Result<Option<Bytes>, String> {
     let Some(prefix) = buffer.first_chunk::<4>() else {
         buffer.reserve(WINDOW);
         return Ok(None);
     };
     let claimed = i32::from_be_bytes(*prefix);
-    let length =
-        usize::try_from(claimed).map_err(|_| "the broker sent a frame of negative length".to_string())?;
+    let length = usize::try_from(claimed)
+        .map_err(|_| "the broker sent a frame of negative length".to_string())?;
     if length > frame_max {
-        return Err(format!("the broker sent a frame of {length} bytes; it may not be Kafka's protocol"));
+        return Err(format!(
+            "the broker sent a frame of {length} bytes; it may not be Kafka's protocol"
+        ));
     }
     let missing = (length + 4).saturating_sub(buffer.len());
     if missing > 0 {
@@ -121,7 +127,10 @@ fn take_frame(buffer: &mut BytesMut, frame_max: usize) -> Result<Option<Bytes>, 
     Ok(Some(frame))
 }
 
-async fn write_chunks(mut write: WriteSide, mut chunks: mpsc::UnboundedReceiver<Vec<Bytes>>) -> String {
+async fn write_chunks(
+    mut write: WriteSide,
+    mut chunks: mpsc::UnboundedReceiver<Vec<Bytes>>,
+) -> String {
     while let Some(mut batch) = chunks.recv().await {
         while let Ok(more) = chunks.try_recv() {
             batch.extend(more);
@@ -136,7 +145,8 @@ async fn write_chunks(mut write: WriteSide, mut chunks: mpsc::UnboundedReceiver<
 async fn write_all(write: &mut WriteSide, mut chunks: Vec<Bytes>) -> io::Result<()> {
     let mut from = 0;
     while from < chunks.len() {
-        let parts: Vec<IoSlice<'_>> = chunks[from..].iter().take(PARTS).map(|c| IoSlice::new(c)).collect();
+        let parts: Vec<IoSlice<'_>> =
+            chunks[from..].iter().take(PARTS).map(|c| IoSlice::new(c)).collect();
         let mut written = write.write(&parts).await?;
         if written == 0 {
             return Err(io::ErrorKind::WriteZero.into());
@@ -157,7 +167,9 @@ async fn write_all(write: &mut WriteSide, mut chunks: Vec<Bytes>) -> io::Result<
 pub(crate) fn connect_words(error: &io::Error) -> String {
     match error.kind() {
         io::ErrorKind::ConnectionRefused => "connection refused: nobody listens there".into(),
-        io::ErrorKind::TimedOut => "no answer: the host is down, or a firewall drops the packets".into(),
+        io::ErrorKind::TimedOut => {
+            "no answer: the host is down, or a firewall drops the packets".into()
+        }
         io::ErrorKind::HostUnreachable | io::ErrorKind::NetworkUnreachable => {
             format!("there is no route to the host: {error}")
         }

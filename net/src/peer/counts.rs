@@ -22,7 +22,8 @@ pub(super) struct PeerStats {
 pub struct PeerCounts {
     /// Messages passed to the operating system for sending.
     pub sent: u64,
-    /// Messages dropped before they were sent: the queue was full, or the broker had no known address.
+    /// Messages dropped before they were sent: the queue was full, or the broker had no known
+    /// address.
     pub dropped: u64,
     /// Messages delivered.
     pub received: u64,

@@ -1,4 +1,5 @@
-//! The task that maintains one link: connects, greets, writes queued messages, and reconnects when the link is lost.
+//! The task that maintains one link: connects, greets, writes queued messages, and reconnects when
+//! the link is lost.
 
 use std::collections::VecDeque;
 use std::io::ErrorKind;
@@ -20,8 +21,8 @@ use crate::phase::Phase;
 use crate::rt::{self, Either, WriteSide};
 use crate::stats::add;
 
-/// A link that was up for less than this does not end an outage: the backoff continues to grow, and nothing is logged
-/// again.
+/// A link that was up for less than this does not end an outage: the backoff continues to grow, and
+/// nothing is logged again.
 const STEADY: Duration = Duration::from_secs(1);
 
 /// Maintains a link until it is no longer wanted.
@@ -50,7 +51,8 @@ struct Dialer<'a> {
     link: &'a Link,
     channel: Channel,
     outage: Outage,
-    /// The version of the protocol to speak: the newest one, or an older one that the other broker has asked for.
+    /// The version of the protocol to speak: the newest one, or an older one that the other broker
+    /// has asked for.
     protocol: u16,
 }
 
@@ -81,12 +83,13 @@ impl Dialer<'_> {
             self.protocol = SPEAKS;
             failed += 1;
             self.fall(&down);
-            rt::sleep(self.shared.limits.backoff.pause(self.shared.seed, self.link.to, failed)).await;
+            rt::sleep(self.shared.limits.backoff.pause(self.shared.seed, self.link.to, failed))
+                .await;
         }
     }
 
-    /// Returns whether the other broker refuses this version of the protocol but reads an older one. The link uses the
-    /// older version from now on.
+    /// Returns whether the other broker refuses this version of the protocol but reads an older
+    /// one. The link uses the older version from now on.
     fn speaks_older(&mut self, refusal: &str) -> bool {
         let older = newest_read(refusal).filter(|version| *version < self.protocol);
         let older = older.filter(|_| self.channel == Channel::Control);
@@ -125,17 +128,22 @@ impl Dialer<'_> {
         let (host, port) = split(&self.link.address).ok_or_else(|| {
             Down::Refused(format!("{:?} is not host:port: correct quipu.voters", self.link.address))
         })?;
-        let (read, write) = match rt::timeout(limits.connect, self.shared.security.connect(host, port)).await
-        {
-            Some(Ok(halves)) => halves,
-            Some(Err(error)) => {
-                if error.kind() == ErrorKind::ConnectionRefused {
-                    self.shared.is_absent(self.link.to);
+        let (read, write) =
+            match rt::timeout(limits.connect, self.shared.security.connect(host, port)).await {
+                Some(Ok(halves)) => halves,
+                Some(Err(error)) => {
+                    if error.kind() == ErrorKind::ConnectionRefused {
+                        self.shared.is_absent(self.link.to);
+                    }
+                    return Err(Down::Lost(connect_words(&error)));
                 }
-                return Err(Down::Lost(connect_words(&error)));
-            }
-            None => return Err(Down::Lost(format!("no answer within {} s", limits.connect.as_secs_f32()))),
-        };
+                None => {
+                    return Err(Down::Lost(format!(
+                        "no answer within {} s",
+                        limits.connect.as_secs_f32()
+                    )));
+                }
+            };
         let greeted = rt::timeout(limits.handshake, self.greet(Stream::new(read), write)).await;
         greeted.unwrap_or_else(|| {
             let seconds = limits.handshake.as_secs_f32();
@@ -143,7 +151,11 @@ impl Dialer<'_> {
         })
     }
 
-    async fn greet(&self, mut stream: Stream, mut write: WriteSide) -> Result<(Stream, WriteSide), Down> {
+    async fn greet(
+        &self,
+        mut stream: Stream,
+        mut write: WriteSide,
+    ) -> Result<(Stream, WriteSide), Down> {
         let (me, to) = (self.shared.me(), self.link.to);
         let hello = Hello { channel: self.channel, ..me.hello_in(self.protocol, to) };
         let mut pieces = VecDeque::from([Bytes::from(hello.to_bytes())]);
@@ -153,14 +165,14 @@ impl Dialer<'_> {
             Err((why, true)) => return Err(Down::Refused(why)),
             Err((why, false)) if self.shared.security.connector.is_some() => {
                 return Err(Down::Lost(format!(
-                    "{why} without an answer; its log says whether it has refused this node's certificate. If this is a \
-                     port for clients, correct quipu.voters"
+                    "{why} without an answer; its log says whether it has refused this node's \
+                     certificate. If this is a port for clients, correct quipu.voters"
                 )));
             }
             Err((why, false)) => {
                 return Err(Down::Lost(format!(
-                    "{why} without an answer; if this is a port for clients, correct quipu.voters: it must name the \
-                     address in quipu.peer.listen"
+                    "{why} without an answer; if this is a port for clients, correct \
+                     quipu.voters: it must name the address in quipu.peer.listen"
                 )));
             }
         };
@@ -189,11 +201,17 @@ impl Dialer<'_> {
                 Ok(Some(_)) => continue,
                 Ok(None) => {}
                 Err(_) => {
-                    return "the broker sent a message on a connection that is only for receiving".to_owned();
+                    return "the broker sent a message on a connection that is only for receiving"
+                        .to_owned();
                 }
             }
             match rt::timeout(limits.unanswered, stream.more()).await {
-                None => return format!("it has not answered for {} s", limits.unanswered.as_secs_f32()),
+                None => {
+                    return format!(
+                        "it has not answered for {} s",
+                        limits.unanswered.as_secs_f32()
+                    );
+                }
                 Some(Err(why)) => return why,
                 Some(Ok(_)) => {}
             }
@@ -208,7 +226,10 @@ impl Dialer<'_> {
             let taken = self.outgoing().take(&mut pieces, self.shared.clock.mono(), self.protocol);
             add(&stats.dropped, taken.dropped);
             if pieces.is_empty() {
-                if rt::timeout(self.shared.limits.keep_alive, self.outgoing().queued()).await.is_some() {
+                if rt::timeout(self.shared.limits.keep_alive, self.outgoing().queued())
+                    .await
+                    .is_some()
+                {
                     continue;
                 }
                 pieces.push_back(Bytes::from_static(&KEEP_ALIVE));

@@ -1,4 +1,5 @@
-//! Finds the ids of voters by their addresses, before a node starts. It answers the same question of others meanwhile.
+//! Finds the ids of voters by their addresses, before a node starts. It answers the same question
+//! of others meanwhile.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -33,8 +34,13 @@ impl Discovery {
     /// Binds the port for other nodes.
     ///
     /// # Errors
-    /// Fails if the address cannot be bound; the inner error is [`CannotListen`](crate::CannotListen).
-    pub async fn bind(id: BrokerId, listen: SocketAddr, security: Security) -> io::Result<Discovery> {
+    /// Fails if the address cannot be bound; the inner error is
+    /// [`CannotListen`](crate::CannotListen).
+    pub async fn bind(
+        id: BrokerId,
+        listen: SocketAddr,
+        security: Security,
+    ) -> io::Result<Discovery> {
         Ok(Discovery { id, listener: bind_for_peers(listen).await?, security })
     }
 
@@ -53,21 +59,25 @@ impl Discovery {
     async fn refuse(&self, halves: (ReadSide, WriteSide)) -> Option<()> {
         let ((read, mut write), _) = self.security.accept(halves).await.ok()?;
         let hello = Hello::read(&Stream::new(read).greeting().await.ok()?).ok()?;
-        let refusal = handshake::judge(&hello, &id_probe::unopened(self.id), &BTreeSet::new()).err();
-        let why = refusal
-            .unwrap_or_else(|| "it still waits for all of its controller.quorum.bootstrap.servers".into());
+        let refusal =
+            handshake::judge(&hello, &id_probe::unopened(self.id), &BTreeSet::new()).err();
+        let why = refusal.unwrap_or_else(|| {
+            "it still waits for all of its controller.quorum.bootstrap.servers".into()
+        });
         write_all(&mut write, Reception::refused(&why).to_bytes().into()).await.ok()
     }
 
     /// Asks each host and port once. Returns the id of the node there, or why it is not known.
     pub async fn ask(&self, addresses: &[(&str, u16)]) -> Vec<Result<BrokerId, String>> {
-        let asked = addresses.iter().map(|(host, port)| rt::timeout(PATIENCE, self.ask_one(host, *port)));
+        let asked =
+            addresses.iter().map(|(host, port)| rt::timeout(PATIENCE, self.ask_one(host, *port)));
         let answers = join_all(asked).await.into_iter();
         answers.map(|answer| answer.unwrap_or_else(|| Err("no answer in time".into()))).collect()
     }
 
     async fn ask_one(&self, host: &str, port: u16) -> Result<BrokerId, String> {
-        let (read, mut write) = self.security.connect(host, port).await.map_err(|e| e.to_string())?;
+        let (read, mut write) =
+            self.security.connect(host, port).await.map_err(|e| e.to_string())?;
         write_all(&mut write, id_probe::question(self.id).to_bytes().into())
             .await
             .map_err(|e| e.to_string())?;

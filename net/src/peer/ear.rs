@@ -1,5 +1,5 @@
-//! The task that reads one accepted connection of another broker: first the greeting, then every message, until it
-//! ends.
+//! The task that reads one accepted connection of another broker: first the greeting, then every
+//! message, until it ends.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -20,8 +20,9 @@ use crate::phase::Phase;
 use crate::rt::{self, Either, ReadSide, WriteSide};
 use crate::stats::add;
 
-/// A frame with more bytes than this is decoded while the runtime moves other tasks to other threads. Its
-/// checksums take about a millisecond. A usual fetch response is smaller, and not worth the change of threads.
+/// A frame with more bytes than this is decoded while the runtime moves other tasks to other
+/// threads. Its checksums take about a millisecond. A usual fetch response is smaller, and not
+/// worth the change of threads.
 const LONG_CHECK_BYTES: usize = 8 * 1024 * 1024;
 
 /// Reads a connection until it ends.
@@ -34,24 +35,24 @@ async fn live(arrival: Arrival) {
     let Arrival { shared, halves, address, deliver, room } = arrival;
     let greeted = rt::timeout(shared.limits.handshake, greet(&shared, halves)).await;
     drop(room);
-    let (ear, stream, write) = match greeted.unwrap_or_else(|| Err("it sent no greeting in time".to_owned()))
-    {
-        Ok(Some(greeted)) => greeted,
-        Ok(None) => return,
-        Err(why) => {
-            add(&shared.stats.refused, 1);
-            let what = format_args!("refused {address} at quipu.peer.listen: {why}");
-            return shared.complaints.warn(address.ip(), shared.clock.mono(), what);
-        }
-    };
+    let (ear, stream, write) =
+        match greeted.unwrap_or_else(|| Err("it sent no greeting in time".to_owned())) {
+            Ok(Some(greeted)) => greeted,
+            Ok(None) => return,
+            Err(why) => {
+                add(&shared.stats.refused, 1);
+                let what = format_args!("refused {address} at quipu.peer.listen: {why}");
+                return shared.complaints.warn(address.ip(), shared.clock.mono(), what);
+            }
+        };
     add(&shared.stats.accepted, 1);
     let from = ear.from;
     deliver(from, Heard::Greeted(ear.speaker.clone()));
     if ear.is_doubled {
         add(&shared.stats.doubled, 1);
         let what = format_args!(
-            "two brokers have node.id={from} and replace each other's connections, last from {address}: stop one of \
-             them, or change its node.id"
+            "two brokers have node.id={from} and replace each other's connections, last from \
+             {address}: stop one of them, or change its node.id"
         );
         shared.complaints.warn(address.ip(), shared.clock.mono(), what);
     }
@@ -61,7 +62,8 @@ async fn live(arrival: Arrival) {
     match rt::first(end.notified(), hearing.run()).await {
         Either::First(()) => {
             tracing::debug!(
-                "closed the connection of broker {from} from {address}: the broker opened a newer one"
+                "closed the connection of broker {from} from {address}: the broker opened a newer \
+                 one"
             )
         }
         Either::Second(End::Gone(why)) => {
@@ -77,8 +79,9 @@ fn cut(shared: &Shared, ear: &Ear, address: SocketAddr, why: &str) {
     shared.complaints.warn(address.ip(), shared.clock.mono(), what);
 }
 
-/// Reads the greeting and answers it. If the other side is not a broker of Quipu, it gets no answer: it would not
-/// understand it. Returns `None` if the other side only checked the port, or asked for the id of this node.
+/// Reads the greeting and answers it. If the other side is not a broker of Quipu, it gets no
+/// answer: it would not understand it. Returns `None` if the other side only checked the port, or
+/// asked for the id of this node.
 async fn greet(
     shared: &Arc<Shared>,
     halves: (ReadSide, WriteSide),
@@ -107,7 +110,8 @@ async fn greet(
 
 /// The reason why an accepted connection ends.
 enum End {
-    /// The other side or the network closed it. The broker that opened the connection logs it if necessary.
+    /// The other side or the network closed it. The broker that opened the connection logs it if
+    /// necessary.
     Gone(String),
     /// This broker closes it, for that reason.
     Cut(String),

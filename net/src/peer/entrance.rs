@@ -1,5 +1,5 @@
-//! The listener for other brokers: accepts connections, and starts a task for each that reads its greeting and its
-//! messages.
+//! The listener for other brokers: accepts connections, and starts a task for each that reads its
+//! greeting and its messages.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -61,7 +61,8 @@ impl Entrance {
             add(&self.shared.stats.refused, 1);
             let most = self.shared.limits.unfinished;
             let what = format_args!(
-                "refused {address} at quipu.peer.listen: {most} other connections have not sent a greeting yet"
+                "refused {address} at quipu.peer.listen: {most} other connections have not sent a \
+                 greeting yet"
             );
             return self.warn(address.ip(), what);
         };

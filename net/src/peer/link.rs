@@ -1,4 +1,5 @@
-//! The link to one other broker, shared by all threads: the queues and states of its connections, and its end.
+//! The link to one other broker, shared by all threads: the queues and states of its connections,
+//! and its end.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard};
@@ -11,7 +12,8 @@ use quipu_core::time::Instant;
 use crate::peer::queue::{Queue, Taken};
 use crate::rt::Notify;
 
-/// A link to another broker. Its dialer task holds it, and so does the list of links while it is wanted.
+/// A link to another broker. Its dialer task holds it, and so does the list of links while it is
+/// wanted.
 #[derive(Debug)]
 pub(super) struct Link {
     pub(super) to: BrokerId,
@@ -77,7 +79,8 @@ impl Link {
         self.control.is_busy() || self.records.is_busy()
     }
 
-    /// Returns the status of both connections together. The one for records is opened only when it is needed.
+    /// Returns the status of both connections together. The one for records is opened only when it
+    /// is needed.
     pub(super) fn status(&self) -> LinkStatus {
         let control = self.control.status();
         let records = self.records.status();
@@ -102,8 +105,8 @@ impl Outgoing {
         self.state.lock().expect("no panic under this lock")
     }
 
-    /// Queues a message. Returns how many of the oldest messages were dropped for it. `protocol` is the first version
-    /// of the protocol that has the message.
+    /// Queues a message. Returns how many of the oldest messages were dropped for it. `protocol` is
+    /// the first version of the protocol that has the message.
     pub(super) fn push(&self, pieces: Vec<Bytes>, now: Instant, protocol: u16) -> usize {
         let mut state = self.state();
         let dropped = state.queue.push(pieces, now, protocol);
@@ -122,7 +125,8 @@ impl Outgoing {
         taken
     }
 
-    /// Returns whether messages are on their way: the link is up, and not everything has been written.
+    /// Returns whether messages are on their way: the link is up, and not everything has been
+    /// written.
     fn is_busy(&self) -> bool {
         let state = self.state();
         state.is_up && (state.is_writing || state.queue.waiting().0 > 0)
@@ -133,7 +137,8 @@ impl Outgoing {
         self.state().queue.take_over()
     }
 
-    /// Waits until a message may have been queued since the last wait. Only the dialer may call this.
+    /// Waits until a message may have been queued since the last wait. Only the dialer may call
+    /// this.
     pub(super) async fn queued(&self) {
         self.queued.notified().await;
     }

@@ -1,9 +1,10 @@
-//! The links to other brokers. Each broker opens a connection to every other one and sends its messages on it.
-//! A leader opens a second one for the records of each follower, so that no heartbeat waits behind them.
+//! The links to other brokers. Each broker opens a connection to every other one and sends its
+//! messages on it. A leader opens a second one for the records of each follower, so that no
+//! heartbeat waits behind them.
 //!
-//! Messages may be lost. If a link is down or too slow, the oldest messages are dropped and counted. A message is
-//! delivered only after it was read completely and checked. The messages of one connection arrive in order; the order
-//! across a reconnect is not guaranteed.
+//! Messages may be lost. If a link is down or too slow, the oldest messages are dropped and
+//! counted. A message is delivered only after it was read completely and checked. The messages of
+//! one connection arrive in order; the order across a reconnect is not guaranteed.
 
 mod counts;
 mod dialer;
@@ -47,9 +48,11 @@ const DRAIN_PAUSE: Duration = Duration::from_millis(2);
 pub struct PeerOptions {
     /// The identity of this broker.
     pub me: Me,
-    /// The address at which other brokers connect (`quipu.peer.listen`). Port 0 means any free port.
+    /// The address at which other brokers connect (`quipu.peer.listen`). Port 0 means any free
+    /// port.
     pub listen: SocketAddr,
-    /// The addresses of the other brokers, as `host:port`. An entry for this broker itself is ignored.
+    /// The addresses of the other brokers, as `host:port`. An entry for this broker itself is
+    /// ignored.
     pub addresses: BTreeMap<BrokerId, String>,
     /// The seed for the random part of the reconnect backoff.
     pub seed: u64,
@@ -66,12 +69,13 @@ pub struct PeerLimits {
     pub queue_messages: usize,
     /// The most bytes queued for one link. A single larger message is still queued, alone.
     pub queue_bytes: usize,
-    /// The longest time that a message waits for a link before it is dropped. After that time its sender has sent the
-    /// request again.
+    /// The longest time that a message waits for a link before it is dropped. After that time its
+    /// sender has sent the request again.
     pub queue_wait: Duration,
     /// The most accepted connections that have not greeted yet.
     pub unfinished: usize,
-    /// The most brokers without a known address to which a link is opened, at the address in their greeting.
+    /// The most brokers without a known address to which a link is opened, at the address in their
+    /// greeting.
     pub guests: usize,
     /// The timeout of a greeting and its answer.
     pub handshake: Duration,
@@ -81,8 +85,8 @@ pub struct PeerLimits {
     pub keep_alive: Duration,
     /// The silence after which an accepted connection is closed.
     pub silence: Duration,
-    /// The time without an answer to keep-alives after which a link counts as lost. It is shorter than TCP's own
-    /// timeout, because TCP retries more and more rarely after a network partition.
+    /// The time without an answer to keep-alives after which a link counts as lost. It is shorter
+    /// than TCP's own timeout, because TCP retries more and more rarely after a network partition.
     pub unanswered: Duration,
     /// The backoff between attempts to connect.
     pub backoff: Backoff,
@@ -125,7 +129,8 @@ pub enum Heard {
     Unlinked,
 }
 
-/// The callback for events about other brokers. It runs on the task that has noticed the event, and must not block.
+/// The callback for events about other brokers. It runs on the task that has noticed the event, and
+/// must not block.
 pub(crate) type Deliver = dyn Fn(BrokerId, Heard) + Send + Sync;
 
 /// The links of one broker to all others. Dropping it ends them.
@@ -150,8 +155,8 @@ impl Links {
 }
 
 impl Peers {
-    /// Listens and begins to connect to all other brokers. Must be called within the runtime that the links are to run
-    /// in.
+    /// Listens and begins to connect to all other brokers. Must be called within the runtime that
+    /// the links are to run in.
     ///
     /// `deliver` is dropped only after the links have ended: see [`Peers::stop`].
     ///
@@ -167,8 +172,9 @@ impl Peers {
         Ok(peers)
     }
 
-    /// Does what [`Peers::start`] does, on a port that is already bound, but does not start the links. The caller
-    /// starts them once it is ready for their events. Brokers that wait in the port's backlog are answered then.
+    /// Does what [`Peers::start`] does, on a port that is already bound, but does not start the
+    /// links. The caller starts them once it is ready for their events. Brokers that wait in the
+    /// port's backlog are answered then.
     pub(crate) fn prepare(
         listener: Listener,
         options: PeerOptions,
@@ -192,8 +198,9 @@ impl Peers {
         self.local
     }
 
-    /// Queues a message for a broker, without waiting. If the queue is full, its oldest messages are dropped. A message
-    /// to a broker without a known address is dropped, and so is one that is too large for a frame.
+    /// Queues a message for a broker, without waiting. If the queue is full, its oldest messages
+    /// are dropped. A message to a broker without a known address is dropped, and so is one that is
+    /// too large for a frame.
     pub fn send(&self, to: BrokerId, message: PeerMessage) {
         match frame::encode(&message) {
             Ok(pieces) => self.shared.send(to, message.channel(), pieces, message.protocol()),
@@ -206,15 +213,16 @@ impl Peers {
 
     /// Sets the addresses of the other brokers.
     ///
-    /// Links to brokers that are no longer listed end in both directions. Links to new brokers start. A link whose
-    /// address has changed reconnects and keeps its queue. A broker that is not listed but has sent its own address
-    /// keeps a link for as long as its connection lasts.
+    /// Links to brokers that are no longer listed end in both directions. Links to new brokers
+    /// start. A link whose address has changed reconnects and keeps its queue. A broker that is not
+    /// listed but has sent its own address keeps a link for as long as its connection lasts.
     pub fn set_addresses(&self, addresses: BTreeMap<BrokerId, String>) {
         self.shared.set_addresses(addresses);
     }
 
-    /// Sets the cluster id, which a new node learns only after its start. All links reconnect, since some may lead to
-    /// another cluster. Does nothing if the cluster id is already set to this one.
+    /// Sets the cluster id, which a new node learns only after its start. All links reconnect,
+    /// since some may lead to another cluster. Does nothing if the cluster id is already set to
+    /// this one.
     pub fn set_cluster(&self, cluster: &str) {
         self.shared.set_cluster(cluster);
     }
@@ -239,8 +247,9 @@ impl Peers {
         self.shared.stats.counts()
     }
 
-    /// Waits until all messages queued for links that are up have been passed to the operating system, or until `limit`
-    /// has passed. A stopping broker calls this so that its last messages are sent.
+    /// Waits until all messages queued for links that are up have been passed to the operating
+    /// system, or until `limit` has passed. A stopping broker calls this so that its last messages
+    /// are sent.
     pub async fn drained(&self, limit: Duration) {
         let written = async {
             while self.shared.is_busy() {
@@ -250,8 +259,8 @@ impl Peers {
         rt::timeout(limit, written).await;
     }
 
-    /// Ends all links and stops listening. Queued messages are dropped. Events may still be delivered until the tasks
-    /// have noticed the stop; then the `deliver` callback is dropped.
+    /// Ends all links and stops listening. Queued messages are dropped. Events may still be
+    /// delivered until the tasks have noticed the stop; then the `deliver` callback is dropped.
     pub fn stop(&self) {
         self.shared.phases.reach(Phase::Stopped);
     }

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use quipu_core::time::Instant;
 
-/// An outage shorter than this is not logged. Brokers that start together wait for one another, and reconnect when they
-/// learn their cluster id.
+/// An outage shorter than this is not logged. Brokers that start together wait for one another, and
+/// reconnect when they learn their cluster id.
 const PATIENCE: Duration = Duration::from_secs(1);
 /// The most refusals logged in one outage.
 const REFUSALS: usize = 4;
@@ -41,13 +41,15 @@ pub(super) struct Outage {
 }
 
 impl Outage {
-    /// Returns whether this reason must be logged. A lost connection is logged once per outage, and only if the outage
-    /// lasts. A refusal is logged at any time if it is new, because an operator has to act on it.
+    /// Returns whether this reason must be logged. A lost connection is logged once per outage, and
+    /// only if the outage lasts. A refusal is logged at any time if it is new, because an operator
+    /// has to act on it.
     pub(super) fn is_news(&mut self, down: &Down, now: Instant) -> bool {
         let since = *self.since.get_or_insert(now);
         match down {
             Down::Lost(_) => {
-                let is_first = !self.lost && self.refusals.is_empty() && now.since(since) >= PATIENCE;
+                let is_first =
+                    !self.lost && self.refusals.is_empty() && now.since(since) >= PATIENCE;
                 self.lost |= is_first;
                 is_first
             }
@@ -61,7 +63,8 @@ impl Outage {
         }
     }
 
-    /// Returns whether it must be logged that the link is up again: once, and only if its outage was logged.
+    /// Returns whether it must be logged that the link is up again: once, and only if its outage
+    /// was logged.
     pub(super) fn rises(&mut self) -> bool {
         let was_told = self.lost || !self.refusals.is_empty();
         was_told && !std::mem::replace(&mut self.rise, true)
@@ -91,7 +94,10 @@ mod tests {
         assert!(outage.is_news(&lost("nobody listens"), at(6_000)));
         assert!(!outage.is_news(&lost("closed"), at(8_000)));
         assert!(outage.rises());
-        assert!(!outage.is_news(&lost("closed"), at(9_000)), "it was not up for long: the same outage");
+        assert!(
+            !outage.is_news(&lost("closed"), at(9_000)),
+            "it was not up for long: the same outage"
+        );
         assert!(!outage.rises());
     }
 

@@ -1,5 +1,5 @@
-//! The queue of messages for one link, limited in number, bytes and time. The oldest messages are dropped when it is
-//! full.
+//! The queue of messages for one link, limited in number, bytes and time. The oldest messages are
+//! dropped when it is full.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -55,7 +55,8 @@ impl Queue {
         std::mem::replace(self, Queue::new(self.bounds))
     }
 
-    /// Queues a message. Returns how many of the oldest messages were dropped for it. The newest one always stays.
+    /// Queues a message. Returns how many of the oldest messages were dropped for it. The newest
+    /// one always stays.
     pub(super) fn push(&mut self, pieces: Vec<Bytes>, now: Instant, protocol: u16) -> usize {
         let bytes = pieces.iter().map(Bytes::len).sum();
         self.frames.push_back(Frame { pieces, bytes, queued_at: now, protocol });
@@ -70,12 +71,18 @@ impl Queue {
         dropped
     }
 
-    /// Moves the oldest messages into `into`: at least one if there is any, but not many more than fit into one write.
+    /// Moves the oldest messages into `into`: at least one if there is any, but not many more than
+    /// fit into one write.
     ///
-    /// Messages that have waited for too long are dropped. Their senders have tried again or timed out long ago, and
-    /// after an outage the same request would be answered many times. Messages that the link's version of the protocol
-    /// does not have are dropped too.
-    pub(super) fn take(&mut self, into: &mut VecDeque<Bytes>, now: Instant, protocol: u16) -> Taken {
+    /// Messages that have waited for too long are dropped. Their senders have tried again or timed
+    /// out long ago, and after an outage the same request would be answered many times. Messages
+    /// that the link's version of the protocol does not have are dropped too.
+    pub(super) fn take(
+        &mut self,
+        into: &mut VecDeque<Bytes>,
+        now: Instant,
+        protocol: u16,
+    ) -> Taken {
         let (mut taken, mut bytes) = (Taken::default(), 0);
         while bytes < GATHER_BYTES {
             let Some(frame) = self.pop() else { break };
@@ -150,7 +157,10 @@ mod tests {
         queue.push(frame(10, 2), NOW.after_ms(1000), 2);
         queue.push(frame(10, 3), NOW.after_ms(1001), 2);
         let mut pieces = VecDeque::new();
-        assert_eq!(queue.take(&mut pieces, NOW.after_ms(3000), 2), Taken { messages: 2, dropped: 1 });
+        assert_eq!(
+            queue.take(&mut pieces, NOW.after_ms(3000), 2),
+            Taken { messages: 2, dropped: 1 }
+        );
         assert_eq!(pieces[0][0], 2);
         assert_eq!(queue.waiting(), (0, 0));
     }

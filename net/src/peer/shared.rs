@@ -1,5 +1,5 @@
-//! The state that all links of one broker share: its own identity, the links to other brokers, and the connections from
-//! them.
+//! The state that all links of one broker share: its own identity, the links to other brokers, and
+//! the connections from them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
@@ -31,21 +31,21 @@ pub(super) struct Shared {
     pub(super) stats: PeerStats,
     /// Reaches [`Phase::Stopped`](crate::phase::Phase::Stopped) when the links are stopped.
     pub(super) phases: Phases,
-    /// The callback for events. It is a weak reference because the callback holds the driver, which owns these links:
-    /// with a strong one, neither would ever be dropped.
+    /// The callback for events. It is a weak reference because the callback holds the driver, which
+    /// owns these links: with a strong one, neither would ever be dropped.
     deliver: Weak<Deliver>,
     around: Mutex<Around>,
 }
 
-/// The brokers that this broker is connected with. One lock protects all of it, so that a broker that was just removed
-/// is not accepted again.
+/// The brokers that this broker is connected with. One lock protects all of it, so that a broker
+/// that was just removed is not accepted again.
 struct Around {
     me: Me,
     /// Brokers that speak only older versions of the protocol are refused.
     oldest_protocol: u16,
     links: BTreeMap<BrokerId, Arc<Link>>,
-    /// The brokers without a known address. The link to such a broker uses the address in its greeting, and lasts as
-    /// long as its connection.
+    /// The brokers without a known address. The link to such a broker uses the address in its
+    /// greeting, and lasts as long as its connection.
     guests: BTreeSet<BrokerId>,
     /// The connections on which other brokers send messages.
     voices: BTreeMap<(BrokerId, Channel), Voice>,
@@ -56,11 +56,13 @@ struct Voice {
     /// Ends the connection.
     end: Arc<Notify>,
     incarnation: u64,
-    /// The incarnation of the same broker whose connection was last replaced, by this connection or one before it.
+    /// The incarnation of the same broker whose connection was last replaced, by this connection or
+    /// one before it.
     replaced: Option<u64>,
 }
 
-/// The permission to deliver messages as a certain broker. It ends when another connection of the same broker gets it.
+/// The permission to deliver messages as a certain broker. It ends when another connection of the
+/// same broker gets it.
 pub(super) struct Ear {
     shared: Arc<Shared>,
     pub(super) from: BrokerId,
@@ -68,8 +70,8 @@ pub(super) struct Ear {
     /// The other broker's identity, from its greeting.
     pub(super) speaker: Speaker,
     pub(super) end: Arc<Notify>,
-    /// True if this incarnation of the broker had been replaced by another one and is back: two processes have the same
-    /// `node.id`.
+    /// True if this incarnation of the broker had been replaced by another one and is back: two
+    /// processes have the same `node.id`.
     pub(super) is_doubled: bool,
 }
 
@@ -176,7 +178,9 @@ impl Shared {
         guests.retain(|guest| !addresses.contains_key(guest));
         let stays = |id: &BrokerId| addresses.contains_key(id) || guests.contains(id);
         links.extract_if(.., |to, _| !stays(to)).for_each(|(_, link)| link.end.notify_one());
-        voices.extract_if(.., |(from, _), _| !stays(from)).for_each(|(_, voice)| voice.end.notify_one());
+        voices
+            .extract_if(.., |(from, _), _| !stays(from))
+            .for_each(|(_, voice)| voice.end.notify_one());
         for (to, address) in addresses {
             let is_same = around.links.get(&to).is_some_and(|link| link.address == address);
             if !is_same {
@@ -196,7 +200,12 @@ impl Shared {
     }
 
     /// See [`crate::peer::Peers::set_identity`].
-    pub(super) fn set_identity(self: &Arc<Shared>, directory: [u8; 16], incarnation: u64, runs: Vec<u64>) {
+    pub(super) fn set_identity(
+        self: &Arc<Shared>,
+        directory: [u8; 16],
+        incarnation: u64,
+        runs: Vec<u64>,
+    ) {
         let mut around = self.around();
         around.me = Me { directory, incarnation, runs, ..around.me.clone() };
         self.begin_all(&mut around);
@@ -207,7 +216,8 @@ impl Shared {
         self.around().oldest_protocol = oldest;
     }
 
-    /// Reconnects all links, because this broker's greeting has changed and other brokers may answer it differently.
+    /// Reconnects all links, because this broker's greeting has changed and other brokers may
+    /// answer it differently.
     fn begin_all(self: &Arc<Shared>, around: &mut Around) {
         for voice in std::mem::take(&mut around.voices).into_values() {
             voice.end.notify_one();
@@ -258,15 +268,16 @@ impl Shared {
 
         // No message of another run may follow this greeting.
         let both = (from, Channel::Control)..=(from, Channel::Records);
-        let others = around.voices.range(both).filter(|(_, voice)| voice.incarnation != incarnation);
+        let others =
+            around.voices.range(both).filter(|(_, voice)| voice.incarnation != incarnation);
         others.for_each(|(_, voice)| voice.end.notify_one());
 
         let speaker = hello.speaker();
         Ok(Ear { shared: Arc::clone(self), from, channel: hello.channel, speaker, end, is_doubled })
     }
 
-    /// Opens a link to a broker without a known address, at the address in its greeting. The link lasts until an
-    /// address is known or the broker's connection ends.
+    /// Opens a link to a broker without a known address, at the address in its greeting. The link
+    /// lasts until an address is known or the broker's connection ends.
     fn take_in(self: &Arc<Shared>, around: &mut Around, hello: &Hello) -> Result<(), String> {
         let from = hello.from;
         let is_known = around.links.contains_key(&from) && !around.guests.contains(&from);
@@ -276,7 +287,8 @@ impl Shared {
         }
         if around.guests.len() >= self.limits.guests && !around.guests.contains(&from) {
             return Err(format!(
-                "broker {} does not know broker {from}, and already accepts {} other unknown brokers",
+                "broker {} does not know broker {from}, and already accepts {} other unknown \
+                 brokers",
                 around.me.id, self.limits.guests
             ));
         }

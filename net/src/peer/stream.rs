@@ -1,4 +1,5 @@
-//! Splits what another broker sends into greetings and frames. A claimed length alone never reserves its memory.
+//! Splits what another broker sends into greetings and frames. A claimed length alone never
+//! reserves its memory.
 
 use bytes::{Buf, Bytes, BytesMut};
 use quipu_core::peer::frame::{self, PREFIX_BYTES};
@@ -11,9 +12,9 @@ use crate::rt::ReadSide;
 const WINDOW: usize = 32 * 1024;
 /// Between frames, a read with less room than this is not worthwhile.
 const SMALLEST_READ: usize = 4 * 1024;
-/// The most memory reserved in advance for bytes that have not arrived yet. Most fetch responses with records fit, so
-/// that their bytes need not be moved to a larger buffer while they arrive. Only a broker of this cluster can claim so
-/// much; a greeting is short.
+/// The most memory reserved in advance for bytes that have not arrived yet. Most fetch responses
+/// with records fit, so that their bytes need not be moved to a larger buffer while they arrive.
+/// Only a broker of this cluster can claim so much; a greeting is short.
 const RESERVE_AHEAD: usize = 8 << 20;
 
 /// The reading half of a connection, with the bytes that have arrived but were not taken yet.
@@ -33,8 +34,8 @@ impl Stream {
     /// Fails if the connection has ended.
     pub(super) async fn more(&mut self) -> Result<usize, String> {
         let spare = self.buffer.capacity() - self.buffer.len();
-        // Between frames, no bytes need to be moved to a larger buffer. Within a frame, the room it needs has been
-        // reserved.
+        // Between frames, no bytes need to be moved to a larger buffer. Within a frame, the room it
+        // needs has been reserved.
         if spare == 0 || (self.buffer.len() < PREFIX_BYTES && spare < SMALLEST_READ) {
             self.buffer.reserve(WINDOW);
         }
@@ -45,7 +46,8 @@ impl Stream {
         }
     }
 
-    /// Returns the next whole frame without its length, or `None` if more must be read. An empty frame is a keep-alive.
+    /// Returns the next whole frame without its length, or `None` if more must be read. An empty
+    /// frame is a keep-alive.
     ///
     /// # Errors
     /// Fails if the frame claims more than `limit` bytes.
@@ -53,11 +55,12 @@ impl Stream {
         next(&mut self.buffer, limit)
     }
 
-    /// Reads the front, the first bytes of every connection between brokers, and the greeting after it.
+    /// Reads the front, the first bytes of every connection between brokers, and the greeting after
+    /// it.
     ///
     /// # Errors
-    /// Fails if the other side is not a broker, or if the connection has ended. The flag is true if any bytes had
-    /// arrived by then.
+    /// Fails if the other side is not a broker, or if the connection has ended. The flag is true if
+    /// any bytes had arrived by then.
     pub(super) async fn greeting(&mut self) -> Result<Bytes, (String, bool)> {
         while self.buffer.len() < FRONT.len() {
             self.more().await.map_err(|why| (why, !self.buffer.is_empty()))?;

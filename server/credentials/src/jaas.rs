@@ -1,4 +1,5 @@
-//! The syntax of JAAS: `KafkaServer { Module required name="value"; };`. No error quotes the text: it has passwords.
+//! The syntax of JAAS: `KafkaServer { Module required name="value"; };`. No error quotes the text:
+//! it has passwords.
 
 use std::collections::BTreeMap;
 

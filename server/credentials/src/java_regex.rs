@@ -1,4 +1,5 @@
-//! Regular expressions with the syntax and the replacements of Java's `Pattern`. Backtracking is bounded.
+//! Regular expressions with the syntax and the replacements of Java's `Pattern`. Backtracking is
+//! bounded.
 
 use fancy_regex::{Captures, Regex};
 
@@ -22,7 +23,8 @@ const ASCII_CLASSES: [(&str, &str); 16] = [
     ("p{XDigit}", "xdigit"),
 ];
 
-/// The Kelvin sign and the long s. When case is ignored, they equal `k` and `s` here, but not in Java.
+/// The Kelvin sign and the long s. When case is ignored, they equal `k` and `s` here, but not in
+/// Java.
 const LIKE_ASCII: [char; 2] = ['\u{212a}', '\u{17f}'];
 
 #[derive(Debug)]
@@ -34,7 +36,8 @@ pub(super) struct JavaRegex {
 
 impl JavaRegex {
     pub(super) fn new(pattern: &str) -> Result<JavaRegex, String> {
-        let flags_of = |group: &str| group.chars().take_while(char::is_ascii_alphabetic).collect::<String>();
+        let flags_of =
+            |group: &str| group.chars().take_while(char::is_ascii_alphabetic).collect::<String>();
         let flags: String = pattern.split("(?").skip(1).map(flags_of).collect();
         if flags.contains('U') {
             return Err(r"the flag U is not supported; write \p{L} for any letter".into());
@@ -50,7 +53,8 @@ impl JavaRegex {
         })
     }
 
-    /// Fails if a replacement names a group that does not exist. Different texts would get the same result.
+    /// Fails if a replacement names a group that does not exist. Different texts would get the same
+    /// result.
     pub(super) fn check_replacement(&self, replacement: &str) -> Result<(), String> {
         let mut rest = replacement.chars();
 
@@ -159,7 +163,8 @@ fn expand(replacement: &str, groups: &Captures<'_, str>, out: &mut String) {
     }
 }
 
-/// Reads a name, or the longest number that is a group. Returns the group's text, and what follows the reference.
+/// Reads a name, or the longest number that is a group. Returns the group's text, and what follows
+/// the reference.
 fn reference<'r, 't>(rest: &'r str, groups: &Captures<'t, str>) -> Option<(&'t str, &'r str)> {
     let (group, after) = if let Some((name, after)) = group_name(rest) {
         (name.parse().map_or_else(|_| groups.name(name), |number| groups.get(number)), after)
@@ -174,7 +179,8 @@ fn reference<'r, 't>(rest: &'r str, groups: &Captures<'t, str>) -> Option<(&'t s
     Some((group.map_or("", |group| group.as_str()), after))
 }
 
-/// Splits off `{name}`, or a name without braces. Java has only the first form, but earlier releases took both.
+/// Splits off `{name}`, or a name without braces. Java has only the first form, but earlier
+/// releases took both.
 fn group_name(text: &str) -> Option<(&str, &str)> {
     if let Some(braced) = text.strip_prefix('{') {
         return braced.split_once('}');

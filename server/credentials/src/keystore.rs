@@ -11,7 +11,8 @@ use contents::{Contents, Passwords};
 
 /// The first bytes of a keystore in the format JCEKS.
 const JCEKS: [u8; 4] = [0xce; 4];
-const CONVERT: &str = "keytool -importkeystore -srckeystore OLD -destkeystore NEW -deststoretype PKCS12";
+const CONVERT: &str =
+    "keytool -importkeystore -srckeystore OLD -destkeystore NEW -deststoretype PKCS12";
 
 /// Reads a store in PEM, PKCS#12 or JKS. No error quotes a password or the contents.
 pub fn read(bytes: &[u8], passwords: Passwords<'_>) -> Result<Contents, String> {
@@ -19,11 +20,15 @@ pub fn read(bytes: &[u8], passwords: Passwords<'_>) -> Result<Contents, String> 
         Ok(text) if text.trim().is_empty() => Err("it is empty".into()),
         Ok(text) => pem::read(text, passwords),
         Err(_) if bytes.starts_with(&jks::MAGIC) => jks::read(bytes, passwords),
-        Err(_) if bytes.starts_with(&JCEKS) => Err(format!("JCEKS is not supported; convert it: {CONVERT}")),
-        // Comments between the blocks may be in another encoding, as the names of authorities often are.
+        Err(_) if bytes.starts_with(&JCEKS) => {
+            Err(format!("JCEKS is not supported; convert it: {CONVERT}"))
+        }
+        // Comments between the blocks may be in another encoding, as the names of authorities often
+        // are.
         Err(_) if pem::has_block(bytes) => pem::read(&String::from_utf8_lossy(bytes), passwords),
         Err(_) if Subject::of(bytes).is_ok() => {
-            Err("it is a certificate in DER; convert it: openssl x509 -inform der -in OLD -out NEW".into())
+            Err("it is a certificate in DER; convert it: openssl x509 -inform der -in OLD -out NEW"
+                .into())
         }
         Err(_) => pkcs12::read(bytes, passwords),
     }
@@ -36,8 +41,14 @@ fn error_names_the_format_of_a_file() {
     for (text, why) in [
         ("\n", "it is empty"),
         ("-----BEGIN PKCS7-----\nAAAA\n-----END PKCS7-----", "openssl pkcs7"),
-        ("-----BEGIN TRUSTED CERTIFICATE-----\nAAAA\n-----END TRUSTED CERTIFICATE-----", "openssl x509"),
-        ("-----BEGIN A-----\nAAAA\n-----END A-----\n#-----BEGIN A-----\n#AAAA\n#-----END A-----", "line 4"),
+        (
+            "-----BEGIN TRUSTED CERTIFICATE-----\nAAAA\n-----END TRUSTED CERTIFICATE-----",
+            "openssl x509",
+        ),
+        (
+            "-----BEGIN A-----\nAAAA\n-----END A-----\n#-----BEGIN A-----\n#AAAA\n#-----END A-----",
+            "line 4",
+        ),
     ] {
         assert!(read(text.as_bytes(), passwords).err().unwrap().contains(why), "{text}");
     }

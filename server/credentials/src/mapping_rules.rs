@@ -1,4 +1,5 @@
-//! The user of a certificate: its subject, mapped by `ssl.principal.mapping.rules` (Kafka: `SslPrincipalMapper`).
+//! The user of a certificate: its subject, mapped by `ssl.principal.mapping.rules` (Kafka:
+//! `SslPrincipalMapper`).
 
 use std::sync::LazyLock;
 
@@ -13,7 +14,8 @@ static RULE: LazyLock<Regex> = LazyLock::new(|| {
         .expect("the pattern is valid")
 });
 
-/// Rules such as `RULE:^CN=(.*?),OU=Staff$/$1/L,DEFAULT`. The first one that matches the whole subject applies.
+/// Rules such as `RULE:^CN=(.*?),OU=Staff$/$1/L,DEFAULT`. The first one that matches the whole
+/// subject applies.
 #[derive(Debug)]
 pub struct MappingRules(Vec<Rule>);
 
@@ -39,8 +41,9 @@ impl MappingRules {
         let (mut rest, mut all) = (rules.unwrap_or("DEFAULT"), Vec::new());
         while !rest.is_empty() {
             let wrong = |why: &str| format!("ssl.principal.mapping.rules, at {rest}: {why}");
-            let found =
-                RULE.captures(rest).ok_or_else(|| wrong("write RULE:pattern/replacement/[LU] or DEFAULT"))?;
+            let found = RULE
+                .captures(rest)
+                .ok_or_else(|| wrong("write RULE:pattern/replacement/[LU] or DEFAULT"))?;
             let part = |at, default| found.get(at).map_or(default, |part| part.as_str());
             let case = match part(3, "") {
                 "L" => str::to_lowercase,
@@ -58,15 +61,16 @@ impl MappingRules {
         Ok(MappingRules(all))
     }
 
-    /// Returns the user of a subject. The first rule that matches either spelling decides, so that rules which were written
-    /// for the former spelling still apply.
+    /// Returns the user of a subject. The first rule that matches either spelling decides, so that
+    /// rules which were written for the former spelling still apply.
     pub fn user_names(&self, subject: &Subject) -> Result<UserNames, String> {
         let spelling = subject.spelling();
         let former_spelling = subject.former_spelling();
 
         for rule in &self.0 {
             let name = rule.apply(spelling)?;
-            let former_name = if spelling == former_spelling { None } else { rule.apply(former_spelling)? };
+            let former_name =
+                if spelling == former_spelling { None } else { rule.apply(former_spelling)? };
 
             // With `OU=CN=admin`, a rule must not find the common name `admin`.
             let is_safe = |former: &String| {
@@ -79,7 +83,10 @@ impl MappingRules {
 
             match (former_name.filter(is_safe), name) {
                 (former_name, Some(name)) => {
-                    return Ok(UserNames { former_name: former_name.filter(|former| *former != name), name });
+                    return Ok(UserNames {
+                        former_name: former_name.filter(|former| *former != name),
+                        name,
+                    });
                 }
                 (Some(name), None) => return Ok(UserNames { name, former_name: None }),
                 (None, None) => {}
@@ -99,7 +106,8 @@ impl MappingRules {
 impl Rule {
     /// Returns the user, or `None` if the rule does not match.
     fn apply(&self, subject: &str) -> Result<Option<String>, String> {
-        let failed = |why| format!("ssl.principal.mapping.rules cannot be applied to {subject:?}: {why}");
+        let failed =
+            |why| format!("ssl.principal.mapping.rules cannot be applied to {subject:?}: {why}");
         if !self.pattern.matches(subject).map_err(failed)? {
             return Ok(None);
         }
@@ -115,7 +123,9 @@ fn unmatched(subject: &str) -> String {
 
 #[test]
 fn first_rule_that_matches_the_whole_subject_applies() {
-    let rules = MappingRules::parse(Some(r"RULE:^CN=(.*?),OU=Staff$/$1_x\/y/L, RULE:CN=(\w+)/$1/U")).unwrap();
+    let rules =
+        MappingRules::parse(Some(r"RULE:^CN=(.*?),OU=Staff$/$1_x\/y/L, RULE:CN=(\w+)/$1/U"))
+            .unwrap();
     assert_eq!(rules.user("CN=Ann,OU=Staff").as_deref(), Ok("ann_x/y"));
     assert_eq!(rules.user("CN=Bob").as_deref(), Ok("BOB"));
     assert!(rules.user("CN=Bob,OU=Guests").is_err());
@@ -127,7 +137,9 @@ fn first_rule_that_matches_the_whole_subject_applies() {
 
 #[test]
 fn named_group_is_replaced_or_refused() {
-    let rules = |replacement: &str| MappingRules::parse(Some(&format!("RULE:^CN=(?<cn>.*)$/{replacement}/")));
+    let rules = |replacement: &str| {
+        MappingRules::parse(Some(&format!("RULE:^CN=(?<cn>.*)$/{replacement}/")))
+    };
 
     assert_eq!(rules(r"$cn-${cn}-${1}-\$x").unwrap().user("CN=a").as_deref(), Ok("a-a-a-$x"));
     for misspelt in ["$nc", "${nc}", "${2}"] {
@@ -152,8 +164,12 @@ fn former_spelling_gives_a_second_name() {
         ("RULE:^.*CN=(.*)$/$1/", r"CN=a,OU=CN\=admin", r"a,OU=CN\=admin", None),
         ("DEFAULT", r"OU=CN\=admin", r"OU=CN\=admin", Some("OU=CN=admin")),
     ] {
-        let names = MappingRules::parse(Some(rules)).unwrap().user_names(&Subject::parse(subject).unwrap());
+        let names =
+            MappingRules::parse(Some(rules)).unwrap().user_names(&Subject::parse(subject).unwrap());
 
-        assert_eq!(names, Ok(UserNames { name: name.into(), former_name: former_name.map(Into::into) }));
+        assert_eq!(
+            names,
+            Ok(UserNames { name: name.into(), former_name: former_name.map(Into::into) })
+        );
     }
 }

@@ -5,7 +5,8 @@ use x509_cert::name::Name;
 use x509_parser::asn1_rs::{Class, FromDer, Tag, ToDer};
 use x509_parser::x509::{AttributeTypeAndValue, X509Name};
 
-/// The attributes that have a keyword in RFC 2253. All others are written as numbers, with their encoded values.
+/// The attributes that have a keyword in RFC 2253. All others are written as numbers, with their
+/// encoded values.
 const KEYWORDS: [(&str, &str); 9] = [
     ("2.5.4.3", "CN"),
     ("2.5.4.6", "C"),
@@ -31,7 +32,8 @@ const BLANKS: [char; 2] = [' ', '\r'];
 pub struct Subject {
     spelling: String,
     former_spelling: String,
-    /// Whether a value contains something like `CN=`. In the former spelling, a pattern takes it for an attribute.
+    /// Whether a value contains something like `CN=`. In the former spelling, a pattern takes it
+    /// for an attribute.
     pub(crate) imitates_attribute: bool,
 }
 
@@ -61,7 +63,8 @@ impl Subject {
         &self.spelling
     }
 
-    /// Returns the spelling of earlier releases. It has keywords such as `EMAIL`, and does not escape `=`.
+    /// Returns the spelling of earlier releases. It has keywords such as `EMAIL`, and does not
+    /// escape `=`.
     pub fn former_spelling(&self) -> &str {
         &self.former_spelling
     }
@@ -75,7 +78,8 @@ impl Subject {
         let spelling = parts.join(",");
 
         // Earlier releases refused the subjects that this crate cannot decode.
-        let former_spelling = Name::from_der(name.as_raw()).map_or(spelling.clone(), |name| name.to_string());
+        let former_spelling =
+            Name::from_der(name.as_raw()).map_or(spelling.clone(), |name| name.to_string());
 
         Some(Subject {
             spelling,
@@ -96,7 +100,8 @@ fn spell(attribute: &AttributeTypeAndValue<'_>) -> Option<String> {
             format!("{keyword}={}", escape(&String::from_utf8_lossy(value.data)))
         }
         _ => {
-            let hex: String = value.to_der_vec().ok()?.iter().map(|byte| format!("{byte:02x}")).collect();
+            let hex: String =
+                value.to_der_vec().ok()?.iter().map(|byte| format!("{byte:02x}")).collect();
             format!("{}=#{hex}", keyword.unwrap_or(&number))
         }
     })
@@ -105,14 +110,17 @@ fn spell(attribute: &AttributeTypeAndValue<'_>) -> Option<String> {
 fn imitates_attribute(attribute: &AttributeTypeAndValue<'_>) -> bool {
     let is_keyword = |text: &str| {
         text.ends_with(|last: char| last.is_ascii_uppercase())
-            || ["cn", "ou", "dc", "uid", "email"].iter().any(|keyword| text.to_lowercase().ends_with(keyword))
+            || ["cn", "ou", "dc", "uid", "email"]
+                .iter()
+                .any(|keyword| text.to_lowercase().ends_with(keyword))
     };
 
     String::from_utf8_lossy(attribute.as_slice()).rsplit('=').skip(1).any(is_keyword)
 }
 
 fn escape(value: &str) -> String {
-    let inside = value.len() - value.trim_start_matches(BLANKS).len()..value.trim_end_matches(BLANKS).len();
+    let inside =
+        value.len() - value.trim_start_matches(BLANKS).len()..value.trim_end_matches(BLANKS).len();
     let mut out = String::new();
 
     for (at, character) in value.char_indices() {

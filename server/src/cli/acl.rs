@@ -4,7 +4,9 @@ use clap::{Args, Subcommand};
 use quipu_client::Target;
 use quipu_core::security::acl::Acl;
 use quipu_core::wire::messages::create_acls::{AclCreation, CreateAclsRequest, CreateAclsResponse};
-use quipu_core::wire::messages::delete_acls::{DeleteAclsFilter, DeleteAclsRequest, DeleteAclsResponse};
+use quipu_core::wire::messages::delete_acls::{
+    DeleteAclsFilter, DeleteAclsRequest, DeleteAclsResponse,
+};
 use quipu_core::wire::messages::describe_acls::{DescribeAclsRequest, DescribeAclsResponse};
 use serde_json::{Value, json};
 
@@ -43,7 +45,9 @@ impl AclCommand {
                 none if none.is_empty() => {
                     return Err(Failed::one("there is no such ACL; `quipu acl list` shows all"));
                 }
-                found => remove(&cluster, found.iter().map(exactly).collect()).await.map(|()| found)?,
+                found => {
+                    remove(&cluster, found.iter().map(exactly).collect()).await.map(|()| found)?
+                }
             },
         };
         show(&acls, args.remote.format);
@@ -52,7 +56,8 @@ impl AclCommand {
 }
 
 fn show(acls: &[Acl], format: Format) {
-    const HEAD: [&str; 7] = ["RESOURCE", "PATTERN", "NAME", "PRINCIPAL", "HOST", "OPERATION", "PERMISSION"];
+    const HEAD: [&str; 7] =
+        ["RESOURCE", "PATTERN", "NAME", "PRINCIPAL", "HOST", "OPERATION", "PERMISSION"];
     let rows = acls.iter().cloned().map(
         |Acl { resource, pattern, name, principal, host, operation, permission }| {
             [
@@ -71,12 +76,17 @@ fn show(acls: &[Acl], format: Format) {
             rows.map(|row| HEAD.map(str::to_lowercase).into_iter().zip(row).collect())
                 .collect::<Vec<Value>>()
         )),
-        Format::Text => put(table(&HEAD, &rows.map(|row| row.to_vec()).collect::<Vec<_>>()).trim_end()),
+        Format::Text => {
+            put(table(&HEAD, &rows.map(|row| row.to_vec()).collect::<Vec<_>>()).trim_end())
+        }
     }
 }
 
 /// Returns the ACLs that any of the filters selects, sorted.
-pub(super) async fn list(cluster: &Cluster, filters: &[DeleteAclsFilter]) -> Result<Vec<Acl>, Failed> {
+pub(super) async fn list(
+    cluster: &Cluster,
+    filters: &[DeleteAclsFilter],
+) -> Result<Vec<Acl>, Failed> {
     let mut found = std::collections::BTreeSet::new();
     for f in filters.iter().cloned() {
         let request = DescribeAclsRequest {
@@ -90,8 +100,10 @@ pub(super) async fn list(cluster: &Cluster, filters: &[DeleteAclsFilter]) -> Res
         };
         let response: DescribeAclsResponse = cluster.ask(Target::Any, request).await?;
         accepted(response.error_code, &response.error_message)?;
-        for (of, acl) in
-            response.resources.iter().flat_map(|of| of.acls.iter().map(move |acl| (of, acl.clone())))
+        for (of, acl) in response
+            .resources
+            .iter()
+            .flat_map(|of| of.acls.iter().map(move |acl| (of, acl.clone())))
         {
             found.insert(Acl::parse(AclCreation {
                 resource_type: of.resource_type,
@@ -108,13 +120,25 @@ pub(super) async fn list(cluster: &Cluster, filters: &[DeleteAclsFilter]) -> Res
 }
 
 /// Adds ACLs, and returns them. None is sent if one is invalid.
-pub(super) async fn add(cluster: &Cluster, creations: Vec<AclCreation>) -> Result<Vec<Acl>, Failed> {
+pub(super) async fn add(
+    cluster: &Cluster,
+    creations: Vec<AclCreation>,
+) -> Result<Vec<Acl>, Failed> {
     let acls = creations.iter().cloned().map(Acl::parse).collect::<Result<_, _>>()?;
-    let response: CreateAclsResponse = cluster.ask(Target::Any, CreateAclsRequest { creations }).await?;
-    response.results.iter().try_for_each(|r| accepted(r.error_code, &r.error_message)).map(|()| acls)
+    let response: CreateAclsResponse =
+        cluster.ask(Target::Any, CreateAclsRequest { creations }).await?;
+    response
+        .results
+        .iter()
+        .try_for_each(|r| accepted(r.error_code, &r.error_message))
+        .map(|()| acls)
 }
 
-pub(super) async fn remove(cluster: &Cluster, filters: Vec<DeleteAclsFilter>) -> Result<(), Failed> {
-    let response: DeleteAclsResponse = cluster.ask(Target::Any, DeleteAclsRequest { filters }).await?;
+pub(super) async fn remove(
+    cluster: &Cluster,
+    filters: Vec<DeleteAclsFilter>,
+) -> Result<(), Failed> {
+    let response: DeleteAclsResponse =
+        cluster.ask(Target::Any, DeleteAclsRequest { filters }).await?;
     response.filter_results.iter().try_for_each(|r| accepted(r.error_code, &r.error_message))
 }

@@ -22,7 +22,8 @@ pub(super) struct AclFlags {
     /// An address or network from which they are denied
     #[arg(long, value_name = "IP[/BITS]", default_value = WILDCARD, requires = "deny_principal")]
     deny_host: Vec<String>,
-    /// Read, Write, Create, Delete, Alter, Describe, DescribeConfigs, AlterConfigs and so on [default: All]
+    /// Read, Write, Create, Delete, Alter, Describe, DescribeConfigs, AlterConfigs and so on
+    /// [default: All]
     #[arg(long, value_delimiter = ',', value_parser = operation)]
     operation: Vec<Operation>,
     /// The operations that a producer needs
@@ -84,18 +85,32 @@ pub(super) fn principal(text: &str) -> Result<String, String> {
 }
 
 fn operation(text: &str) -> Result<Operation, String> {
-    let is_it =
-        |known: &Operation| format!("{known:?}").eq_ignore_ascii_case(&text.trim().replace(['_', '-'], ""));
-    Operation::VALUES.iter().copied().find(is_it).ok_or(format!("the operations are {:?}", Operation::VALUES))
+    let is_it = |known: &Operation| {
+        format!("{known:?}").eq_ignore_ascii_case(&text.trim().replace(['_', '-'], ""))
+    };
+    Operation::VALUES
+        .iter()
+        .copied()
+        .find(is_it)
+        .ok_or(format!("the operations are {:?}", Operation::VALUES))
 }
 
 fn operations_of(resource: ResourceType) -> &'static [Operation] {
     match resource {
-        Topic => &[All, Read, Write, Create, Delete, Alter, Describe, DescribeConfigs, AlterConfigs],
-        Group => &[All, Read, Delete, Describe, DescribeConfigs, AlterConfigs],
-        Cluster => {
-            &[All, Create, Alter, Describe, ClusterAction, DescribeConfigs, AlterConfigs, IdempotentWrite]
+        Topic => {
+            &[All, Read, Write, Create, Delete, Alter, Describe, DescribeConfigs, AlterConfigs]
         }
+        Group => &[All, Read, Delete, Describe, DescribeConfigs, AlterConfigs],
+        Cluster => &[
+            All,
+            Create,
+            Alter,
+            Describe,
+            ClusterAction,
+            DescribeConfigs,
+            AlterConfigs,
+            IdempotentWrite,
+        ],
         TransactionalId => &[All, Write, Describe, TwoPhaseCommit],
         DelegationToken => &[All, Describe],
         User => &[All, CreateTokens, DescribeTokens],
@@ -103,7 +118,11 @@ fn operations_of(resource: ResourceType) -> &'static [Operation] {
 }
 
 /// Returns the filter for all ACLs of a resource.
-fn filter(resource_type_filter: i8, name: Option<&str>, pattern_type_filter: i8) -> DeleteAclsFilter {
+fn filter(
+    resource_type_filter: i8,
+    name: Option<&str>,
+    pattern_type_filter: i8,
+) -> DeleteAclsFilter {
     DeleteAclsFilter {
         resource_type_filter,
         resource_name_filter: name.map(Into::into),
@@ -135,8 +154,11 @@ impl AclFlags {
         let named = named.into_iter().flat_map(|(kind, names)| {
             names.iter().map(move |name| (kind, name.trim(), self.resource_pattern_type))
         });
-        let cluster =
-            (self.cluster.is_some() || self.idempotent).then_some((Cluster, CLUSTER, Pattern::Literal));
+        let cluster = (self.cluster.is_some() || self.idempotent).then_some((
+            Cluster,
+            CLUSTER,
+            Pattern::Literal,
+        ));
         named
             .chain(cluster)
             .map(|(kind, name, pattern)| (kind, filter(kind as i8, Some(name), pattern as i8)))
@@ -157,16 +179,24 @@ impl AclFlags {
         };
         match of_roles.iter().all(|operation| operations_of(resource).contains(operation)) {
             true => Ok(of_roles.to_vec()),
-            false => Err(format!("a {resource:?} has only the operations {:?}", operations_of(resource))),
+            false => {
+                Err(format!("a {resource:?} has only the operations {:?}", operations_of(resource)))
+            }
         }
     }
 
     /// Returns each principal, with its permission and its hosts.
     fn principals(&self) -> Vec<(&String, i8, &[String])> {
-        let allowed =
-            self.allow_principal.iter().map(|who| (who, Permission::Allow as i8, &self.allow_host[..]));
+        let allowed = self
+            .allow_principal
+            .iter()
+            .map(|who| (who, Permission::Allow as i8, &self.allow_host[..]));
         allowed
-            .chain(self.deny_principal.iter().map(|who| (who, Permission::Deny as i8, &self.deny_host[..])))
+            .chain(
+                self.deny_principal
+                    .iter()
+                    .map(|who| (who, Permission::Deny as i8, &self.deny_host[..])),
+            )
             .collect()
     }
 
@@ -202,12 +232,10 @@ impl AclFlags {
                         permission_type,
                         ..of.clone()
                     };
-                    filters.extend(
-                        hosts.iter().map(|host| DeleteAclsFilter {
-                            host_filter: Some(host.clone()),
-                            ..entry.clone()
-                        }),
-                    );
+                    filters.extend(hosts.iter().map(|host| DeleteAclsFilter {
+                        host_filter: Some(host.clone()),
+                        ..entry.clone()
+                    }));
                 }
             }
         }

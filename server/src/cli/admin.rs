@@ -1,4 +1,5 @@
-//! Admin requests about topics, configs and groups. They return the broker's answer, which the caller puts into words.
+//! Admin requests about topics, configs and groups. They return the broker's answer, which the
+//! caller puts into words.
 
 use quipu_client::Target;
 use quipu_core::ids::BrokerId;
@@ -17,7 +18,8 @@ use quipu_core::wire::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse, DescribeConfigsResult,
 };
 use quipu_core::wire::messages::incremental_alter_configs::{
-    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
+    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
+    IncrementalAlterConfigsResponse,
 };
 use quipu_core::wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse, ListedGroup};
 use quipu_core::wire::resource_type::BROKER;
@@ -35,8 +37,11 @@ pub(crate) async fn create_topic(
     cluster: &Cluster,
     topic: CreatableTopic,
 ) -> Result<CreatableTopicResult, Failed> {
-    let request =
-        CreateTopicsRequest { topics: vec![topic], timeout_ms: timeout_ms(cluster), ..Default::default() };
+    let request = CreateTopicsRequest {
+        topics: vec![topic],
+        timeout_ms: timeout_ms(cluster),
+        ..Default::default()
+    };
     let r: CreateTopicsResponse = cluster.ask(Target::Controller, request).await?;
     only(r.topics, "the topic")
 }
@@ -47,7 +52,8 @@ pub(crate) async fn delete_topics(
 ) -> Result<DeleteTopicsResponse, Failed> {
     let topic = |name: &String| DeleteTopicState { name: Some(name.clone()), ..Default::default() };
     let topics = names.iter().map(topic).collect();
-    let request = DeleteTopicsRequest { topics, timeout_ms: timeout_ms(cluster), ..Default::default() };
+    let request =
+        DeleteTopicsRequest { topics, timeout_ms: timeout_ms(cluster), ..Default::default() };
     cluster.ask(Target::Controller, request).await
 }
 
@@ -56,8 +62,11 @@ pub(crate) async fn add_partitions(
     topic: CreatePartitionsTopic,
     validate_only: bool,
 ) -> Result<Verdict, Failed> {
-    let request =
-        CreatePartitionsRequest { topics: vec![topic], timeout_ms: timeout_ms(cluster), validate_only };
+    let request = CreatePartitionsRequest {
+        topics: vec![topic],
+        timeout_ms: timeout_ms(cluster),
+        validate_only,
+    };
     let r: CreatePartitionsResponse = cluster.ask(Target::Controller, request).await?;
     only(r.results, "the topic").map(|r| (r.error_code, r.error_message))
 }
@@ -78,7 +87,8 @@ pub(crate) async fn alter_configs(
     resource: AlterConfigsResource,
     validate_only: bool,
 ) -> Result<Verdict, Failed> {
-    let target = named_broker(resource.resource_type, &resource.resource_name).unwrap_or(Target::Controller);
+    let target =
+        named_broker(resource.resource_type, &resource.resource_name).unwrap_or(Target::Controller);
     let request = IncrementalAlterConfigsRequest { resources: vec![resource], validate_only };
     let r: IncrementalAlterConfigsResponse = cluster.ask(target, request).await?;
     only(r.responses, "the configs").map(|r| (r.error_code, r.error_message))
@@ -97,16 +107,21 @@ pub(crate) async fn describe_configs(
         configuration_keys: None,
     };
     let resources = names.iter().map(resource).collect();
-    let request = DescribeConfigsRequest { resources, include_synonyms: true, ..Default::default() };
+    let request =
+        DescribeConfigsRequest { resources, include_synonyms: true, ..Default::default() };
     let target = named_broker(resource_type, first).unwrap_or(Target::Any);
     Ok(cluster.ask::<DescribeConfigsResponse>(target, request).await?.results)
 }
 
-/// Returns the groups sorted by name, and why brokers failed. It asks every broker: only its coordinator knows a group.
-pub(crate) async fn list_groups(cluster: &Cluster) -> Result<(Vec<ListedGroup>, Vec<String>), Failed> {
+/// Returns the groups sorted by name, and why brokers failed. It asks every broker: only its
+/// coordinator knows a group.
+pub(crate) async fn list_groups(
+    cluster: &Cluster,
+) -> Result<(Vec<ListedGroup>, Vec<String>), Failed> {
     let brokers = cluster.metadata(Some(&[])).await?.brokers;
     let code = |r: &ListGroupsResponse| r.error_code;
-    let (answers, wrong) = cluster.ask_each(&brokers, &ListGroupsRequest::default().into(), code).await;
+    let (answers, wrong) =
+        cluster.ask_each(&brokers, &ListGroupsRequest::default().into(), code).await;
     let mut groups: Vec<_> = answers.into_iter().flat_map(|(_, r)| r.groups).collect();
     groups.sort_by(|a, b| a.group_id.cmp(&b.group_id));
     Ok((groups, wrong))

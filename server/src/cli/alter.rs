@@ -15,9 +15,9 @@ use super::topic::pair;
 /// Flags of `quipu topic alter`.
 #[derive(Args, Debug)]
 #[command(
-    after_help = "With more partitions, records of a key that were written before stay where they are, and later \
-                  ones may go to another partition. A topic cannot get fewer partitions. `quipu cluster reassign` \
-                  changes its replicas."
+    after_help = "With more partitions, records of a key that were written before stay where they \
+                  are, and later ones may go to another partition. A topic cannot get fewer \
+                  partitions. `quipu cluster reassign` changes its replicas."
 )]
 pub(crate) struct AlterArgs {
     #[command(flatten)]
@@ -28,7 +28,8 @@ pub(crate) struct AlterArgs {
     /// Set a config of the topic; may be given more than once
     #[arg(short, long, value_name = "NAME=VALUE", value_parser = pair)]
     config: Vec<(String, String)>,
-    /// Remove a config from the topic, so that the broker's default applies again; may be given more than once
+    /// Remove a config from the topic, so that the broker's default applies again; may be given
+    /// more than once
     #[arg(short = 'x', long, value_name = "NAME")]
     delete_config: Vec<String>,
     /// Only check the changes
@@ -61,39 +62,50 @@ impl AlterArgs {
         if configs.is_empty() {
             return Ok(());
         }
-        let resource =
-            AlterConfigsResource { resource_type: TOPIC, resource_name: self.topic.to_string(), configs };
+        let resource = AlterConfigsResource {
+            resource_type: TOPIC,
+            resource_name: self.topic.to_string(),
+            configs,
+        };
         self.judge(admin::alter_configs(cluster, resource, validate_only).await?)
     }
 
     async fn add_partitions(&self, cluster: &Cluster, validate_only: bool) -> Result<(), Failed> {
         let Some(count) = self.partitions else { return Ok(()) };
-        let topic = CreatePartitionsTopic { name: self.topic.to_string(), count, assignments: None };
+        let topic =
+            CreatePartitionsTopic { name: self.topic.to_string(), count, assignments: None };
         self.judge(admin::add_partitions(cluster, topic, validate_only).await?)
     }
 
     fn judge(&self, (code, why): Verdict) -> Result<(), Failed> {
         if code.is_err() {
-            return Err(Failed::one(format!("topic {}: {}", self.topic, told(code, why.as_deref()))));
+            return Err(Failed::one(format!(
+                "topic {}: {}",
+                self.topic,
+                told(code, why.as_deref())
+            )));
         }
         Ok(())
     }
 
     fn tell(&self, before: usize) {
         if self.remote.format == Format::Json {
-            let set: Map<String, _> = self.config.iter().map(|(n, v)| (n.clone(), json!(v))).collect();
+            let set: Map<String, _> =
+                self.config.iter().map(|(n, v)| (n.clone(), json!(v))).collect();
             return put(json!({"topic": *self.topic, "partitions": self.partitions, "set": set,
                 "deleted": self.delete_config, "dry_run": self.dry_run}));
         }
         let mut done: Vec<String> =
             self.config.iter().map(|(name, value)| format!("{name} is {value}")).collect();
-        done.extend(self.delete_config.iter().map(|name| format!("{name} follows the broker's default")));
+        done.extend(
+            self.delete_config.iter().map(|name| format!("{name} follows the broker's default")),
+        );
         done.extend(self.partitions.map(|now| format!("{now} partitions instead of {before}")));
         let (topic, done) = (&self.topic, done.join(", "));
         match self.dry_run {
-            true => {
-                put(format!("topic {topic} can be altered: {done}. Nothing was changed: this was a dry run"))
-            }
+            true => put(format!(
+                "topic {topic} can be altered: {done}. Nothing was changed: this was a dry run"
+            )),
             false => put(format!("altered topic {topic}: {done}")),
         }
     }

@@ -1,4 +1,5 @@
-//! Splits a line into key and value. They may be quoted as spreadsheets write cells, with inner quotes doubled.
+//! Splits a line into key and value. They may be quoted as spreadsheets write cells, with inner
+//! quotes doubled.
 
 use bytes::Bytes;
 
@@ -26,8 +27,8 @@ impl Cells {
                 None => Err("has text between a closing quote and the separator".to_string()),
             };
         }
-        let at =
-            separator.and_then(|of| Some((line.windows(of.len()).position(|some| some == of)?, of.len())));
+        let at = separator
+            .and_then(|of| Some((line.windows(of.len()).position(|some| some == of)?, of.len())));
         match at {
             Some((at, len)) => {
                 Ok((Some(Bytes::copy_from_slice(&line[..at])), self.value(&line[at + len..])?))
@@ -62,14 +63,16 @@ fn unquoted(cell: &[u8]) -> Result<(Bytes, &[u8]), String> {
                 at += 1;
             }
             (None, _) => {
-                return Err("has no closing quote on its line: remove line breaks from cells".to_string());
+                return Err(
+                    "has no closing quote on its line: remove line breaks from cells".to_string()
+                );
             }
         }
     }
 }
 
-/// Returns whether a value can only have been quoted by a spreadsheet: it is in quotes, and all quotes inside are
-/// doubled.
+/// Returns whether a value can only have been quoted by a spreadsheet: it is in quotes, and all
+/// quotes inside are doubled.
 pub(crate) fn is_of_a_spreadsheet(value: &[u8]) -> bool {
     let inner = value.strip_prefix(b"\"").and_then(|value| value.strip_suffix(b"\""));
     inner.is_some_and(|inner| inner.contains(&b'"') && matches!(unquoted(value), Ok((_, []))))
@@ -79,7 +82,11 @@ pub(crate) fn is_of_a_spreadsheet(value: &[u8]) -> bool {
 mod tests {
     use super::*;
 
-    fn split(line: &str, separator: &str, quoted: bool) -> Result<(Option<String>, String), String> {
+    fn split(
+        line: &str,
+        separator: &str,
+        quoted: bool,
+    ) -> Result<(Option<String>, String), String> {
         let text = |bytes: Bytes| String::from_utf8(bytes.to_vec()).unwrap();
         let cells = Cells { separator: Some(Bytes::from(separator.to_string())), quoted };
         cells.split(line.as_bytes()).map(|(key, value)| (key.map(text), text(value)))

@@ -1,4 +1,5 @@
-//! `quipu cluster`: shows the cluster and its problems, and changes the voters of its metadata quorum and its replicas.
+//! `quipu cluster`: shows the cluster and its problems, and changes the voters of its metadata
+//! quorum and its replicas.
 
 use std::process::ExitCode;
 
@@ -16,8 +17,8 @@ use super::table::table;
 use super::unregister::{UnregisterArgs, unregister};
 use super::voters::{self, VoterArgs};
 
-/// The exit code of `quipu cluster health` if there are problems. It is 1 if the cluster cannot be reached, as for all
-/// commands, and 2 for wrong flags.
+/// The exit code of `quipu cluster health` if there are problems. It is 1 if the cluster cannot be
+/// reached, as for all commands, and 2 for wrong flags.
 const UNHEALTHY: u8 = 3;
 
 /// The subcommands of `quipu cluster`.
@@ -49,8 +50,8 @@ pub(crate) struct OverviewArgs {
 /// Flags of `quipu cluster health`.
 #[derive(Args, Debug)]
 #[command(
-    after_help = "Exit codes: 0 all is well (notes do not count), 3 something is not, 1 the cluster could not be \
-                  asked, 2 wrong flags."
+    after_help = "Exit codes: 0 all is well (notes do not count), 3 something is not, 1 the \
+                  cluster could not be asked, 2 wrong flags."
 )]
 pub(crate) struct HealthArgs {
     #[command(flatten)]
@@ -63,7 +64,9 @@ impl ClusterCommand {
             ClusterCommand::Info(args) => info(args).await.map(|()| ExitCode::SUCCESS),
             ClusterCommand::Health(args) => health(args).await,
             ClusterCommand::AddVoter(args) => voters::add(args).await.map(|()| ExitCode::SUCCESS),
-            ClusterCommand::RemoveVoter(args) => voters::remove(args).await.map(|()| ExitCode::SUCCESS),
+            ClusterCommand::RemoveVoter(args) => {
+                voters::remove(args).await.map(|()| ExitCode::SUCCESS)
+            }
             ClusterCommand::Reassign(args) => args.run().await.map(|()| ExitCode::SUCCESS),
             ClusterCommand::Elect(args) => args.run().await.map(|()| ExitCode::SUCCESS),
             ClusterCommand::Unregister(args) => unregister(args).await.map(|()| ExitCode::SUCCESS),
@@ -88,7 +91,8 @@ async fn health(args: HealthArgs) -> Result<ExitCode, Failed> {
     match args.remote.format {
         Format::Json => put(health_json(&health)),
         Format::Text => {
-            let line = |f: &Finding| put(format!("{}  {}", if f.bad { "BAD " } else { "note" }, f.text));
+            let line =
+                |f: &Finding| put(format!("{}  {}", if f.bad { "BAD " } else { "note" }, f.text));
             health.findings.iter().for_each(line);
             put(&health.verdict);
         }
@@ -100,7 +104,9 @@ async fn examine(remote: &Remote) -> Result<Health, Failed> {
     let cluster = remote.open();
     let metadata = match cluster.metadata(None).await {
         Ok(metadata) => metadata,
-        Err(failed) => return why_no_quorum(&remote.bootstrap).await.map(without_quorum).ok_or(failed),
+        Err(failed) => {
+            return why_no_quorum(&remote.bootstrap).await.map(without_quorum).ok_or(failed);
+        }
     };
 
     let view = ClusterView::look(&cluster, &metadata).await;
@@ -110,9 +116,17 @@ async fn examine(remote: &Remote) -> Result<Health, Failed> {
 
 /// Returns the health of a cluster whose brokers cannot finish their start.
 fn without_quorum(text: String) -> Health {
-    let finding =
-        Finding { bad: true, kind: "quorum_unknown", partitions: Vec::new(), nodes: Vec::new(), text };
-    Health { findings: vec![finding], verdict: "unhealthy: 1 problem; no broker serves clients".into() }
+    let finding = Finding {
+        bad: true,
+        kind: "quorum_unknown",
+        partitions: Vec::new(),
+        nodes: Vec::new(),
+        text,
+    };
+    Health {
+        findings: vec![finding],
+        verdict: "unhealthy: 1 problem; no broker serves clients".into(),
+    }
 }
 
 fn told(view: &ClusterView) -> String {
@@ -125,8 +139,9 @@ fn told(view: &ClusterView) -> String {
         ),
         Err(none) => format!("not known: {}", none.why),
     };
-    let mut out =
-        format!("cluster id         {id}\nactive controller  {active}\nmetadata quorum    {quorum}\n\n");
+    let mut out = format!(
+        "cluster id         {id}\nactive controller  {active}\nmetadata quorum    {quorum}\n\n"
+    );
     let row = |b: &BrokerView| {
         let state = match (b.fenced, view.silent.contains_key(&b.id)) {
             (false, false) => "active",
@@ -200,6 +215,8 @@ fn health_json(health: &Health) -> Value {
         let partitions = f.partitions.iter().map(|(t, p)| json!({"topic": t, "partition": p}));
         json!({"kind": f.kind, "partitions": partitions.collect::<Vec<_>>(), "nodes": f.nodes, "text": f.text})
     };
-    let all = |bad: bool| health.findings.iter().filter(|f| f.bad == bad).map(finding).collect::<Vec<_>>();
+    let all = |bad: bool| {
+        health.findings.iter().filter(|f| f.bad == bad).map(finding).collect::<Vec<_>>()
+    };
     json!({"healthy": health.is_well(), "problems": all(true), "notes": all(false), "text": health.verdict})
 }

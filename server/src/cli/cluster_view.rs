@@ -1,5 +1,5 @@
-//! The state of a cluster as it reports it: brokers, active controller, metadata quorum. Older versions of Kafka do not
-//! report all of it.
+//! The state of a cluster as it reports it: brokers, active controller, metadata quorum. Older
+//! versions of Kafka do not report all of it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,7 +19,8 @@ use super::remote::{Cluster, told};
 use super::reports::{Settings, ask_each};
 use crate::security::client;
 
-/// The longest wait for an answer once any broker has answered. A quorum without a leader sends none.
+/// The longest wait for an answer once any broker has answered. A quorum without a leader sends
+/// none.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(5);
 /// The longest wait for an answer once the command's timeout is over.
 const LAST_QUESTION: Duration = Duration::from_secs(2);
@@ -67,7 +68,8 @@ pub(crate) struct QuorumView {
 /// The reason why the state of the quorum is unknown.
 #[derive(Clone, Debug)]
 pub(crate) struct NoQuorum {
-    /// True if the cluster does not support the request: it is a Kafka before 3.3, or one with ZooKeeper.
+    /// True if the cluster does not support the request: it is a Kafka before 3.3, or one with
+    /// ZooKeeper.
     pub(crate) unsupported: bool,
     pub(crate) why: String,
 }
@@ -75,15 +77,18 @@ pub(crate) struct NoQuorum {
 impl ClusterView {
     /// Requests what the metadata response does not contain.
     pub(crate) async fn look(cluster: &Cluster, metadata: &MetadataResponse) -> ClusterView {
-        let (quorum, mut brokers) = tokio::join!(quorum(cluster, metadata), fenced(cluster, metadata));
+        let (quorum, mut brokers) =
+            tokio::join!(quorum(cluster, metadata), fenced(cluster, metadata));
         let active = match &quorum {
             Ok(quorum) => quorum.state.leader_id,
-            // With ZooKeeper, brokers name the controller in their metadata. With KRaft, they name any broker there.
+            // With ZooKeeper, brokers name the controller in their metadata. With KRaft, they name
+            // any broker there.
             Err(none) if none.unsupported => metadata.controller_id,
             Err(_) => -1,
         };
         // The metadata still lists a broker for a while after it has died.
-        let listed = metadata.brokers.iter().filter(|b| brokers.iter().all(|fenced| fenced.id != b.node_id));
+        let listed =
+            metadata.brokers.iter().filter(|b| brokers.iter().all(|fenced| fenced.id != b.node_id));
         let alive = listed.map(|b| BrokerView {
             id: b.node_id,
             host: b.host.clone(),
@@ -109,10 +114,12 @@ impl BrokerView {
 }
 
 impl QuorumView {
-    /// Returns all replicas that the leader knows, each with its role: `leader`, `follower` or `observer`.
+    /// Returns all replicas that the leader knows, each with its role: `leader`, `follower` or
+    /// `observer`.
     pub(crate) fn replicas(&self) -> impl Iterator<Item = (&'static str, &ReplicaState)> {
-        let role =
-            |r: &ReplicaState| if r.replica_id == self.state.leader_id { "leader" } else { "follower" };
+        let role = |r: &ReplicaState| {
+            if r.replica_id == self.state.leader_id { "leader" } else { "follower" }
+        };
         let voters = self.state.current_voters.iter().map(move |r| (role(r), r));
         voters.chain(self.state.observers.iter().map(|r| ("observer", r)))
     }
@@ -121,7 +128,8 @@ impl QuorumView {
         self.state.current_voters.iter().find(|v| v.replica_id == self.state.leader_id)
     }
 
-    /// Returns how many records the leader has and this replica lacks. `None` if the replica has never fetched.
+    /// Returns how many records the leader has and this replica lacks. `None` if the replica has
+    /// never fetched.
     pub(crate) fn lag(&self, replica: &ReplicaState) -> Option<i64> {
         let end = self.leader().map_or(self.state.high_watermark, |leader| leader.log_end_offset);
         (replica.log_end_offset >= 0 && end >= 0).then(|| (end - replica.log_end_offset).max(0))
@@ -134,8 +142,8 @@ impl QuorumView {
     }
 }
 
-/// Sends a request to several brokers at once, so that one that hangs does not delay the others. Returns the first good
-/// response. Without one, it prefers a response with an error to none.
+/// Sends a request to several brokers at once, so that one that hangs does not delay the others.
+/// Returns the first good response. Without one, it prefers a response with an error to none.
 pub(crate) async fn first(
     cluster: &Cluster,
     metadata: &MetadataResponse,
@@ -159,17 +167,23 @@ pub(crate) async fn first(
     best
 }
 
-/// Sends a request to the broker at this address only. The client is new, so it knows no other broker that might hang.
-/// If the address does not accept connections, it does not retry.
-pub(crate) async fn ask(addr: Address, request: Request, limit: Duration) -> Result<Response, CallError> {
+/// Sends a request to the broker at this address only. The client is new, so it knows no other
+/// broker that might hang. If the address does not accept connections, it does not retry.
+pub(crate) async fn ask(
+    addr: Address,
+    request: Request,
+    limit: Duration,
+) -> Result<Response, CallError> {
     dial(&addr, limit).await.map_err(|why| CallError::Failed(Failure::local(why)))?;
     let usual = ClientSettings::new(vec![addr]);
-    let settings = ClientSettings { client_id: "quipu-cli".into(), auto_create_topics: false, ..usual };
+    let settings =
+        ClientSettings { client_id: "quipu-cli".into(), auto_create_topics: false, ..usual };
     let (kafka, _events) = client::open(settings);
     kafka.call(Target::Any, request, limit).await
 }
 
-/// Asks brokers that give no metadata why their quorum has no leader. One that waits for an operator says so at once.
+/// Asks brokers that give no metadata why their quorum has no leader. One that waits for an
+/// operator says so at once.
 pub(crate) async fn why_no_quorum(brokers: &[Address]) -> Option<String> {
     let mut asked = JoinSet::new();
     for address in brokers.iter().take(ASKED_AT_ONCE) {
@@ -212,19 +226,26 @@ impl QuorumView {
         if state.error_code.is_err() {
             return Err(told(state.error_code, state.error_message.as_deref()));
         }
-        let address = |n: quipu_core::wire::messages::describe_quorum::DescribeQuorumResponseNode| {
-            let all = n.listeners.into_iter().map(|at| format!("{}://{}:{}", at.name, at.host, at.port));
-            (n.node_id, all.collect())
-        };
+        let address =
+            |n: quipu_core::wire::messages::describe_quorum::DescribeQuorumResponseNode| {
+                let all = n
+                    .listeners
+                    .into_iter()
+                    .map(|at| format!("{}://{}:{}", at.name, at.host, at.port));
+                (n.node_id, all.collect())
+            };
         Ok(QuorumView { state, listeners: response.nodes.into_iter().map(address).collect() })
     }
 }
 
-/// Returns the fenced brokers. Kafka before 4.0 does not report them, and some clusters report them to authorized
-/// clients only.
+/// Returns the fenced brokers. Kafka before 4.0 does not report them, and some clusters report them
+/// to authorized clients only.
 async fn fenced(cluster: &Cluster, metadata: &MetadataResponse) -> Vec<BrokerView> {
-    let request =
-        DescribeClusterRequest { endpoint_type: BROKERS, include_fenced_brokers: true, ..Default::default() };
+    let request = DescribeClusterRequest {
+        endpoint_type: BROKERS,
+        include_fenced_brokers: true,
+        ..Default::default()
+    };
     let broker = |b: DescribeClusterBroker| BrokerView {
         id: b.broker_id,
         host: b.host,

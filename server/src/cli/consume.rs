@@ -1,10 +1,12 @@
-//! `quipu consume`: reads a topic, alone or as a member of a group, and writes its records in the requested format.
+//! `quipu consume`: reads a topic, alone or as a member of a group, and writes its records in the
+//! requested format.
 
 use std::collections::BTreeSet;
 
 use clap::Args;
 use quipu_client::{
-    ClientSettings, Command, ConsumerSettings, Isolation, MemberSettings, Reset, Start, TopicPartition,
+    ClientSettings, Command, ConsumerSettings, Isolation, MemberSettings, Reset, Start,
+    TopicPartition,
 };
 use quipu_core::ids::Offset;
 use quipu_net::client::{Events, Kafka};
@@ -24,8 +26,9 @@ use crate::security::client;
 pub(crate) struct ConsumeArgs {
     #[command(flatten)]
     topic: TopicName,
-    /// Where to start: beginning, end, an offset, -N (the last N records of each partition), @TIME (milliseconds or
-    /// 2026-11-22T01:30:00Z), or stored (the group's committed offsets) [default: beginning; stored with --group]
+    /// Where to start: beginning, end, an offset, -N (the last N records of each partition), @TIME
+    /// (milliseconds or 2026-11-22T01:30:00Z), or stored (the group's committed offsets) [default:
+    /// beginning; stored with --group]
     #[arg(short = 'o', long, alias = "offset", value_name = "WHERE", allow_hyphen_values = true, value_parser = from)]
     from: Option<From>,
     /// The same as --from beginning
@@ -34,10 +37,12 @@ pub(crate) struct ConsumeArgs {
     /// Read only this partition; may be given more than once
     #[arg(short, long, value_parser = clap::value_parser!(i32).range(0..), conflicts_with = "group")]
     partition: Vec<i32>,
-    /// Read as a member of this consumer group, and commit the offsets of the records that are written
+    /// Read as a member of this consumer group, and commit the offsets of the records that are
+    /// written
     #[arg(short, long)]
     group: Option<String>,
-    /// Work on the topic as a queue: each record goes to one member of this share group, and again if that fails
+    /// Work on the topic as a queue: each record goes to one member of this share group, and again
+    /// if that fails
     #[arg(long, value_name = "GROUP", conflicts_with_all = ["group", "partition", "committed"])]
     share: Option<String>,
     /// Stop after this many records
@@ -99,7 +104,8 @@ impl ConsumeArgs {
             Some(From::Start(Start::End)) => Reset::Latest,
             _ => Reset::Earliest,
         };
-        let isolation = if self.committed { Isolation::ReadCommitted } else { Isolation::ReadUncommitted };
+        let isolation =
+            if self.committed { Isolation::ReadCommitted } else { Isolation::ReadUncommitted };
         let consumer = ConsumerSettings { isolation, reset, ..ConsumerSettings::default() };
         kafka.tell(Command::Consumer(consumer)).await;
         let shape = self.shape();
@@ -108,7 +114,8 @@ impl ConsumeArgs {
             Ok(())
         });
         let (count, exit_at_end, grouped) = (self.count, self.exit_at_end, self.group.is_some());
-        let settings = ReadingSettings { print, count, exit_at_end, grouped, shows_rebalances: true };
+        let settings =
+            ReadingSettings { print, count, exit_at_end, grouped, shows_rebalances: true };
         let mut reading = Reading::new(kafka.clone(), settings);
         match &self.group {
             Some(group) => self.join(&kafka, group).await?,
@@ -130,7 +137,8 @@ impl ConsumeArgs {
             Some(From::Stored | From::Start(Start::End)) => false,
             Some(_) => {
                 return Err(Failed::one(format!(
-                    "--share allows only beginning, end and stored; `quipu group reset-offsets {group}` sets other offsets"
+                    "--share allows only beginning, end and stored; `quipu group reset-offsets \
+                     {group}` sets other offsets"
                 )));
             }
         };
@@ -159,8 +167,9 @@ impl ConsumeArgs {
             None | Some(From::Stored | From::Start(Start::Beginning | Start::End)) => {}
             Some(_) => {
                 return Err(Failed::one(format!(
-                    "a group resumes at its committed offsets, so --group allows only beginning, end and stored; \
-                     `quipu group reset-offsets {group} --topic {}` sets other offsets",
+                    "a group resumes at its committed offsets, so --group allows only beginning, \
+                     end and stored; `quipu group reset-offsets {group} --topic {}` sets other \
+                     offsets",
                     self.topic
                 )));
             }
@@ -214,13 +223,20 @@ impl ConsumeArgs {
 }
 
 /// Returns the position `back` records before a partition's end.
-fn before_end(of: &TopicPartition, starts: &Offsets, ends: &Offsets, back: i64) -> Result<Start, Failed> {
+fn before_end(
+    of: &TopicPartition,
+    starts: &Offsets,
+    ends: &Offsets,
+    back: i64,
+) -> Result<Start, Failed> {
     let known = |found: &Offsets| match found.get(of) {
         Some(Ok(offset)) => Ok(*offset),
         Some(Err(code)) => {
             Err(Failed::one(format!("the offsets of {of} are not known: {}", told(*code, None))))
         }
-        None => Err(Failed::one(format!("no broker knows the offsets of {of}: it may have no leader now"))),
+        None => Err(Failed::one(format!(
+            "no broker knows the offsets of {of}: it may have no leader now"
+        ))),
     };
     Ok(Start::Offset(Offset((known(ends)? - back).max(known(starts)?))))
 }

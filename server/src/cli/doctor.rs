@@ -1,4 +1,5 @@
-//! `quipu doctor`: connects to every advertised address as a client would, and names the setting that is wrong.
+//! `quipu doctor`: connects to every advertised address as a client would, and names the setting
+//! that is wrong.
 
 use std::net::ToSocketAddrs;
 use std::path::PathBuf;
@@ -23,8 +24,8 @@ pub(crate) struct DoctorArgs {
     #[command(flatten)]
     remote: Remote,
 
-    /// Check the settings and the data directory that `quipu serve` would use here, instead of a cluster; for a broker
-    /// that does not start
+    /// Check the settings and the data directory that `quipu serve` would use here, instead of a
+    /// cluster; for a broker that does not start
     #[arg(long)]
     local: bool,
 
@@ -109,8 +110,8 @@ impl Examination {
         self.findings.push(json!({"check": check, "status": name, "text": text}));
     }
 
-    /// Resolves an address, connects to it and sends requests. Returns its metadata response, if it gets that far.
-    /// `broker` is the broker that advertises the address.
+    /// Resolves an address, connects to it and sends requests. Returns its metadata response, if it
+    /// gets that far. `broker` is the broker that advertises the address.
     async fn visit(&mut self, addr: &Address, broker: Option<i32>) -> Option<MetadataResponse> {
         match resolve(addr).await {
             Ok(found) if found == addr.host || addr.host.parse::<std::net::IpAddr>().is_ok() => {}
@@ -121,9 +122,11 @@ impl Examination {
             }
         }
         match dial(addr, self.timeout.min(Duration::from_secs(5))).await {
-            Ok(took) => {
-                self.note(Status::Good, "connect", format!("{addr} accepts connections ({})", ms(took)))
-            }
+            Ok(took) => self.note(
+                Status::Good,
+                "connect",
+                format!("{addr} accepts connections ({})", ms(took)),
+            ),
             Err(why) => {
                 self.note(Status::Bad, "connect", advice::unreachable(addr, broker, &why));
                 return None;
@@ -167,14 +170,23 @@ impl Examination {
         match ask(&kafka, quipu_client::metadata_of(None), limit).await {
             Ok(metadata) => Some(metadata),
             Err(why) => {
-                self.note(Status::Bad, "metadata", format!("it does not answer a metadata request: {why}"));
+                self.note(
+                    Status::Bad,
+                    "metadata",
+                    format!("it does not answer a metadata request: {why}"),
+                );
                 None
             }
         }
     }
 
     /// Checks that two addresses that a client may use belong to the same cluster.
-    fn same_cluster(&mut self, addr: &Address, new: &MetadataResponse, first: Option<&MetadataResponse>) {
+    fn same_cluster(
+        &mut self,
+        addr: &Address,
+        new: &MetadataResponse,
+        first: Option<&MetadataResponse>,
+    ) {
         match (first.map(|m| &m.cluster_id), &new.cluster_id) {
             (None, _) => {}
             (Some(first), id) if first == id => {}
@@ -189,10 +201,14 @@ impl Examination {
     fn cluster(&mut self, metadata: &MetadataResponse, view: &ClusterView, health: Health) {
         self.headline("cluster");
         match metadata.cluster_id.as_deref() {
-            Some(id) if !id.is_empty() => self.note(Status::Good, "cluster", format!("cluster id {id}")),
-            _ => {
-                self.note(Status::Warning, "cluster", "it has no cluster id: some clients and tools need one")
+            Some(id) if !id.is_empty() => {
+                self.note(Status::Good, "cluster", format!("cluster id {id}"))
             }
+            _ => self.note(
+                Status::Warning,
+                "cluster",
+                "it has no cluster id: some clients and tools need one",
+            ),
         }
         if metadata.brokers.is_empty() {
             self.note(
@@ -210,7 +226,11 @@ impl Examination {
         }
         // Skips unreachable brokers: the check of their address below says more.
         for finding in health.findings.into_iter().filter(|finding| finding.kind != UNREACHABLE) {
-            self.note(if finding.bad { Status::Bad } else { Status::Warning }, finding.kind, finding.text);
+            self.note(
+                if finding.bad { Status::Bad } else { Status::Warning },
+                finding.kind,
+                finding.text,
+            );
         }
         if view.silent.keys().any(|id| is_down(view, *id)) {
             self.note(Status::Warning, "start", advice::DOES_NOT_START);
@@ -218,7 +238,12 @@ impl Examination {
     }
 
     /// Checks the advertised address of a broker.
-    async fn broker(&mut self, from: &Address, broker: &MetadataResponseBroker, cluster: &MetadataResponse) {
+    async fn broker(
+        &mut self,
+        from: &Address,
+        broker: &MetadataResponseBroker,
+        cluster: &MetadataResponse,
+    ) {
         let id = broker.node_id;
         self.headline(&format!("broker {id}, advertised as {}:{}", broker.host, broker.port));
         let Some(addr) = u16::try_from(broker.port)
@@ -226,7 +251,8 @@ impl Examination {
             .filter(|p| *p > 0)
             .map(|port| Address { host: broker.host.clone(), port })
         else {
-            let text = format!("{} is no port; set advertised.listeners of broker {id}", broker.port);
+            let text =
+                format!("{} is no port; set advertised.listeners of broker {id}", broker.port);
             return self.note(Status::Bad, "advertised", text);
         };
         if let Some((status, text)) = advice::suspicious(from, &addr, id) {
@@ -239,7 +265,11 @@ impl Examination {
             other.node_id != id && (&other.host, other.port) == (&broker.host, broker.port)
         };
         if let Some(twin) = cluster.brokers.iter().find(is_twin) {
-            return self.note(Status::Bad, "shared_address", advice::shared_address(&addr, id, twin.node_id));
+            return self.note(
+                Status::Bad,
+                "shared_address",
+                advice::shared_address(&addr, id, twin.node_id),
+            );
         }
         if addr == *from {
             self.note(Status::Good, "advertised", "the same address as above");
@@ -269,18 +299,23 @@ impl Examination {
     }
 }
 
-/// How long a cluster may take to fence a dead broker: Quipu, and any Kafka (`broker.session.timeout.ms`).
+/// How long a cluster may take to fence a dead broker: Quipu, and any Kafka
+/// (`broker.session.timeout.ms`).
 const MISSED_AFTER: [Duration; 2] = [Duration::from_secs(3), Duration::from_secs(10)];
 
-/// Waits until the cluster has fenced the brokers that do not answer. A broker that is not fenced by then is alive, but
-/// its advertised address is wrong.
-async fn settled(cluster: &Cluster, mut metadata: MetadataResponse) -> (MetadataResponse, ClusterView) {
+/// Waits until the cluster has fenced the brokers that do not answer. A broker that is not fenced
+/// by then is alive, but its advertised address is wrong.
+async fn settled(
+    cluster: &Cluster,
+    mut metadata: MetadataResponse,
+) -> (MetadataResponse, ClusterView) {
     let begun = Instant::now();
     loop {
         let view = ClusterView::look(cluster, &metadata).await;
         let is_quipu = view.settings.values().any(|told| told.disk.is_some());
         let limit = MISSED_AFTER[usize::from(!is_quipu)].min(cluster.timeout);
-        let counts = |id: &i32| view.brokers.iter().any(|broker| broker.id == *id && !broker.fenced);
+        let counts =
+            |id: &i32| view.brokers.iter().any(|broker| broker.id == *id && !broker.fenced);
         // A broker has sent the metadata, so they are not all dead.
         let may_be_dead = view.silent.keys().any(counts) && !view.settings.is_empty();
         if view.quorum.is_err() || !may_be_dead || begun.elapsed() > limit {
@@ -320,9 +355,10 @@ fn hello() -> ApiVersionsRequest {
 /// Resolves a host name on this machine. Returns its addresses.
 async fn resolve(addr: &Address) -> Result<String, String> {
     let wanted = (addr.host.clone(), addr.port);
-    let found =
-        tokio::task::spawn_blocking(move || wanted.to_socket_addrs().map(|all| all.collect::<Vec<_>>()))
-            .await;
+    let found = tokio::task::spawn_blocking(move || {
+        wanted.to_socket_addrs().map(|all| all.collect::<Vec<_>>())
+    })
+    .await;
     match found {
         Ok(Ok(all)) if !all.is_empty() => {
             let mut shown: Vec<String> = all.iter().map(|a| a.ip().to_string()).collect();

@@ -1,4 +1,5 @@
-//! `quipu doctor --local`: checks the settings and the data directory of a broker without starting it. Writes nothing.
+//! `quipu doctor --local`: checks the settings and the data directory of a broker without starting
+//! it. Writes nothing.
 
 use std::path::{Path, PathBuf};
 
@@ -13,19 +14,24 @@ use crate::plan::{self, Draft};
 
 /// Calls `note` with the status, the name and the text of each check.
 pub(super) fn check(config: Option<PathBuf>, mut note: impl FnMut(Status, &str, String)) {
-    let draft = match Draft::read(&ServeArgs { config, ..ServeArgs::default() }, std::env::vars_os()) {
-        Ok(draft) => draft,
-        Err(wrong) => return wrong.into_iter().for_each(|why| note(Status::Bad, "settings", why)),
-    };
+    let draft =
+        match Draft::read(&ServeArgs { config, ..ServeArgs::default() }, std::env::vars_os()) {
+            Ok(draft) => draft,
+            Err(wrong) => {
+                return wrong.into_iter().for_each(|why| note(Status::Bad, "settings", why));
+            }
+        };
     draft.warnings.iter().for_each(|warning| note(Status::Warning, "settings", warning.clone()));
     let node = BrokerConfig::new(draft.settings.clone()).node_id;
     if let Ok(path) = plan::data_dir(&draft.settings) {
         let usable = Home::check_broker(&path, node.0).and_then(|()| writable(&path));
         match usable.and_then(|()| check_lasting(&path)) {
             Ok(Some(warning)) => note(Status::Warning, "volume", warning),
-            Ok(None) => {
-                note(Status::Good, "volume", format!("{} is new or belongs to node {node}", path.display()))
-            }
+            Ok(None) => note(
+                Status::Good,
+                "volume",
+                format!("{} is new or belongs to node {node}", path.display()),
+            ),
             Err(why) => note(Status::Bad, "volume", why),
         }
     }
@@ -40,7 +46,8 @@ fn writable(path: &Path) -> Result<(), String> {
     access(existing, Access::WRITE_OK | Access::EXEC_OK).map_err(|e| {
         let (user, group) = (getuid().as_raw(), getgid().as_raw());
         format!(
-            "cannot write to {}: {e}. Mount a writable volume there, and `chown -R {user}:{group}` it",
+            "cannot write to {}: {e}. Mount a writable volume there, and `chown -R \
+             {user}:{group}` it",
             existing.display()
         )
     })

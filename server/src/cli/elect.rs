@@ -3,7 +3,9 @@
 use clap::{ArgGroup, Args};
 use quipu_client::Target;
 use quipu_core::wire::ErrorCode;
-use quipu_core::wire::messages::elect_leaders::{ElectLeadersRequest, ElectLeadersResponse, TopicPartitions};
+use quipu_core::wire::messages::elect_leaders::{
+    ElectLeadersRequest, ElectLeadersResponse, TopicPartitions,
+};
 use serde_json::{Value, json};
 
 use super::remote::{Cluster, Failed, Format, Remote, put, told};
@@ -23,8 +25,8 @@ pub(crate) struct ElectArgs {
     /// All topics, including the internal ones
     #[arg(long)]
     all: bool,
-    /// Let a running replica lead each partition that has no leader. Records that only other replicas have are lost
-    /// [default: put the preferred leaders back]
+    /// Let a running replica lead each partition that has no leader. Records that only other
+    /// replicas have are lost [default: put the preferred leaders back]
     #[arg(long)]
     unclean: bool,
     #[command(flatten)]
@@ -88,8 +90,7 @@ impl ElectArgs {
     fn tell(&self, elected: &[(String, i32)]) {
         match self.remote.format {
             Format::Json => {
-                let one =
-                    |(topic, partition): &(String, i32)| json!({"topic": topic, "partition": partition});
+                let one = |(topic, partition): &(String, i32)| json!({"topic": topic, "partition": partition});
                 put(json!({"elected": elected.iter().map(one).collect::<Vec<Value>>()}));
             }
             Format::Text if elected.is_empty() => put("no partition got a new leader"),

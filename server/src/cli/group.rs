@@ -84,7 +84,12 @@ async fn list(args: ListArgs) -> Result<(), Failed> {
         }
         Format::Text => {
             let row = |g: &quipu_core::wire::messages::list_groups::ListedGroup| {
-                vec![g.group_id.clone(), g.group_state.clone(), g.group_type.clone(), g.protocol_type.clone()]
+                vec![
+                    g.group_id.clone(),
+                    g.group_state.clone(),
+                    g.group_type.clone(),
+                    g.protocol_type.clone(),
+                ]
             };
             let rows: Vec<Vec<String>> = groups.iter().map(row).collect();
             put(table(&["GROUP", "STATE", "TYPE", "PROTOCOL"], &rows).trim_end());
@@ -114,7 +119,8 @@ async fn delete(args: ManyArgs) -> Result<(), Failed> {
             ErrorCode::NONE => gone.push(group),
             ErrorCode::NON_EMPTY_GROUP => {
                 wrong.push(format!(
-                    "group {group} has members: stop them first; `quipu group describe {group}` shows them"
+                    "group {group} has members: stop them first; `quipu group describe {group}` \
+                     shows them"
                 ));
             }
             code => wrong.push(format!("group {group}: {}", told(code, None))),
@@ -122,7 +128,9 @@ async fn delete(args: ManyArgs) -> Result<(), Failed> {
     }
     match args.remote.format {
         Format::Json => put(json!({ "deleted": gone })),
-        Format::Text => gone.iter().for_each(|group| put(format!("deleted group {}", printable(group)))),
+        Format::Text => {
+            gone.iter().for_each(|group| put(format!("deleted group {}", printable(group))))
+        }
     }
     if wrong.is_empty() { Ok(()) } else { Err(Failed(wrong)) }
 }
@@ -134,19 +142,23 @@ async fn history(cluster: &Cluster, group: &str, format: Format) -> Result<(), F
         configuration_keys: Some(vec![HISTORY.into()]),
     };
     let request = DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
-    let response: DescribeConfigsResponse = cluster.ask(Target::Group(group.into()), request).await?;
+    let response: DescribeConfigsResponse =
+        cluster.ask(Target::Group(group.into()), request).await?;
     response.results.iter().try_for_each(|r| accepted(r.error_code, &r.error_message))?;
-    let text = response.results.iter().flat_map(|r| &r.configs).find_map(|config| config.value.as_ref());
-    let lines = text.ok_or(Failed::one("this broker keeps no history of groups; see its log"))?.lines();
-    let events =
-        lines.filter_map(|line| line.split_once(' ')).map(|(ms, event)| (ms.parse().unwrap_or(0_i64), event));
+    let text =
+        response.results.iter().flat_map(|r| &r.configs).find_map(|config| config.value.as_ref());
+    let lines =
+        text.ok_or(Failed::one("this broker keeps no history of groups; see its log"))?.lines();
+    let events = lines
+        .filter_map(|line| line.split_once(' '))
+        .map(|(ms, event)| (ms.parse().unwrap_or(0_i64), event));
     match format {
         Format::Text => {
             events.for_each(|(ms, event)| put(format!("{}  {event}", moment::text(Timestamp(ms)))))
         }
-        Format::Json => {
-            put(events.map(|(ms, event)| json!({"timestamp": ms, "event": event})).collect::<Value>())
-        }
+        Format::Json => put(events
+            .map(|(ms, event)| json!({"timestamp": ms, "event": event}))
+            .collect::<Value>()),
     }
     Ok(())
 }

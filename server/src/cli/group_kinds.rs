@@ -1,4 +1,5 @@
-//! Share groups and streams groups, which DescribeGroups does not show, in the form of consumer groups.
+//! Share groups and streams groups, which DescribeGroups does not show, in the form of consumer
+//! groups.
 
 use quipu_client::share::offsets_of;
 use quipu_client::{CallError, Target, TopicPartition};
@@ -6,12 +7,16 @@ use quipu_core::wire::consumer_protocol::encode_assignment;
 use quipu_core::wire::messages::alter_share_group_offsets::{
     AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse, AskedPartition, AskedTopic,
 };
-use quipu_core::wire::messages::consumer_protocol::{AssignmentTopicPartition, ConsumerProtocolAssignment};
+use quipu_core::wire::messages::consumer_protocol::{
+    AssignmentTopicPartition, ConsumerProtocolAssignment,
+};
 use quipu_core::wire::messages::describe_groups::{DescribedGroup, DescribedGroupMember};
 use quipu_core::wire::messages::describe_share_group_offsets::{
     AnsweredTopic, DescribeShareGroupOffsetsResponse,
 };
-use quipu_core::wire::messages::{share_group_describe as share, streams_group_describe as streams};
+use quipu_core::wire::messages::{
+    share_group_describe as share, streams_group_describe as streams,
+};
 use quipu_core::wire::{ErrorCode, Request, Response};
 
 use super::remote::{Cluster, Failed, accepted, words};
@@ -21,20 +26,27 @@ pub(crate) const SHARE: &str = "share";
 pub(crate) const STREAMS: &str = "streams";
 
 /// Describes a share group or a streams group. Returns `None` if there is neither.
-pub(crate) async fn describe(cluster: &Cluster, group: &str) -> Result<Option<DescribedGroup>, Failed> {
+pub(crate) async fn describe(
+    cluster: &Cluster,
+    group: &str,
+) -> Result<Option<DescribedGroup>, Failed> {
     let (group_ids, include_authorized_operations) = (vec![group.to_owned()], false);
     let requests: [Request; 2] = [
-        share::ShareGroupDescribeRequest { group_ids: group_ids.clone(), include_authorized_operations }
-            .into(),
+        share::ShareGroupDescribeRequest {
+            group_ids: group_ids.clone(),
+            include_authorized_operations,
+        }
+        .into(),
         streams::StreamsGroupDescribeRequest { group_ids, include_authorized_operations }.into(),
     ];
     for request in requests {
-        let found = match cluster.kafka.call(Target::Group(group.into()), request, cluster.timeout).await {
-            Ok(Response::ShareGroupDescribe(mut r)) => r.groups.pop().map(of_share),
-            Ok(Response::StreamsGroupDescribe(mut r)) => r.groups.pop().map(of_streams),
-            Ok(_) | Err(CallError::Unsupported(_)) => None,
-            Err(error) => return Err(words(&error).into()),
-        };
+        let found =
+            match cluster.kafka.call(Target::Group(group.into()), request, cluster.timeout).await {
+                Ok(Response::ShareGroupDescribe(mut r)) => r.groups.pop().map(of_share),
+                Ok(Response::StreamsGroupDescribe(mut r)) => r.groups.pop().map(of_streams),
+                Ok(_) | Err(CallError::Unsupported(_)) => None,
+                Err(error) => return Err(words(&error).into()),
+            };
         if let Some(found) = found.filter(|g| {
             ![ErrorCode::GROUP_ID_NOT_FOUND, ErrorCode::UNSUPPORTED_VERSION].contains(&g.error_code)
         }) {
@@ -53,7 +65,13 @@ fn member(
     let member_assignment =
         encode_assignment(0, &ConsumerProtocolAssignment { assigned_partitions, user_data: None })
             .unwrap_or_default();
-    DescribedGroupMember { member_id, client_id, client_host, member_assignment, ..Default::default() }
+    DescribedGroupMember {
+        member_id,
+        client_id,
+        client_host,
+        member_assignment,
+        ..Default::default()
+    }
 }
 
 fn of_share(
@@ -66,7 +84,14 @@ fn of_share(
         )
     });
     let (protocol_type, members) = (SHARE.into(), members.collect());
-    DescribedGroup { error_code, group_id, group_state, protocol_type, members, ..Default::default() }
+    DescribedGroup {
+        error_code,
+        group_id,
+        group_state,
+        protocol_type,
+        members,
+        ..Default::default()
+    }
 }
 
 fn of_streams(
@@ -77,18 +102,30 @@ fn of_streams(
         let reads = m.assignment.active_tasks.iter().flat_map(|tasks| {
             let own = parts.iter().filter(|part| part.subtopology_id == tasks.subtopology_id);
             let inputs = own.flat_map(|part| {
-                part.source_topics.iter().chain(part.repartition_source_topics.iter().map(|t| &t.name))
+                part.source_topics
+                    .iter()
+                    .chain(part.repartition_source_topics.iter().map(|t| &t.name))
             });
             inputs.map(|topic| (topic.clone(), tasks.partitions.clone()))
         });
         member([m.member_id, m.client_id, m.client_host], reads)
     });
     let (protocol_type, members) = (STREAMS.into(), members.collect());
-    DescribedGroup { error_code, group_id, group_state, protocol_type, members, ..Default::default() }
+    DescribedGroup {
+        error_code,
+        group_id,
+        group_state,
+        protocol_type,
+        members,
+        ..Default::default()
+    }
 }
 
 /// Returns the start offsets and lags of a share group.
-pub(crate) async fn share_offsets(cluster: &Cluster, group: &str) -> Result<Vec<AnsweredTopic>, Failed> {
+pub(crate) async fn share_offsets(
+    cluster: &Cluster,
+    group: &str,
+) -> Result<Vec<AnsweredTopic>, Failed> {
     let mut r: DescribeShareGroupOffsetsResponse =
         cluster.ask(Target::Group(group.into()), offsets_of(group)).await?;
     let own = r.groups.pop().unwrap_or_default();
@@ -106,11 +143,16 @@ pub(crate) async fn set_share_offsets(
         topic_name: same[0].0.topic.to_string(),
         partitions: same
             .iter()
-            .map(|(of, start)| AskedPartition { partition_index: of.partition, start_offset: *start })
+            .map(|(of, start)| AskedPartition {
+                partition_index: of.partition,
+                start_offset: *start,
+            })
             .collect(),
     });
-    let request = AlterShareGroupOffsetsRequest { group_id: group.into(), topics: topics.collect() };
-    let r: AlterShareGroupOffsetsResponse = cluster.ask(Target::Group(group.into()), request).await?;
+    let request =
+        AlterShareGroupOffsetsRequest { group_id: group.into(), topics: topics.collect() };
+    let r: AlterShareGroupOffsetsResponse =
+        cluster.ask(Target::Group(group.into()), request).await?;
     Ok(r.responses
         .iter()
         .flat_map(|t| &t.partitions)

@@ -1,4 +1,5 @@
-//! The state of a consumer group: its members, the partitions that each reads, the committed offsets and the lag.
+//! The state of a consumer group: its members, the partitions that each reads, the committed
+//! offsets and the lag.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -38,12 +39,16 @@ const DEAD: &str = "Dead";
 impl GroupView {
     /// Requests the state of a group. Fails if the group does not exist.
     pub(crate) async fn look(cluster: &Cluster, group: &str) -> Result<GroupView, Failed> {
-        let missing =
-            || Failed::one(format!("group {group} does not exist; `quipu group list` lists all groups"));
+        let missing = || {
+            Failed::one(format!(
+                "group {group} does not exist; `quipu group list` lists all groups"
+            ))
+        };
         GroupView::find(cluster, group).await?.ok_or_else(missing)
     }
 
-    /// Requests the state of a group. Returns `None` if it has neither members nor committed offsets.
+    /// Requests the state of a group. Returns `None` if it has neither members nor committed
+    /// offsets.
     pub(crate) async fn find(cluster: &Cluster, group: &str) -> Result<Option<GroupView>, Failed> {
         let mut described = describe(cluster, group).await?;
         if described.group_state == DEAD {
@@ -83,7 +88,10 @@ impl GroupView {
     }
 
     pub(crate) fn lag(&self, of: &TopicPartition) -> Option<i64> {
-        self.lags.get(of).copied().or_else(|| Some((self.end(of)? - self.committed.get(of)?).max(0)))
+        self.lags
+            .get(of)
+            .copied()
+            .or_else(|| Some((self.end(of)? - self.committed.get(of)?).max(0)))
     }
 
     pub(crate) fn reader(&self, of: &TopicPartition) -> Option<&DescribedGroupMember> {
@@ -93,8 +101,11 @@ impl GroupView {
     /// Formats the state for users.
     pub(crate) fn text(&self) -> String {
         let group = &self.group;
-        let protocol =
-            if group.protocol_data.is_empty() { "-".into() } else { printable(&group.protocol_data) };
+        let protocol = if group.protocol_data.is_empty() {
+            "-".into()
+        } else {
+            printable(&group.protocol_data)
+        };
         let mut out = format!(
             "group {}  state {}  members {}  assignor {protocol}\n",
             printable(&group.group_id),
@@ -104,8 +115,9 @@ impl GroupView {
         let number = |n: Option<i64>| n.map_or("-".to_string(), |n| n.to_string());
         let row = |of: &TopicPartition| {
             let reader = self.reader(of);
-            let said =
-                |text: fn(&DescribedGroupMember) -> &String| reader.map_or("-".into(), |m| text(m).clone());
+            let said = |text: fn(&DescribedGroupMember) -> &String| {
+                reader.map_or("-".into(), |m| text(m).clone())
+            };
             vec![
                 of.topic.to_string(),
                 of.partition.to_string(),
@@ -155,23 +167,31 @@ async fn describe(cluster: &Cluster, group: &str) -> Result<DescribedGroup, Fail
         Some(g) if g.error_code == ErrorCode::GROUP_ID_NOT_FOUND => {
             Ok(DescribedGroup { error_code: ErrorCode::NONE, group_state: DEAD.into(), ..g })
         }
-        Some(g) if g.error_code.is_err() => {
-            Err(Failed::one(format!("group {group}: {}", told(g.error_code, g.error_message.as_deref()))))
-        }
+        Some(g) if g.error_code.is_err() => Err(Failed::one(format!(
+            "group {group}: {}",
+            told(g.error_code, g.error_message.as_deref())
+        ))),
         Some(g) => Ok(g),
         None => Err(Failed::one(format!("the broker's response does not contain group {group}"))),
     }
 }
 
 /// Returns the committed offsets of a group.
-async fn committed(cluster: &Cluster, group: &str) -> Result<BTreeMap<TopicPartition, i64>, Failed> {
-    let asked = OffsetFetchRequestGroup { group_id: group.to_string(), topics: None, ..Default::default() };
+async fn committed(
+    cluster: &Cluster,
+    group: &str,
+) -> Result<BTreeMap<TopicPartition, i64>, Failed> {
+    let asked =
+        OffsetFetchRequestGroup { group_id: group.to_string(), topics: None, ..Default::default() };
     let request = OffsetFetchRequest { groups: vec![asked], ..Default::default() };
     let r: OffsetFetchResponse = cluster.ask(Target::Group(group.to_string()), request).await?;
     let mut committed = BTreeMap::new();
     for found in r.groups {
         if found.error_code.is_err() && found.error_code != ErrorCode::GROUP_ID_NOT_FOUND {
-            return Err(Failed::one(format!("offsets of group {group}: {}", told(found.error_code, None))));
+            return Err(Failed::one(format!(
+                "offsets of group {group}: {}",
+                told(found.error_code, None)
+            )));
         }
         for topic in found.topics {
             for part in topic.partitions.iter().filter(|p| p.committed_offset >= 0) {

@@ -1,4 +1,5 @@
-//! Finds the problems of a cluster: of its partitions, its brokers, and the voters of its metadata quorum.
+//! Finds the problems of a cluster: of its partitions, its brokers, and the voters of its metadata
+//! quorum.
 
 mod damage;
 mod members;
@@ -19,8 +20,8 @@ use quipu_core::wire::resource_type::TOPIC;
 use super::cluster_view::{ClusterView, QuorumView, first};
 use super::remote::{Answer, Cluster, Failed, words};
 
-/// A voter that has not fetched for this long, or has not caught up with the leader for this long, is a problem.
-/// Followers of Quipu and of Kafka fetch at least every half second to a second.
+/// A voter that has not fetched for this long, or has not caught up with the leader for this long,
+/// is a problem. Followers of Quipu and of Kafka fetch at least every half second to a second.
 const PATIENCE_MS: i64 = 10_000;
 /// The most topics in one DescribeConfigs request.
 const TOPICS_AT_ONCE: usize = 500;
@@ -65,7 +66,10 @@ fn note(kind: &'static str, nodes: Vec<i32>, text: impl Into<String>) -> Finding
 }
 
 /// Requests `min.insync.replicas` of each topic.
-pub(crate) async fn configs(cluster: &Cluster, metadata: &MetadataResponse) -> Result<Required, Failed> {
+pub(crate) async fn configs(
+    cluster: &Cluster,
+    metadata: &MetadataResponse,
+) -> Result<Required, Failed> {
     let names: Vec<&String> = metadata.topics.iter().filter_map(|t| t.name.as_ref()).collect();
     let resource = |name: &&String| DescribeConfigsResource {
         resource_type: TOPIC,
@@ -80,8 +84,10 @@ pub(crate) async fn configs(cluster: &Cluster, metadata: &MetadataResponse) -> R
         let r: Option<DescribeConfigsResponse> = answer.into_answer();
         let r = r.ok_or_else(|| Failed::one("the broker sent an unexpected response"))?;
         for topic in r.results.into_iter().filter(|topic| topic.error_code.is_none()) {
-            let value = topic.configs.iter().find(|c| c.name == MIN_INSYNC).and_then(|c| c.value.clone());
-            required.extend(value.and_then(|v| v.parse().ok()).map(|n: i32| (topic.resource_name, n)));
+            let value =
+                topic.configs.iter().find(|c| c.name == MIN_INSYNC).and_then(|c| c.value.clone());
+            required
+                .extend(value.and_then(|v| v.parse().ok()).map(|n: i32| (topic.resource_name, n)));
         }
     }
     Ok(required)
@@ -89,11 +95,19 @@ pub(crate) async fn configs(cluster: &Cluster, metadata: &MetadataResponse) -> R
 
 impl Health {
     /// Finds the problems in the state that the cluster reports.
-    pub(crate) fn of(view: &ClusterView, metadata: &MetadataResponse, required: &Required) -> Health {
+    pub(crate) fn of(
+        view: &ClusterView,
+        metadata: &MetadataResponse,
+        required: &Required,
+    ) -> Health {
         let mut findings = match &view.quorum {
             Ok(quorum) => of_quorum(quorum),
             Err(none) if none.unsupported => {
-                vec![note("quorum_unknown", Vec::new(), format!("the metadata quorum: {}", none.why))]
+                vec![note(
+                    "quorum_unknown",
+                    Vec::new(),
+                    format!("the metadata quorum: {}", none.why),
+                )]
             }
             Err(none) => vec![members::of_lost_quorum(view, none)],
         };
@@ -103,11 +117,14 @@ impl Health {
         findings.extend(members::of_brokers(view, metadata));
         findings.extend(settings::of_settings(view));
         findings.extend(damage::of_damage(view, metadata));
-        findings.extend(metadata.topics.iter().flat_map(|t| partitions::of_topic(view, t, required, &dead)));
+        findings.extend(
+            metadata.topics.iter().flat_map(|t| partitions::of_topic(view, t, required, &dead)),
+        );
         findings.extend(partitions::unled(metadata));
         let problems = findings.iter().filter(|f| f.bad).count();
         let partitions: usize = metadata.topics.iter().map(|t| t.partitions.len()).sum();
-        let there = view.brokers.iter().filter(|b| !b.fenced && !view.silent.contains_key(&b.id)).count();
+        let there =
+            view.brokers.iter().filter(|b| !b.fenced && !view.silent.contains_key(&b.id)).count();
         let seen = format!("{there} brokers, {partitions} partitions");
         let verdict = match problems {
             0 => format!("healthy: {seen}"),
@@ -132,7 +149,8 @@ fn of_quorum(quorum: &QuorumView) -> Vec<Finding> {
     if well < voters.len() {
         let needed = voters.len() / 2 + 1;
         let text = format!(
-            "metadata quorum led by {leader} in epoch {epoch}: {well} of {} voters keep up, {needed} are needed",
+            "metadata quorum led by {leader} in epoch {epoch}: {well} of {} voters keep up, \
+             {needed} are needed",
             voters.len()
         );
         findings.push(note("quorum_margin", Vec::new(), text));
@@ -145,15 +163,16 @@ fn of_voter(quorum: &QuorumView, voter: &ReplicaState) -> Option<Finding> {
     let (id, leader) = (voter.replica_id, quorum.state.leader_id);
     let Some(lag) = quorum.lag(voter) else {
         let text = format!(
-            "voter {id} has fetched nothing since {leader} leads the metadata quorum: it is down, cannot reach {leader}, or \
-             lost its data directory"
+            "voter {id} has fetched nothing since {leader} leads the metadata quorum: it is down, \
+             cannot reach {leader}, or lost its data directory"
         );
         return Some(bad("voter_silent", vec![id], text));
     };
     let long_ago = |at: i64| quorum.age_ms(at).filter(|ms| *ms > PATIENCE_MS);
     if let Some(ms) = long_ago(voter.last_fetch_timestamp) {
         let text = format!(
-            "voter {id} has not fetched from {leader} for {} s: it is down or cut off; it lacks {lag} records of metadata",
+            "voter {id} has not fetched from {leader} for {} s: it is down or cut off; it lacks \
+             {lag} records of metadata",
             ms / 1000
         );
         return Some(bad("voter_silent", vec![id], text));
@@ -166,12 +185,15 @@ fn of_voter(quorum: &QuorumView, voter: &ReplicaState) -> Option<Finding> {
         return None;
     }
     let since = since.unwrap_or_else(|| " since it is back".into());
-    let text =
-        format!("voter {id} has not caught up with {leader}{since}: it lacks {lag} records of metadata");
+    let text = format!(
+        "voter {id} has not caught up with {leader}{since}: it lacks {lag} records of metadata"
+    );
     Some(bad("voter_lags", vec![id], text))
 }
 
-fn partitions(metadata: &MetadataResponse) -> impl Iterator<Item = (&str, &MetadataResponsePartition)> {
+fn partitions(
+    metadata: &MetadataResponse,
+) -> impl Iterator<Item = (&str, &MetadataResponsePartition)> {
     let of = |t: &MetadataResponseTopic| t.name.is_some();
     let topics = metadata.topics.iter().filter(move |t| of(t));
     topics.flat_map(|t| t.partitions.iter().map(|p| (t.name.as_deref().unwrap_or_default(), p)))

@@ -1,5 +1,6 @@
-//! Reads lines as editors and spreadsheets save them. The bytes stay unchanged, except for a byte-order mark: it is
-//! removed, and if it stands for UTF-16, as PowerShell writes it, the whole input is converted to UTF-8.
+//! Reads lines as editors and spreadsheets save them. The bytes stay unchanged, except for a
+//! byte-order mark: it is removed, and if it stands for UTF-16, as PowerShell writes it, the whole
+//! input is converted to UTF-8.
 
 use std::io::{self, BufRead, Cursor, ErrorKind, Read};
 
@@ -48,8 +49,8 @@ impl Lines {
                 }
             }
             if line.last() == Some(&b'\r') && (line.len() as u64) < self.limit {
-                // This is the whole input, without any line feed: Excel's "Text (Macintosh)" ends lines with carriage
-                // returns.
+                // This is the whole input, without any line feed: Excel's "Text (Macintosh)" ends
+                // lines with carriage returns.
                 line.iter_mut().filter(|byte| **byte == b'\r').for_each(|byte| *byte = b'\n');
                 self.input = Box::new(Cursor::new(line));
                 return self.next();
@@ -66,9 +67,10 @@ impl Lines {
             }
             let mut pair = [0; 2];
             self.input.read_exact(&mut pair).map_err(|error| match error.kind() {
-                ErrorKind::UnexpectedEof => {
-                    io::Error::new(ErrorKind::InvalidData, "it ends in the middle of a character of UTF-16")
-                }
+                ErrorKind::UnexpectedEof => io::Error::new(
+                    ErrorKind::InvalidData,
+                    "it ends in the middle of a character of UTF-16",
+                ),
                 _ => error,
             })?;
             units.push(unit(pair));
@@ -107,7 +109,8 @@ mod tests {
         let wide = |text: &str, unit: fn(u16) -> [u8; 2]| -> Vec<u8> {
             text.encode_utf16().flat_map(unit).collect()
         };
-        let expected: Vec<Vec<u8>> = ["é\t1", "", "Ċ਀😀"].map(|line| line.as_bytes().to_vec()).into();
+        let expected: Vec<Vec<u8>> =
+            ["é\t1", "", "Ċ਀😀"].map(|line| line.as_bytes().to_vec()).into();
         for bytes in [
             "é\t1\n\nĊ਀😀\n".as_bytes(),
             "é\t1\r\n\r\nĊ਀😀".as_bytes(),
@@ -129,6 +132,8 @@ mod tests {
         );
         assert_eq!(lines(b"10 %\r20 %").unwrap(), [b"10 %\r20 %"]);
         assert!(lines(b"\xff\xfea").unwrap_err().to_string().contains("in the middle"));
-        assert!(lines(b"\xff\xfe\x00\xd8\n\x00").unwrap_err().to_string().contains("is not UTF-16"));
+        assert!(
+            lines(b"\xff\xfe\x00\xd8\n\x00").unwrap_err().to_string().contains("is not UTF-16")
+        );
     }
 }

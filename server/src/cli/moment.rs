@@ -2,12 +2,12 @@
 
 use quipu_core::time::Timestamp;
 
-/// A number with this many digits is in seconds, from 2001 to 2286. In milliseconds it would be a day in the first
-/// months of 1970.
+/// A number with this many digits is in seconds, from 2001 to 2286. In milliseconds it would be a
+/// day in the first months of 1970.
 const SECONDS_DIGITS: usize = 10;
 
-/// Parses `1700000000000`, `1700000000`, `2026-11-22`, `2026-11-22T01:30` or `2026-11-22T01:30:05.250Z` (UTC, as RFC
-/// 3339).
+/// Parses `1700000000000`, `1700000000`, `2026-11-22`, `2026-11-22T01:30` or
+/// `2026-11-22T01:30:05.250Z` (UTC, as RFC 3339).
 pub(crate) fn parse(text: &str) -> Result<Timestamp, String> {
     if let Ok(number) = text.parse::<i64>() {
         let ms = if text.len() == SECONDS_DIGITS { number.saturating_mul(1000) } else { number };
@@ -15,8 +15,8 @@ pub(crate) fn parse(text: &str) -> Result<Timestamp, String> {
     }
     dated(text).map(Timestamp).ok_or_else(|| {
         format!(
-            "'{text}' is not a time: write seconds or milliseconds since 1970, or a date and time in UTC as \
-             2026-11-22T01:30:00Z"
+            "'{text}' is not a time: write seconds or milliseconds since 1970, or a date and time \
+             in UTC as 2026-11-22T01:30:00Z"
         )
     })
 }
@@ -41,7 +41,8 @@ fn dated(text: &str) -> Option<i64> {
     let text = text.strip_suffix('Z').unwrap_or(text);
     let (date, time) = text.split_once(['T', ' ']).unwrap_or((text, "00:00"));
     let mut date = date.split('-');
-    let (year, month, day) = (number(date.next()?, 4)?, number(date.next()?, 2)?, number(date.next()?, 2)?);
+    let (year, month, day) =
+        (number(date.next()?, 4)?, number(date.next()?, 2)?, number(date.next()?, 2)?);
     let (clock, fraction) = time.split_once('.').unwrap_or((time, "0"));
     let mut clock = clock.split(':');
     let (hour, minute) = (number(clock.next()?, 2)?, number(clock.next()?, 2)?);
@@ -66,8 +67,8 @@ fn thousandths(fraction: &str) -> Option<i64> {
     format!("{fraction:0<3}")[..3].parse().ok()
 }
 
-/// Returns the days from 1970-01-01 to a date of the Gregorian calendar. `None` if the date does not exist or is before
-/// 1970.
+/// Returns the days from 1970-01-01 to a date of the Gregorian calendar. `None` if the date does
+/// not exist or is before 1970.
 fn days_from_1970(year: i64, month: i64, day: i64) -> Option<i64> {
     let leap = |y: i64| y % 4 == 0 && (y % 100 != 0 || y % 400 == 0);
     let february = if leap(year) { 29 } else { 28 };
@@ -112,9 +113,16 @@ mod tests {
 
     #[test]
     fn invalid_times_are_refused() {
-        for bad in
-            ["", "-5", "yesterday", "2026-02-29", "2026-13-01", "1969-12-31", "2026-1-1", "2026-11-22T25:00"]
-        {
+        for bad in [
+            "",
+            "-5",
+            "yesterday",
+            "2026-02-29",
+            "2026-13-01",
+            "1969-12-31",
+            "2026-1-1",
+            "2026-11-22T25:00",
+        ] {
             assert!(parse(bad).is_err(), "{bad}");
         }
     }

@@ -1,4 +1,5 @@
-//! The names of topics, groups and transactions, as an argument or with the flags of kcat and Kafka's tools.
+//! The names of topics, groups and transactions, as an argument or with the flags of kcat and
+//! Kafka's tools.
 
 use std::fmt;
 use std::ops::Deref;
@@ -86,25 +87,38 @@ mod tests {
                 assert!(is_read(&format!("quipu {command} {flag} orders")), "{command} {flag}");
             }
         }
-        for command in
-            ["group describe", "group delete", "group reset-offsets -t t --to latest", "consume -t t"]
-        {
+        for command in [
+            "group describe",
+            "group delete",
+            "group reset-offsets -t t --to latest",
+            "consume -t t",
+        ] {
             for flag in ["-g", "--group"] {
                 assert!(is_read(&format!("quipu {command} {flag} billing")), "{command} {flag}");
             }
         }
-        for wrong in
-            ["produce", "produce a -t b", "topic create", "topic delete", "group describe", "group delete"]
-        {
+        for wrong in [
+            "produce",
+            "produce a -t b",
+            "topic create",
+            "topic delete",
+            "group describe",
+            "group delete",
+        ] {
             assert!(!is_read(&format!("quipu {wrong}")), "{wrong}");
         }
     }
 
     #[test]
     fn bootstrap_has_the_usual_flag_names() {
-        for flag in
-            ["-b", "--bootstrap", "--bootstrap-server", "--bootstrap-servers", "--broker-list", "--brokers"]
-        {
+        for flag in [
+            "-b",
+            "--bootstrap",
+            "--bootstrap-server",
+            "--bootstrap-servers",
+            "--broker-list",
+            "--brokers",
+        ] {
             assert!(is_read(&format!("quipu topic list {flag} a:1,b")), "{flag}");
         }
     }
@@ -113,11 +127,13 @@ mod tests {
     fn flags_of_kcat_and_kafkas_console_tools_work() {
         for line in [
             "produce -b a -t t -p 0 -K \\t -k k -H a=b -z snappy -Z -l file",
-            "produce --bootstrap-server a --topic t --compression-codec zstd --request-required-acks 1",
+            "produce --bootstrap-server a --topic t --compression-codec zstd \
+             --request-required-acks 1",
             "consume -b a -t t -p 0 -o s@1700000000000 -c 5 -e -J",
             "consume --bootstrap-server a --topic t --from-beginning --max-messages 5",
             "consume --bootstrap-server a --topic t --partition 0 --offset latest",
-            "topic create --bootstrap-server a --topic t --partitions 3 --replication-factor 1 --config a=b --if-not-exists",
+            "topic create --bootstrap-server a --topic t --partitions 3 --replication-factor 1 \
+             --config a=b --if-not-exists",
             "txn describe --bootstrap-server a --transactional-id x",
             "txn abort --bootstrap-server a --topic t --partition 0 --start-offset 5",
         ] {

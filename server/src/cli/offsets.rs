@@ -40,8 +40,10 @@ pub(crate) async fn offsets(cluster: &Cluster, questions: &[Question]) -> Result
         let r: ListOffsetsResponse = cluster.ask(Target::Broker(leader), request).await?;
         for topic in r.topics {
             for part in topic.partitions {
-                let answer = if part.error_code.is_err() { Err(part.error_code) } else { Ok(part.offset) };
-                found.insert(TopicPartition::new(topic.name.as_str(), part.partition_index), answer);
+                let answer =
+                    if part.error_code.is_err() { Err(part.error_code) } else { Ok(part.offset) };
+                found
+                    .insert(TopicPartition::new(topic.name.as_str(), part.partition_index), answer);
             }
         }
     }
@@ -64,12 +66,15 @@ fn by_topic(parts: &[(&TopicPartition, i64)]) -> Vec<ListOffsetsTopic> {
 }
 
 /// Returns a topic of a metadata response, or an error if it does not exist.
-pub(crate) fn topic_of<'a>(r: &'a MetadataResponse, name: &str) -> Result<&'a MetadataResponseTopic, Failed> {
+pub(crate) fn topic_of<'a>(
+    r: &'a MetadataResponse,
+    name: &str,
+) -> Result<&'a MetadataResponseTopic, Failed> {
     match r.topics.iter().find(|t| t.name.as_deref() == Some(name)) {
         Some(topic) if topic.error_code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => {
             Err(Failed::one(format!(
-                "topic {name} does not exist; `quipu topic list` lists all topics, `quipu topic create {name}` \
-                 creates it"
+                "topic {name} does not exist; `quipu topic list` lists all topics, `quipu topic \
+                 create {name}` creates it"
             )))
         }
         // In old versions, a topic has an error of its own if one of its partitions has no leader.
@@ -81,12 +86,20 @@ pub(crate) fn topic_of<'a>(r: &'a MetadataResponse, name: &str) -> Result<&'a Me
     }
 }
 
-/// Returns a question for each partition of a topic that has a leader, and the partitions that have none.
-pub(crate) fn questions(topic: &MetadataResponseTopic, timestamp: i64) -> (Vec<Question>, Vec<i32>) {
+/// Returns a question for each partition of a topic that has a leader, and the partitions that have
+/// none.
+pub(crate) fn questions(
+    topic: &MetadataResponseTopic,
+    timestamp: i64,
+) -> (Vec<Question>, Vec<i32>) {
     let name: std::sync::Arc<str> = topic.name.as_deref().unwrap_or_default().into();
-    let (led, leaderless): (Vec<_>, Vec<_>) = topic.partitions.iter().partition(|p| p.leader_id >= 0);
+    let (led, leaderless): (Vec<_>, Vec<_>) =
+        topic.partitions.iter().partition(|p| p.leader_id >= 0);
     let question = |p: &quipu_core::wire::messages::metadata::MetadataResponsePartition| {
         (TopicPartition::new(name.clone(), p.partition_index), BrokerId(p.leader_id), timestamp)
     };
-    (led.into_iter().map(question).collect(), leaderless.iter().map(|p| p.partition_index).collect())
+    (
+        led.into_iter().map(question).collect(),
+        leaderless.iter().map(|p| p.partition_index).collect(),
+    )
 }

@@ -1,4 +1,5 @@
-//! `quipu produce`: writes the lines of standard input or a file as records, and waits for all acknowledgements.
+//! `quipu produce`: writes the lines of standard input or a file as records, and waits for all
+//! acknowledgements.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::convert::Infallible;
@@ -8,7 +9,9 @@ use std::path::PathBuf;
 
 use bytes::Bytes;
 use clap::{Args, ValueEnum};
-use quipu_client::{Acks, NewRecord, Outcome, Partitioner, Placed, ProducerSettings, Target, TopicPartition};
+use quipu_client::{
+    Acks, NewRecord, Outcome, Partitioner, Placed, ProducerSettings, Target, TopicPartition,
+};
 use quipu_core::record::{Codec, RecordHeader};
 use quipu_core::wire::messages::metadata::MetadataResponse;
 use quipu_net::client::Delivery;
@@ -25,11 +28,10 @@ use super::topic::pair;
 
 /// Flags of `quipu produce`.
 #[derive(Args, Debug)]
-#[command(
-    after_help = "Each line is one record. A topic that does not exist is created with the broker's defaults, if \
-                  the broker allows that. Records without a key go to one partition after the other, batch by \
-                  batch; those with a key go where Java's default partitioner puts them."
-)]
+#[command(after_help = "Each line is one record. A topic that does not exist is created with the \
+                        broker's defaults, if the broker allows that. Records without a key go to \
+                        one partition after the other, batch by batch; those with a key go where \
+                        Java's default partitioner puts them.")]
 pub(crate) struct ProduceArgs {
     #[command(flatten)]
     topic: TopicName,
@@ -39,7 +41,8 @@ pub(crate) struct ProduceArgs {
     /// Write the whole input as one record
     #[arg(long)]
     whole: bool,
-    /// The separator between key and value in a line, with escapes: \t is a tab; without it lines have no key
+    /// The separator between key and value in a line, with escapes: \t is a tab; without it lines
+    /// have no key
     #[arg(short = 'K', long, value_name = "TEXT", value_parser = separator)]
     key_separator: Option<Bytes>,
     /// Accept quoted keys and values, with inner quotes doubled, as spreadsheets write cells
@@ -57,7 +60,8 @@ pub(crate) struct ProduceArgs {
     /// The compression codec of batches
     #[arg(short = 'z', long, alias = "compression-codec", value_enum, default_value_t = CodecName::None)]
     codec: CodecName,
-    /// The acknowledgements to wait for: 0 for none, 1 for the leader's, all for those of all in-sync replicas
+    /// The acknowledgements to wait for: 0 for none, 1 for the leader's, all for those of all
+    /// in-sync replicas
     #[arg(short, long, alias = "request-required-acks", value_parser = acks, default_value = "all")]
     acks: Acks,
     /// Write an empty value as null (a tombstone)
@@ -143,9 +147,11 @@ const UNDER_WAY: usize = 100_000;
 
 impl ProduceArgs {
     pub(crate) async fn run(self) -> Result<(), Failed> {
-        let settings = quipu_client::ClientSettings { auto_create_topics: true, ..self.remote.settings() };
+        let settings =
+            quipu_client::ClientSettings { auto_create_topics: true, ..self.remote.settings() };
         let cluster = self.remote.open_with(settings);
-        let report = send_lines(&cluster, self.settings(), self.input()?, |line| self.record(line)).await?;
+        let report =
+            send_lines(&cluster, self.settings(), self.input()?, |line| self.record(line)).await?;
         if self.acks == Acks::None {
             report.wait_for_brokers(&cluster, &self.topic).await?;
         }
@@ -158,7 +164,11 @@ impl ProduceArgs {
             acks: self.acks,
             linger_ms: self.linger_ms,
             codec: self.codec.codec(),
-            partitioner: if self.round_robin { Partitioner::RoundRobin } else { Partitioner::KeyHash },
+            partitioner: if self.round_robin {
+                Partitioner::RoundRobin
+            } else {
+                Partitioner::KeyHash
+            },
             delivery_timeout_ms: timeout_ms,
             // Room for what the format adds to the bytes of a record.
             request_max_bytes: self.max_bytes.saturating_add(64 << 10),
@@ -181,7 +191,10 @@ impl ProduceArgs {
     /// Converts a line to a record, or returns what is wrong with it.
     fn record(&self, line: &[u8]) -> Result<NewRecord, String> {
         if line.len() > self.max_bytes {
-            return Err(format!("is longer than {} bytes; --max-bytes raises the limit", self.max_bytes));
+            return Err(format!(
+                "is longer than {} bytes; --max-bytes raises the limit",
+                self.max_bytes
+            ));
         }
         let cells = Cells { separator: self.key_separator.clone(), quoted: self.quoted };
         let (key, value) = cells.split(line)?;
@@ -202,12 +215,16 @@ impl ProduceArgs {
 
     fn tell(&self, report: Report) -> Result<(), Failed> {
         if self.key_separator.is_some() && report.keyless > 0 {
-            eprintln!("warning: {} records have no key: their lines have no separator (-K)", report.keyless);
+            eprintln!(
+                "warning: {} records have no key: their lines have no separator (-K)",
+                report.keyless
+            );
         }
         if !self.quoted && report.quoted > 0 {
             let quoted = report.quoted;
             eprintln!(
-                "warning: {quoted} records were written with the quotes of a spreadsheet; --quoted removes them"
+                "warning: {quoted} records were written with the quotes of a spreadsheet; \
+                 --quoted removes them"
             );
         }
         match self.remote.format {
@@ -218,7 +235,8 @@ impl ProduceArgs {
     }
 }
 
-/// Reads the input on a thread that may block. Returns its lines as they arrive, or the `whole` input as one.
+/// Reads the input on a thread that may block. Returns its lines as they arrive, or the `whole`
+/// input as one.
 pub(crate) fn read_lines(
     input: Box<dyn BufRead + Send>,
     whole: bool,
@@ -307,12 +325,18 @@ async fn next(
 }
 
 impl Report {
-    /// With acks=0 there are no responses. The response to a later request proves that the records have arrived.
-    pub(crate) async fn wait_for_brokers(&self, cluster: &Cluster, topic: &str) -> Result<(), Failed> {
+    /// With acks=0 there are no responses. The response to a later request proves that the records
+    /// have arrived.
+    pub(crate) async fn wait_for_brokers(
+        &self,
+        cluster: &Cluster,
+        topic: &str,
+    ) -> Result<(), Failed> {
         for partition in self.partitions.keys() {
             let leader = Target::Leader(TopicPartition::new(topic, *partition));
             let none: Vec<String> = Vec::new();
-            let _: MetadataResponse = cluster.ask(leader, quipu_client::metadata_of(Some(&none))).await?;
+            let _: MetadataResponse =
+                cluster.ask(leader, quipu_client::metadata_of(Some(&none))).await?;
         }
         Ok(())
     }
@@ -405,7 +429,10 @@ mod tests {
         assert_eq!(report.text("t"), "wrote 3 records to t (partition 1: 3 at offsets 5 to 7)");
         for partition in 2..12 {
             let partition = TopicPartition::new("t", partition);
-            report.note(1, Outcome::Done(Placed { partition, offset: None, timestamp: Default::default() }));
+            report.note(
+                1,
+                Outcome::Done(Placed { partition, offset: None, timestamp: Default::default() }),
+            );
         }
         assert_eq!(
             report.text("t"),

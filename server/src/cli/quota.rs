@@ -24,7 +24,8 @@ pub(crate) enum QuotaCommand {
     List(Remote),
     /// Set quotas, as in: --user alice producer_byte_rate=1000000
     Set {
-        /// producer_byte_rate, consumer_byte_rate, request_percentage, controller_mutation_rate or connection_creation_rate
+        /// producer_byte_rate, consumer_byte_rate, request_percentage, controller_mutation_rate or
+        /// connection_creation_rate
         #[arg(required = true, value_name = "NAME=VALUE", value_parser = pair)]
         quotas: Vec<(String, String)>,
         #[command(flatten)]
@@ -115,12 +116,17 @@ async fn list(remote: &Remote) -> Result<(), Failed> {
     Ok(())
 }
 
-pub(super) async fn describe(cluster: &Cluster) -> Result<BTreeMap<Entity, Vec<ValueData>>, Failed> {
+pub(super) async fn describe(
+    cluster: &Cluster,
+) -> Result<BTreeMap<Entity, Vec<ValueData>>, Failed> {
     let response: DescribeClientQuotasResponse =
         cluster.ask(Target::Any, DescribeClientQuotasRequest::default()).await?;
     accepted(response.error_code, &response.error_message)?;
     let entries = response.entries.into_iter().flatten().map(|entry| {
-        let parts = entry.entity.iter().map(|part| (part.entity_type.as_str(), part.entity_name.as_deref()));
+        let parts = entry
+            .entity
+            .iter()
+            .map(|part| (part.entity_type.as_str(), part.entity_name.as_deref()));
         Ok((Entity::parse(parts)?, entry.values))
     });
     entries.collect()
@@ -139,9 +145,10 @@ pub(super) async fn alter(
         let value = value.parse().map_err(|_| format!("{key} must be a number without a unit"))?;
         ops.push(QuotaOp { key: key.clone(), value, remove: false });
     }
-    let entity = entity
-        .parts()
-        .map(|(kind, name)| EntityData { entity_type: kind.into(), entity_name: name.map(Into::into) });
+    let entity = entity.parts().map(|(kind, name)| EntityData {
+        entity_type: kind.into(),
+        entity_name: name.map(Into::into),
+    });
     let request = AlterClientQuotasRequest {
         entries: vec![QuotaChange { entity: entity.collect(), ops }],
         validate_only: false,

@@ -1,4 +1,5 @@
-//! A running consumer: it writes records to standard output, marks them as processed, and reports problems.
+//! A running consumer: it writes records to standard output, marks them as processed, and reports
+//! problems.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
@@ -14,7 +15,8 @@ use super::table::printable;
 use super::unread::unread;
 
 /// Formats a record, given with its number from 1, or returns why it cannot.
-pub(crate) type Print = Box<dyn Fn(&mut Vec<u8>, &TopicPartition, &Fetched, u64) -> Result<(), String>>;
+pub(crate) type Print =
+    Box<dyn Fn(&mut Vec<u8>, &TopicPartition, &Fetched, u64) -> Result<(), String>>;
 
 /// What a consumer writes, and when it stops.
 pub(crate) struct ReadingSettings {
@@ -66,7 +68,11 @@ impl Reading {
     }
 
     /// Reads until there is a reason to stop. Fails if no broker has answered within `patience`.
-    pub(crate) async fn run(&mut self, events: &mut Events, patience: Duration) -> Result<(), Failed> {
+    pub(crate) async fn run(
+        &mut self,
+        events: &mut Events,
+        patience: Duration,
+    ) -> Result<(), Failed> {
         let mut interrupt = std::pin::pin!(tokio::signal::ctrl_c());
         let mut unread = std::pin::pin!(unread());
         let mut heard = Instant::now();
@@ -183,7 +189,8 @@ impl Reading {
         self.at_end()
     }
 
-    /// Formats records. Returns the offset of the first one that is beyond the count or cannot be formatted.
+    /// Formats records. Returns the offset of the first one that is beyond the count or cannot be
+    /// formatted.
     fn print(&mut self, of: &TopicPartition, records: &[Fetched]) -> Option<Offset> {
         for fetched in records {
             let offset = fetched.record.offset;
@@ -234,7 +241,8 @@ impl Reading {
 }
 
 fn named(partitions: &[TopicPartition]) -> String {
-    let mut all: Vec<(String, i32)> = partitions.iter().map(|p| (p.topic.to_string(), p.partition)).collect();
+    let mut all: Vec<(String, i32)> =
+        partitions.iter().map(|p| (p.topic.to_string(), p.partition)).collect();
     all.sort();
     if all.is_empty() { "no partition".into() } else { table::named(&all) }
 }

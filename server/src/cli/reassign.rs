@@ -49,8 +49,8 @@ pub(crate) struct ReassignArgs {
     /// Move all replicas away from these brokers
     #[arg(long, value_name = "ID,...", value_delimiter = ',')]
     from: Vec<i32>,
-    /// Spread replicas evenly over these brokers only; with --from, the brokers that those replicas move to [default:
-    /// all running brokers that are not cordoned]
+    /// Spread replicas evenly over these brokers only; with --from, the brokers that those replicas
+    /// move to [default: all running brokers that are not cordoned]
     #[arg(long, value_name = "ID,...", value_delimiter = ',', requires = "which")]
     to: Vec<i32>,
     /// The number of replicas of each partition [default: as many as it has]
@@ -62,7 +62,8 @@ pub(crate) struct ReassignArgs {
     /// Cancel the reassignments in progress: partitions keep the replicas that they had
     #[arg(long, conflicts_with_all = ["from", "to", "replication_factor"])]
     cancel: bool,
-    /// Wait until all replicas are copied, and show the progress; fails if nothing moves for --timeout seconds
+    /// Wait until all replicas are copied, and show the progress; fails if nothing moves for
+    /// --timeout seconds
     #[arg(short, long, conflicts_with_all = ["cancel", "dry_run"])]
     wait: bool,
     /// Only show what would be done
@@ -108,14 +109,16 @@ impl ReassignArgs {
         Ok(())
     }
 
-    /// Returns the partitions to move, with their present and new replicas. Replicas that a reassignment in progress
-    /// removes do not count as present.
+    /// Returns the partitions to move, with their present and new replicas. Replicas that a
+    /// reassignment in progress removes do not count as present.
     async fn plan(&self, cluster: &Cluster) -> Result<Vec<Move>, Failed> {
         let metadata = cluster.metadata(None).await?;
         let running: Vec<i32> = metadata.brokers.iter().map(|broker| broker.node_id).collect();
         if let Some(missing) = self.to.iter().find(|id| !running.contains(id)) {
             let running = list(&running);
-            return Err(Failed::one(format!("--to: broker {missing} is not running; brokers {running} are")));
+            return Err(Failed::one(format!(
+                "--to: broker {missing} is not running; brokers {running} are"
+            )));
         }
         let ongoing = under_way(cluster).await?;
         let mut chosen = self.chosen(&metadata)?;
@@ -139,8 +142,11 @@ impl ReassignArgs {
         let spread = !self.to.is_empty() && self.from.is_empty();
         let keeping = match spread {
             true => open.clone(),
-            // Replicas that need not move stay where they are, even on a broker that is down for a while.
-            false => chosen.iter().flat_map(|(_, p)| p.replica_nodes.clone()).filter(is_left).collect(),
+            // Replicas that need not move stay where they are, even on a broker that is down for a
+            // while.
+            false => {
+                chosen.iter().flat_map(|(_, p)| p.replica_nodes.clone()).filter(is_left).collect()
+            }
         };
         let placed = place(&metadata, &chosen, &Wish { open, keeping, replicas, spread });
         respect_cordons(placed, &cordoned).map_err(Failed::one)
@@ -151,8 +157,11 @@ impl ReassignArgs {
         metadata: &MetadataResponse,
     ) -> Result<Vec<(String, MetadataResponsePartition)>, Failed> {
         for topic in &self.topic {
-            let Some(found) = metadata.topics.iter().find(|found| found.name.as_ref() == Some(topic)) else {
-                let why = format!("topic {topic} does not exist; `quipu topic list` lists all topics");
+            let Some(found) =
+                metadata.topics.iter().find(|found| found.name.as_ref() == Some(topic))
+            else {
+                let why =
+                    format!("topic {topic} does not exist; `quipu topic list` lists all topics");
                 return Err(Failed::one(why));
             };
             let partitions = &found.partitions;
@@ -161,10 +170,13 @@ impl ReassignArgs {
                 return Err(Failed::one(format!("topic {topic} has no partition {missing}")));
             }
         }
-        let topics =
-            metadata.topics.iter().filter_map(|topic| Some((topic.name.clone()?, &topic.partitions)));
+        let topics = metadata
+            .topics
+            .iter()
+            .filter_map(|topic| Some((topic.name.clone()?, &topic.partitions)));
         let all = topics.flat_map(|(name, all)| all.iter().map(move |p| (name.clone(), p.clone())));
-        let mut chosen: Vec<_> = all.filter(|(name, p)| self.is_meant(name, p.partition_index)).collect();
+        let mut chosen: Vec<_> =
+            all.filter(|(name, p)| self.is_meant(name, p.partition_index)).collect();
         chosen.sort_by(|(a, p), (b, q)| (a, p.partition_index).cmp(&(b, q.partition_index)));
         Ok(chosen)
     }
@@ -180,7 +192,11 @@ impl ReassignArgs {
         Ok(ongoing)
     }
 
-    async fn show(&self, cluster: &Cluster, mut ongoing: BTreeMap<Partition, Ongoing>) -> Result<(), Failed> {
+    async fn show(
+        &self,
+        cluster: &Cluster,
+        mut ongoing: BTreeMap<Partition, Ongoing>,
+    ) -> Result<(), Failed> {
         progress::measure(cluster, &cluster.metadata(None).await?, &mut ongoing).await;
         match self.remote.format {
             Format::Json => put(progress::json(&ongoing)),
@@ -190,7 +206,11 @@ impl ReassignArgs {
         Ok(())
     }
 
-    async fn call_off(&self, cluster: &Cluster, ongoing: BTreeMap<Partition, Ongoing>) -> Result<(), Failed> {
+    async fn call_off(
+        &self,
+        cluster: &Cluster,
+        ongoing: BTreeMap<Partition, Ongoing>,
+    ) -> Result<(), Failed> {
         let names: Vec<Partition> = ongoing.into_keys().collect();
         alter(cluster, names.iter().map(|of| (of.clone(), None)).collect()).await?;
         match self.remote.format {
@@ -204,7 +224,8 @@ impl ReassignArgs {
         Ok(())
     }
 
-    /// Waits until none of these partitions is being reassigned, and shows the progress on standard error.
+    /// Waits until none of these partitions is being reassigned, and shows the progress on standard
+    /// error.
     async fn follow(&self, cluster: &Cluster, ours: &BTreeSet<Partition>) -> Result<(), Failed> {
         let (mut last, mut moved, mut told) = (String::new(), Instant::now(), None::<Instant>);
         loop {
@@ -221,8 +242,8 @@ impl ReassignArgs {
             }
             if moved.elapsed() > cluster.timeout {
                 return Err(Failed::one(format!(
-                    "{summary}; nothing has moved for {} s. `quipu cluster health` tells whether all brokers run. \
-                     The reassignment continues by itself; --cancel cancels it",
+                    "{summary}; nothing has moved for {} s. `quipu cluster health` tells whether \
+                     all brokers run. The reassignment continues by itself; --cancel cancels it",
                     cluster.timeout.as_secs_f64()
                 )));
             }
@@ -242,11 +263,17 @@ impl ReassignArgs {
             return put(json!({"version": 1, "partitions": partitions}));
         }
         if moves.is_empty() {
-            return put("nothing to move: all of these partitions have their replicas there already");
+            return put(
+                "nothing to move: all of these partitions have their replicas there already",
+            );
         }
-        let row = |m: &Move| vec![m.topic.clone(), m.partition.to_string(), list(&m.from), list(&m.to)];
-        put(table(&["TOPIC", "PARTITION", "FROM", "TO"], &moves.iter().map(row).collect::<Vec<_>>())
-            .trim_end());
+        let row =
+            |m: &Move| vec![m.topic.clone(), m.partition.to_string(), list(&m.from), list(&m.to)];
+        put(table(
+            &["TOPIC", "PARTITION", "FROM", "TO"],
+            &moves.iter().map(row).collect::<Vec<_>>(),
+        )
+        .trim_end());
         if self.dry_run {
             put("nothing was changed: this was a dry run");
         } else if !self.wait {
@@ -255,9 +282,12 @@ impl ReassignArgs {
     }
 }
 
-/// Refuses moves that give a cordoned broker a new replica, before any partition has moved. If there are no moves because
-/// brokers are missing, names the cordoned ones.
-fn respect_cordons(placed: Result<Vec<Move>, String>, cordoned: &[i32]) -> Result<Vec<Move>, String> {
+/// Refuses moves that give a cordoned broker a new replica, before any partition has moved. If
+/// there are no moves because brokers are missing, names the cordoned ones.
+fn respect_cordons(
+    placed: Result<Vec<Move>, String>,
+    cordoned: &[i32],
+) -> Result<Vec<Move>, String> {
     let moves = placed.map_err(|why| match cordoned {
         [] => why,
         _ => format!("{why}. These brokers are cordoned (cordoned.log.dirs): {}", list(cordoned)),
@@ -266,14 +296,18 @@ fn respect_cordons(placed: Result<Vec<Move>, String>, cordoned: &[i32]) -> Resul
     let gets_replica = |id: &&i32| moves.iter().any(|m| m.to.contains(id) && !m.from.contains(id));
     match cordoned.iter().find(gets_replica) {
         Some(id) => Err(format!(
-            "--to: broker {id} is cordoned and takes no new replicas; leave it out, or remove its cordoned.log.dirs"
+            "--to: broker {id} is cordoned and takes no new replicas; leave it out, or remove its \
+             cordoned.log.dirs"
         )),
         None => Ok(moves),
     }
 }
 
 /// Requests new replicas for partitions. `None` cancels the reassignment of a partition.
-async fn alter(cluster: &Cluster, asked: BTreeMap<Partition, Option<Vec<i32>>>) -> Result<(), Failed> {
+async fn alter(
+    cluster: &Cluster,
+    asked: BTreeMap<Partition, Option<Vec<i32>>>,
+) -> Result<(), Failed> {
     let timeout_ms = i32::try_from(cluster.timeout.as_millis()).unwrap_or(i32::MAX);
     let asked: Vec<_> = asked.into_iter().collect();
     let mut wrong = Vec::new();
@@ -286,8 +320,10 @@ async fn alter(cluster: &Cluster, asked: BTreeMap<Partition, Option<Vec<i32>>>) 
             let last = topics.last_mut().expect("a topic was begun");
             last.partitions.push(ReassignablePartition { partition_index, replicas });
         }
-        let request = AlterPartitionReassignmentsRequest { timeout_ms, topics, ..Default::default() };
-        let r: AlterPartitionReassignmentsResponse = cluster.ask(Target::Controller, request).await?;
+        let request =
+            AlterPartitionReassignmentsRequest { timeout_ms, topics, ..Default::default() };
+        let r: AlterPartitionReassignmentsResponse =
+            cluster.ask(Target::Controller, request).await?;
         if r.error_code.is_err() {
             return Err(Failed::one(told(r.error_code, r.error_message.as_deref())));
         }

@@ -20,7 +20,8 @@ use crate::security::client;
 use crate::security::settings::SecuritySettings;
 use crate::settings::{from_file, resolve_for_client};
 
-/// The flags of every command that talks to a cluster. They work with any Kafka cluster, not only with Quipu.
+/// The flags of every command that talks to a cluster. They work with any Kafka cluster, not only
+/// with Quipu.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Remote {
     /// The brokers to connect to first; the other brokers are found through them
@@ -44,7 +45,8 @@ pub(crate) struct Remote {
     #[arg(long, short_alias = 'm', value_name = "SECONDS", default_value = "30", value_parser = seconds)]
     pub(crate) timeout: Duration,
 
-    /// A file with the settings of Kafka's Java client for TLS and SASL: security.protocol, ssl.*, sasl.*
+    /// A file with the settings of Kafka's Java client for TLS and SASL: security.protocol, ssl.*,
+    /// sasl.*
     #[arg(long, value_name = "FILE", env = "QUIPU_COMMAND_CONFIG", value_parser = secure_clients)]
     pub(crate) command_config: Option<PathBuf>,
 }
@@ -52,7 +54,9 @@ pub(crate) struct Remote {
 /// Applies `--command-config` to all clients of the process.
 fn secure_clients(path: &str) -> Result<PathBuf, String> {
     let given = resolve_for_client(from_file(path.as_ref())?)?;
-    client::configure(&SecuritySettings::new(given.iter().map(|given| (&given.name, &given.value))))?;
+    client::configure(&SecuritySettings::new(
+        given.iter().map(|given| (&given.name, &given.value)),
+    ))?;
     Ok(path.into())
 }
 
@@ -81,7 +85,8 @@ impl From<String> for Failed {
     }
 }
 
-/// Runs a command and returns its exit code. Errors are written to standard error, and their exit code is 1.
+/// Runs a command and returns its exit code. Errors are written to standard error, and their exit
+/// code is 1.
 pub(crate) fn run(command: impl Future<Output = Result<ExitCode, Failed>>) -> ExitCode {
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
@@ -101,8 +106,8 @@ pub(crate) fn run(command: impl Future<Output = Result<ExitCode, Failed>>) -> Ex
     }
 }
 
-/// Writes a line of a result. If that fails, the process ends with an error, unless the reader has closed standard
-/// output.
+/// Writes a line of a result. If that fails, the process ends with an error, unless the reader has
+/// closed standard output.
 pub(crate) fn put(line: impl Display) {
     let written = writeln!(std::io::stdout(), "{}", printable_lines(&line.to_string()));
     if let Some(why) = written.err().and_then(|error| unwritten(&error)) {
@@ -111,8 +116,8 @@ pub(crate) fn put(line: impl Display) {
     }
 }
 
-/// Returns why standard output could not be written. `None` if its reader has closed it, as `| head` does: that is no
-/// error.
+/// Returns why standard output could not be written. `None` if its reader has closed it, as
+/// `| head` does: that is no error.
 pub(crate) fn unwritten(error: &io::Error) -> Option<String> {
     (error.kind() != io::ErrorKind::BrokenPipe).then(|| format!("cannot write: {error}"))
 }
@@ -155,19 +160,27 @@ pub(crate) struct Cluster {
 
 impl Cluster {
     /// Sends a request, and returns its response.
-    pub(crate) async fn ask<R>(&self, target: Target, request: impl Into<Request>) -> Result<R, Failed>
+    pub(crate) async fn ask<R>(
+        &self,
+        target: Target,
+        request: impl Into<Request>,
+    ) -> Result<R, Failed>
     where
         Response: Answer<R>,
     {
-        let response =
-            self.kafka.call(target, request, self.timeout).await.map_err(|e| Failed::one(words(&e)))?;
+        let response = self
+            .kafka
+            .call(target, request, self.timeout)
+            .await
+            .map_err(|e| Failed::one(words(&e)))?;
         let key = response.key();
         response
             .into_answer()
             .ok_or_else(|| Failed::one(format!("the broker sent an unexpected response: {key}")))
     }
 
-    /// Sends a request to each of these brokers. Returns the responses with the brokers' ids, and why others failed.
+    /// Sends a request to each of these brokers. Returns the responses with the brokers' ids, and
+    /// why others failed.
     pub(crate) async fn ask_each<R>(
         &self,
         brokers: &[MetadataResponseBroker],
@@ -182,14 +195,19 @@ impl Cluster {
             match self.ask::<R>(Target::Broker(BrokerId(id)), request.clone()).await {
                 Ok(response) if code(&response).is_none() => found.push((id, response)),
                 Ok(response) => wrong.push(format!("broker {id}: {}", told(code(&response), None))),
-                Err(Failed(reasons)) => wrong.extend(reasons.iter().map(|why| format!("broker {id}: {why}"))),
+                Err(Failed(reasons)) => {
+                    wrong.extend(reasons.iter().map(|why| format!("broker {id}: {why}")))
+                }
             }
         }
         (found, wrong)
     }
 
     /// Requests the metadata of these topics, or of all topics.
-    pub(crate) async fn metadata(&self, topics: Option<&[String]>) -> Result<MetadataResponse, Failed> {
+    pub(crate) async fn metadata(
+        &self,
+        topics: Option<&[String]>,
+    ) -> Result<MetadataResponse, Failed> {
         let r: MetadataResponse = self.ask(Target::Any, quipu_client::metadata_of(topics)).await?;
         match r.error_code {
             ErrorCode::NONE => Ok(r),

@@ -47,10 +47,11 @@ const ASKED: [&str; 12] = [
 pub(crate) struct Settings {
     /// The broker ids in its `--voters`, which may include removed voters.
     pub(crate) voters: BTreeSet<i32>,
-    /// The voters of the metadata quorum, by the broker's metadata. Empty if its version does not report them.
+    /// The voters of the metadata quorum, by the broker's metadata. Empty if its version does not
+    /// report them.
     pub(crate) quorum_voters: BTreeSet<i32>,
-    /// How far its clock is ahead of the others. The outer `None` means that this is not known yet, the inner one that
-    /// no majority of clocks agrees.
+    /// How far its clock is ahead of the others. The outer `None` means that this is not known yet,
+    /// the inner one that no majority of clocks agrees.
     pub(crate) clock_ahead_ms: Option<Option<i64>>,
     /// The largest allowed offset of a clock.
     pub(crate) clock_limit_ms: Option<i64>,
@@ -64,7 +65,8 @@ pub(crate) struct Settings {
     pub(crate) damaged: BTreeSet<(String, i32)>,
     /// Descriptions of the records that its start has truncated and that no other replica had.
     pub(crate) losses: Vec<String>,
-    /// Descriptions of the records that it has put aside because the cluster lacks them. They may have been acknowledged.
+    /// Descriptions of the records that it has put aside because the cluster lacks them. They may
+    /// have been acknowledged.
     pub(crate) diverged: Vec<String>,
     /// Descriptions of its logs that are offline because their leaders lack committed records.
     pub(crate) ahead: Vec<String>,
@@ -77,10 +79,14 @@ impl Settings {
         let values: BTreeMap<String, Option<String>> = configs.map(|c| (c.name, c.value)).collect();
         let number = |value: &Option<String>| value.as_ref().and_then(|v| v.parse().ok());
         let words = |name: &str| values.get(name).cloned().flatten().unwrap_or_default();
-        let descriptions = |name: &str| words(name).split_terminator("; ").map(str::to_string).collect();
+        let descriptions =
+            |name: &str| words(name).split_terminator("; ").map(str::to_string).collect();
         // The ids, in `quipu.voters` each with an address: `1@host:port`.
         let voters = |name: &str| -> BTreeSet<i32> {
-            words(name).split(',').filter_map(|voter| voter.split('@').next()?.trim().parse().ok()).collect()
+            words(name)
+                .split(',')
+                .filter_map(|voter| voter.split('@').next()?.trim().parse().ok())
+                .collect()
         };
         let partition = |word: &str| {
             let (topic, partition) = word.rsplit_once('-')?;
@@ -91,7 +97,10 @@ impl Settings {
             quorum_voters: voters(QUORUM_VOTERS),
             clock_ahead_ms: values.get(CLOCK_AHEAD).map(number),
             clock_limit_ms: values.get(CLOCK_LIMIT).and_then(number),
-            disk: values.get(DISK_FREE).and_then(number).zip(values.get(DISK_RESERVE).and_then(number)),
+            disk: values
+                .get(DISK_FREE)
+                .and_then(number)
+                .zip(values.get(DISK_RESERVE).and_then(number)),
             is_stalled: words(STALLED) == "true",
             failing: words(FAILING).split(',').filter_map(partition).collect(),
             losses: descriptions(LOSSES),
@@ -102,8 +111,8 @@ impl Settings {
     }
 }
 
-/// Asks each broker at its advertised address, several at once. Returns the settings of those that answered, and the
-/// reasons why the others did not.
+/// Asks each broker at its advertised address, several at once. Returns the settings of those that
+/// answered, and the reasons why the others did not.
 pub(crate) async fn ask_each(
     cluster: &Cluster,
     brokers: &[BrokerView],
@@ -119,9 +128,13 @@ pub(crate) async fn ask_each(
         }
         while let Some(Ok((id, answer))) = asked.join_next().await {
             match answer {
-                Ok(Response::DescribeConfigs(response)) => drop(found.insert(id, Settings::read(response))),
+                Ok(Response::DescribeConfigs(response)) => {
+                    drop(found.insert(id, Settings::read(response)))
+                }
                 // The broker is alive, even if it does not support the request.
-                Ok(_) | Err(CallError::Unsupported(_)) => drop(found.insert(id, Settings::default())),
+                Ok(_) | Err(CallError::Unsupported(_)) => {
+                    drop(found.insert(id, Settings::default()))
+                }
                 Err(why) => drop(silent.insert(id, why.to_string())),
             }
         }
@@ -129,7 +142,8 @@ pub(crate) async fn ask_each(
     (found, silent)
 }
 
-/// Returns whether the broker at an address denies that it has this id. A broker describes only its own configs.
+/// Returns whether the broker at an address denies that it has this id. A broker describes only its
+/// own configs.
 pub(crate) async fn is_another_broker(addr: &Address, id: i32, timeout: Duration) -> bool {
     match ask(addr.clone(), request(id).into(), timeout.min(PATIENCE)).await {
         Ok(Response::DescribeConfigs(r)) => {

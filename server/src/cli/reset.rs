@@ -7,7 +7,8 @@ use clap::Args;
 use quipu_client::{Target, TopicPartition};
 use quipu_core::wire::messages::metadata::MetadataResponseTopic;
 use quipu_core::wire::messages::offset_commit::{
-    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic, OffsetCommitResponse,
+    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+    OffsetCommitResponse,
 };
 use serde_json::{Value, json};
 
@@ -30,7 +31,8 @@ pub(crate) struct ResetArgs {
     /// Only this partition; may be given more than once
     #[arg(short, long, value_parser = clap::value_parser!(i32).range(0..))]
     partition: Vec<i32>,
-    /// The new position: earliest, latest, an offset, or @TIME (milliseconds or 2026-11-22T01:30:00Z)
+    /// The new position: earliest, latest, an offset, or @TIME (milliseconds or
+    /// 2026-11-22T01:30:00Z)
     #[arg(long, value_name = "WHERE", value_parser = to, required_unless_present_any = ["shift_by", "from_file"])]
     to: Option<To>,
     /// Move by this many records; a negative number goes back
@@ -89,7 +91,11 @@ fn read_positions(path: &Path) -> Result<Wanted, String> {
         let (topic, partition, at) = parse(line).ok_or_else(wrong)?;
         wanted.entry(topic).or_default().push((vec![partition], at));
     }
-    if wanted.is_empty() { Err(format!("{} names no partition", path.display())) } else { Ok(wanted) }
+    if wanted.is_empty() {
+        Err(format!("{} names no partition", path.display()))
+    } else {
+        Ok(wanted)
+    }
 }
 
 /// The change of one partition's committed offset.
@@ -106,7 +112,8 @@ impl ResetArgs {
         let (committed, is_shared) = match GroupView::find(&cluster, &self.group).await? {
             Some(view) if !view.is_empty() => {
                 return Err(Failed::one(format!(
-                    "group {} has {} members, which would overwrite the new offsets: stop them first",
+                    "group {} has {} members, which would overwrite the new offsets: stop them \
+                     first",
                     self.group,
                     view.group.members.len()
                 )));
@@ -118,19 +125,23 @@ impl ResetArgs {
         // Every position is found before the first is committed, so that a mistake changes nothing.
         let mut planned = Vec::new();
         for (topic, positions) in self.wanted()? {
-            let (r, mut moves) = (cluster.metadata(Some(std::slice::from_ref(&topic))).await?, Vec::new());
+            let (r, mut moves) =
+                (cluster.metadata(Some(std::slice::from_ref(&topic))).await?, Vec::new());
             for (partitions, to) in positions {
-                let reset = TopicReset { group: &self.group, topic: &topic, partitions: &partitions, to };
+                let reset =
+                    TopicReset { group: &self.group, topic: &topic, partitions: &partitions, to };
                 moves.extend(reset.moves(&cluster, topic_of(&r, &topic)?, &committed).await?);
             }
             planned.push((topic, moves));
         }
         for (topic, moves) in &planned {
             if !self.dry_run && is_shared {
-                let starts = moves.iter().map(|m| (TopicPartition::new(topic.as_str(), m.partition), m.to));
+                let starts =
+                    moves.iter().map(|m| (TopicPartition::new(topic.as_str(), m.partition), m.to));
                 accepted(set_share_offsets(&cluster, &self.group, starts.collect()).await?, &None)?;
             } else if !self.dry_run {
-                let reset = TopicReset { group: &self.group, topic, partitions: &[], to: To::Current };
+                let reset =
+                    TopicReset { group: &self.group, topic, partitions: &[], to: To::Current };
                 reset.commit(&cluster, moves).await?;
             }
             self.tell(topic, moves);
@@ -155,10 +166,14 @@ impl ResetArgs {
             }
             Format::Text => {
                 let from = |m: &Move| m.from.map_or("-".to_string(), |f| f.to_string());
-                let row =
-                    |m: &Move| vec![topic.to_owned(), m.partition.to_string(), from(m), m.to.to_string()];
-                put(table(&["TOPIC", "PARTITION", "FROM", "TO"], &moves.iter().map(row).collect::<Vec<_>>())
-                    .trim_end());
+                let row = |m: &Move| {
+                    vec![topic.to_owned(), m.partition.to_string(), from(m), m.to.to_string()]
+                };
+                put(table(
+                    &["TOPIC", "PARTITION", "FROM", "TO"],
+                    &moves.iter().map(row).collect::<Vec<_>>(),
+                )
+                .trim_end());
                 if self.dry_run {
                     put("nothing was changed: this was a dry run");
                 }
@@ -186,7 +201,10 @@ impl TopicReset<'_> {
     ) -> Result<Vec<Move>, Failed> {
         let (asked, leaderless) = questions(topic, START);
         if let Some(partition) = leaderless.first() {
-            return Err(Failed::one(format!("partition {partition} of {} has no leader now", self.topic)));
+            return Err(Failed::one(format!(
+                "partition {partition} of {} has no leader now",
+                self.topic
+            )));
         }
         let starts = offsets(cluster, &asked).await?;
         let ends = offsets(cluster, &questions(topic, END).0).await?;
@@ -205,7 +223,8 @@ impl TopicReset<'_> {
                 To::Offset(offset) => within(&of, offset, (start, end)),
                 To::Current => from.unwrap_or(end),
                 To::Shift(by) => {
-                    let from = from.ok_or_else(|| format!("{of} has no committed offset to shift"))?;
+                    let from =
+                        from.ok_or_else(|| format!("{of} has no committed offset to shift"))?;
                     within(&of, from.saturating_add(by), (start, end))
                 }
                 To::Time(_) => match found(&times, &of)? {
@@ -246,7 +265,8 @@ impl TopicReset<'_> {
             topics: vec![topic],
             ..Default::default()
         };
-        let r: OffsetCommitResponse = cluster.ask(Target::Group(self.group.into()), request).await?;
+        let r: OffsetCommitResponse =
+            cluster.ask(Target::Group(self.group.into()), request).await?;
         let wrong: Vec<String> = r
             .topics
             .iter()
@@ -266,8 +286,8 @@ fn found(offsets: &Offsets, of: &TopicPartition) -> Result<i64, Failed> {
     }
 }
 
-/// Returns the nearest offset that exists. With any other, consumers would be reset to a position that the user did not
-/// want.
+/// Returns the nearest offset that exists. With any other, consumers would be reset to a position
+/// that the user did not want.
 fn within(of: &TopicPartition, offset: i64, (start, end): (i64, i64)) -> i64 {
     let to = offset.clamp(start, end);
     if to != offset {

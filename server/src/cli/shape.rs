@@ -1,4 +1,5 @@
-//! Formats consumed records: with the formats of kcat's `-f`, as kcat's JSON envelope, or as the bare value.
+//! Formats consumed records: with the formats of kcat's `-f`, as kcat's JSON envelope, or as the
+//! bare value.
 
 use quipu_client::{Fetched, TopicPartition};
 use serde_json::{Map, Value, json};
@@ -40,9 +41,10 @@ pub(crate) enum Piece {
 }
 
 /// The help text about formats.
-pub(crate) const HELP: &str = "Formats (-f) as in kcat: %t topic, %p partition, %o offset, %T timestamp in ms, %k key, \
-     %s value, %h headers, %K and %S lengths of key and value (-1 for none), %n how many so far, %% a percent sign; \
-     \\n \\r \\t \\\\ \\0 \\xHH";
+pub(crate) const HELP: &str = "Formats (-f) as in kcat: %t topic, %p partition, %o offset, %T \
+                               timestamp in ms, %k key, %s value, %h headers, %K and %S lengths \
+                               of key and value (-1 for none), %n how many so far, %% a percent \
+                               sign; \\n \\r \\t \\\\ \\0 \\xHH";
 
 /// Parses a format string.
 pub(crate) fn parse(text: &str) -> Result<Shape, String> {
@@ -89,7 +91,8 @@ fn piece(name: char) -> Option<Piece> {
     })
 }
 
-/// Replaces the escapes in a separator as kcat does. Any other backslash stands for itself, even before another one.
+/// Replaces the escapes in a separator as kcat does. Any other backslash stands for itself, even
+/// before another one.
 pub(crate) fn unescaped(text: &str) -> Vec<u8> {
     let mut out = Vec::new();
     let mut rest = text.chars();
@@ -115,7 +118,8 @@ fn escaped(rest: &mut std::str::Chars<'_>) -> Result<u8, String> {
         Some('\\') => Ok(b'\\'),
         Some('x') => {
             let digits: String = rest.by_ref().take(2).collect();
-            u8::from_str_radix(&digits, 16).map_err(|_| format!("\\x{digits} is no byte in hexadecimal"))
+            u8::from_str_radix(&digits, 16)
+                .map_err(|_| format!("\\x{digits} is no byte in hexadecimal"))
         }
         Some(other) => Err(format!("\\{other} is no escape; {HELP}")),
         None => Err("the format ends after a \\".into()),
@@ -129,9 +133,17 @@ impl Shape {
     }
 
     /// Writes a record. `number` counts the records written, including this one.
-    pub(crate) fn write(&self, out: &mut Vec<u8>, of: &TopicPartition, fetched: &Fetched, number: u64) {
+    pub(crate) fn write(
+        &self,
+        out: &mut Vec<u8>,
+        of: &TopicPartition,
+        fetched: &Fetched,
+        number: u64,
+    ) {
         match self {
-            Shape::Format(pieces) => pieces.iter().for_each(|piece| piece.write(out, of, fetched, number)),
+            Shape::Format(pieces) => {
+                pieces.iter().for_each(|piece| piece.write(out, of, fetched, number))
+            }
             Shape::Json => {
                 out.extend_from_slice(envelope(of, fetched).to_string().as_bytes());
                 out.push(b'\n');
@@ -143,7 +155,9 @@ impl Shape {
 impl Piece {
     fn write(&self, out: &mut Vec<u8>, of: &TopicPartition, fetched: &Fetched, number: u64) {
         let record = &fetched.record;
-        let length = |bytes: &Option<bytes::Bytes>| bytes.as_ref().map_or(-1, |b| b.len() as i64).to_string();
+        let length = |bytes: &Option<bytes::Bytes>| {
+            bytes.as_ref().map_or(-1, |b| b.len() as i64).to_string()
+        };
         match self {
             Piece::Plain(bytes) => out.extend_from_slice(bytes),
             Piece::Topic => out.extend_from_slice(of.topic.as_bytes()),
@@ -167,8 +181,8 @@ impl Piece {
     }
 }
 
-/// Returns kcat's JSON envelope. Bytes that are not UTF-8 are written as base64 under another name, so that nothing is
-/// lost.
+/// Returns kcat's JSON envelope. Bytes that are not UTF-8 are written as base64 under another name,
+/// so that nothing is lost.
 fn envelope(of: &TopicPartition, fetched: &Fetched) -> Value {
     let record = &fetched.record;
     let kind = if fetched.append_time { "logappend" } else { "create" };
@@ -180,8 +194,10 @@ fn envelope(of: &TopicPartition, fetched: &Fetched) -> Value {
     object.insert("ts".into(), json!(record.timestamp.0));
     object.insert("leader_epoch".into(), json!(fetched.leader_epoch.0));
     let lossy = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    let headers =
-        record.headers.iter().flat_map(|h| [json!(lossy(&h.key)), json!(h.value.as_deref().map(lossy))]);
+    let headers = record
+        .headers
+        .iter()
+        .flat_map(|h| [json!(lossy(&h.key)), json!(h.value.as_deref().map(lossy))]);
     object.insert("headers".into(), Value::from(headers.collect::<Vec<_>>()));
     field(&mut object, "key", record.key.as_deref());
     field(&mut object, "payload", record.value.as_deref());
@@ -237,7 +253,12 @@ mod tests {
 
     fn shown(format: &str) -> String {
         let mut out = Vec::new();
-        parse(format).unwrap().write(&mut out, &TopicPartition::new("t", 2), &record(b"v\xc3\xa9"), 5);
+        parse(format).unwrap().write(
+            &mut out,
+            &TopicPartition::new("t", 2),
+            &record(b"v\xc3\xa9"),
+            5,
+        );
         String::from_utf8(out).unwrap()
     }
 
@@ -287,9 +308,13 @@ mod tests {
 
     #[test]
     fn base64_is_padded() {
-        for (bytes, text) in
-            [(&b""[..], ""), (b"f", "Zg=="), (b"fo", "Zm8="), (b"foo", "Zm9v"), (b"foob", "Zm9vYg==")]
-        {
+        for (bytes, text) in [
+            (&b""[..], ""),
+            (b"f", "Zg=="),
+            (b"fo", "Zm8="),
+            (b"foo", "Zm9v"),
+            (b"foob", "Zm9vYg=="),
+        ] {
             assert_eq!(base64(bytes), text);
         }
     }

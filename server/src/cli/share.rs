@@ -1,4 +1,5 @@
-//! `quipu consume --share`: a worker of a queue. It accepts each record once that is written to standard output.
+//! `quipu consume --share`: a worker of a queue. It accepts each record once that is written to
+//! standard output.
 
 use std::hash::BuildHasher;
 use std::io::Write;
@@ -33,7 +34,8 @@ pub(crate) struct Worker {
 }
 
 impl Worker {
-    /// Works until there is a reason to stop. A group that is new to the topic begins at its start if `from_beginning`.
+    /// Works until there is a reason to stop. A group that is new to the topic begins at its start
+    /// if `from_beginning`.
     pub(crate) async fn run(self, from_beginning: bool) -> Result<(), Failed> {
         let metadata = self.cluster.metadata(Some(std::slice::from_ref(&self.topic))).await?;
         let partitions = &topic_of(&metadata, &self.topic)?.partitions;
@@ -48,14 +50,18 @@ impl Worker {
                 .map(|part| (TopicPartition::new(self.topic.as_str(), part.partition_index), 0));
             match set_share_offsets(&self.cluster, &self.group, starts.collect()).await? {
                 ErrorCode::NON_EMPTY_GROUP => {
-                    eprintln!("note: group {} has members, so its start is not moved", printable(&self.group))
+                    eprintln!(
+                        "note: group {} has members, so its start is not moved",
+                        printable(&self.group)
+                    )
                 }
                 // The first heartbeat tells what kind of group it is.
                 ErrorCode::GROUP_ID_NOT_FOUND => {}
                 code => accepted(code, &None)?,
             }
         }
-        let [high, low] = [0, 1].map(|half| u128::from(std::hash::RandomState::new().hash_one(half)));
+        let [high, low] =
+            [0, 1].map(|half| u128::from(std::hash::RandomState::new().hash_one(half)));
         let id = TopicId((high << 64 | low).to_be_bytes()).to_string();
         let mut member = ShareConsumer::new(self.group.clone(), id, vec![self.topic.clone()]);
         let ended = self.work(&mut member).await;
@@ -75,7 +81,8 @@ impl Worker {
         let (began, mut written) = (std::time::Instant::now(), 0);
         while written < self.count && !stop.is_finished() {
             let now = Instant::default() + began.elapsed();
-            let Some(request) = member.next_request(now, (self.count - written).min(MOST_RECORDS) as i32)
+            let Some(request) =
+                member.next_request(now, (self.count - written).min(MOST_RECORDS) as i32)
             else {
                 tokio::time::sleep(Duration::from_millis(50)).await;
                 continue;
@@ -86,7 +93,9 @@ impl Worker {
                 written += 1;
                 self.shape.write(&mut out, &one.partition, &one.fetched, written);
             }
-            if let Err(error) = std::io::stdout().write_all(&out).and_then(|()| std::io::stdout().flush()) {
+            if let Err(error) =
+                std::io::stdout().write_all(&out).and_then(|()| std::io::stdout().flush())
+            {
                 return unwritten(&error).map_or(Ok(()), |why| Err(why.into()));
             }
             held.iter().for_each(|one| member.acknowledge(one, Acknowledgement::Accept));
@@ -109,7 +118,9 @@ impl Worker {
     ) -> Result<Vec<Delivery>, Failed> {
         let held = member.answered(now, self.cluster.kafka.call(target, request, PATIENCE).await);
         if std::mem::take(&mut member.has_lost_acknowledgements) {
-            eprintln!("note: some records were written but not acknowledged; they may be delivered again");
+            eprintln!(
+                "note: some records were written but not acknowledged; they may be delivered again"
+            );
         }
         held.map_err(|why| Failed::one(format!("group {}: {why}", self.group)))
     }

@@ -24,10 +24,13 @@ pub(crate) fn table(head: &[&str], rows: &[Vec<String>]) -> String {
 
 /// Escapes only what a terminal would act on, so that a name can be copied into another command.
 pub(crate) fn printable(name: &str) -> String {
-    name.chars().map(|c| if is_acted_on(c) { c.escape_default().to_string() } else { c.into() }).collect()
+    name.chars()
+        .map(|c| if is_acted_on(c) { c.escape_default().to_string() } else { c.into() })
+        .collect()
 }
 
-/// Returns whether a character is a control character, or changes the direction of the text after it.
+/// Returns whether a character is a control character, or changes the direction of the text after
+/// it.
 fn is_acted_on(character: char) -> bool {
     character.is_control() || matches!(character, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
@@ -36,7 +39,8 @@ pub(crate) fn printable_rows(rows: &[Vec<String>]) -> Vec<Vec<String>> {
     rows.iter().map(|row| row.iter().map(|cell| printable(cell)).collect()).collect()
 }
 
-/// Escapes the control characters of a whole output, except for line breaks and tabs. JSON keeps its meaning.
+/// Escapes the control characters of a whole output, except for line breaks and tabs. JSON keeps
+/// its meaning.
 pub(crate) fn printable_lines(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
 

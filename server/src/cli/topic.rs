@@ -112,7 +112,8 @@ pub(crate) fn pair(text: &str) -> Result<(String, String), String> {
 
 async fn create(args: CreateArgs) -> Result<(), Failed> {
     let cluster = args.remote.open();
-    let config = |(name, value): (String, String)| CreatableTopicConfig { name, value: Some(value) };
+    let config =
+        |(name, value): (String, String)| CreatableTopicConfig { name, value: Some(value) };
     let topic = CreatableTopic {
         name: args.name.clone(),
         num_partitions: args.partitions.unwrap_or(-1),
@@ -127,10 +128,10 @@ async fn create(args: CreateArgs) -> Result<(), Failed> {
         return Err(Failed::one(format!("topic {}: {why}", args.name)));
     }
     match args.remote.format {
-        Format::Json => {
-            put(json!({"topic": *args.name, "created": !existed, "topic_id": made.topic_id.to_string(),
-                "partitions": made.num_partitions, "replication_factor": made.replication_factor}))
-        }
+        Format::Json => put(
+            json!({"topic": *args.name, "created": !existed, "topic_id": made.topic_id.to_string(),
+                "partitions": made.num_partitions, "replication_factor": made.replication_factor}),
+        ),
         Format::Text if existed => put(format!("topic {} exists already", args.name)),
         Format::Text if made.num_partitions > 0 => put(format!(
             "created topic {}: {} partitions, replication factor {}",
@@ -145,7 +146,8 @@ async fn show_all(args: ListArgs) -> Result<(), Failed> {
     let mut topics = args.remote.open().metadata(None).await?.topics;
     topics.retain(|t| args.internal || !t.is_internal);
     topics.sort_by(|a, b| a.name.cmp(&b.name));
-    let replicas = |t: &MetadataResponseTopic| t.partitions.first().map_or(0, |p| p.replica_nodes.len());
+    let replicas =
+        |t: &MetadataResponseTopic| t.partitions.first().map_or(0, |p| p.replica_nodes.len());
     match args.remote.format {
         Format::Json => {
             let topic = |t: &MetadataResponseTopic| {
@@ -162,8 +164,11 @@ async fn show_all(args: ListArgs) -> Result<(), Failed> {
                     replicas(t).to_string(),
                 ]
             };
-            put(table(&["TOPIC", "PARTITIONS", "REPLICAS"], &topics.iter().map(row).collect::<Vec<_>>())
-                .trim_end());
+            put(table(
+                &["TOPIC", "PARTITIONS", "REPLICAS"],
+                &topics.iter().map(row).collect::<Vec<_>>(),
+            )
+            .trim_end());
         }
     }
     Ok(())
@@ -265,16 +270,18 @@ fn described_json(
     ends: &Offsets,
 ) -> Value {
     let name = topic.name.as_deref().unwrap_or_default();
-    let offset = |found: &Offsets, partition: i32| match found.get(&TopicPartition::new(name, partition)) {
-        Some(Ok(offset)) => json!(offset),
-        _ => Value::Null,
-    };
+    let offset =
+        |found: &Offsets, partition: i32| match found.get(&TopicPartition::new(name, partition)) {
+            Some(Ok(offset)) => json!(offset),
+            _ => Value::Null,
+        };
     let partition = |p: &quipu_core::wire::messages::metadata::MetadataResponsePartition| {
         json!({"partition": p.partition_index, "leader": p.leader_id, "leader_epoch": p.leader_epoch,
             "replicas": p.replica_nodes, "isr": p.isr_nodes, "start_offset": offset(starts, p.partition_index),
             "end_offset": offset(ends, p.partition_index)})
     };
-    let configs: BTreeMap<&String, &String> = changed.iter().map(|(name, value)| (name, value)).collect();
+    let configs: BTreeMap<&String, &String> =
+        changed.iter().map(|(name, value)| (name, value)).collect();
     json!({"topic": name, "topic_id": topic.topic_id.to_string(), "configs": configs,
         "partitions": topic.partitions.iter().map(partition).collect::<Vec<_>>()})
 }
@@ -287,7 +294,9 @@ async fn delete(args: DeleteArgs) -> Result<(), Failed> {
         let name = result.name.unwrap_or_default();
         match result.error_code {
             ErrorCode::NONE => gone.push(name),
-            code => wrong.push(format!("topic {name}: {}", told(code, result.error_message.as_deref()))),
+            code => {
+                wrong.push(format!("topic {name}: {}", told(code, result.error_message.as_deref())))
+            }
         }
     }
     match args.remote.format {

@@ -33,7 +33,8 @@ pub(crate) enum TxnCommand {
     List(ListArgs),
     /// Show the producer, timeout, start and partitions of a transaction
     Describe(DescribeArgs),
-    /// Abort a transaction that hangs: its partition has records of it, but no coordinator will end it
+    /// Abort a transaction that hangs: its partition has records of it, but no coordinator will end
+    /// it
     Abort(AbortArgs),
 }
 
@@ -46,7 +47,8 @@ pub(crate) struct ListArgs {
     /// Only transactions of this producer; may be given more than once
     #[arg(long, value_name = "ID", value_parser = clap::value_parser!(i64).range(0..))]
     producer_id: Vec<i64>,
-    /// Only transactions that began longer ago than this, in seconds; without --state, only those that have not ended
+    /// Only transactions that began longer ago than this, in seconds; without --state, only those
+    /// that have not ended
     #[arg(long, value_name = "SECONDS", value_parser = seconds)]
     longer_than: Option<std::time::Duration>,
     #[command(flatten)]
@@ -81,7 +83,8 @@ fn state(text: &str) -> Result<String, String> {
 }
 
 async fn list(args: ListArgs) -> Result<(), Failed> {
-    let longer_ms = args.longer_than.map(|limit| i64::try_from(limit.as_millis()).unwrap_or(i64::MAX));
+    let longer_ms =
+        args.longer_than.map(|limit| i64::try_from(limit.as_millis()).unwrap_or(i64::MAX));
     // Brokers also know the start of a transaction that has ended.
     let is_open = longer_ms.is_some() && args.state.is_empty();
     let request = ListTransactionsRequest {
@@ -115,24 +118,27 @@ async fn list(args: ListArgs) -> Result<(), Failed> {
     if wrong.is_empty() { Ok(()) } else { Err(Failed(wrong)) }
 }
 
-/// Asks every broker for transactions, because only its coordinator knows a transaction. Returns them with their
-/// coordinators, ordered by transactional id, and why some brokers did not answer.
+/// Asks every broker for transactions, because only its coordinator knows a transaction. Returns
+/// them with their coordinators, ordered by transactional id, and why some brokers did not answer.
 pub(crate) async fn listed(
     cluster: &Cluster,
     request: &ListTransactionsRequest,
 ) -> Result<(Vec<(i32, Listed)>, Vec<String>), Failed> {
     let metadata = cluster.metadata(Some(&[TRANSACTION_STATE.to_string()])).await?;
     let code = |r: &ListTransactionsResponse| r.error_code;
-    let (answers, mut wrong) = cluster.ask_each(&metadata.brokers, &request.clone().into(), code).await;
+    let (answers, mut wrong) =
+        cluster.ask_each(&metadata.brokers, &request.clone().into(), code).await;
     let partitions = metadata.topics.iter().flat_map(|topic| &topic.partitions);
     let leaderless = partitions.filter(|partition| partition.leader_id < 0).count();
     if leaderless > 0 {
         wrong.push(format!(
-            "{leaderless} partitions of {TRANSACTION_STATE} have no leader, so their transactions are unknown"
+            "{leaderless} partitions of {TRANSACTION_STATE} have no leader, so their transactions \
+             are unknown"
         ));
     }
-    let of_broker =
-        |(id, r): (i32, ListTransactionsResponse)| r.transaction_states.into_iter().map(move |t| (id, t));
+    let of_broker = |(id, r): (i32, ListTransactionsResponse)| {
+        r.transaction_states.into_iter().map(move |t| (id, t))
+    };
     let mut found: Vec<(i32, Listed)> = answers.into_iter().flat_map(of_broker).collect();
     found.sort_by(|(_, a), (_, b)| a.transactional_id.cmp(&b.transactional_id));
     Ok((found, wrong))
@@ -141,16 +147,21 @@ pub(crate) async fn listed(
 /// Requests the state of a transactional id from its coordinator.
 pub(crate) async fn describe(cluster: &Cluster, id: &str) -> Result<TransactionState, Failed> {
     let request = DescribeTransactionsRequest { transactional_ids: vec![id.to_string()] };
-    let r: DescribeTransactionsResponse = cluster.ask(Target::Transactions(id.to_string()), request).await?;
+    let r: DescribeTransactionsResponse =
+        cluster.ask(Target::Transactions(id.to_string()), request).await?;
     match r.transaction_states.into_iter().next() {
-        Some(state) if state.error_code == ErrorCode::TRANSACTIONAL_ID_NOT_FOUND => Err(Failed::one(
-            format!("transactional id {id} does not exist, or has expired; `quipu txn list` lists all"),
-        )),
+        Some(state) if state.error_code == ErrorCode::TRANSACTIONAL_ID_NOT_FOUND => {
+            Err(Failed::one(format!(
+                "transactional id {id} does not exist, or has expired; `quipu txn list` lists all"
+            )))
+        }
         Some(state) if state.error_code.is_err() => {
             Err(Failed::one(format!("transactional id {id}: {}", told(state.error_code, None))))
         }
         Some(state) => Ok(state),
-        None => Err(Failed::one(format!("the broker's response does not contain transactional id {id}"))),
+        None => Err(Failed::one(format!(
+            "the broker's response does not contain transactional id {id}"
+        ))),
     }
 }
 
@@ -182,15 +193,19 @@ fn text(state: &TransactionState) -> String {
         state.producer_epoch,
         f64::from(state.transaction_timeout_ms) / 1000.0,
     );
-    let began = started(state).map_or(String::new(), |at| format!("began at {}\n", moment::text(at)));
-    let rows: Vec<Vec<String>> =
-        partitions(state).map(|(topic, number)| vec![topic.to_string(), number.to_string()]).collect();
-    let partitions = if rows.is_empty() { String::new() } else { table(&["TOPIC", "PARTITION"], &rows) };
+    let began =
+        started(state).map_or(String::new(), |at| format!("began at {}\n", moment::text(at)));
+    let rows: Vec<Vec<String>> = partitions(state)
+        .map(|(topic, number)| vec![topic.to_string(), number.to_string()])
+        .collect();
+    let partitions =
+        if rows.is_empty() { String::new() } else { table(&["TOPIC", "PARTITION"], &rows) };
     head + &began + &partitions
 }
 
 fn json(state: &TransactionState) -> Value {
-    let partition = |(topic, partition): (&str, i32)| json!({"topic": topic, "partition": partition});
+    let partition =
+        |(topic, partition): (&str, i32)| json!({"topic": topic, "partition": partition});
     json!({"transactional_id": state.transactional_id, "state": state.transaction_state,
         "producer_id": state.producer_id, "producer_epoch": state.producer_epoch,
         "timeout_ms": state.transaction_timeout_ms, "start_time_ms": started(state).map(|at| at.0),

@@ -19,8 +19,9 @@ use super::txn::{describe, listed, partitions};
 /// Flags of `quipu txn abort`.
 #[derive(Args, Debug)]
 #[command(
-    after_help = "A transaction that hangs keeps consumers with isolation.level=read_committed from reading its \
-                  partition further. Without --start-offset, the command names the open transactions of the partition."
+    after_help = "A transaction that hangs keeps consumers with isolation.level=read_committed \
+                  from reading its partition further. Without --start-offset, the command names \
+                  the open transactions of the partition."
 )]
 pub(crate) struct AbortArgs {
     /// The topic
@@ -58,7 +59,8 @@ impl AbortArgs {
             }
             Format::Text => {
                 put(format!(
-                    "aborted the transaction at offset {offset} of {of}, of producer {id} in epoch {epoch}"
+                    "aborted the transaction at offset {offset} of {of}, of producer {id} in \
+                     epoch {epoch}"
                 ));
             }
         }
@@ -69,7 +71,11 @@ impl AbortArgs {
 async fn check_partition(cluster: &Cluster, topic: &str, partition: i32) -> Result<(), Failed> {
     let r = cluster.metadata(Some(&[topic.to_string()])).await?;
     let is_there = topic_of(&r, topic)?.partitions.iter().any(|p| p.partition_index == partition);
-    if is_there { Ok(()) } else { Err(Failed::one(format!("topic {topic} has no partition {partition}"))) }
+    if is_there {
+        Ok(())
+    } else {
+        Err(Failed::one(format!("topic {topic} has no partition {partition}")))
+    }
 }
 
 /// Returns the producers that have an open transaction in the partition, by its leader.
@@ -78,7 +84,8 @@ async fn open(cluster: &Cluster, of: &TopicPartition) -> Result<Vec<ProducerStat
     let request = DescribeProducersRequest { topics: vec![topic] };
     let r: DescribeProducersResponse = cluster.ask(Target::Leader(of.clone()), request).await?;
     let found = r.topics.into_iter().flat_map(|t| t.partitions).next();
-    let found = found.ok_or_else(|| Failed::one(format!("the broker's response does not contain {of}")))?;
+    let found =
+        found.ok_or_else(|| Failed::one(format!("the broker's response does not contain {of}")))?;
     if found.error_code.is_err() {
         let why = told(found.error_code, found.error_message.as_deref());
         return Err(Failed::one(format!("producers of {of}: {why}")));
@@ -86,7 +93,8 @@ async fn open(cluster: &Cluster, of: &TopicPartition) -> Result<Vec<ProducerStat
     Ok(found.active_producers.into_iter().filter(|p| p.current_txn_start_offset >= 0).collect())
 }
 
-/// Returns the producer whose transaction begins at an offset. Otherwise, the error names the transactions that are open.
+/// Returns the producer whose transaction begins at an offset. Otherwise, the error names the
+/// transactions that are open.
 fn chosen(
     of: &TopicPartition,
     open: &[ProducerState],
@@ -99,7 +107,10 @@ fn chosen(
         return Err(Failed::one(format!("no transaction is open in {of}")));
     }
     let one = |p: &ProducerState| {
-        format!("{} (producer {} in epoch {})", p.current_txn_start_offset, p.producer_id, p.producer_epoch)
+        format!(
+            "{} (producer {} in epoch {})",
+            p.current_txn_start_offset, p.producer_id, p.producer_epoch
+        )
     };
     let open = open.iter().map(one).collect::<Vec<_>>().join(", ");
     let wrong = match start_offset {
@@ -110,12 +121,18 @@ fn chosen(
 }
 
 /// Fails if a coordinator still runs the transaction, or if that cannot be found out.
-async fn check_hanging(cluster: &Cluster, of: &TopicPartition, by: &ProducerState) -> Result<(), Failed> {
-    let request = ListTransactionsRequest { producer_id_filters: vec![by.producer_id], ..Default::default() };
+async fn check_hanging(
+    cluster: &Cluster,
+    of: &TopicPartition,
+    by: &ProducerState,
+) -> Result<(), Failed> {
+    let request =
+        ListTransactionsRequest { producer_id_filters: vec![by.producer_id], ..Default::default() };
     let (found, mut wrong) = listed(cluster, &request).await?;
     if !wrong.is_empty() {
         wrong.push(
-            "a coordinator that did not answer may still run the transaction; --force aborts it anyway"
+            "a coordinator that did not answer may still run the transaction; --force aborts it \
+             anyway"
                 .into(),
         );
         return Err(Failed(wrong));
@@ -123,11 +140,13 @@ async fn check_hanging(cluster: &Cluster, of: &TopicPartition, by: &ProducerStat
     for (_, listed) in found {
         let id = &listed.transactional_id;
         let state = describe(cluster, id).await?;
-        if state.producer_id == by.producer_id && partitions(&state).any(|p| p == (&*of.topic, of.partition))
+        if state.producer_id == by.producer_id
+            && partitions(&state).any(|p| p == (&*of.topic, of.partition))
         {
             return Err(Failed::one(format!(
-                "the transaction does not hang: its producer can still end it, and the coordinator aborts it after \
-                 its timeout of {} s; `quipu txn describe {id}` shows it. --force aborts it in {of} alone",
+                "the transaction does not hang: its producer can still end it, and the \
+                 coordinator aborts it after its timeout of {} s; `quipu txn describe {id}` shows \
+                 it. --force aborts it in {of} alone",
                 f64::from(state.transaction_timeout_ms) / 1000.0
             )));
         }
@@ -137,11 +156,15 @@ async fn check_hanging(cluster: &Cluster, of: &TopicPartition, by: &ProducerStat
 
 /// Has the partition's leader write a marker that aborts the producer's transaction.
 async fn abort(cluster: &Cluster, of: &TopicPartition, by: &ProducerState) -> Result<(), Failed> {
-    let topic = WritableTxnMarkerTopic { name: of.topic.to_string(), partition_indexes: vec![of.partition] };
+    let topic = WritableTxnMarkerTopic {
+        name: of.topic.to_string(),
+        partition_indexes: vec![of.partition],
+    };
     let marker = WritableTxnMarker {
         producer_id: by.producer_id,
-        producer_epoch: i16::try_from(by.producer_epoch)
-            .map_err(|_| format!("the broker sent an invalid producer epoch: {}", by.producer_epoch))?,
+        producer_epoch: i16::try_from(by.producer_epoch).map_err(|_| {
+            format!("the broker sent an invalid producer epoch: {}", by.producer_epoch)
+        })?,
         transaction_result: false,
         topics: vec![topic],
         // It is -1 if no coordinator has written a marker for this producer yet.
@@ -157,7 +180,9 @@ async fn abort(cluster: &Cluster, of: &TopicPartition, by: &ProducerState) -> Re
             Err(Failed::one(format!("{of}: {} Run the command again", told(code, None))))
         }
         Some(ErrorCode::INVALID_PRODUCER_EPOCH | ErrorCode::TRANSACTION_COORDINATOR_FENCED) => {
-            Err(Failed::one(format!("the transaction in {of} has just ended by itself; nothing was aborted")))
+            Err(Failed::one(format!(
+                "the transaction in {of} has just ended by itself; nothing was aborted"
+            )))
         }
         Some(code) => Err(Failed::one(format!("{of}: {}", told(code, None)))),
         None => Err(Failed::one(format!("the broker's response does not contain {of}"))),
@@ -179,7 +204,8 @@ mod tests {
         for offset in [None, Some(4)] {
             let Failed(why) = chosen(&of, &open, offset).unwrap_err();
             assert!(
-                why[0].ends_with("t-0 begin at 3 (producer 7 in epoch 0), 5 (producer 8 in epoch 0)"),
+                why[0]
+                    .ends_with("t-0 begin at 3 (producer 7 in epoch 0), 5 (producer 8 in epoch 0)"),
                 "{why:?}"
             );
         }

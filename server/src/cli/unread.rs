@@ -1,4 +1,5 @@
-//! Notices that the reader of standard output has closed it, as after `| head`, even if there is nothing to write.
+//! Notices that the reader of standard output has closed it, as after `| head`, even if there is
+//! nothing to write.
 
 use std::time::Duration;
 

@@ -3,7 +3,9 @@
 use clap::Args;
 use quipu_client::Target;
 use quipu_core::wire::messages::metadata::MetadataResponse;
-use quipu_core::wire::messages::unregister_broker::{UnregisterBrokerRequest, UnregisterBrokerResponse};
+use quipu_core::wire::messages::unregister_broker::{
+    UnregisterBrokerRequest, UnregisterBrokerResponse,
+};
 use serde_json::json;
 
 use super::remote::{Failed, Format, Remote, put, told};
@@ -11,10 +13,10 @@ use super::remote::{Failed, Format, Remote, put, told};
 /// Flags of `quipu cluster unregister`.
 #[derive(Args, Debug)]
 #[command(
-    after_help = "For a broker that will not come back. Stop it first: when it starts again, it registers again. \
-                  Move its replicas away with `quipu cluster reassign --from ID`: a broker that alone has all \
-                  records of a partition is not unregistered. Also remove its vote, if it has \
-                  one, with `quipu cluster remove-voter ID`."
+    after_help = "For a broker that will not come back. Stop it first: when it starts again, it \
+                  registers again. Move its replicas away with `quipu cluster reassign --from \
+                  ID`: a broker that alone has all records of a partition is not unregistered. \
+                  Also remove its vote, if it has one, with `quipu cluster remove-voter ID`."
 )]
 pub(crate) struct UnregisterArgs {
     /// The id of the broker
@@ -30,7 +32,8 @@ pub(crate) struct UnregisterArgs {
 pub(crate) async fn unregister(args: UnregisterArgs) -> Result<(), Failed> {
     let broker_id = args.broker.or(args.id).expect("one of both is required");
     let cluster = args.remote.open();
-    let r: UnregisterBrokerResponse = cluster.ask(Target::Any, UnregisterBrokerRequest { broker_id }).await?;
+    let r: UnregisterBrokerResponse =
+        cluster.ask(Target::Any, UnregisterBrokerRequest { broker_id }).await?;
     let why = r.error_message.as_deref().filter(|why| !why.is_empty());
     if r.error_code.is_err() {
         return Err(Failed::one(format!("broker {broker_id}: {}", told(r.error_code, why))));
@@ -43,8 +46,8 @@ pub(crate) async fn unregister(args: UnregisterArgs) -> Result<(), Failed> {
     put(format!("broker {broker_id} is unregistered"));
     if left > 0 {
         eprintln!(
-            "note: replicas of {left} partitions are still assigned to broker {broker_id}; `quipu cluster reassign --from {broker_id}` \
-             gives them to other brokers"
+            "note: replicas of {left} partitions are still assigned to broker {broker_id}; `quipu \
+             cluster reassign --from {broker_id}` gives them to other brokers"
         );
     }
     why.iter().for_each(|why| eprintln!("note: {why}"));

@@ -1,4 +1,5 @@
-//! `quipu user`: the users of SASL/SCRAM. A password is read from standard input, and only its salted hash is sent.
+//! `quipu user`: the users of SASL/SCRAM. A password is read from standard input, and only its
+//! salted hash is sent.
 
 use std::io::stdin;
 
@@ -73,7 +74,9 @@ impl UserCommand {
             let done = if password.is_some() { "set" } else { "deleted" };
             match remote.format {
                 Format::Json => put(json!({"user": name, done: scram.name()})),
-                Format::Text => put(format!("{done} the {} password of {}", scram.name(), printable(&name))),
+                Format::Text => {
+                    put(format!("{done} the {} password of {}", scram.name(), printable(&name)))
+                }
             }
         }
         Ok(())
@@ -88,7 +91,9 @@ async fn list(remote: &Remote) -> Result<(), Failed> {
             .collect::<Value>());
     } else {
         let rows: Vec<_> = all
-            .map(|(user, scram, count)| vec![printable(&user), scram.name().into(), count.to_string()])
+            .map(|(user, scram, count)| {
+                vec![printable(&user), scram.name().into(), count.to_string()]
+            })
             .collect();
         put(table(&["USER", "MECHANISM", "ITERATIONS"], &rows).trim_end());
     }
@@ -117,17 +122,18 @@ pub(super) async fn describe(
     cluster: &Cluster,
     user: Option<&str>,
 ) -> Result<Vec<(String, Scram, i32)>, Failed> {
-    let request =
-        DescribeUserScramCredentialsRequest { users: user.map(|name| vec![UserName { name: name.into() }]) };
+    let request = DescribeUserScramCredentialsRequest {
+        users: user.map(|name| vec![UserName { name: name.into() }]),
+    };
     let response: DescribeUserScramCredentialsResponse = cluster.ask(Target::Any, request).await?;
     accepted(response.error_code, &response.error_message)?;
     let mut all = Vec::new();
     for r in response.results.iter().filter(|r| r.error_code != ErrorCode::RESOURCE_NOT_FOUND) {
         accepted(r.error_code, &r.error_message)?;
         all.extend(
-            r.credential_infos
-                .iter()
-                .filter_map(|c| Some((r.user.clone(), Scram::from_code(c.mechanism)?, c.iterations))),
+            r.credential_infos.iter().filter_map(|c| {
+                Some((r.user.clone(), Scram::from_code(c.mechanism)?, c.iterations))
+            }),
         );
     }
     Ok(all)
@@ -143,7 +149,9 @@ pub(super) async fn alter(
     let (mut request, name, mechanism) =
         (AlterUserScramCredentialsRequest::default(), user.into(), scram as i8);
     match password {
-        Some((password, _)) if password.is_empty() => return Err(Failed::one("the password is empty")),
+        Some((password, _)) if password.is_empty() => {
+            return Err(Failed::one("the password is empty"));
+        }
         Some((password, iterations)) => {
             let salt = random()?.to_vec();
             scram::check(user, &salt, iterations)?;

@@ -5,7 +5,9 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use quipu_client::Target;
 use quipu_core::wire::messages::add_raft_voter::{AddRaftVoterRequest, AddRaftVoterResponse};
-use quipu_core::wire::messages::remove_raft_voter::{RemoveRaftVoterRequest, RemoveRaftVoterResponse};
+use quipu_core::wire::messages::remove_raft_voter::{
+    RemoveRaftVoterRequest, RemoveRaftVoterResponse,
+};
 use quipu_core::wire::{ErrorCode, Request, Response};
 
 use super::cluster_view::ClusterView;
@@ -66,7 +68,8 @@ async fn look(cluster: &Cluster) -> Result<ClusterView, Failed> {
     }
 }
 
-/// Returns the id of the log directory with which the broker is in the quorum, or zeros if it is not known.
+/// Returns the id of the log directory with which the broker is in the quorum, or zeros if it is
+/// not known.
 fn directory(view: &ClusterView, id: i32) -> [u8; 16] {
     let replicas = view.quorum.iter().flat_map(|quorum| quorum.replicas());
     let mut its = replicas.filter(|(_, replica)| replica.replica_id == id);
@@ -87,7 +90,9 @@ where
         let (code, why) = answer(cluster.ask(Target::Any, request.clone()).await?);
         match code {
             ErrorCode::NONE => return Ok(()),
-            ErrorCode::REQUEST_TIMED_OUT if Instant::now() < until => tokio::time::sleep(PAUSE).await,
+            ErrorCode::REQUEST_TIMED_OUT if Instant::now() < until => {
+                tokio::time::sleep(PAUSE).await
+            }
             code => return Err(Failed::one(told(code, why.as_deref()))),
         }
     }

@@ -9,8 +9,9 @@ use crate::listeners::Endpoint;
 
 /// The distance between a broker's port for clients and its port for other brokers.
 const PEERS_ABOVE: u16 = 10_000;
-/// The replication factor of topics that are created without one, if there are as many brokers. With Kafka's default of
-/// one, the partitions of a broker that is stopped as an experiment would be unavailable.
+/// The replication factor of topics that are created without one, if there are as many brokers.
+/// With Kafka's default of one, the partitions of a broker that is stopped as an experiment would
+/// be unavailable.
 const REPLICAS: u16 = 3;
 
 #[derive(Debug)]
@@ -44,7 +45,8 @@ impl Layout {
         let most = u16::MAX - PEERS_ABOVE - (args.nodes - 1);
         if first.port > most {
             return Err(format!(
-                "--listen {}: brokers meet {PEERS_ABOVE} ports above, so choose a port up to {most}",
+                "--listen {}: brokers meet {PEERS_ABOVE} ports above, so choose a port up to \
+                 {most}",
                 args.listen
             ));
         }
@@ -54,7 +56,8 @@ impl Layout {
         };
         let ids = 1..=args.nodes;
         let is_alone = args.nodes == 1;
-        let voters: Vec<String> = ids.clone().map(|id| format!("{id}@{}", at(id, PEERS_ABOVE))).collect();
+        let voters: Vec<String> =
+            ids.clone().map(|id| format!("{id}@{}", at(id, PEERS_ABOVE))).collect();
         let voters = (!is_alone).then(|| voters.join(","));
         let member = |id: u16| {
             let (clients, peers) = (at(id, 0), (!is_alone).then(|| at(id, PEERS_ABOVE)));
@@ -65,27 +68,31 @@ impl Layout {
         Ok(Layout { members: ids.map(member).collect(), data_dir: data_dir.to_string() })
     }
 
-    /// Checks that every port is free before any broker is started. Another process may still take one before the
-    /// start.
+    /// Checks that every port is free before any broker is started. Another process may still take
+    /// one before the start.
     pub(super) fn check_ports(&self) -> Result<(), String> {
         let mut held = Vec::new();
         for member in &self.members {
-            let ports = [("clients", Some(&member.clients)), ("other brokers", member.peers.as_ref())];
+            let ports =
+                [("clients", Some(&member.clients)), ("other brokers", member.peers.as_ref())];
             for (who, address) in ports {
                 let Some(address) = address else { continue };
                 match TcpListener::bind(address) {
                     Ok(listener) => held.push(listener),
                     Err(e) if e.kind() == io::ErrorKind::AddrInUse => {
                         return Err(format!(
-                            "another process listens at {address}, where {who} must reach broker {}; stop it, or \
-                             choose other ports with --listen: {} ports from there on are for clients, and as many \
-                             for brokers, {PEERS_ABOVE} above them",
+                            "another process listens at {address}, where {who} must reach broker \
+                             {}; stop it, or choose other ports with --listen: {} ports from \
+                             there on are for clients, and as many for brokers, {PEERS_ABOVE} \
+                             above them",
                             member.id,
                             self.members.len()
                         ));
                     }
                     Err(e) => {
-                        return Err(format!("cannot listen at {address}: {e}; choose another with --listen"));
+                        return Err(format!(
+                            "cannot listen at {address}: {e}; choose another with --listen"
+                        ));
                     }
                 }
             }
@@ -95,8 +102,13 @@ impl Layout {
 
     /// Describes the cluster for the user.
     pub(super) fn summary(&self) -> String {
-        let clients: Vec<&str> = self.members.iter().map(|member| member.clients.as_str()).collect();
-        format!("brokers     {} (bootstrap.servers)\ndata        {}", clients.join(","), self.data_dir)
+        let clients: Vec<&str> =
+            self.members.iter().map(|member| member.clients.as_str()).collect();
+        format!(
+            "brokers     {} (bootstrap.servers)\ndata        {}",
+            clients.join(","),
+            self.data_dir
+        )
     }
 }
 
@@ -116,9 +128,14 @@ impl Member {
     }
 }
 
-/// Returns the arguments of a broker. Everything that differs between brokers is a flag, because flags override the
-/// environment.
-fn arguments(args: &DevArgs, (id, clients): (u16, &str), voters: Option<&str>, home: String) -> Vec<String> {
+/// Returns the arguments of a broker. Everything that differs between brokers is a flag, because
+/// flags override the environment.
+fn arguments(
+    args: &DevArgs,
+    (id, clients): (u16, &str),
+    voters: Option<&str>,
+    home: String,
+) -> Vec<String> {
     let id = id.to_string();
     let own = [
         ("--node-id", Some(id.as_str())),
@@ -143,7 +160,8 @@ mod tests {
     use crate::cli::{Cli, Command};
 
     fn layout(flags: &[&str]) -> Result<Layout, String> {
-        let Command::Dev(args) = Cli::parse_from([&["quipu", "dev"], flags].concat()).command else {
+        let Command::Dev(args) = Cli::parse_from([&["quipu", "dev"], flags].concat()).command
+        else {
             panic!("dev was asked for")
         };
         Layout::of(&args)
@@ -156,21 +174,25 @@ mod tests {
         assert_eq!(commands.len(), 3);
         assert_eq!(
             commands[1],
-            "quipu serve --node-id 2 --listen 127.0.0.1:9093 --advertise 127.0.0.1:9093 --data-dir /d/2 --voters \
-             1@127.0.0.1:19092,2@127.0.0.1:19093,3@127.0.0.1:19094 --log-level info --set default.replication.factor=3 \
-             --set num.partitions=3"
+            "quipu serve --node-id 2 --listen 127.0.0.1:9093 --advertise 127.0.0.1:9093 \
+             --data-dir /d/2 --voters 1@127.0.0.1:19092,2@127.0.0.1:19093,3@127.0.0.1:19094 \
+             --log-level info --set default.replication.factor=3 --set num.partitions=3"
         );
         assert!(layout.summary().contains("127.0.0.1:9092,127.0.0.1:9093,127.0.0.1:9094"));
     }
 
     #[test]
     fn printed_command_starts_the_same_broker() {
-        for flags in
-            [&["--nodes", "1", "--data-dir", "/a b"][..], &["--nodes", "9", "--listen", "[::1]:7000"]]
-        {
+        for flags in [
+            &["--nodes", "1", "--data-dir", "/a b"][..],
+            &["--nodes", "9", "--listen", "[::1]:7000"],
+        ] {
             for member in layout(flags).unwrap().members {
-                let words = std::iter::once("quipu").chain(member.arguments.iter().map(String::as_str));
-                let Command::Serve(args) = Cli::parse_from(words).command else { panic!("it serves") };
+                let words =
+                    std::iter::once("quipu").chain(member.arguments.iter().map(String::as_str));
+                let Command::Serve(args) = Cli::parse_from(words).command else {
+                    panic!("it serves")
+                };
                 crate::plan::Draft::read(&args, std::iter::empty()).unwrap().plan(None).unwrap();
                 assert_eq!(args.voters.is_none(), member.peers.is_none());
             }

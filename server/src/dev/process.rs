@@ -48,7 +48,9 @@ impl Broker {
         command.args(&member.arguments).args(["--log-format", "text", "--stop-at-eof"]);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         // Kafka's variables describe one broker, not each of these.
-        for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with(PREFIX)) {
+        for (name, _) in
+            std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with(PREFIX))
+        {
             command.env_remove(name);
         }
         // Ctrl-C on the terminal reaches only this process, which then stops the brokers.
@@ -71,7 +73,8 @@ impl Broker {
         let _ = self.child.kill();
     }
 
-    /// Notes that one of the outputs was closed. After the last one, returns the exit status of the broker.
+    /// Notes that one of the outputs was closed. After the last one, returns the exit status of the
+    /// broker.
     pub(super) fn closed(&mut self) -> Option<Result<ExitStatus, String>> {
         self.open -= 1;
         (self.open == 0).then(|| self.child.wait().map_err(|e| e.to_string()))

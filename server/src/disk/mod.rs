@@ -1,4 +1,5 @@
-//! The log directory on a real file system: implements `Disk` with `std::fs` and a few system calls that it lacks.
+//! The log directory on a real file system: implements `Disk` with `std::fs` and a few system calls
+//! that it lacks.
 
 mod removal;
 mod replaced_files;
@@ -24,8 +25,8 @@ use sync::{SyncPool, Target};
 
 /// The most parts of one vectored write: the limit of Linux (`IOV_MAX`).
 const PARTS_A_WRITE: usize = 1024;
-/// The number of attempts to get a file descriptor for a directory sync, and the pause between them: ten seconds in
-/// all.
+/// The number of attempts to get a file descriptor for a directory sync, and the pause between
+/// them: ten seconds in all.
 const DESCRIPTOR_TRIES: usize = 1000;
 const DESCRIPTOR_PAUSE: Duration = Duration::from_millis(10);
 
@@ -81,8 +82,8 @@ impl RealFile {
         failed(doing, &self.0.path, &e.into())
     }
 
-    /// Makes the contents and the length of the file durable: `fdatasync` writes all metadata that is needed to read
-    /// the file.
+    /// Makes the contents and the length of the file durable: `fdatasync` writes all metadata that
+    /// is needed to read the file.
     fn sync(&self) -> DiskResult<()> {
         self.0.file.sync_data().map_err(|e| self.failed("sync", e))
     }
@@ -96,11 +97,16 @@ impl Disk for RealDisk {
     }
 
     fn create(&self, path: &str) -> DiskResult<RealFile> {
-        self.open_with(path, OpenOptions::new().read(true).write(true).create(true).truncate(true), "create")
+        self.open_with(
+            path,
+            OpenOptions::new().read(true).write(true).create(true).truncate(true),
+            "create",
+        )
     }
 
     fn write_at(&self, file: &RealFile, at: u64, parts: &[Bytes]) -> DiskResult<()> {
-        write_all(&file.0.file, at, parts).map_err(|e| file.failed(&format!("write at byte {at} of"), e))
+        write_all(&file.0.file, at, parts)
+            .map_err(|e| file.failed(&format!("write at byte {at} of"), e))
     }
 
     fn read_at(&self, file: &RealFile, at: u64, len: usize) -> DiskResult<Bytes> {
@@ -128,7 +134,8 @@ impl Disk for RealDisk {
     fn sync(&self, files: &[RealFile], dirs: &[&str]) -> DiskResult<()> {
         let files = files.iter().map(|file| Target::File(file.clone()));
         let dirs = dirs.iter().map(|dir| Target::Directory(self.at(dir)));
-        // Files first: on ext4, the commit that a file's sync causes also contains the entries of the directories.
+        // Files first: on ext4, the commit that a file's sync causes also contains the entries of
+        // the directories.
         self.pool.sync_all(files.chain(dirs))
     }
 
@@ -156,7 +163,8 @@ impl Disk for RealDisk {
     fn remove_dir(&self, path: &str) -> DiskResult<()> {
         assert!(!path.is_empty(), "the log directory itself is never removed");
         let path = self.at(path);
-        removal::remove_tree(&path, &self.replaced).map_err(|e| failed("remove the directory", &path, &e))
+        removal::remove_tree(&path, &self.replaced)
+            .map_err(|e| failed("remove the directory", &path, &e))
     }
 
     fn empty_file(&self, path: &str) -> DiskResult<()> {
@@ -173,15 +181,15 @@ impl Disk for RealDisk {
     }
 
     fn space(&self) -> DiskResult<(u64, u64)> {
-        let found =
-            statvfs(&*self.root).map_err(|e| failed("ask for free space at", &self.root, &e.into()))?;
+        let found = statvfs(&*self.root)
+            .map_err(|e| failed("ask for free space at", &self.root, &e.into()))?;
         let bytes = |blocks: u64| blocks.saturating_mul(found.f_frsize);
         Ok((bytes(found.f_bavail), bytes(found.f_blocks)))
     }
 }
 
-/// Makes the entries of a directory durable. If there is no free file descriptor, waits for one, because a failed sync
-/// would stop the log directory for good.
+/// Makes the entries of a directory durable. If there is no free file descriptor, waits for one,
+/// because a failed sync would stop the log directory for good.
 pub(crate) fn sync_directory(path: &Path) -> DiskResult<()> {
     for _ in 0..DESCRIPTOR_TRIES {
         match File::open(path) {
@@ -203,7 +211,8 @@ fn failed(doing: &str, path: &Path, e: &io::Error) -> DiskError {
         _ if is_too_many_open(e) => DiskErrorKind::TooManyOpen,
         _ => DiskErrorKind::Io,
     };
-    let what_to_do = if kind == DiskErrorKind::TooManyOpen { descriptors::hint(e) } else { String::new() };
+    let what_to_do =
+        if kind == DiskErrorKind::TooManyOpen { descriptors::hint(e) } else { String::new() };
     DiskError { kind, message: format!("cannot {doing} {}: {e}{what_to_do}", path.display()) }
 }
 
@@ -230,7 +239,8 @@ fn write_all(file: &File, mut at: u64, parts: &[Bytes]) -> Result<(), Errno> {
     Ok(())
 }
 
-/// Reads `len` bytes, or up to the end of the file. The buffer is not zeroed first: that costs half as much as the read.
+/// Reads `len` bytes, or up to the end of the file. The buffer is not zeroed first: that costs half
+/// as much as the read.
 fn read_up_to(file: &File, at: u64, len: usize) -> Result<Bytes, Errno> {
     let mut buffer = Vec::with_capacity(len);
     while buffer.len() < len {
@@ -245,8 +255,8 @@ fn read_up_to(file: &File, at: u64, len: usize) -> Result<Bytes, Errno> {
     Ok(Bytes::from(buffer))
 }
 
-/// Lists a directory. Skips names that are not UTF-8, which the storage never creates, files that disappear
-/// meanwhile, and links that lead nowhere.
+/// Lists a directory. Skips names that are not UTF-8, which the storage never creates, files that
+/// disappear meanwhile, and links that lead nowhere.
 fn names(path: &Path) -> io::Result<Vec<(String, Option<u64>)>> {
     let mut out = Vec::new();
     for entry in fs::read_dir(path)? {
@@ -265,7 +275,10 @@ fn names(path: &Path) -> io::Result<Vec<(String, Option<u64>)>> {
 
 /// Returns true if following a link failed because of the link, not because of a disk.
 fn leads_nowhere(e: &io::Error) -> bool {
-    matches!(Errno::from_io_error(e), Some(Errno::LOOP | Errno::NOTDIR | Errno::ACCESS | Errno::NAMETOOLONG))
+    matches!(
+        Errno::from_io_error(e),
+        Some(Errno::LOOP | Errno::NOTDIR | Errno::ACCESS | Errno::NAMETOOLONG)
+    )
 }
 
 #[cfg(test)]

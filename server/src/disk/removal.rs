@@ -1,7 +1,8 @@
 //! Frees the space of removed logs and segments, whatever other programs have put among them.
 //!
-//! Nothing outside the data directory changes: a symbolic link is never followed, and a file that has a second name, as
-//! in a backup made of hard links, keeps its contents. An entry that the broker may not remove stays, with a warning.
+//! Nothing outside the data directory changes: a symbolic link is never followed, and a file that
+//! has a second name, as in a backup made of hard links, keeps its contents. An entry that the
+//! broker may not remove stays, with a warning.
 
 use std::fs::{self, Metadata, OpenOptions};
 use std::io::{self, ErrorKind};
@@ -39,7 +40,10 @@ pub(super) fn remove_tree(path: &Path, replaced: &ReplacedFiles) -> io::Result<(
     remove_entries(path, replaced)?;
     match fs::remove_dir_all(path) {
         Err(e) if is_out_of_reach(&e) => {
-            warn!("{} is no longer used, but cannot be removed: {e}; remove it by hand", path.display());
+            warn!(
+                "{} is no longer used, but cannot be removed: {e}; remove it by hand",
+                path.display()
+            );
             Ok(())
         }
         other => other,
@@ -72,8 +76,11 @@ fn has_no_other_name(found: &Metadata) -> bool {
     found.is_file() && found.nlink() == 1
 }
 
-/// Returns true if an entry belongs to another user, is a mount point, or is being filled by another program. None of
-/// these says anything about the health of the disk.
+/// Returns true if an entry belongs to another user, is a mount point, or is being filled by
+/// another program. None of these says anything about the health of the disk.
 fn is_out_of_reach(e: &io::Error) -> bool {
-    matches!(e.kind(), ErrorKind::PermissionDenied | ErrorKind::ResourceBusy | ErrorKind::DirectoryNotEmpty)
+    matches!(
+        e.kind(),
+        ErrorKind::PermissionDenied | ErrorKind::ResourceBusy | ErrorKind::DirectoryNotEmpty
+    )
 }

@@ -1,5 +1,5 @@
-//! Gives the space of replaced and removed files back in a thread of its own. For a segment of 64 MiB, the file system needs
-//! some 30 ms, and the caller writes the records of producers meanwhile.
+//! Gives the space of replaced and removed files back in a thread of its own. For a segment of 64
+//! MiB, the file system needs some 30 ms, and the caller writes the records of producers meanwhile.
 
 use std::fs::File;
 use std::path::Path;
@@ -19,8 +19,10 @@ pub(super) struct ReplacedFiles(Arc<OnceLock<SyncSender<File>>>);
 impl ReplacedFiles {
     /// Runs `change`, which takes the name from the file at this path. The file is closed later.
     pub(super) fn after<T>(&self, path: &Path, change: impl FnOnce() -> T) -> T {
-        // Its space is in use until it is closed. Only regular files are opened: opening a pipe would block.
-        let is_large = path.symlink_metadata().is_ok_and(|found| found.is_file() && found.len() >= LARGE);
+        // Its space is in use until it is closed. Only regular files are opened: opening a pipe
+        // would block.
+        let is_large =
+            path.symlink_metadata().is_ok_and(|found| found.is_file() && found.len() >= LARGE);
         let file = is_large.then(|| File::open(path).ok()).flatten();
         let result = change();
         if let Some(file) = file {
@@ -49,7 +51,8 @@ mod tests {
     fn is_open(path: &Path) -> bool {
         let gone = format!("{} (deleted)", path.display());
         let open = fs::read_dir("/proc/self/fd").expect("this system lists open files");
-        open.flatten().any(|fd| fs::read_link(fd.path()).is_ok_and(|to| to.to_string_lossy() == gone))
+        open.flatten()
+            .any(|fd| fs::read_link(fd.path()).is_ok_and(|to| to.to_string_lossy() == gone))
     }
 
     #[test]

@@ -15,8 +15,12 @@ use super::RealDisk;
 use crate::scratch::Scratch;
 
 fn open(scratch: &Scratch) -> (Store<RealDisk>, Recovered) {
-    let fresh =
-        FreshIdentity { cluster_id: None, new_cluster_id: "c".into(), node_id: 1, directory_id: [7; 16] };
+    let fresh = FreshIdentity {
+        cluster_id: None,
+        new_cluster_id: "c".into(),
+        node_id: 1,
+        directory_id: [7; 16],
+    };
     let disk = RealDisk::new(scratch.path().to_path_buf(), 64);
     Store::open(disk, StoreOptions::default(), &fresh, Timestamp(1)).unwrap()
 }
@@ -95,7 +99,8 @@ fn log_dirs(scratch: &Scratch) -> Vec<PathBuf> {
         .collect()
 }
 
-/// Puts into a directory what other programs leave there, with links to `outside`, which gets a file to lose.
+/// Puts into a directory what other programs leave there, with links to `outside`, which gets a
+/// file to lose.
 fn litter(directory: &Path, outside: &Path) {
     fs::write(outside.join("precious"), "kept").unwrap();
 
@@ -127,7 +132,10 @@ fn start_leaves_foreign_entries_alone() {
 
     let (mut store, found) = open(&scratch);
     assert_eq!((found.logs.len(), found.logs[0].end, &found.logs[0].damage), (1, Offset(1), &None));
-    run_and_settle(&mut store, StoreOp::Restart { log: LogId::METADATA, at: Offset(5), epoch: None });
+    run_and_settle(
+        &mut store,
+        StoreOp::Restart { log: LogId::METADATA, at: Offset(5), epoch: None },
+    );
     assert!(log_dir.join("notes.tmp").exists() && named_like_a_log.exists());
 }
 
@@ -175,7 +183,8 @@ fn trimmed_segment_keeps_its_bytes_under_another_name() {
         let (scratch, outside) = (Scratch::new("storage"), Scratch::new("outside"));
         let (mut store, _) = open(&scratch);
         create_and_append(&mut store, vec![batch(0, "first")]);
-        let append = StoreOp::Append { log: LogId::METADATA, batches: vec![batch(1, "second")], roll: true };
+        let append =
+            StoreOp::Append { log: LogId::METADATA, batches: vec![batch(1, "second")], roll: true };
         run_and_settle(&mut store, append);
 
         let (segment, copy) = (log_dirs(&scratch)[0].join(SEGMENT), outside.path().join(SEGMENT));

@@ -1,8 +1,8 @@
-//! Syncs many files and directories at the same time, with a few parked threads. One sync after the other would wait
-//! for the disk each time.
+//! Syncs many files and directories at the same time, with a few parked threads. One sync after the
+//! other would wait for the disk each time.
 //!
-//! Concurrent syncs share a commit of the file system: by measurement, 16 files take about as long as one. More threads
-//! only cost CPU time on a fast disk, so they are used while syncs are slow.
+//! Concurrent syncs share a commit of the file system: by measurement, 16 files take about as long
+//! as one. More threads only cost CPU time on a fast disk, so they are used while syncs are slow.
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
@@ -26,7 +26,8 @@ const IDLE: Duration = Duration::from_secs(30);
 /// The stack size of a thread. `fdatasync` needs no more.
 const STACK_BYTES: usize = 64 * 1024;
 
-/// The pool of sync threads. They are started when they are needed, and end when they are idle or the pool is dropped.
+/// The pool of sync threads. They are started when they are needed, and end when they are idle or
+/// the pool is dropped.
 pub(super) struct SyncPool {
     shared: Arc<Shared>,
     /// The most concurrent syncs on a slow disk.
@@ -74,7 +75,8 @@ struct Left {
 }
 
 impl SyncPool {
-    /// Creates a pool that may take so many file descriptors, one for each directory that is being synced.
+    /// Creates a pool that may take so many file descriptors, one for each directory that is being
+    /// synced.
     pub(super) fn new(descriptors: usize) -> SyncPool {
         let widest = descriptors.clamp(AT_ONCE, AT_ONCE_IF_SLOW);
 
@@ -95,13 +97,15 @@ impl SyncPool {
 
         let mut queue = locked(&self.shared.queue);
 
-        // The few files of the metadata must not wait for a thousand of another lane. Each caller works on its own, too.
+        // The few files of the metadata must not wait for a thousand of another lane. Each caller
+        // works on its own, too.
         for target in rest {
             queue.jobs.push_front(Job { target, round: round.clone() });
         }
         self.wake_threads(queue);
 
-        // The caller starts at once, while the threads wake up. Without any threads, it does all the work.
+        // The caller starts at once, while the threads wake up. Without any threads, it does all
+        // the work.
         self.timed(|| Job { target: first, round: round.clone() }.run());
         if !was_slow && self.is_slow.load(Relaxed) {
             self.wake_threads(locked(&self.shared.queue));
@@ -168,7 +172,8 @@ impl Shared {
                 continue;
             }
 
-            let (woken, wait) = self.work.wait_timeout(queue, IDLE).unwrap_or_else(PoisonError::into_inner);
+            let (woken, wait) =
+                self.work.wait_timeout(queue, IDLE).unwrap_or_else(PoisonError::into_inner);
             queue = woken;
             if wait.timed_out() && queue.jobs.is_empty() {
                 break;
@@ -204,13 +209,16 @@ impl Job {
 impl Round {
     fn wait(&self) -> DiskResult<()> {
         let left = locked(&self.left);
-        let left =
-            self.done.wait_while(left, |left| left.missing > 0).unwrap_or_else(PoisonError::into_inner);
+        let left = self
+            .done
+            .wait_while(left, |left| left.missing > 0)
+            .unwrap_or_else(PoisonError::into_inner);
         left.answer.clone()
     }
 }
 
-/// Locks a mutex. A thread that panicked leaves no partial state here: the queue and the results change in one step.
+/// Locks a mutex. A thread that panicked leaves no partial state here: the queue and the results
+/// change in one step.
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

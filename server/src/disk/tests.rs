@@ -34,7 +34,8 @@ fn written_parts_are_read_back() {
 fn writes_of_many_parts_are_complete() {
     let (_scratch, disk) = disk();
     let file = disk.create("many").unwrap();
-    let parts: Vec<Bytes> = (0..5000u32).map(|n| Bytes::copy_from_slice(&n.to_be_bytes())).collect();
+    let parts: Vec<Bytes> =
+        (0..5000u32).map(|n| Bytes::copy_from_slice(&n.to_be_bytes())).collect();
     disk.write_at(&file, 0, &parts).unwrap();
     let all = disk.read_at(&file, 0, 20_000).unwrap();
     assert_eq!(all.len(), 20_000);
@@ -58,7 +59,10 @@ fn error_for_a_missing_file_names_its_path() {
     let (scratch, disk) = disk();
     let Err(error) = disk.open("nowhere/a") else { panic!("opened what is not there") };
     assert_eq!(error.kind, DiskErrorKind::NotFound);
-    assert!(error.message.contains(&scratch.path().join("nowhere/a").display().to_string()), "{error}");
+    assert!(
+        error.message.contains(&scratch.path().join("nowhere/a").display().to_string()),
+        "{error}"
+    );
     assert!(error.message.starts_with("cannot open"), "{error}");
 }
 
@@ -129,7 +133,10 @@ fn full_disk_and_missing_descriptors_are_separate_errors() {
     for wanting in [rustix::io::Errno::MFILE, rustix::io::Errno::NFILE] {
         let error = failed("open", &PathBuf::from("f"), &wanting.into());
         assert_eq!(error.kind, DiskErrorKind::TooManyOpen);
-        assert!(error.message.starts_with("cannot open f: ") && error.message.contains("raise"), "{error}");
+        assert!(
+            error.message.starts_with("cannot open f: ") && error.message.contains("raise"),
+            "{error}"
+        );
     }
     assert_eq!(
         failed("write", &PathBuf::from("f"), &rustix::io::Errno::DQUOT.into()).kind,

@@ -14,30 +14,37 @@ const OF_KAFKA: [&str; 5] = [
 
 /// Returns an error for the user if the directory belongs to Kafka, else `None`.
 pub(super) fn refusal(path: &Path) -> Option<String> {
-    let entries: Vec<String> =
-        fs::read_dir(path).ok()?.flatten().filter_map(|entry| entry.file_name().into_string().ok()).collect();
+    let entries: Vec<String> = fs::read_dir(path)
+        .ok()?
+        .flatten()
+        .filter_map(|entry| entry.file_name().into_string().ok())
+        .collect();
     let is_marked = entries.iter().any(|name| OF_KAFKA.contains(&name.as_str()));
     let logs = entries.iter().filter(|name| is_log(&path.join(name), name)).count();
     if !is_marked && logs == 0 {
         return None;
     }
     Some(format!(
-        "the directory {} belongs to Apache Kafka ({logs} topic partitions). Quipu cannot run on it, and has left it as it is. To migrate, \
-         start Quipu with another --data-dir and copy the topics with Kafka's MirrorMaker 2 while both run: \"Coming from Apache Kafka\" in \
+        "the directory {} belongs to Apache Kafka ({logs} topic partitions). Quipu cannot run on \
+         it, and has left it as it is. To migrate, start Quipu with another --data-dir and copy \
+         the topics with Kafka's MirrorMaker 2 while both run: \"Coming from Apache Kafka\" in \
          docs/operating.md has the steps",
         path.display()
     ))
 }
 
-/// Returns whether a folder is a log of Kafka: named `topic-partition`, with segments in it. Quipu appends the topic
-/// id, whose last character is not a digit.
+/// Returns whether a folder is a log of Kafka: named `topic-partition`, with segments in it. Quipu
+/// appends the topic id, whose last character is not a digit.
 fn is_log(path: &Path, name: &str) -> bool {
     let is_number = |text: &str| !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit());
-    let is_named =
-        name.rsplit_once('-').is_some_and(|(topic, partition)| !topic.is_empty() && is_number(partition));
-    let is_segment =
-        |entry: fs::DirEntry| entry.file_name().to_string_lossy().strip_suffix(".log").is_some_and(is_number);
-    is_named && fs::read_dir(path).is_ok_and(|mut files| files.any(|file| file.is_ok_and(is_segment)))
+    let is_named = name
+        .rsplit_once('-')
+        .is_some_and(|(topic, partition)| !topic.is_empty() && is_number(partition));
+    let is_segment = |entry: fs::DirEntry| {
+        entry.file_name().to_string_lossy().strip_suffix(".log").is_some_and(is_number)
+    };
+    is_named
+        && fs::read_dir(path).is_ok_and(|mut files| files.any(|file| file.is_ok_and(is_segment)))
 }
 
 #[cfg(test)]

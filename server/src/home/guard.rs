@@ -1,4 +1,5 @@
-//! Checks regularly that this process still owns its data directory, and ends the process if it does not.
+//! Checks regularly that this process still owns its data directory, and ends the process if it
+//! does not.
 
 use std::io::{self, Write};
 use std::process;
@@ -16,7 +17,8 @@ use super::Home;
 
 /// The time between two checks.
 const PAUSE: Duration = Duration::from_secs(1);
-/// How long writing the error message may take. A full pipe at standard error must not keep the process alive.
+/// How long writing the error message may take. A full pipe at standard error must not keep the
+/// process alive.
 const LAST_WORDS: Duration = Duration::from_secs(1);
 
 /// Whether this process may still write into its data directory.
@@ -26,14 +28,17 @@ pub(crate) struct Guard {
 }
 
 impl Guard {
-    /// Starts the thread that checks the ownership once a second. It ends the process if it finds another owner.
+    /// Starts the thread that checks the ownership once a second. It ends the process if it finds
+    /// another owner.
     ///
-    /// Since the thread is separate, it also works during recovery and during a clean stop. If a network file system
-    /// does not answer, only this thread is blocked.
+    /// Since the thread is separate, it also works during recovery and during a clean stop. If a
+    /// network file system does not answer, only this thread is blocked.
     pub(crate) fn start(home: &Home) -> Result<Guard, String> {
-        let failed = |e: io::Error| format!("cannot watch the data directory {}: {e}", home.path.display());
+        let failed =
+            |e: io::Error| format!("cannot watch the data directory {}: {e}", home.path.display());
         let guard = Guard::default();
-        let (mut watched, is_lost) = (home.try_clone().map_err(failed)?, Arc::clone(&guard.is_lost));
+        let (mut watched, is_lost) =
+            (home.try_clone().map_err(failed)?, Arc::clone(&guard.is_lost));
         let watch = move || {
             loop {
                 thread::sleep(PAUSE);
@@ -47,8 +52,8 @@ impl Guard {
         Ok(guard)
     }
 
-    /// Returns at once while this process owns the directory. After that it never returns: the process is about to end,
-    /// and nothing that waits here is written or acknowledged.
+    /// Returns at once while this process owns the directory. After that it never returns: the
+    /// process is about to end, and nothing that waits here is written or acknowledged.
     fn pass(&self) {
         while self.is_lost.load(Ordering::SeqCst) {
             thread::park();
@@ -57,7 +62,8 @@ impl Guard {
 }
 
 fn end(why: &str) -> ! {
-    let line = format!("error: {why}; this broker stops at once. Let only one broker use the directory\n");
+    let line =
+        format!("error: {why}; this broker stops at once. Let only one broker use the directory\n");
     let (tell, told) = mpsc::channel();
     thread::spawn(move || {
         let _ = io::stderr().write_all(line.as_bytes());

@@ -1,4 +1,5 @@
-//! Recognizes a data directory that does not outlive the service or the machine's uptime. Writes nothing.
+//! Recognizes a data directory that does not outlive the service or the machine's uptime. Writes
+//! nothing.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,7 +8,8 @@ use std::path::{Path, PathBuf};
 const IN_MEMORY: [&str; 4] = ["tmpfs", "ramfs", "devtmpfs", "rootfs"];
 /// The beginnings of the names of block devices in memory.
 const DEVICES_IN_MEMORY: [&str; 2] = ["/dev/ram", "/dev/zram"];
-/// The beginning of the name of the directory that systemd mounts at `/tmp` and `/var/tmp` for `PrivateTmp=yes`.
+/// The beginning of the name of the directory that systemd mounts at `/tmp` and `/var/tmp` for
+/// `PrivateTmp=yes`.
 const PRIVATE_TMP: &str = "systemd-private-";
 
 /// One line of `/proc/self/mountinfo` (proc_pid_mountinfo(5)).
@@ -22,7 +24,8 @@ struct Mount<'a> {
     source: &'a str,
 }
 
-/// Checks that a data directory, which need not exist yet, keeps its files. Returns a warning if a reboot empties it.
+/// Checks that a data directory, which need not exist yet, keeps its files. Returns a warning if a
+/// reboot empties it.
 ///
 /// # Errors
 /// Fails if systemd empties it whenever the service stops.
@@ -47,21 +50,24 @@ fn judge(path: &Path, mountinfo: &str) -> Result<Option<String>, String> {
 
     // Of several mounts at one place, the last one hides the others.
     let around = mounts.iter().filter(|mount| path.starts_with(&mount.at));
-    let Some(mount) = around.max_by_key(|mount| mount.at.components().count()) else { return Ok(None) };
+    let Some(mount) = around.max_by_key(|mount| mount.at.components().count()) else {
+        return Ok(None);
+    };
 
     let path = path.display();
     if mount.is_private_tmp(&mounts) {
         return Err(format!(
-            "the data directory {path} is in a private temporary directory (PrivateTmp), which systemd empties whenever \
-             the service stops: all records would be lost. Set log.dirs (--data-dir) to a lasting directory, such as \
-             /var/lib/quipu"
+            "the data directory {path} is in a private temporary directory (PrivateTmp), which \
+             systemd empties whenever the service stops: all records would be lost. Set log.dirs \
+             (--data-dir) to a lasting directory, such as /var/lib/quipu"
         ));
     }
 
     Ok(mount.is_in_memory().then(|| {
         format!(
-            "the data directory {path} is in memory ({} at {}): its records are lost when that is unmounted, as by a \
-             reboot. To keep them, set log.dirs (--data-dir) to a directory on a disk",
+            "the data directory {path} is in memory ({} at {}): its records are lost when that is \
+             unmounted, as by a reboot. To keep them, set log.dirs (--data-dir) to a directory on \
+             a disk",
             mount.source_in_words(),
             mount.at.display()
         )
@@ -86,8 +92,10 @@ impl<'a> Mount<'a> {
     fn is_private_tmp(&self, all: &[Mount<'_>]) -> bool {
         let is_on_the_hosts_tmp = self.root.split('/').any(|part| part.starts_with(PRIVATE_TMP));
 
-        // `PrivateTmp=disconnected` and `DynamicUser=yes` mount two directories of a tmpfs that only the service has.
-        let is_var_tmp = |other: &Mount<'_>| other.root == "/var-tmp" && other.at == Path::new("/var/tmp");
+        // `PrivateTmp=disconnected` and `DynamicUser=yes` mount two directories of a tmpfs that
+        // only the service has.
+        let is_var_tmp =
+            |other: &Mount<'_>| other.root == "/var-tmp" && other.at == Path::new("/var/tmp");
         let is_disconnected = self.file_system == "tmpfs"
             && all.iter().any(|other| other.device == self.device && is_var_tmp(other));
 
@@ -106,7 +114,11 @@ impl<'a> Mount<'a> {
 
 /// Returns a path of the mount table, in which four characters are written as octal numbers.
 fn unescaped(path: &str) -> PathBuf {
-    path.replace("\\040", " ").replace("\\011", "\t").replace("\\012", "\n").replace("\\134", "\\").into()
+    path.replace("\\040", " ")
+        .replace("\\011", "\t")
+        .replace("\\012", "\n")
+        .replace("\\134", "\\")
+        .into()
 }
 
 #[cfg(test)]
@@ -154,7 +166,8 @@ mod tests {
 
     #[test]
     fn directory_on_a_disk_passes() {
-        for path in ["/var/lib/quipu", "/tmpdata", "/tmp/bound/quipu", "/run/media/big disk/quipu"] {
+        for path in ["/var/lib/quipu", "/tmpdata", "/tmp/bound/quipu", "/run/media/big disk/quipu"]
+        {
             assert_eq!(judged(path, PRIVATE), Ok(None), "{path}");
         }
         assert_eq!(judged("/tmp/kafka-logs", ""), Ok(None));

@@ -1,4 +1,5 @@
-//! The metrics of the broker as a whole. Names that begin with `kafka_` are those that the JMX exporter gives Kafka's.
+//! The metrics of the broker as a whole. Names that begin with `kafka_` are those that the JMX
+//! exporter gives Kafka's.
 
 use std::time::{Duration, Instant};
 
@@ -12,10 +13,21 @@ use super::exposition::{Page, label};
 
 /// Quantiles of request times cover between one and two of these windows.
 const WINDOW: Duration = Duration::from_secs(60);
-const QUANTILES: [(&str, f64); 6] =
-    [("0.50", 0.5), ("0.75", 0.75), ("0.95", 0.95), ("0.98", 0.98), ("0.99", 0.99), ("0.999", 0.999)];
+const QUANTILES: [(&str, f64); 6] = [
+    ("0.50", 0.5),
+    ("0.75", 0.75),
+    ("0.95", 0.95),
+    ("0.98", 0.98),
+    ("0.99", 0.99),
+    ("0.999", 0.999),
+];
 
-pub(super) fn write(page: &mut Page, node: &Monitor, summary: &Summary, partitions: &[PartitionMetrics]) {
+pub(super) fn write(
+    page: &mut Page,
+    node: &Monitor,
+    summary: &Summary,
+    partitions: &[PartitionMetrics],
+) {
     replica_manager(page, summary, partitions);
     controller(page, summary, partitions);
     quorum(page, summary);
@@ -31,7 +43,11 @@ fn replica_manager(page: &mut Page, summary: &Summary, partitions: &[PartitionMe
     };
     gauge("leadercount", "Partitions led here.", led().count());
     gauge("partitioncount", "Replicas on this broker.", own().count());
-    gauge("offlinereplicacount", "Replicas here that are offline.", own().filter(|r| r.is_offline).count());
+    gauge(
+        "offlinereplicacount",
+        "Replicas here that are offline.",
+        own().filter(|r| r.is_offline).count(),
+    );
     let count = led().filter(|p| p.is_under_replicated()).count();
     gauge("underreplicatedpartitions", "Partitions led here with a replica out of sync.", count);
     let count = led().filter(|p| p.spare_replicas() < 0).count();
@@ -43,11 +59,15 @@ fn replica_manager(page: &mut Page, summary: &Summary, partitions: &[PartitionMe
         .one(changes.isr_shrinks);
     page.counter("kafka_server_replicamanager_isrexpands_total", "Times that an ISR grew.")
         .one(changes.isr_expands);
-    page.counter("kafka_controller_controllerstats_uncleanleaderelections_total", "Unclean elections won.")
-        .one(changes.unclean_elections);
+    page.counter(
+        "kafka_controller_controllerstats_uncleanleaderelections_total",
+        "Unclean elections won.",
+    )
+    .one(changes.unclean_elections);
 }
 
-/// Writes the figures of the cluster. All nodes but the active controller report 0, so that sums are right.
+/// Writes the figures of the cluster. All nodes but the active controller report 0, so that sums
+/// are right.
 fn controller(page: &mut Page, summary: &Summary, partitions: &[PartitionMetrics]) {
     let count = |test: fn(&&PartitionMetrics) -> bool| partitions.iter().filter(test).count();
     let displaced = count(|p| !p.has_preferred_leader);
@@ -82,17 +102,32 @@ fn quorum(page: &mut Page, summary: &Summary) {
 
 fn network(page: &mut Page, node: &Monitor) {
     let (clients, peers) = (node.stats().counts(), node.peer_counts());
-    page.gauge("kafka_server_socket_server_metrics_connection_count", "Open connections of clients.")
-        .one(clients.connections_open);
+    page.gauge(
+        "kafka_server_socket_server_metrics_connection_count",
+        "Open connections of clients.",
+    )
+    .one(clients.connections_open);
     for (name, help, value) in [
         ("connections_refused", "Connections refused at a limit.", clients.connections_refused),
-        ("connections_cut", "Connections closed for a fault of the client.", clients.connections_cut),
+        (
+            "connections_cut",
+            "Connections closed for a fault of the client.",
+            clients.connections_cut,
+        ),
         ("logins_failed", "TLS handshakes and SASL logins that failed.", clients.logins_failed),
         ("connections_throttled", "How often a quota has muted a connection.", clients.throttled),
         ("peer_received_bytes", "Bytes from other brokers.", peers.bytes_in),
         ("peer_sent_bytes", "Bytes to other brokers.", peers.bytes_out),
-        ("peer_dropped_messages", "Messages that could not be sent to other brokers.", peers.dropped),
-        ("disk_reads", "Reads of records that were not in the broker's memory.", clients.disk_reads),
+        (
+            "peer_dropped_messages",
+            "Messages that could not be sent to other brokers.",
+            peers.dropped,
+        ),
+        (
+            "disk_reads",
+            "Reads of records that were not in the broker's memory.",
+            clients.disk_reads,
+        ),
     ] {
         page.counter(&format!("quipu_{name}_total"), help).one(value);
     }
@@ -101,19 +136,26 @@ fn network(page: &mut Page, node: &Monitor) {
 fn resources(page: &mut Page, node: &Monitor, summary: &Summary) {
     let build = format!("version=\"{}\",node=\"{}\"", env!("CARGO_PKG_VERSION"), summary.id);
     page.gauge("quipu_build_info", "The release and the node id.").each([(build, 1)]);
-    page.family("quipu_sync_duration_seconds", "histogram", "Time to make a round of writes durable.")
-        .durations("", &node.stats().syncs.read());
+    page.family(
+        "quipu_sync_duration_seconds",
+        "histogram",
+        "Time to make a round of writes durable.",
+    )
+    .durations("", &node.stats().syncs.read());
     page.gauge("quipu_disk_free_bytes", "Free space on the volume.").one(summary.disk.0);
     page.gauge("quipu_disk_size_bytes", "Size of the volume.").one(summary.disk.1);
     page.gauge("quipu_disk_stalled", "1 while the disk needs longer than quipu.disk.timeout.ms.")
         .one(u8::from(summary.is_disk_stalled));
-    page.gauge("quipu_failing_logs", "Logs that cannot be read or written.").one(summary.failing_logs);
+    page.gauge("quipu_failing_logs", "Logs that cannot be read or written.")
+        .one(summary.failing_logs);
     page.gauge("quipu_hot_tail_bytes", "Memory of the newest records.").one(summary.tail_bytes);
-    page.gauge("quipu_queued_request_bytes", "Memory of unanswered requests.").one(node.queued_bytes());
+    page.gauge("quipu_queued_request_bytes", "Memory of unanswered requests.")
+        .one(node.queued_bytes());
     page.gauge("process_resident_memory_bytes", "Resident memory.")
         .each(resident_bytes().map(|bytes| ("", bytes)));
     let cpu = clock_gettime(ClockId::ProcessCPUTime);
-    page.counter("process_cpu_seconds_total", "CPU time.").one(cpu.tv_sec as f64 + cpu.tv_nsec as f64 / 1e9);
+    page.counter("process_cpu_seconds_total", "CPU time.")
+        .one(cpu.tv_sec as f64 + cpu.tv_nsec as f64 / 1e9);
 }
 
 fn resident_bytes() -> Option<u64> {
@@ -137,15 +179,20 @@ impl RecentRequests {
     /// Begins the next window when it is due.
     pub(super) fn advance(&mut self, node: &Monitor) {
         if self.since.elapsed() >= WINDOW {
-            *self = RecentRequests { older: std::mem::take(&mut self.newer), ..RecentRequests::new(node) };
+            *self = RecentRequests {
+                older: std::mem::take(&mut self.newer),
+                ..RecentRequests::new(node)
+            };
         }
     }
 
     /// Writes the metrics of the APIs that were used.
     pub(super) fn write(&self, page: &mut Page, node: &Monitor) {
-        // Kafka tells the fetches of consumers from those of followers. Followers do not use this API here.
-        let named =
-            |key: ApiKey| label("request", if key == ApiKey::Fetch { "FetchConsumer" } else { key.name() });
+        // Kafka tells the fetches of consumers from those of followers. Followers do not use this
+        // API here.
+        let named = |key: ApiKey| {
+            label("request", if key == ApiKey::Fetch { "FetchConsumer" } else { key.name() })
+        };
         let all = node.stats().by_api.durations().into_iter().zip(&self.older);
         let used: Vec<_> = all
             .filter(|((_, now), _)| now.count() > 0)
@@ -153,8 +200,11 @@ impl RecentRequests {
             .collect();
         page.counter("kafka_network_requestmetrics_requests_total", "Requests of clients.")
             .each(used.iter().map(|(labels, now, _)| (labels, now.count())));
-        let mut times =
-            page.family("kafka_network_requestmetrics_totaltimems", "summary", "Recent request times in ms.");
+        let mut times = page.family(
+            "kafka_network_requestmetrics_totaltimems",
+            "summary",
+            "Recent request times in ms.",
+        );
         for (labels, now, older) in &used {
             times.each(QUANTILES.map(|(text, q)| {
                 (format!("{labels},quantile=\"{text}\""), now.quantile_us(older, q).round() / 1e3)

@@ -51,8 +51,11 @@ impl Page {
     pub(super) fn finish(mut self) -> Bytes {
         let dropped = self.dropped;
         self.room = None;
-        self.gauge("quipu_metrics_dropped_series", "Series left out because of quipu.metrics.max.series.")
-            .one(dropped);
+        self.gauge(
+            "quipu_metrics_dropped_series",
+            "Series left out because of quipu.metrics.max.series.",
+        )
+        .one(dropped);
         self.text.into()
     }
 }
@@ -70,9 +73,14 @@ impl Family<'_> {
 
     /// Writes a histogram in seconds.
     pub(super) fn durations(&mut self, labels: &str, durations: &Durations) {
-        let bounds = BOUNDS_US.iter().map(|us| (*us as f64 / 1e6).to_string()).chain(["+Inf".to_string()]);
+        let bounds =
+            BOUNDS_US.iter().map(|us| (*us as f64 / 1e6).to_string()).chain(["+Inf".to_string()]);
         for (bound, count) in bounds.zip(durations.up_to) {
-            self.series("_bucket", format!("{labels},le=\"{bound}\"").trim_start_matches(','), count);
+            self.series(
+                "_bucket",
+                format!("{labels},le=\"{bound}\"").trim_start_matches(','),
+                count,
+            );
         }
         self.series("_sum", labels, durations.sum_us as f64 / 1e6);
         self.series("_count", labels, durations.count());
@@ -102,5 +110,8 @@ fn labels_stay_text_and_series_beyond_the_limit_are_counted() {
     page.gauge("lag", "Help.").each(groups.map(|id| (label("g", id), 7)));
     let text = String::from_utf8(page.finish().into()).unwrap();
     let series: Vec<&str> = text.lines().filter(|line| !line.starts_with('#')).collect();
-    assert_eq!(series, [r#"lag{g="a\"} 1\n\\"} 7"#, r#"lag{g="b"} 7"#, "quipu_metrics_dropped_series 2"]);
+    assert_eq!(
+        series,
+        [r#"lag{g="a\"} 1\n\\"} 7"#, r#"lag{g="b"} 7"#, "quipu_metrics_dropped_series 2"]
+    );
 }

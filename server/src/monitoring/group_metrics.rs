@@ -1,4 +1,5 @@
-//! The offsets and the lag of the groups that this broker coordinates, with the names of kafka_exporter.
+//! The offsets and the lag of the groups that this broker coordinates, with the names of
+//! kafka_exporter.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -32,8 +33,15 @@ pub(super) async fn write(
     let ends = ends(groups, partitions, own).await;
     let members = groups.iter().map(|group| (label("consumergroup", &group.id), group.members));
     page.gauge("kafka_consumergroup_members", "Members of a group.").each(members);
-    let lag = |(topic, index, offset): &Committed| Some((ends[&(topic.as_str(), *index)]? - offset.0).max(0));
-    write_offsets(page, groups, ("kafka_consumergroup_lag", "Records after the committed offset."), lag);
+    let lag = |(topic, index, offset): &Committed| {
+        Some((ends[&(topic.as_str(), *index)]? - offset.0).max(0))
+    };
+    write_offsets(
+        page,
+        groups,
+        ("kafka_consumergroup_lag", "Records after the committed offset."),
+        lag,
+    );
     write_offsets(
         page,
         groups,
@@ -52,8 +60,11 @@ fn write_offsets(
     let topics = || {
         groups.iter().flat_map(|group| {
             group.offsets.chunk_by(|a, b| a.0 == b.0).map(|of_topic| {
-                let labels =
-                    format!("{},{}", label("consumergroup", &group.id), label("topic", &of_topic[0].0));
+                let labels = format!(
+                    "{},{}",
+                    label("consumergroup", &group.id),
+                    label("topic", &of_topic[0].0)
+                );
                 (labels, of_topic.iter().filter(|(.., offset)| offset.0 >= 0))
             })
         })
@@ -64,11 +75,14 @@ fn write_offsets(
     page.gauge(&format!("{name}_sum"), "The sum over the partitions of a topic.").each(sums);
     let mut family = page.gauge(name, help);
     for (labels, all) in topics() {
-        family.each(all.filter_map(|one| Some((format!("{labels},partition=\"{}\"", one.1), value(one)?))));
+        family.each(
+            all.filter_map(|one| Some((format!("{labels},partition=\"{}\"", one.1), value(one)?))),
+        );
     }
 }
 
-/// Returns the high watermark of each partition with a committed offset: that of an in-sync replica here, or the leader's.
+/// Returns the high watermark of each partition with a committed offset: that of an in-sync replica
+/// here, or the leader's.
 async fn ends<'a>(
     groups: &'a [GroupOffsets],
     partitions: &'a [PartitionMetrics],
@@ -82,12 +96,16 @@ async fn ends<'a>(
     let mut elsewhere: BTreeMap<BrokerId, Vec<Question>> = BTreeMap::new();
     for partition in partitions {
         let (topic, index) = (partition.topic.name.as_str(), partition.index);
-        let Some((end, leader)) = ends.get_mut(&(topic, index)).zip(partition.leader) else { continue };
+        let Some((end, leader)) = ends.get_mut(&(topic, index)).zip(partition.leader) else {
+            continue;
+        };
         match partition.local.filter(|own| own.is_in_sync) {
             Some(own) => *end = Some(own.high.0),
-            None => {
-                elsewhere.entry(leader).or_default().push((TopicPartition::new(topic, index), leader, END))
-            }
+            None => elsewhere.entry(leader).or_default().push((
+                TopicPartition::new(topic, index),
+                leader,
+                END,
+            )),
         }
     }
     if let Some(own) = own.filter(|_| !elsewhere.is_empty()) {
@@ -105,13 +123,18 @@ async fn ask_leaders(
     questions: BTreeMap<BrokerId, Vec<Question>>,
 ) -> BTreeMap<TopicPartition, i64> {
     let usual = ClientSettings::new(vec![own.clone()]);
-    let (kafka, _events) =
-        Kafka::open(ClientSettings { client_id: "quipu-metrics".into(), auto_create_topics: false, ..usual });
+    let (kafka, _events) = Kafka::open(ClientSettings {
+        client_id: "quipu-metrics".into(),
+        auto_create_topics: false,
+        ..usual
+    });
     let mut asked = JoinSet::new();
     for of_leader in questions.into_values() {
         let cluster = Cluster { kafka: kafka.clone(), timeout: PATIENCE };
         asked.spawn(async move { offsets(&cluster, &of_leader).await.unwrap_or_default() });
     }
     let answers = asked.join_all().await.into_iter().flatten();
-    answers.filter_map(|(partition, end)| Some((partition, end.ok().filter(|end| *end >= 0)?))).collect()
+    answers
+        .filter_map(|(partition, end)| Some((partition, end.ok().filter(|end| *end >= 0)?)))
+        .collect()
 }

@@ -35,26 +35,37 @@ impl Health {
         self.node.get().map(Monitor::phase)
     }
 
-    /// Stores a sample. `behind` is the number of replicas that have not caught up since the start, once it is known.
+    /// Stores a sample. `behind` is the number of replicas that have not caught up since the start,
+    /// once it is known.
     pub(super) fn note(&self, summary: &Summary, behind: Option<usize>) {
         let mut reasons = Vec::new();
         if let Some(report) = &summary.lost_votes {
             reasons.push(report.clone());
         } else if summary.quorum.and_then(|quorum| quorum.leader).is_none() {
-            reasons.push("the metadata quorum has no leader: a majority of the voters must run and reach each other, and all of them for a new cluster".into());
+            reasons.push(
+                "the metadata quorum has no leader: a majority of the voters must run and reach \
+                 each other, and all of them for a new cluster"
+                    .into(),
+            );
         } else if !summary.refusal.is_empty() {
-            reasons.push(format!("the cluster has refused to register this broker: {}", summary.refusal));
+            reasons.push(format!(
+                "the cluster has refused to register this broker: {}",
+                summary.refusal
+            ));
         } else if !summary.takes_part {
-            reasons.push("the broker is fenced: it is reading the metadata, cannot reach the controller, or was unregistered".into());
+            reasons.push(
+                "the broker is fenced: it is reading the metadata, cannot reach the controller, \
+                 or was unregistered"
+                    .into(),
+            );
         }
         if summary.is_disk_stalled {
             reasons.push("the disk is stalled: check the volume of the data directory".into());
         }
         match behind {
             Some(0) => {}
-            Some(count) => {
-                reasons.push(format!("{count} replicas are still catching up: stop no other broker yet"))
-            }
+            Some(count) => reasons
+                .push(format!("{count} replicas are still catching up: stop no other broker yet")),
             None => reasons.push("the broker is starting".into()),
         }
         *self.sample() = Some((Instant::now(), reasons));
@@ -68,7 +79,10 @@ impl Health {
                 vec!["the broker has failed: its log says why".into()]
             }
             _ if age > HANGS_AFTER => {
-                vec![format!("the broker has hung for {} s: restart it, and please report it", age.as_secs())]
+                vec![format!(
+                    "the broker has hung for {} s: restart it, and please report it",
+                    age.as_secs()
+                )]
             }
             _ => Vec::new(),
         }
@@ -82,9 +96,8 @@ impl Health {
         match &*self.sample() {
             _ if self.phase() > Some(Phase::Ready) => reasons.push("the broker is stopping".into()),
             Some((_, found)) => reasons.extend(found.iter().cloned()),
-            None => {
-                reasons.push("the broker is looking for its voters, or opening its data directory".into())
-            }
+            None => reasons
+                .push("the broker is looking for its voters, or opening its data directory".into()),
         }
         reasons
     }
@@ -99,5 +112,8 @@ fn recovering_broker_is_live_and_one_that_hangs_is_not() {
     let health = Health::default();
     assert!(health.why_not_live().is_empty() && health.why_not_ready()[0].contains("opening"));
     *health.sample() = Some((Instant::now() - HANGS_AFTER * 2, Vec::new()));
-    assert!(health.why_not_live()[0].contains("has hung") && health.why_not_ready()[0].contains("has hung"));
+    assert!(
+        health.why_not_live()[0].contains("has hung")
+            && health.why_not_ready()[0].contains("has hung")
+    );
 }

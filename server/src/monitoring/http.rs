@@ -23,7 +23,8 @@ use tokio::time::{sleep, timeout};
 use super::health::Health;
 use super::sampler::Scrape;
 
-/// The most open connections. One more closes the oldest, so idle ones cannot lock out a health check.
+/// The most open connections. One more closes the oldest, so idle ones cannot lock out a health
+/// check.
 pub(super) const CONNECTIONS: usize = 32;
 /// The longest life of a connection.
 const LIFE: Duration = Duration::from_secs(15);
@@ -41,7 +42,11 @@ pub(super) struct Routes {
 }
 
 /// Accepts connections until the process ends.
-pub(super) async fn serve(listener: std::net::TcpListener, tls: Option<Arc<dyn Acceptor>>, routes: Routes) {
+pub(super) async fn serve(
+    listener: std::net::TcpListener,
+    tls: Option<Arc<dyn Acceptor>>,
+    routes: Routes,
+) {
     let listener = match TcpListener::from_std(listener) {
         Ok(listener) => listener,
         Err(e) => return tracing::error!("cannot serve HTTP: {e}"),
@@ -68,7 +73,9 @@ impl Routes {
         if let Some(tls) = tls {
             match tls.accept(socket).await {
                 Ok((secured, _)) => socket = secured,
-                Err(why) => return tracing::debug!("refused a connection to the HTTP endpoint: {why}"),
+                Err(why) => {
+                    return tracing::debug!("refused a connection to the HTTP endpoint: {why}");
+                }
             }
         }
 
@@ -78,13 +85,18 @@ impl Routes {
         let _ = server.serve_connection(TokioIo::new(socket), service).await;
     }
 
-    async fn answer(&self, request: Request<Incoming>) -> Result<Response<Full<Bytes>>, Infallible> {
+    async fn answer(
+        &self,
+        request: Request<Incoming>,
+    ) -> Result<Response<Full<Bytes>>, Infallible> {
         Ok(match request.uri().path() {
             _ if ![Method::GET, Method::HEAD].contains(request.method()) => {
                 response(StatusCode::METHOD_NOT_ALLOWED, TEXT, "use GET\n")
             }
             "/health/live" => verdict(&self.health.why_not_live(), &[]),
-            "/health/ready" => verdict(&self.health.why_not_ready(), &self.health.expiries.warnings()),
+            "/health/ready" => {
+                verdict(&self.health.why_not_ready(), &self.health.expiries.warnings())
+            }
             "/metrics" => match self.metrics().await {
                 Some(page) => response(StatusCode::OK, TEXT, page),
                 None => response(
@@ -120,7 +132,11 @@ fn verdict(reasons: &[String], warnings: &[String]) -> Response<Full<Bytes>> {
     response(status, "application/json", format!("{body}\n"))
 }
 
-fn response(status: StatusCode, kind: &'static str, body: impl Into<Bytes>) -> Response<Full<Bytes>> {
+fn response(
+    status: StatusCode,
+    kind: &'static str,
+    body: impl Into<Bytes>,
+) -> Response<Full<Bytes>> {
     Response::builder()
         .status(status)
         .header(CONTENT_TYPE, kind)

@@ -4,7 +4,8 @@
 //! machine ──short pages──► sampler thread ──health, metrics page──► HTTP thread ──► Prometheus, probes
 //! ```
 //!
-//! The HTTP thread never takes the machine's lock and shares no runtime with it, so it also answers for a broker that hangs.
+//! The HTTP thread never takes the machine's lock and shares no runtime with it, so it also answers
+//! for a broker that hangs.
 
 mod broker_metrics;
 mod exposition;
@@ -40,7 +41,8 @@ impl Monitoring {
         let Some(endpoint) = &draft.http_listen()? else { return Ok(None) };
         let failed = |e| {
             format!(
-                "cannot serve HTTP at {endpoint}: {e}; choose another address with --http-listen (quipu.http.listen)"
+                "cannot serve HTTP at {endpoint}: {e}; choose another address with --http-listen \
+                 (quipu.http.listen)"
             )
         };
         let listener = match TcpListener::bind(addresses::of(endpoint)?[0]) {
@@ -57,7 +59,10 @@ impl Monitoring {
         let (sender, scrapes) = mpsc::channel(http::CONNECTIONS);
         let routes = http::Routes { health: Arc::clone(&health), scrapes: sender };
         listener.set_nonblocking(true).map_err(failed)?;
-        on_thread("quipu-http", http::serve(listener, draft.protection.http.acceptor.clone(), routes))?;
+        on_thread(
+            "quipu-http",
+            http::serve(listener, draft.protection.http.acceptor.clone(), routes),
+        )?;
         Ok(Some(Monitoring { health, scrapes, address }))
     }
 

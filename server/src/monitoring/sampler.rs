@@ -1,4 +1,5 @@
-//! The thread that reads the broker's state: regularly for its health, and on demand for the metrics page.
+//! The thread that reads the broker's state: regularly for its health, and on demand for the
+//! metrics page.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -68,8 +69,9 @@ impl Sampler {
 
     fn sample(&mut self) {
         if self.behind != Some(0) && self.node.phase() == Phase::Ready {
-            self.behind =
-                Some(self.node.partitions().iter().filter(|partition| is_catching_up(partition)).count());
+            self.behind = Some(
+                self.node.partitions().iter().filter(|partition| is_catching_up(partition)).count(),
+            );
         }
         self.health.note(&self.node.summary(), self.behind);
         self.recent.advance(&self.node);
@@ -81,15 +83,28 @@ impl Sampler {
         let mut page = Page::default();
         page.gauge("quipu_ready", "1 if /health/ready succeeds.")
             .one(u8::from(self.health.why_not_ready().is_empty()));
-        page.gauge("quipu_certificate_days_left", "Days until the certificate of a listener expires.").each(
-            self.health.expiries.days_left().iter().map(|(name, days)| (label("listener", name), days)),
+        page.gauge(
+            "quipu_certificate_days_left",
+            "Days until the certificate of a listener expires.",
+        )
+        .each(
+            self.health
+                .expiries
+                .days_left()
+                .iter()
+                .map(|(name, days)| (label("listener", name), days)),
         );
         broker_metrics::write(&mut page, &self.node, &summary, &partitions);
         self.recent.write(&mut page, &self.node);
         page.allow_only(self.most_series);
         topic_metrics::write_topics(&mut page, &self.node, &summary, &partitions);
-        group_metrics::write(&mut page, &self.node.groups(self.most_series), &partitions, self.own.as_ref())
-            .await;
+        group_metrics::write(
+            &mut page,
+            &self.node.groups(self.most_series),
+            &partitions,
+            self.own.as_ref(),
+        )
+        .await;
         topic_metrics::write_partitions(&mut page, &summary, &partitions);
         page.finish()
     }

@@ -55,25 +55,41 @@ pub(super) fn write_topics(
     page.gauge("kafka_topic_partitions", "Partitions of a topic.").each(counts);
 }
 
-/// Writes the logs on this broker. The state of a partition is written once in a cluster: by its leader, or without one by
-/// the active controller.
-pub(super) fn write_partitions(page: &mut Page, summary: &Summary, partitions: &[PartitionMetrics]) {
-    let reports =
-        |p: &PartitionMetrics| p.leader.map_or(summary.is_controller(), |leader| leader == summary.id);
-    let labels =
-        |p: &PartitionMetrics| format!("{},partition=\"{}\"", label("topic", &p.topic.name), p.index);
-    let rows: Vec<_> =
-        partitions.iter().filter(|p| p.local.is_some() || reports(p)).map(|p| (labels(p), p)).collect();
+/// Writes the logs on this broker. The state of a partition is written once in a cluster: by its
+/// leader, or without one by the active controller.
+pub(super) fn write_partitions(
+    page: &mut Page,
+    summary: &Summary,
+    partitions: &[PartitionMetrics],
+) {
+    let reports = |p: &PartitionMetrics| {
+        p.leader.map_or(summary.is_controller(), |leader| leader == summary.id)
+    };
+    let labels = |p: &PartitionMetrics| {
+        format!("{},partition=\"{}\"", label("topic", &p.topic.name), p.index)
+    };
+    let rows: Vec<_> = partitions
+        .iter()
+        .filter(|p| p.local.is_some() || reports(p))
+        .map(|p| (labels(p), p))
+        .collect();
     let logs = || rows.iter().filter_map(|(labels, p)| Some((labels, p.local?)));
-    page.gauge("kafka_log_log_size", "Bytes of a replica.").each(logs().map(|(of, log)| (of, log.bytes)));
+    page.gauge("kafka_log_log_size", "Bytes of a replica.")
+        .each(logs().map(|(of, log)| (of, log.bytes)));
     let mut gauge = |name: &str, help, value: fn(&PartitionMetrics) -> Option<i64>| {
         let reported = rows.iter().filter(|(_, p)| reports(p));
         page.gauge(&format!("kafka_{name}"), help)
             .each(reported.filter_map(|(labels, p)| Some((labels, value(p)?))));
     };
-    gauge("topic_partition_current_offset", "The high watermark.", |p| Some(p.leader.and(p.local)?.high.0));
-    gauge("topic_partition_oldest_offset", "The log start offset.", |p| Some(p.leader.and(p.local)?.start.0));
-    gauge("topic_partition_leader", "The leader, or -1.", |p| Some(p.leader.map_or(-1, |id| id.0.into())));
+    gauge("topic_partition_current_offset", "The high watermark.", |p| {
+        Some(p.leader.and(p.local)?.high.0)
+    });
+    gauge("topic_partition_oldest_offset", "The log start offset.", |p| {
+        Some(p.leader.and(p.local)?.start.0)
+    });
+    gauge("topic_partition_leader", "The leader, or -1.", |p| {
+        Some(p.leader.map_or(-1, |id| id.0.into()))
+    });
     gauge("topic_partition_replicas", "Replicas.", |p| Some(p.replicas as i64));
     gauge("topic_partition_in_sync_replica", "In-sync replicas.", |p| Some(p.in_sync as i64));
     gauge("topic_partition_under_replicated_partition", "1 if a replica is out of sync.", |p| {

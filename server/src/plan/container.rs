@@ -1,5 +1,5 @@
-//! The defaults inside the container image, which sets `QUIPU_CONTAINER`: listeners that can be reached from outside,
-//! and data on the volume that a compose file mounts for another image.
+//! The defaults inside the container image, which sets `QUIPU_CONTAINER`: listeners that can be
+//! reached from outside, and data on the volume that a compose file mounts for another image.
 
 use std::path::Path;
 
@@ -28,30 +28,36 @@ pub(super) fn add_defaults(settings: &mut Settings) -> Result<(), String> {
         let mounts = std::fs::read_to_string("/proc/self/mounts").map_err(|e| {
             format!("cannot find the data volume in /proc/self/mounts: {e}; set QUIPU_DATA_DIR")
         })?;
-        settings
-            .set("log.dirs", data_dir(&mounts, |dir| Path::new(dir).join("meta.properties").exists())?)?;
+        settings.set(
+            "log.dirs",
+            data_dir(&mounts, |dir| Path::new(dir).join("meta.properties").exists())?,
+        )?;
     }
     Ok(())
 }
 
 /// Returns the directory that has data, or else the first one on a volume.
 fn data_dir(mounts: &str, has_data: impl Fn(&str) -> bool) -> Result<&'static str, String> {
-    let volumes =
-        mounts.lines().filter_map(|line| line.split(' ').nth(1)).filter(|at| !["/", "/tmp"].contains(at));
+    let volumes = mounts
+        .lines()
+        .filter_map(|line| line.split(' ').nth(1))
+        .filter(|at| !["/", "/tmp"].contains(at));
     let is_on_volume = |dir: &&str| volumes.clone().any(|at| Path::new(dir).starts_with(at));
     match DIRECTORIES.into_iter().filter(|dir| has_data(dir)).collect::<Vec<_>>()[..] {
         [] => Ok(DIRECTORIES.into_iter().find(is_on_volume).unwrap_or(OWN)),
         [only] => Ok(only),
-        [one, other, ..] => {
-            Err(format!("both {one} and {other} hold a broker's data; choose one with QUIPU_DATA_DIR"))
-        }
+        [one, other, ..] => Err(format!(
+            "both {one} and {other} hold a broker's data; choose one with QUIPU_DATA_DIR"
+        )),
     }
 }
 
 #[test]
 fn data_goes_to_the_mounted_volume_and_stays_where_it_is() {
     let mounts = |at: &str| {
-        format!("overlay / overlay ro\ntmpfs /tmp tmpfs rw\n/dev/a {OWN} ext4 rw\n/dev/a {at} ext4 rw")
+        format!(
+            "overlay / overlay ro\ntmpfs /tmp tmpfs rw\n/dev/a {OWN} ext4 rw\n/dev/a {at} ext4 rw"
+        )
     };
     for (at, dir) in [
         ("/bitnami", "/bitnami/kafka/data"),

@@ -30,24 +30,29 @@ pub(super) fn of_clients(settings: &Settings) -> Result<Vec<Door>, String> {
 /// Returns the controller listener, if there is one.
 pub(super) fn of_controller(settings: &Settings) -> Result<Option<Door>, String> {
     let told = advertised(settings)?;
-    let listen =
-        listed(settings, "listeners")?.into_iter().find(|endpoint| is_controllers(settings, endpoint));
+    let listen = listed(settings, "listeners")?
+        .into_iter()
+        .find(|endpoint| is_controllers(settings, endpoint));
     Ok(listen.map(|listen| door(listen, &told, false)))
 }
 
 /// Returns the index of the listener whose advertised address other brokers can reach.
 pub(crate) fn between_brokers(settings: &Settings, doors: &[Door]) -> Option<usize> {
-    let name = settings.get("inter.broker.listener.name").or(settings.get("security.inter.broker.protocol"));
+    let name = settings
+        .get("inter.broker.listener.name")
+        .or(settings.get("security.inter.broker.protocol"));
     doors.iter().position(|door| door.listen.name.eq_ignore_ascii_case(name.unwrap_or("PLAINTEXT")))
 }
 
-/// Listens at the advertised ports on all addresses, unless `listeners` is set. Kafka's images do the same.
+/// Listens at the advertised ports on all addresses, unless `listeners` is set. Kafka's images do
+/// the same.
 pub(super) fn listen_as_advertised(settings: &mut Settings) -> Result<(), String> {
     let told = listed(settings, "advertised.listeners")?;
     if told.is_empty() || settings.get("listeners").is_some() {
         return Ok(());
     }
-    let listeners: Vec<String> = told.iter().map(|at| format!("{}://:{}", at.name, at.port)).collect();
+    let listeners: Vec<String> =
+        told.iter().map(|at| format!("{}://:{}", at.name, at.port)).collect();
     settings.set("listeners", &listeners.join(","))
 }
 
@@ -60,10 +65,12 @@ fn parsed(name: &str, value: &str) -> Result<Vec<Endpoint>, String> {
     words(value).map(|word| Endpoint::parse(word).map_err(|why| format!("{name}: {why}"))).collect()
 }
 
-/// Returns the advertised addresses. One without a port gets port 0, which stands for the bound port.
+/// Returns the advertised addresses. One without a port gets port 0, which stands for the bound
+/// port.
 fn advertised(settings: &Settings) -> Result<Vec<Endpoint>, String> {
     let one = |word: &str| if is_bare(word) { format!("{word}:0") } else { word.to_string() };
-    let all: Vec<String> = words(settings.get("advertised.listeners").unwrap_or_default()).map(one).collect();
+    let all: Vec<String> =
+        words(settings.get("advertised.listeners").unwrap_or_default()).map(one).collect();
     parsed("advertised.listeners", &all.join(","))
 }
 
@@ -72,21 +79,23 @@ fn is_controllers(settings: &Settings, endpoint: &Endpoint) -> bool {
         .any(|name| name.eq_ignore_ascii_case(&endpoint.name))
 }
 
-/// Returns the settings with complete addresses, as Kafka shows them to tools: `listeners` with the name of each
-/// listener, and `advertised.listeners` even if it was not set.
+/// Returns the settings with complete addresses, as Kafka shows them to tools: `listeners` with the
+/// name of each listener, and `advertised.listeners` even if it was not set.
 pub(super) fn spelled_out(settings: &Settings, doors: &[Door]) -> Settings {
     let mut settings = settings.clone();
-    let named =
-        |word: &str| if word.contains("://") { word.to_string() } else { format!("PLAINTEXT://{word}") };
-    let listeners =
-        settings.get("listeners").map(|value| words(value).map(named).collect::<Vec<_>>().join(","));
+    let named = |word: &str| {
+        if word.contains("://") { word.to_string() } else { format!("PLAINTEXT://{word}") }
+    };
+    let listeners = settings
+        .get("listeners")
+        .map(|value| words(value).map(named).collect::<Vec<_>>().join(","));
     let told = doors.iter().map(|door| {
         let port = if door.advertised.port == 0 { door.listen.port } else { door.advertised.port };
         format!("{}://{}", door.listen.name, Endpoint { port, ..door.advertised.clone() })
     });
     // If the system chooses a port, it is not known yet.
-    let is_known =
-        !doors.is_empty() && doors.iter().all(|door| door.listen.port != 0 || door.advertised.port != 0);
+    let is_known = !doors.is_empty()
+        && doors.iter().all(|door| door.listen.port != 0 || door.advertised.port != 0);
     let told = is_known.then(|| told.collect::<Vec<_>>().join(","));
     for (name, value) in [("listeners", listeners), ("advertised.listeners", told)] {
         if let Some(value) = value {
@@ -104,7 +113,8 @@ fn door(listen: Endpoint, told: &[Endpoint], single: bool) -> Door {
         None => Endpoint { port: 0, ..listen.clone() },
     };
     // If no host is configured, clients are told the host name of this machine, as in Kafka.
-    let own = Some(&advertised).filter(|advertised| advertised.host.is_empty()).and_then(|_| host_name());
+    let own =
+        Some(&advertised).filter(|advertised| advertised.host.is_empty()).and_then(|_| host_name());
     Door { listen, advertised: Endpoint { host: own.unwrap_or(advertised.host), ..advertised } }
 }
 
@@ -112,8 +122,9 @@ fn reachable(door: Door) -> Result<Door, String> {
     let Door { listen, advertised } = &door;
     if advertised.is_wildcard() {
         return Err(format!(
-            "the broker would tell its clients to connect to '{}', which is no address of a machine; set --advertise \
-             (advertised.listeners) to the host name or address under which clients reach {}://{listen}",
+            "the broker would tell its clients to connect to '{}', which is no address of a \
+             machine; set --advertise (advertised.listeners) to the host name or address under \
+             which clients reach {}://{listen}",
             advertised.host, listen.name
         ));
     }

@@ -1,5 +1,5 @@
-//! Finds settings that this version does not support. The broker refuses to start if one of them asks for a protection,
-//! and lists the others.
+//! Finds settings that this version does not support. The broker refuses to start if one of them
+//! asks for a protection, and lists the others.
 
 use quipu_core::config::Settings;
 use quipu_core::config::broker_table::broker_def;
@@ -10,16 +10,21 @@ use quipu_core::config::security::AUTHORIZERS;
 use super::kraft::{SERVERS, VOTERS};
 use crate::settings::{Given, is_declaration, is_meaningless};
 
-/// Settings that ask for a protection which this version lacks, each with the risk of running without it.
+/// Settings that ask for a protection which this version lacks, each with the risk of running
+/// without it.
 const PROTECTIONS: [(&str, &str); 5] = [
     (
         "authorizer.class.name",
-        "everybody could read, write and delete everything. Only Kafka's StandardAuthorizer is built in",
+        "everybody could read, write and delete everything. Only Kafka's StandardAuthorizer is \
+         built in",
     ),
     ("create.topic.policy.class.name", "topics would be created against the policy"),
     ("alter.config.policy.class.name", "configs would be altered against the policy"),
     ("client.quota.callback.class", "its quotas would not apply"),
-    ("max.connection.creation.rate", "only the quota connection_creation_rate would limit new connections"),
+    (
+        "max.connection.creation.rate",
+        "only the quota connection_creation_rate would limit new connections",
+    ),
 ];
 /// Configs that the broker ignores later, but reads at its start.
 const READ_AT_START: [&str; 2] = ["inter.broker.listener.name", "listener.security.protocol.map"];
@@ -28,16 +33,22 @@ const READ_AT_START: [&str; 2] = ["inter.broker.listener.name", "listener.securi
 pub(super) fn missing_protection(settings: &Settings) -> Vec<String> {
     let asked = PROTECTIONS.iter().filter_map(|(name, risk)| {
         let default = broker_def(name).and_then(|def| def.default).unwrap_or_default();
-        let value = settings.get(name).filter(|value| *value != default && !AUTHORIZERS.contains(value))?;
+        let value =
+            settings.get(name).filter(|value| *value != default && !AUTHORIZERS.contains(value))?;
         Some(format!(
-            "{name}={value}: this version does not support it, and {risk}. Remove the setting to start without it"
+            "{name}={value}: this version does not support it, and {risk}. Remove the setting to \
+             start without it"
         ))
     });
     asked.collect()
 }
 
 /// Returns the names of the settings that have no effect. `is_alone` is true for a single broker.
-pub(super) fn without_effect(settings: &Settings, layers: &[Vec<Given>], is_alone: bool) -> Vec<String> {
+pub(super) fn without_effect(
+    settings: &Settings,
+    layers: &[Vec<Given>],
+    is_alone: bool,
+) -> Vec<String> {
     let has_own_voters = layers.iter().flatten().any(|given| given.name == "quipu.voters");
     let is_open = settings.get("authorizer.class.name").is_none_or(str::is_empty);
     let is_unused = |name: &str| {
@@ -47,7 +58,8 @@ pub(super) fn without_effect(settings: &Settings, layers: &[Vec<Given>], is_alon
             || (is_alone || has_own_voters) && [VOTERS, SERVERS].contains(&name)
     };
     let ignored = settings.fixed().filter(|(name, value)| {
-        let def = broker_def(name).filter(|def| def.effect == ConfigEffect::Ignored || is_unused(name));
+        let def =
+            broker_def(name).filter(|def| def.effect == ConfigEffect::Ignored || is_unused(name));
         let is_set = |def: &ConfigDef| !value.is_empty() && def.default != Some(*value);
         def.is_some_and(is_set) && !READ_AT_START.contains(name)
     });
@@ -67,7 +79,8 @@ pub(super) fn unused_protections(without_effect: &[String]) -> Option<String> {
 
     (!names.is_empty()).then(|| {
         format!(
-            "these security settings have no effect; check their spelling, prefixes and listeners: {}",
+            "these security settings have no effect; check their spelling, prefixes and \
+             listeners: {}",
             names.join(", ")
         )
     })
@@ -93,8 +106,10 @@ mod tests {
             let told = missing_protection(&settings(&[(name, value)]));
             assert!(told.len() == 1 && told[0].starts_with(name), "{told:?}");
         }
-        let harmless =
-            [("authorizer.class.name", AUTHORIZERS[0]), ("security.inter.broker.protocol", "PLAINTEXT")];
+        let harmless = [
+            ("authorizer.class.name", AUTHORIZERS[0]),
+            ("security.inter.broker.protocol", "PLAINTEXT"),
+        ];
         assert_eq!(missing_protection(&settings(&harmless)), Vec::<String>::new());
     }
 

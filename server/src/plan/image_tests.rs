@@ -54,8 +54,8 @@ fn only_voter_is_open_to_brokers_unless_it_is_at_localhost() {
     assert!(plan("KAFKA_CONTROLLER_QUORUM_VOTERS=1@localhost:9093").config.is_alone());
     assert!(plan("KAFKA_CONTROLLER_QUORUM_VOTERS=1@kafka:9093").config.is_voter());
     for (port, joins) in [(9093, false), (9094, true)] {
-        let servers =
-            "KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS=localhost:9093 KAFKA_CONTROLLER_LISTENER_NAMES=C";
+        let servers = "KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS=localhost:9093 \
+                       KAFKA_CONTROLLER_LISTENER_NAMES=C";
         assert_eq!(
             draft(&format!("{servers} KAFKA_LISTENERS=a:1,C://:{port}")).unwrap().search.is_some(),
             joins
@@ -75,7 +75,8 @@ fn variables_of_the_jvm_and_kubernetes_are_no_settings() {
 
 #[test]
 fn variables_of_a_client_do_not_stop_a_start() {
-    let warnings = draft("KAFKA_BOOTSTRAP_SERVERS=a:1 KAFKA_COMPRESSION_TYPE=none").unwrap().warnings;
+    let warnings =
+        draft("KAFKA_BOOTSTRAP_SERVERS=a:1 KAFKA_COMPRESSION_TYPE=none").unwrap().warnings;
     assert_eq!(warnings.len(), 2, "{warnings:?}");
     let warnings = draft("KAFKA_NODE_ID=1 KAFKA_LOG_RETENSION_MS=1").unwrap().warnings;
     assert!(warnings[0].contains("did you mean 'log.retention.ms'"), "{warnings:?}");
@@ -84,7 +85,9 @@ fn variables_of_a_client_do_not_stop_a_start() {
 #[test]
 fn wrong_variables_of_a_broker_are_refused_by_name() {
     assert!(refused("KAFKA_NODE_ID=one").starts_with("environment variable KAFKA_NODE_ID"));
-    assert!(refused("KAFKA_NODE_ID=1 ALLOW_PLAINTEXT_LISTENER=no").contains("forbids the listener"));
+    assert!(
+        refused("KAFKA_NODE_ID=1 ALLOW_PLAINTEXT_LISTENER=no").contains("forbids the listener")
+    );
     assert!(refused("KAFKA_NODE_ID=1 CLUSTER_ID=\u{e4}").contains("cannot be used"));
     assert!(refused("KAFKA_AUTHORIZER_CLASS_NAME=a.B").contains("everybody could read"));
 }
@@ -101,7 +104,10 @@ fn quipus_variables_win_under_any_name_of_a_config() {
 
 #[test]
 fn broker_for_zookeeper_warns_that_it_is_alone() {
-    assert!(draft("KAFKA_ZOOKEEPER_CONNECT=z:2181").unwrap().warnings[0].contains("a cluster of its own"));
+    assert!(
+        draft("KAFKA_ZOOKEEPER_CONNECT=z:2181").unwrap().warnings[0]
+            .contains("a cluster of its own")
+    );
     plan("KAFKA_ZOOKEEPER_CONNECT=z:2181 KAFKA_CONTROLLER_QUORUM_VOTERS=1@a:9093,2@b:9093");
 }
 
@@ -114,6 +120,12 @@ fn bitnamis_client_authentication_is_kept() {
             .get("ssl.client.auth")
             .map(str::to_string)
     };
-    assert_eq!([auth(""), auth("KAFKA_TLS_CLIENT_AUTH=none")].map(Option::unwrap), ["required", "none"]);
-    assert!(refused("KAFKA_LISTENERS=SSL://a:1 KAFKA_TLS_SSL_CLIENT_AUTH=x").contains("ssl.client.auth=x"));
+    assert_eq!(
+        [auth(""), auth("KAFKA_TLS_CLIENT_AUTH=none")].map(Option::unwrap),
+        ["required", "none"]
+    );
+    assert!(
+        refused("KAFKA_LISTENERS=SSL://a:1 KAFKA_TLS_SSL_CLIENT_AUTH=x")
+            .contains("ssl.client.auth=x")
+    );
 }

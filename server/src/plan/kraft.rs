@@ -1,4 +1,5 @@
-//! Translates Kafka's settings for the controller quorum into `quipu.voters` and the address for other nodes.
+//! Translates Kafka's settings for the controller quorum into `quipu.voters` and the address for
+//! other nodes.
 
 use quipu_core::config::value::words;
 use quipu_core::config::{BrokerConfig, Settings};
@@ -8,7 +9,8 @@ use crate::listeners::Endpoint;
 
 pub(super) const VOTERS: &str = "controller.quorum.voters";
 pub(super) const SERVERS: &str = "controller.quorum.bootstrap.servers";
-/// A node without a controller listener meets the others so far above the port of its inter-broker listener.
+/// A node without a controller listener meets the others so far above the port of its inter-broker
+/// listener.
 const PEER_PORT_ABOVE: u16 = 100;
 
 /// The voters that Kafka's settings name.
@@ -24,8 +26,9 @@ pub(super) enum Quorum {
 
 /// Reads Kafka's settings. `by_variable` tells whether they come from the environment of an image.
 ///
-/// A single voter mostly means a single broker, which starts faster and opens no port for others. In a file it always does
-/// if the voter is this node or on this machine, as in Kafka's sample files.
+/// A single voter mostly means a single broker, which starts faster and opens no port for others.
+/// In a file it always does if the voter is this node or on this machine, as in Kafka's sample
+/// files.
 pub(super) fn quorum(config: &BrokerConfig, by_variable: bool) -> Result<Quorum, String> {
     let list = |name| words(config.settings().get(name).unwrap_or_default()).collect::<Vec<_>>();
     let (voters, servers) = (list(VOTERS), list(SERVERS));
@@ -52,15 +55,18 @@ pub(super) fn quorum(config: &BrokerConfig, by_variable: bool) -> Result<Quorum,
     Ok(Quorum::Voters(voters.join(",")))
 }
 
-/// Checks that `controller.quorum.voters` names no node that `quipu.voters` lacks. It would be ignored.
+/// Checks that `controller.quorum.voters` names no node that `quipu.voters` lacks. It would be
+/// ignored.
 fn no_strangers(config: &BrokerConfig, voters: &[&str]) -> Result<(), String> {
-    let is_known =
-        |id: &str| config.voters.keys().chain([&config.node_id]).any(|known| known.to_string() == id);
+    let is_known = |id: &str| {
+        config.voters.keys().chain([&config.node_id]).any(|known| known.to_string() == id)
+    };
     let ids = voters.iter().filter_map(|voter| voter.split('@').next());
     match ids.filter(|id| !is_known(id)).collect::<Vec<_>>().join(", ") {
         none if none.is_empty() => Ok(()),
         ids => Err(format!(
-            "{VOTERS} names brokers ({ids}) that quipu.voters (--voters) does not: remove one of the two"
+            "{VOTERS} names brokers ({ids}) that quipu.voters (--voters) does not: remove one of \
+             the two"
         )),
     }
 }
@@ -79,7 +85,8 @@ fn may_vote(settings: &Settings) -> bool {
     !words(settings.get("process.roles").unwrap_or_default()).eq(["broker"])
 }
 
-/// Returns the address to bind for other nodes, and the one at which they reach a node that is no voter.
+/// Returns the address to bind for other nodes, and the one at which they reach a node that is no
+/// voter.
 pub(super) fn peer_door(settings: &Settings) -> Result<Door, String> {
     let mut door = match doors::of_controller(settings)? {
         Some(door) => door,
@@ -116,7 +123,8 @@ pub(super) fn adopt(settings: &mut Settings, voters: &str) -> Result<(), String>
     if config.is_voter() && !may_vote(settings) {
         let id = config.node_id;
         return Err(format!(
-            "node {id} is among the voters ({voters}), but has process.roles=broker: add the role controller, or choose another node.id"
+            "node {id} is among the voters ({voters}), but has process.roles=broker: add the role \
+             controller, or choose another node.id"
         ));
     }
     if config.is_voter() && doors::of_controller(settings)?.is_none() {
@@ -135,8 +143,13 @@ pub(super) fn adopt(settings: &mut Settings, voters: &str) -> Result<(), String>
 /// Checks `process.roles` and the cluster id.
 pub(super) fn check(config: &BrokerConfig) -> Result<(), String> {
     let roles = config.settings().get("process.roles").unwrap_or_default();
-    if !roles.is_empty() && !config.cluster.is_controller_only && words(roles).all(|role| role != "broker") {
-        return Err(format!("process.roles={roles}: write broker, controller, or broker,controller"));
+    if !roles.is_empty()
+        && !config.cluster.is_controller_only
+        && words(roles).all(|role| role != "broker")
+    {
+        return Err(format!(
+            "process.roles={roles}: write broker, controller, or broker,controller"
+        ));
     }
     if config.cluster.is_controller_only
         && config.is_alone()
@@ -147,8 +160,14 @@ pub(super) fn check(config: &BrokerConfig) -> Result<(), String> {
         ));
     }
     match &config.cluster.id {
-        Some(id) if id.len() > 128 || id.contains("crc32c=") || !id.bytes().all(|b| b.is_ascii_graphic()) => {
-            Err(format!("the cluster id {id:?} cannot be used: write up to 128 letters, digits, '-' and '_'"))
+        Some(id)
+            if id.len() > 128
+                || id.contains("crc32c=")
+                || !id.bytes().all(|b| b.is_ascii_graphic()) =>
+        {
+            Err(format!(
+                "the cluster id {id:?} cannot be used: write up to 128 letters, digits, '-' and '_'"
+            ))
         }
         _ => Ok(()),
     }

@@ -14,15 +14,16 @@ const ADVERTISED: &str = "advertised.listeners";
 
 /// Gives addresses without a name that of the secured listener which they replace.
 ///
-/// `given` includes overridden settings, which come first. With `follows_advertised`, the advertised addresses are the
-/// default of `listeners`.
+/// `given` includes overridden settings, which come first. With `follows_advertised`, the
+/// advertised addresses are the default of `listeners`.
 pub(super) fn inherit(
     settings: &mut Settings,
     given: &[Given],
     follows_advertised: bool,
 ) -> Result<(), String> {
     let configs: &[&str] = if follows_advertised { &[LISTENERS, ADVERTISED] } else { &[LISTENERS] };
-    let mut sources = configs.iter().flat_map(|name| given.iter().rev().filter(move |one| one.name == *name));
+    let mut sources =
+        configs.iter().flat_map(|name| given.iter().rev().filter(move |one| one.name == *name));
 
     let has_name = |address: &str| address.contains("://");
     let Some(winner) = sources.next().filter(|winner| !words(&winner.value).all(has_name)) else {
@@ -31,20 +32,23 @@ pub(super) fn inherit(
     let Some(replaced) = sources.find(|source| has_name(&source.value)) else { return Ok(()) };
 
     let names = client_listeners(settings, &replaced.value);
-    let is_secured = |name: &&&str| protocol(settings, name).is_ok_and(|protocol| !protocol.is_plain());
+    let is_secured =
+        |name: &&&str| protocol(settings, name).is_ok_and(|protocol| !protocol.is_plain());
     let Some(secured) = names.iter().find(is_secured) else { return Ok(()) };
 
     if names.len() > 1 {
         return Err(format!(
-            "{} replaces the listeners {} of {}, and {secured} is secured: write each address as NAME://HOST:PORT",
+            "{} replaces the listeners {} of {}, and {secured} is secured: write each address as \
+             NAME://HOST:PORT",
             winner.origin,
             names.join(", "),
             replaced.origin
         ));
     }
 
-    let named =
-        |address: &str| if has_name(address) { address.into() } else { format!("{secured}://{address}") };
+    let named = |address: &str| {
+        if has_name(address) { address.into() } else { format!("{secured}://{address}") }
+    };
     settings.set(&winner.name, &words(&winner.value).map(named).collect::<Vec<_>>().join(","))?;
 
     doors::listen_as_advertised(settings)
@@ -52,8 +56,8 @@ pub(super) fn inherit(
 
 fn client_listeners<'a>(settings: &Settings, addresses: &'a str) -> Vec<&'a str> {
     let controllers = settings.get("controller.listener.names").unwrap_or_default();
-    let names =
-        words(addresses).map(|address| address.split_once("://").map_or("PLAINTEXT", |(name, _)| name));
+    let names = words(addresses)
+        .map(|address| address.split_once("://").map_or("PLAINTEXT", |(name, _)| name));
 
     names.filter(|name| !words(controllers).any(|other| other.eq_ignore_ascii_case(name))).collect()
 }

@@ -38,14 +38,16 @@ impl Protection {
         doors: &[Door],
         is_alone: bool,
     ) -> Result<Protection, String> {
-        let all = SecuritySettings::new(layers.iter().flatten().map(|given| (&given.name, &given.value)));
+        let all =
+            SecuritySettings::new(layers.iter().flatten().map(|given| (&given.name, &given.value)));
         let all = all.with_java_options(java);
         let acls = BrokerConfig::new(settings.clone()).security;
-        let mut protection = Protection { stores: DynamicStores::new(&all).into(), ..Protection::default() };
+        let mut protection =
+            Protection { stores: DynamicStores::new(&all).into(), ..Protection::default() };
 
         if settings.get("quipu.http.tls").is_some_and(|is_on| is_on.eq_ignore_ascii_case("true")) {
-            protection.http =
-                of_http(&all, &protection.stores).map_err(|why| format!("quipu.http.tls: {why}"))?;
+            protection.http = of_http(&all, &protection.stores)
+                .map_err(|why| format!("quipu.http.tls: {why}"))?;
             protection.ports.push(Port { listener: HTTP_LISTENER.into(), purpose: Purpose::Http });
         } else if let Some(name) = asks_for_https(settings, layers) {
             return Err(format!(
@@ -58,7 +60,9 @@ impl Protection {
             let protocol = protocol(settings, &at.name).map_err(named)?;
             let security = of_listener(all.of_listener(&at.name), protocol, &protection.stores);
             protection.listeners.insert(at.name.clone(), security.map_err(named)?);
-            protection.ports.push(Port { listener: at.name.clone(), purpose: Purpose::Clients(protocol) });
+            protection
+                .ports
+                .push(Port { listener: at.name.clone(), purpose: Purpose::Clients(protocol) });
 
             let is_guarded = acls.restricts("ANONYMOUS") && !acls.allows_without_acl;
             if !is_guarded
@@ -66,7 +70,9 @@ impl Protection {
                 && !is_loopback(&at.to_string())
             {
                 protection.warnings.push(named(
-                    "whoever reaches it can read, write and delete everything; see docs/security.md".into(),
+                    "whoever reaches it can read, write and delete everything; see \
+                     docs/security.md"
+                        .into(),
                 ));
             }
         }
@@ -78,9 +84,12 @@ impl Protection {
                 protection.ports.push(Port { listener, purpose: Purpose::Nodes });
             }
 
-            if mode != "require" && (protection.is_used() || acls.has_authorizer || doors.is_empty()) {
+            if mode != "require"
+                && (protection.is_used() || acls.has_authorizer || doors.is_empty())
+            {
                 protection.warnings.push(
-                    "whoever reaches the port for other nodes can act as one: set quipu.peer.tls=require"
+                    "whoever reaches the port for other nodes can act as one: set \
+                     quipu.peer.tls=require"
                         .into(),
                 );
             }
@@ -103,7 +112,8 @@ impl Protection {
     }
 }
 
-/// Returns a setting that would give the HTTP endpoint TLS if it were a listener, unless a listener has its name.
+/// Returns a setting that would give the HTTP endpoint TLS if it were a listener, unless a listener
+/// has its name.
 fn asks_for_https<'a>(settings: &Settings, layers: &'a [Vec<Given>]) -> Option<&'a str> {
     let mut listeners =
         words(settings.get("listeners").unwrap_or_default()).filter_map(|at| at.split_once("://"));
@@ -122,7 +132,8 @@ fn asks_for_https<'a>(settings: &Settings, layers: &'a [Vec<Given>]) -> Option<&
     names.find(|name| name.to_lowercase().starts_with("listener.name.http.ssl."))
 }
 
-/// Returns a warning for each secret on the command line. Config providers must not have been applied yet.
+/// Returns a warning for each secret on the command line. Config providers must not have been
+/// applied yet.
 pub(super) fn exposed_secrets(layers: &[Vec<Given>]) -> Vec<String> {
     let flags = layers
         .iter()
@@ -131,15 +142,18 @@ pub(super) fn exposed_secrets(layers: &[Vec<Given>]) -> Vec<String> {
     flags
         .filter(|given| is_secret(&given.name))
         .map(|given| {
-            format!("other users can see {} in the list of processes: move it to the config file", given.name)
+            format!(
+                "other users can see {} in the list of processes: move it to the config file",
+                given.name
+            )
         })
         .collect()
 }
 
 /// Returns the protocol that `listener.security.protocol.map` gives a listener.
 fn mapped<'a>(settings: &'a Settings, listener: &str) -> Option<&'a str> {
-    let pairs =
-        words(settings.get("listener.security.protocol.map")?).filter_map(|pair| pair.split_once(':'));
+    let pairs = words(settings.get("listener.security.protocol.map")?)
+        .filter_map(|pair| pair.split_once(':'));
     pairs
         .filter(|(of, _)| of.trim().eq_ignore_ascii_case(listener))
         .map(|(_, protocol)| protocol.trim())
@@ -151,10 +165,11 @@ pub(super) fn protocol(settings: &Settings, listener: &str) -> Result<Protocol, 
         .map_err(|why| format!("{why}. Map it to one in listener.security.protocol.map"))
 }
 
-/// Returns the listener whose `ssl.*` settings nodes use between them, and the value of `quipu.peer.tls`.
+/// Returns the listener whose `ssl.*` settings nodes use between them, and the value of
+/// `quipu.peer.tls`.
 ///
-/// One link carries what Kafka sends over its controller listener and its inter-broker listener. So it is secured if
-/// either of them is. If no listener is the inter-broker one, all count.
+/// One link carries what Kafka sends over its controller listener and its inter-broker listener. So
+/// it is secured if either of them is. If no listener is the inter-broker one, all count.
 fn between_nodes<'a>(settings: &'a Settings, doors: &[Door]) -> Result<(String, &'a str), String> {
     let list = |name| words(settings.get(name).unwrap_or_default());
     let mut names: Vec<&str> =
@@ -171,16 +186,18 @@ fn between_nodes<'a>(settings: &'a Settings, doors: &[Door]) -> Result<(String, 
         used.push((name, mapped(settings, name).map_or(Ok(unmapped), Protocol::parse)?));
     }
     let encrypted = used.iter().find(|(_, protocol)| protocol.tls);
-    let mode = match (settings.get("quipu.peer.tls"), used.iter().find(|(_, protocol)| protocol.sasl)) {
-        (Some(mode), _) => mode,
-        (None, Some((name, _))) => {
-            return Err(format!(
-                "the listener {name} asks for SASL between nodes, but nodes authenticate each other by certificates: set \
-                 quipu.peer.tls=require, or off to leave their port open"
-            ));
-        }
-        (None, None) if encrypted.is_some() => "require",
-        (None, None) => "off",
-    };
+    let mode =
+        match (settings.get("quipu.peer.tls"), used.iter().find(|(_, protocol)| protocol.sasl)) {
+            (Some(mode), _) => mode,
+            (None, Some((name, _))) => {
+                return Err(format!(
+                    "the listener {name} asks for SASL between nodes, but nodes authenticate each \
+                     other by certificates: set quipu.peer.tls=require, or off to leave their \
+                     port open"
+                ));
+            }
+            (None, None) if encrypted.is_some() => "require",
+            (None, None) => "off",
+        };
     Ok((encrypted.or(used.first()).map(|(name, _)| name.to_string()).unwrap_or_default(), mode))
 }

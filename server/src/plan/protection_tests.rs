@@ -10,11 +10,13 @@ use crate::cli::ServeArgs;
 use crate::scratch::Scratch;
 
 const SCRAM: (&str, &str) = ("KAFKA_SASL_ENABLED_MECHANISMS", "SCRAM-SHA-512");
-const MAP: (&str, &str) = ("KAFKA_LISTENER_SECURITY_PROTOCOL_MAP", "IN:SASL_PLAINTEXT,OPEN:PLAINTEXT");
+const MAP: (&str, &str) =
+    ("KAFKA_LISTENER_SECURITY_PROTOCOL_MAP", "IN:SASL_PLAINTEXT,OPEN:PLAINTEXT");
 const TLS: (&str, &str) = ("KAFKA_LISTENERS", "SSL://127.0.0.1:1");
 
 fn plan(args: &ServeArgs, variables: &[(&str, &str)]) -> Result<Plan, String> {
-    let variables = [SCRAM, MAP].iter().chain(variables).map(|(name, value)| (name.into(), value.into()));
+    let variables =
+        [SCRAM, MAP].iter().chain(variables).map(|(name, value)| (name.into(), value.into()));
 
     Draft::read(args, variables).and_then(|draft| draft.plan(None)).map_err(|wrong| wrong.concat())
 }
@@ -27,7 +29,10 @@ fn errors_from_all_sources(name: &str, value: &str) -> Vec<String> {
 
     let listener = if name.contains("ssl.") || name.starts_with("security.") { TLS } else { MAP };
     let mut plans = vec![
-        plan(&ServeArgs { set: vec![format!("{name}={value}")], ..ServeArgs::default() }, &[listener]),
+        plan(
+            &ServeArgs { set: vec![format!("{name}={value}")], ..ServeArgs::default() },
+            &[listener],
+        ),
         plan(&ServeArgs { config: Some(file), ..ServeArgs::default() }, &[listener]),
     ];
     for prefix in ["QUIPU", "KAFKA", "KAFKA_CFG"] {
@@ -52,8 +57,9 @@ fn missing_protection_is_refused_from_every_source() {
         (&["", OWN], "ssl.provider", "BCJSSE"),
         (&["", OWN], "ssl.trustmanager.algorithm", "Spiffe"),
     ] {
-        for error in
-            prefixes.iter().flat_map(|prefix| errors_from_all_sources(&format!("{prefix}{name}"), value))
+        for error in prefixes
+            .iter()
+            .flat_map(|prefix| errors_from_all_sources(&format!("{prefix}{name}"), value))
         {
             assert!(error.contains(name), "{name}: {error}");
         }
@@ -88,7 +94,9 @@ fn javas_revocation_check_is_refused_only_with_tls() {
     let options = ("KAFKA_OPTS", "-Xmx1g -Dcom.sun.net.ssl.checkRevocation=true");
 
     assert!(
-        plan(&ServeArgs::default(), &[options, TLS]).unwrap_err().contains("checkRevocation in KAFKA_OPTS")
+        plan(&ServeArgs::default(), &[options, TLS])
+            .unwrap_err()
+            .contains("checkRevocation in KAFKA_OPTS")
     );
     assert!(plan(&ServeArgs::default(), &[options]).is_ok());
 }
@@ -122,7 +130,10 @@ fn settings_of_https_are_refused_without_it() {
     for setting in [("KAFKA_LISTENER_NAME_HTTP_SSL_CLIENT_AUTH", "required"), (MAP.0, "HTTP:SSL")] {
         let args = ServeArgs { http_listen: Some("127.0.0.1:9404".into()), ..ServeArgs::default() };
 
-        assert!(plan(&args, &[setting]).unwrap_err().contains("set quipu.http.tls=true"), "{setting:?}");
+        assert!(
+            plan(&args, &[setting]).unwrap_err().contains("set quipu.http.tls=true"),
+            "{setting:?}"
+        );
         assert!(plan(&ServeArgs::default(), &[setting]).is_ok());
     }
 }

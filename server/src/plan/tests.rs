@@ -38,7 +38,10 @@ fn wildcard_listener_needs_an_advertised_address() {
     assert!(told(&[("advertised.listeners", "0.0.0.0:9092")]).contains("set --advertise"));
     match host_name() {
         Some(name) => {
-            assert_eq!(doors(&[("listeners", ":9092")]), [("0.0.0.0:9092".into(), format!("{name}:0"))])
+            assert_eq!(
+                doors(&[("listeners", ":9092")]),
+                [("0.0.0.0:9092".into(), format!("{name}:0"))]
+            )
         }
         None => assert!(told(&[("listeners", ":9092")]).contains("set --advertise")),
     }
@@ -85,14 +88,19 @@ fn listeners_are_advertised_by_name() {
 fn security_that_would_not_be_enforced_is_refused() {
     let sasl = ("listeners", "SASL_PLAINTEXT://127.0.0.1:9093");
     let plain = ("sasl.enabled.mechanisms", "PLAIN");
-    let users =
-        ("listener.name.sasl_plaintext.plain.sasl.jaas.config", "PlainLoginModule required user_a=b;");
+    let users = (
+        "listener.name.sasl_plaintext.plain.sasl.jaas.config",
+        "PlainLoginModule required user_a=b;",
+    );
     let controllers =
         [VOTERS, ("controller.listener.names", "C"), ("listener.security.protocol.map", "C:SSL")];
     for (pairs, why) in [
         (&[("listeners", "SSL://127.0.0.1:9093")][..], "set ssl.keystore.location"),
         (&[("listeners", "SSL://127.0.0.1:9093"), ("ssl.client.auth", "yes")], "write required"),
-        (&[("listeners", "SSL://127.0.0.1:9093"), ("ssl.enabled.protocols", "TLSv1.1")], "no safe suite"),
+        (
+            &[("listeners", "SSL://127.0.0.1:9093"), ("ssl.enabled.protocols", "TLSv1.1")],
+            "no safe suite",
+        ),
         (&[("listeners", "OUT://127.0.0.1:9093")], "OUT is no security protocol"),
         (&[sasl], "GSSAPI (Kerberos)"),
         (&[sasl, plain], "PLAIN has no users"),
@@ -112,14 +120,20 @@ fn security_that_would_not_be_enforced_is_refused() {
     let warnings = |pairs| plan(pairs).unwrap().protection.warnings.join("\n");
     assert_eq!(warnings(&[]), "");
     assert!(warnings(&[("listeners", "10.0.0.1:9092")]).contains("can read, write and delete"));
-    assert!(warnings(&[sasl, plain, users, VOTERS, ("quipu.peer.tls", "off")]).contains("can act as one"));
+    assert!(
+        warnings(&[sasl, plain, users, VOTERS, ("quipu.peer.tls", "off")])
+            .contains("can act as one")
+    );
 }
 
 #[test]
 fn wrong_roles_and_directories_are_refused() {
     assert!(told(&[("process.roles", "brokers")]).contains("write broker, controller"));
     let controller = told(&[("process.roles", "controller"), ("listeners", "CONTROLLER://:9093")]);
-    assert!(controller.contains("needs a cluster") && controller.lines().count() == 1, "{controller}");
+    assert!(
+        controller.contains("needs a cluster") && controller.lines().count() == 1,
+        "{controller}"
+    );
     assert!(told(&[("log.dirs", "/a,/b")]).contains("names 2 directories"));
 }
 
@@ -140,14 +154,21 @@ fn peer_listener_defaults_to_the_address_in_voters() {
     assert_eq!(peer_listen(&[]), None);
     let observer = [VOTERS, ("node.id", "3"), ("quipu.peer.listen", "10.0.0.3:9192")];
     assert_eq!(peer_listen(&observer).as_deref(), Some("10.0.0.3:9192"));
-    let behind =
-        [VOTERS, ("node.id", "3"), ("quipu.peer.listen", ":9192"), ("quipu.peer.advertised", "c:9192")];
+    let behind = [
+        VOTERS,
+        ("node.id", "3"),
+        ("quipu.peer.listen", ":9192"),
+        ("quipu.peer.advertised", "c:9192"),
+    ];
     assert_eq!(peer_listen(&behind).as_deref(), Some("0.0.0.0:9192"));
 }
 
 #[test]
 fn address_without_a_port_gets_the_default_port() {
-    assert_eq!(doors(&[("listeners", "localhost")]), [("localhost:9092".into(), "localhost:0".into())]);
+    assert_eq!(
+        doors(&[("listeners", "localhost")]),
+        [("localhost:9092".into(), "localhost:0".into())]
+    );
     assert_eq!(
         doors(&[
             ("listeners", "PLAINTEXT://a,OUT://b:1"),
@@ -156,9 +177,16 @@ fn address_without_a_port_gets_the_default_port() {
             .0,
         "a:9092"
     );
-    assert_eq!(peer_listen(&[VOTERS, ("quipu.peer.listen", "0.0.0.0")]).as_deref(), Some("0.0.0.0:9192"));
-    let observer =
-        [VOTERS, ("node.id", "3"), ("quipu.peer.listen", "0.0.0.0:7"), ("quipu.peer.advertised", "c")];
+    assert_eq!(
+        peer_listen(&[VOTERS, ("quipu.peer.listen", "0.0.0.0")]).as_deref(),
+        Some("0.0.0.0:9192")
+    );
+    let observer = [
+        VOTERS,
+        ("node.id", "3"),
+        ("quipu.peer.listen", "0.0.0.0:7"),
+        ("quipu.peer.advertised", "c"),
+    ];
     assert_eq!(plan(&observer).unwrap().config.peer_address.as_deref(), Some("c:7"));
 }
 
@@ -187,14 +215,21 @@ fn wrong_cluster_settings_are_refused_with_advice() {
     }
     let both = [VOTERS, ("quipu.peer.listen", ":9092"), ("listeners", "127.0.0.1:9092")];
     assert!(told(&both).contains("these must be different ports"));
-    assert!(plan(&[VOTERS, ("listeners", "10.0.0.3:9192")]).is_ok(), "another address of the machine");
+    assert!(
+        plan(&[VOTERS, ("listeners", "10.0.0.3:9192")]).is_ok(),
+        "another address of the machine"
+    );
 }
 
 #[test]
 fn kafkas_voters_form_a_cluster_unless_they_describe_one_broker() {
     let kafkas = ("controller.quorum.voters", "1@10.0.0.1:9093,2@10.0.0.2:9093");
     assert_eq!(peer_listen(&[kafkas]).as_deref(), Some("10.0.0.1:9093"));
-    assert_eq!(peer_listen(&[kafkas, VOTERS]).as_deref(), Some("10.0.0.1:9192"), "a file may have both");
+    assert_eq!(
+        peer_listen(&[kafkas, VOTERS]).as_deref(),
+        Some("10.0.0.1:9192"),
+        "a file may have both"
+    );
     assert!(told(&[kafkas, ("quipu.voters", "1@a:1")]).contains("names brokers (2)"));
     assert!(told(&[kafkas, ("process.roles", "broker")]).contains("add the role controller"));
     assert!(told(&[("controller.quorum.voters", "1@a:1,1@b:1")]).contains("each node.id once"));
@@ -220,10 +255,12 @@ fn all_wrong_settings_are_reported_together() {
 fn flags_override_the_environment_and_that_the_file() {
     let scratch = Scratch::new("plan");
     let file = scratch.path().join("server.properties");
-    std::fs::write(&file, "num.partitions=2\nlog.dirs=/file\nlisteners=PLAINTEXT://127.0.0.1:1\n").unwrap();
+    std::fs::write(&file, "num.partitions=2\nlog.dirs=/file\nlisteners=PLAINTEXT://127.0.0.1:1\n")
+        .unwrap();
     let mut args = ServeArgs { config: Some(file), ..ServeArgs::default() };
     let environment = || {
-        let variables = [("QUIPU_NUM_PARTITIONS", "3"), ("QUIPU_LISTEN", "127.0.0.1:2"), ("HOME", "/")];
+        let variables =
+            [("QUIPU_NUM_PARTITIONS", "3"), ("QUIPU_LISTEN", "127.0.0.1:2"), ("HOME", "/")];
         variables.into_iter().map(|(name, value)| (name.into(), value.into()))
     };
     let plan = Draft::read(&args, environment()).unwrap().plan(None).unwrap();

@@ -22,19 +22,23 @@ pub(super) fn is_issued_by(certificate: &X509Certificate, issuer: &X509Certifica
     certificate.issuer().as_raw() == issuer.subject().as_raw()
 }
 
-/// Returns whether a certificate may sign others. One of version 1 cannot say so, and may if it has signed itself.
+/// Returns whether a certificate may sign others. One of version 1 cannot say so, and may if it has
+/// signed itself.
 pub(super) fn is_authority(certificate: &X509Certificate) -> bool {
     if certificate.version() == X509Version::V1 {
         return is_issued_by(certificate, certificate);
     }
 
     matches!(certificate.basic_constraints(), Ok(Some(constraints)) if constraints.value.ca)
-        && certificate.key_usage().is_ok_and(|usage| usage.is_none_or(|usage| usage.value.key_cert_sign()))
+        && certificate
+            .key_usage()
+            .is_ok_and(|usage| usage.is_none_or(|usage| usage.value.key_cert_sign()))
 }
 
 /// Returns whether the key usages of a certificate allow it for a role.
 pub(super) fn suits(certificate: &X509Certificate, role: Role) -> bool {
-    let (Ok(usage), Ok(extended)) = (certificate.key_usage(), certificate.extended_key_usage()) else {
+    let (Ok(usage), Ok(extended)) = (certificate.key_usage(), certificate.extended_key_usage())
+    else {
         return false;
     };
     let purposes = extended.map(|extension| extension.value).filter(|purposes| !purposes.any);
@@ -48,7 +52,8 @@ pub(super) fn suits(certificate: &X509Certificate, role: Role) -> bool {
     }
 }
 
-/// Returns the common name, if the certificate has no DNS names. Java then takes it for the name of the host.
+/// Returns the common name, if the certificate has no DNS names. Java then takes it for the name of
+/// the host.
 pub(super) fn fallback_host<'a>(certificate: &'a X509Certificate) -> Option<&'a str> {
     let alternatives = certificate.subject_alternative_name().ok()?;
     let mut names = alternatives.iter().flat_map(|extension| &extension.value.general_names);
@@ -68,7 +73,10 @@ pub(super) fn alternative_names(certificate: &X509Certificate) -> BTreeSet<Strin
 
 fn spell(name: &GeneralName<'_>) -> String {
     let address = |bytes: &[u8]| {
-        <[u8; 4]>::try_from(bytes).map(IpAddr::from).or(<[u8; 16]>::try_from(bytes).map(IpAddr::from)).ok()
+        <[u8; 4]>::try_from(bytes)
+            .map(IpAddr::from)
+            .or(<[u8; 16]>::try_from(bytes).map(IpAddr::from))
+            .ok()
     };
 
     match name {

@@ -18,7 +18,8 @@ static OF_COMMAND: OnceLock<Security> = OnceLock::new();
 
 /// Sets how all clients of this process connect.
 pub(crate) fn configure(settings: &SecuritySettings) -> Result<(), String> {
-    let settings = &settings.clone().with_java_options(JavaOptions::read(|name| std::env::var(name).ok()));
+    let settings =
+        &settings.clone().with_java_options(JavaOptions::read(|name| std::env::var(name).ok()));
 
     let protocol = Protocol::parse(settings.get("security.protocol").unwrap_or("PLAINTEXT"))?;
     if !protocol.is_plain() {
@@ -49,13 +50,19 @@ impl fmt::Debug for Login {
 }
 
 impl Connector for Login {
-    fn connect<'a>(&'a self, host: &'a str, mut socket: Box<dyn Socket>) -> Handshake<'a, Box<dyn Socket>> {
+    fn connect<'a>(
+        &'a self,
+        host: &'a str,
+        mut socket: Box<dyn Socket>,
+    ) -> Handshake<'a, Box<dyn Socket>> {
         Box::pin(async move {
             if let Some(config) = &self.tls {
                 socket = tls::connect(config.clone(), host, socket).await?.0;
             }
             if let Some(sasl) = &self.sasl {
-                sasl.log_in(&mut socket).await.map_err(|why| format!("the SASL login failed: {why}"))?;
+                sasl.log_in(&mut socket)
+                    .await
+                    .map_err(|why| format!("the SASL login failed: {why}"))?;
             }
             Ok(socket)
         })

@@ -1,4 +1,5 @@
-//! The SASL login of the command line: PLAIN, SCRAM with a password or a delegation token, and OAUTHBEARER from a file.
+//! The SASL login of the command line: PLAIN, SCRAM with a password or a delegation token, and
+//! OAUTHBEARER from a file.
 
 use base64ct::{Base64, Encoding};
 use bytes::Bytes;
@@ -31,14 +32,21 @@ impl Credentials {
             .map_err(|why| format!("sasl.mechanism: {why}"))?;
         if mechanism == Mechanism::Bearer {
             let file = settings.get(TOKEN_URL).and_then(|url| url.strip_prefix("file:"));
-            let file = file
-                .ok_or(format!("this command fetches no token: save one, and set {TOKEN_URL}=file:PATH"))?;
-            return Ok(Credentials { mechanism, user: String::new(), secret: file.into(), is_token: false });
+            let file = file.ok_or(format!(
+                "this command fetches no token: save one, and set {TOKEN_URL}=file:PATH"
+            ))?;
+            return Ok(Credentials {
+                mechanism,
+                user: String::new(),
+                secret: file.into(),
+                is_token: false,
+            });
         }
         let mut options = jaas::of_client(settings, mechanism)?;
         let both = options.remove("username").zip(options.remove("password"));
-        let (user, secret) =
-            both.ok_or("sasl.jaas.config, or KafkaClient in the JAAS file, needs a username and a password")?;
+        let (user, secret) = both.ok_or(
+            "sasl.jaas.config, or KafkaClient in the JAAS file, needs a username and a password",
+        )?;
         Ok(Credentials {
             mechanism,
             user,
@@ -54,7 +62,8 @@ impl Credentials {
             Mechanism::Scram(scram) => return self.prove(*scram, socket).await,
             Mechanism::Plain => format!("\0{user}\0{secret}"),
             Mechanism::Bearer => {
-                let token = std::fs::read_to_string(secret).map_err(|e| format!("{TOKEN_URL}: {e}"))?;
+                let token =
+                    std::fs::read_to_string(secret).map_err(|e| format!("{TOKEN_URL}: {e}"))?;
                 format!("n,,\x01auth=Bearer {}\x01\x01", token.trim())
             }
         };
@@ -65,21 +74,27 @@ impl Credentials {
     async fn prove(&self, scram: Scram, socket: &mut Box<dyn Socket>) -> Result<(), String> {
         let (name, own) =
             (self.user.replace('=', "=3D").replace(',', "=2C"), Base64::encode_string(&random()?));
-        let first = format!("n={name},r={own}{}", if self.is_token { ",tokenauth=true" } else { "" });
+        let first =
+            format!("n={name},r={own}{}", if self.is_token { ",tokenauth=true" } else { "" });
         let challenge = send(socket, format!("n,,{first}")).await?;
         let field = |key| challenge.split(',').find_map(|field| field.strip_prefix(key));
         let (Some(nonce), Some(salt), Some(iterations)) = (
             field("r=").filter(|nonce| nonce.starts_with(&own)),
             field("s=").and_then(|salt| Base64::decode_vec(salt).ok()),
-            field("i=").and_then(|count| count.parse().ok()).filter(|count| ITERATIONS.contains(count)),
+            field("i=")
+                .and_then(|count| count.parse().ok())
+                .filter(|count| ITERATIONS.contains(count)),
         ) else {
             return Err("the broker's challenge is not valid".into());
         };
         let last = format!("c=biws,r={nonce}");
-        let (proof, signature) = scram
-            .prove(&scram.salted(&self.secret, &salt, iterations), &format!("{first},{challenge},{last}"));
+        let (proof, signature) = scram.prove(
+            &scram.salted(&self.secret, &salt, iterations),
+            &format!("{first},{challenge},{last}"),
+        );
         let answer = send(socket, format!("{last},p={}", Base64::encode_string(&proof))).await?;
-        let knows = answer.split(',').next() == Some(&format!("v={}", Base64::encode_string(&signature)));
+        let knows =
+            answer.split(',').next() == Some(&format!("v={}", Base64::encode_string(&signature)));
         if knows { Ok(()) } else { Err("the broker has not proved that it knows the user".into()) }
     }
 }

@@ -1,4 +1,5 @@
-//! Checks and applies the keystores and truststores that `kafka-configs` gives the listeners (Kafka: `SslFactory`).
+//! Checks and applies the keystores and truststores that `kafka-configs` gives the listeners
+//! (Kafka: `SslFactory`).
 
 use std::fmt::Debug;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -18,7 +19,8 @@ use super::trust::Trust;
 
 const ENABLE: &str = "quipu.ssl.dynamic.enable";
 
-/// The name of the port for other nodes in health and metrics. Those of listeners for clients are in upper case.
+/// The name of the port for other nodes in health and metrics. Those of listeners for clients are
+/// in upper case.
 pub(super) const PEER: &str = "peer";
 
 /// All ports of a node that have TLS.
@@ -40,7 +42,8 @@ struct Port {
 /// The certificates of a port, whatever it makes of them.
 trait Certificates: Debug + Send + Sync {
     fn settings(&self) -> &SecuritySettings;
-    /// Loads the stores of new configs without using them. Returns the old and the new settings, if they differ.
+    /// Loads the stores of new configs without using them. Returns the old and the new settings, if
+    /// they differ.
     fn try_out(&self, configs: &StoreConfigs) -> Result<Option<[SecuritySettings; 2]>, String>;
     fn set(&self, configs: Option<StoreConfigs>);
 }
@@ -61,12 +64,13 @@ impl DynamicStores {
     ) -> Result<Arc<Rotating<T>>, String> {
         let rotating = Rotating::start(name, settings, self.expiries.clone(), load)?;
 
-        locked(&self.ports).push(Port { is_for_peers: name == PEER, certificates: rotating.clone() });
+        locked(&self.ports)
+            .push(Port { is_for_peers: name == PEER, certificates: rotating.clone() });
         Ok(rotating)
     }
 
-    /// Lets the handshakes with other nodes wait until the dynamic configs are read from the metadata log. Clients are
-    /// accepted only after that anyway.
+    /// Lets the handshakes with other nodes wait until the dynamic configs are read from the
+    /// metadata log. Clients are accepted only after that anyway.
     pub(crate) fn await_metadata(&self) {
         for port in self.ports().iter().filter(|port| port.is_for_peers) {
             port.certificates.set(None);
@@ -83,11 +87,15 @@ impl DynamicStores {
             return Some(format!("{ENABLE} is false"));
         }
 
-        let is_used = self.ports().iter().any(|port| port.certificates.settings().is_own_store(name));
-        (!is_used).then(|| "this broker has no such listener with TLS; write its name in lower case".into())
+        let is_used =
+            self.ports().iter().any(|port| port.certificates.settings().is_own_store(name));
+        (!is_used).then(|| {
+            "this broker has no such listener with TLS; write its name in lower case".into()
+        })
     }
 
-    /// Returns the configs that are new or have another value, and would have no effect, each with the reason.
+    /// Returns the configs that are new or have another value, and would have no effect, each with
+    /// the reason.
     fn unused_changes(&self, configs: &StoreConfigs) -> Vec<String> {
         let stored = locked(&self.stored).clone();
         let changed = configs.iter().filter(|(name, value)| stored.get(*name) != Some(value));
@@ -113,9 +121,11 @@ impl Stores for DynamicStores {
 
         for port in self.ports() {
             let listener = port.certificates.settings().listener();
-            let refused = |why| format!("The stores of listener {listener} stay as they are: {why}");
+            let refused =
+                |why| format!("The stores of listener {listener} stay as they are: {why}");
 
-            let change = port.certificates.try_out(&self.configs_of(&port, configs)).map_err(refused)?;
+            let change =
+                port.certificates.try_out(&self.configs_of(&port, configs)).map_err(refused)?;
             if let Some([old, new]) = change.filter(|_| port.is_for_peers) {
                 check_mutual_trust(&old, &new).map_err(refused)?;
             }
@@ -144,7 +154,8 @@ impl<T: Send + Sync + 'static> Certificates for Rotating<T> {
         let settings = self.settings.overridden(configs);
         let (in_use, old) = self.in_use();
 
-        // Certificate managers set the same location again to have a replaced file loaded, so that is checked too.
+        // Certificate managers set the same location again to have a replaced file loaded, so that
+        // is checked too.
         if configs.is_empty() && in_use.is_empty() {
             return Ok(None);
         }
@@ -162,7 +173,11 @@ impl<T: Send + Sync + 'static> Certificates for Rotating<T> {
 }
 
 /// Fails if clients that accept the old certificate might refuse the new one.
-fn check_successor(old: &Identity, new: &Identity, settings: &SecuritySettings) -> Result<(), String> {
+fn check_successor(
+    old: &Identity,
+    new: &Identity,
+    settings: &SecuritySettings,
+) -> Result<(), String> {
     let names = |identity: &Identity| {
         certificate::parse(identity.certificate())
             .map(|own| certificate::alternative_names(&own))
@@ -187,14 +202,15 @@ fn check_successor(old: &Identity, new: &Identity, settings: &SecuritySettings) 
     let [old_subject, new_subject] = subjects.each_ref().map(Subject::spelling);
     if old_subject != new_subject && !settings.is_true("ssl.allow.dn.changes") {
         return Err(format!(
-            "the new certificate has the subject {new_subject:?} instead of {old_subject:?}, which needs ssl.allow.dn.changes"
+            "the new certificate has the subject {new_subject:?} instead of {old_subject:?}, \
+             which needs ssl.allow.dn.changes"
         ));
     }
 
     match names(old).difference(&names(new)).next() {
-        Some(name) if !settings.is_true("ssl.allow.san.changes") => {
-            Err(format!("the new certificate lacks the name {name}, which needs ssl.allow.san.changes"))
-        }
+        Some(name) if !settings.is_true("ssl.allow.san.changes") => Err(format!(
+            "the new certificate lacks the name {name}, which needs ssl.allow.san.changes"
+        )),
         _ => Ok(()),
     }
 }
@@ -202,8 +218,9 @@ fn check_successor(old: &Identity, new: &Identity, settings: &SecuritySettings) 
 /// Fails if a node with the old stores and one with the new stores would not accept each other.
 fn check_mutual_trust(old: &SecuritySettings, new: &SecuritySettings) -> Result<(), String> {
     let own = Identity::required(new, Role::Client)?;
-    let check =
-        |trust: Trust| trust.check(own.certificate(), own.issuers(), Role::Client, UnixTime::now()).map(drop);
+    let check = |trust: Trust| {
+        trust.check(own.certificate(), own.issuers(), Role::Client, UnixTime::now()).map(drop)
+    };
 
     // The files of the old configs may be gone.
     let of_old = Trust::load(old, Role::Client).map_or(Ok(()), check);
@@ -211,8 +228,9 @@ fn check_mutual_trust(old: &SecuritySettings, new: &SecuritySettings) -> Result<
 
     of_old.and(of_new).map_err(|why| {
         format!(
-            "nodes use them between each other, and would refuse this node's certificate ({why}). Add a new authority to \
-             all truststores first, then change the keystores, and remove the old authority last"
+            "nodes use them between each other, and would refuse this node's certificate ({why}). \
+             Add a new authority to all truststores first, then change the keystores, and remove \
+             the old authority last"
         )
     })
 }

@@ -1,4 +1,5 @@
-//! The state of this node's certificates, for the log, health and metrics: when they expire, and which cannot be loaded.
+//! The state of this node's certificates, for the log, health and metrics: when they expire, and
+//! which cannot be loaded.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -28,7 +29,8 @@ impl Expiries {
             tracing::warn!("{problem}");
         }
 
-        self.all().insert(listener.to_owned(), InUse { validity, failed_rotation: None, closed: None });
+        self.all()
+            .insert(listener.to_owned(), InUse { validity, failed_rotation: None, closed: None });
     }
 
     /// Notes that the replaced files of a listener cannot be used.
@@ -36,14 +38,17 @@ impl Expiries {
         let line = format!("the old certificates stay in use for listener {listener}: {why}");
 
         tracing::warn!("{line}");
-        self.all().entry(listener.to_owned()).and_modify(|in_use| in_use.failed_rotation = Some(line));
+        self.all()
+            .entry(listener.to_owned())
+            .and_modify(|in_use| in_use.failed_rotation = Some(line));
     }
 
     /// Notes that the stores in the dynamic configs of a listener cannot be used.
     pub(super) fn note_closed(&self, listener: &str, why: &str) {
         let line = format!(
-            "listener {listener} refuses all connections, because the stores of its dynamic configs cannot be used: {why}. \
-             Restore the file, or start with quipu.ssl.dynamic.enable=false and delete these configs"
+            "listener {listener} refuses all connections, because the stores of its dynamic \
+             configs cannot be used: {why}. Restore the file, or start with \
+             quipu.ssl.dynamic.enable=false and delete these configs"
         );
 
         tracing::error!("{line}");
@@ -59,7 +64,8 @@ impl Expiries {
         self.all().iter().filter_map(of).collect()
     }
 
-    /// Returns a line for each listener that goes on with old certificates. It could not start again.
+    /// Returns a line for each listener that goes on with old certificates. It could not start
+    /// again.
     pub(crate) fn warnings(&self) -> Vec<String> {
         self.all().values().filter_map(|in_use| in_use.failed_rotation.clone()).collect()
     }
@@ -67,7 +73,8 @@ impl Expiries {
     /// Returns the days until each listener's certificate expires. They are negative afterwards.
     pub(crate) fn days_left(&self) -> Vec<(String, f64)> {
         let now = ASN1Time::now().timestamp();
-        let days = |in_use: &InUse| (in_use.validity.not_after.timestamp() - now) as f64 / SECONDS_A_DAY;
+        let days =
+            |in_use: &InUse| (in_use.validity.not_after.timestamp() - now) as f64 / SECONDS_A_DAY;
 
         self.all().iter().map(|(listener, in_use)| (listener.clone(), days(in_use))).collect()
     }

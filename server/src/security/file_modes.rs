@@ -1,4 +1,5 @@
-//! Keeps other users away from the files of a broker. The group keeps its access, which Kubernetes needs.
+//! Keeps other users away from the files of a broker. The group keeps its access, which Kubernetes
+//! needs.
 
 use std::fs::{self, Permissions};
 use std::io;
@@ -14,12 +15,15 @@ pub(crate) fn close_new_files() {
     umask(umask(Mode::RWXO) | Mode::RWXO);
 }
 
-/// Closes the metadata log of a data directory. Earlier releases left it open, and passwords are appended to it.
+/// Closes the metadata log of a data directory. Earlier releases left it open, and passwords are
+/// appended to it.
 pub(crate) fn close_metadata_log(data_dir: &Path) -> io::Result<()> {
     for log in fs::read_dir(data_dir)? {
         let log = log?;
 
-        if log.file_name().to_string_lossy().starts_with(CLUSTER_METADATA) && log.file_type()?.is_dir() {
+        if log.file_name().to_string_lossy().starts_with(CLUSTER_METADATA)
+            && log.file_type()?.is_dir()
+        {
             close(&log.path())?;
             fs::read_dir(log.path())?.try_for_each(|file| close(&file?.path()))?;
         }

@@ -13,7 +13,8 @@ use super::certificate::{self, Role, is_issued_by};
 use super::keystore::{self, KEYSTORE};
 use super::settings::SecuritySettings;
 
-const KEY_TYPES: &str = "its key must be RSA with 2048 to 4096 bits, EC with P-256 or P-384, or Ed25519";
+const KEY_TYPES: &str =
+    "its key must be RSA with 2048 to 4096 bits, EC with P-256 or P-384, or Ed25519";
 
 /// A key with its certificates.
 #[derive(Debug)]
@@ -25,24 +26,35 @@ pub(super) struct Identity {
 }
 
 impl Identity {
-    /// Loads the keystore, if there is one. Of several keys, the first with a valid certificate for the role is taken.
-    pub(super) fn load(settings: &SecuritySettings, role: Role) -> Result<Option<Identity>, String> {
+    /// Loads the keystore, if there is one. Of several keys, the first with a valid certificate for
+    /// the role is taken.
+    pub(super) fn load(
+        settings: &SecuritySettings,
+        role: Role,
+    ) -> Result<Option<Identity>, String> {
         let Some(contents) = keystore::keystore(settings)? else { return Ok(None) };
 
-        let candidates = contents.keys.iter().map(|key| Identity::of_key(key, &contents.certificates, role));
+        let candidates =
+            contents.keys.iter().map(|key| Identity::of_key(key, &contents.certificates, role));
         let best = candidates.rev().max_by_key(|candidate| {
-            candidate.as_ref().ok().map(|identity| (identity.suits_role, identity.validity.is_valid()))
+            candidate
+                .as_ref()
+                .ok()
+                .map(|identity| (identity.suits_role, identity.validity.is_valid()))
         });
 
-        best.unwrap_or(Err("it has no private key")).map(Some).map_err(|why| match settings.get(KEYSTORE) {
-            Some(path) => format!("{KEYSTORE}={path}: {why}"),
-            None => format!("ssl.keystore.key with ssl.keystore.certificate.chain: {why}"),
+        best.unwrap_or(Err("it has no private key")).map(Some).map_err(|why| {
+            match settings.get(KEYSTORE) {
+                Some(path) => format!("{KEYSTORE}={path}: {why}"),
+                None => format!("ssl.keystore.key with ssl.keystore.certificate.chain: {why}"),
+            }
         })
     }
 
     /// Loads the keystore, and fails if there is none.
     pub(super) fn required(settings: &SecuritySettings, role: Role) -> Result<Identity, String> {
-        Identity::load(settings, role)?.ok_or(format!("TLS needs a certificate and its key: set {KEYSTORE}"))
+        Identity::load(settings, role)?
+            .ok_or(format!("TLS needs a certificate and its key: set {KEYSTORE}"))
     }
 
     pub(super) fn subject(&self) -> Result<Subject, String> {
@@ -62,17 +74,25 @@ impl Identity {
         Arc::new(Arc::clone(&self.key).into())
     }
 
-    fn of_key(key: &PrivateKeyDer, all: &[CertificateDer], role: Role) -> Result<Identity, &'static str> {
-        let key = any_supported_type(key).ok().or_else(|| any_supported_type(&with_public_key(key)?).ok());
+    fn of_key(
+        key: &PrivateKeyDer,
+        all: &[CertificateDer],
+        role: Role,
+    ) -> Result<Identity, &'static str> {
+        let key = any_supported_type(key)
+            .ok()
+            .or_else(|| any_supported_type(&with_public_key(key)?).ok());
         let key = key.ok_or(KEY_TYPES)?;
         let public_key = key.public_key().ok_or(KEY_TYPES)?;
 
         // A renewed certificate may stand beside the old one.
-        let mut others: Vec<X509Certificate> = all.iter().filter_map(|der| certificate::parse(der)).collect();
+        let mut others: Vec<X509Certificate> =
+            all.iter().filter_map(|der| certificate::parse(der)).collect();
         others.sort_by_cached_key(|other| !other.validity().is_valid());
 
         let at = others.iter().position(|other| other.public_key().raw == public_key.as_ref());
-        let mut chain = vec![others.remove(at.ok_or("it has no certificate that belongs to its key")?)];
+        let mut chain =
+            vec![others.remove(at.ok_or("it has no certificate that belongs to its key")?)];
 
         while let Some(last) = chain.last().filter(|last| !is_issued_by(last, last))
             && let Some(at) = others.iter().position(|other| is_issued_by(last, other))

@@ -1,4 +1,5 @@
-//! The file in which `kafka-storage format --add-scram` leaves the first users for the broker's start.
+//! The file in which `kafka-storage format --add-scram` leaves the first users for the broker's
+//! start.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
@@ -15,7 +16,8 @@ const FILE: &str = "initial-users";
 
 /// Writes the users to a data directory, with salted passwords.
 pub(crate) fn store(data_dir: &Path, entries: &[String]) -> Result<(), String> {
-    let users = parse(&entries.join(";"), &random()?).map_err(|why| format!("--add-scram: {why}"))?;
+    let users =
+        parse(&entries.join(";"), &random()?).map_err(|why| format!("--add-scram: {why}"))?;
     file_modes::close_new_files();
 
     let write = || {
@@ -26,7 +28,9 @@ pub(crate) fn store(data_dir: &Path, entries: &[String]) -> Result<(), String> {
             .truncate(true)
             .mode(0o600)
             .open(data_dir.join(FILE))?;
-        file.write_all(users.iter().map(InitialUser::entry).collect::<Vec<_>>().join(";").as_bytes())?;
+        file.write_all(
+            users.iter().map(InitialUser::entry).collect::<Vec<_>>().join(";").as_bytes(),
+        )?;
         file.sync_all()
     };
     write().map_err(|e| format!("cannot write {}: {e}", data_dir.join(FILE).display()))

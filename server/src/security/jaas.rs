@@ -1,4 +1,5 @@
-//! Finds the JAAS options of a SASL mechanism: in `sasl.jaas.config`, or in the file that `KAFKA_OPTS` names.
+//! Finds the JAAS options of a SASL mechanism: in `sasl.jaas.config`, or in the file that
+//! `KAFKA_OPTS` names.
 
 use quipu_core::exchange::sasl::mechanisms::Mechanism;
 use quipu_credentials::jaas::{self as syntax, Options};
@@ -10,11 +11,15 @@ const SETTING: &str = "sasl.jaas.config";
 const FILE: &str = "java.security.auth.login.config";
 
 const FORM: &str = "sasl.jaas.config must be one entry such as: \
-    org.apache.kafka.common.security.plain.PlainLoginModule required NAME=\"VALUE\" NAME=\"VALUE\";";
+                    org.apache.kafka.common.security.plain.PlainLoginModule required \
+                    NAME=\"VALUE\" NAME=\"VALUE\";";
 
-/// Returns the options of a listener. Kafka reads the setting only with the prefixes of the listener and the mechanism,
-/// so without them it counts only if no file is named.
-pub(super) fn of_listener(settings: &SecuritySettings, mechanism: Mechanism) -> Result<Options, String> {
+/// Returns the options of a listener. Kafka reads the setting only with the prefixes of the
+/// listener and the mechanism, so without them it counts only if no file is named.
+pub(super) fn of_listener(
+    settings: &SecuritySettings,
+    mechanism: Mechanism,
+) -> Result<Options, String> {
     if let Some(text) = settings.of_mechanism_only(mechanism.name(), SETTING) {
         return of_setting(text);
     }
@@ -23,7 +28,10 @@ pub(super) fn of_listener(settings: &SecuritySettings, mechanism: Mechanism) -> 
         return settings.get(SETTING).map_or(Ok(Options::new()), of_setting);
     };
     if settings.get(SETTING).is_some() {
-        tracing::warn!("{SETTING} is ignored, as in Kafka, because {} names a JAAS file", file.variable);
+        tracing::warn!(
+            "{SETTING} is ignored, as in Kafka, because {} names a JAAS file",
+            file.variable
+        );
     }
 
     let own = format!("{}.KafkaServer", settings.listener().to_lowercase());
@@ -31,7 +39,10 @@ pub(super) fn of_listener(settings: &SecuritySettings, mechanism: Mechanism) -> 
 }
 
 /// Returns the options of the command line.
-pub(super) fn of_client(settings: &SecuritySettings, mechanism: Mechanism) -> Result<Options, String> {
+pub(super) fn of_client(
+    settings: &SecuritySettings,
+    mechanism: Mechanism,
+) -> Result<Options, String> {
     match (settings.get(SETTING), settings.java.get(FILE)) {
         (None, Some(file)) => of_file(file, &settings.java, &["KafkaClient"], mechanism),
         (text, _) => of_setting(text.unwrap_or_default()),
@@ -40,7 +51,8 @@ pub(super) fn of_client(settings: &SecuritySettings, mechanism: Mechanism) -> Re
 
 fn of_setting(text: &str) -> Result<Options, String> {
     let entry = syntax::single_entry(text).ok_or(FORM)?;
-    let is_known = Mechanism::ALL.into_iter().any(|mechanism| entry.module.ends_with(module_of(mechanism)));
+    let is_known =
+        Mechanism::ALL.into_iter().any(|mechanism| entry.module.ends_with(module_of(mechanism)));
 
     if is_known { Ok(entry.options) } else { Err(FORM.into()) }
 }
@@ -54,15 +66,18 @@ fn of_file(
 ) -> Result<Options, String> {
     // A second `=` tells Java to read no other file.
     let path = file.value.trim_start_matches('=').trim_start_matches("file:");
-    let failed = |why: String| format!("the JAAS file {path}, which {} names: {why}", file.variable);
+    let failed =
+        |why: String| format!("the JAAS file {path}, which {} names: {why}", file.variable);
 
     let text = std::fs::read_to_string(path).map_err(|error| failed(error.to_string()))?;
     let mut sections = syntax::file(&text).map_err(failed)?;
     let entries = names.iter().find_map(|name| sections.remove(*name));
-    let entries = entries.ok_or_else(|| failed(format!("it has no section {}", names.join(" or "))))?;
+    let entries =
+        entries.ok_or_else(|| failed(format!("it has no section {}", names.join(" or "))))?;
 
     // The first entry with an option decides it.
-    let own = entries.into_iter().rev().filter(|entry| entry.module.ends_with(module_of(mechanism)));
+    let own =
+        entries.into_iter().rev().filter(|entry| entry.module.ends_with(module_of(mechanism)));
     own.flat_map(|entry| entry.options)
         .map(|(name, value)| match with_properties(&value, java) {
             Some(value) => Ok((name, value)),
@@ -95,12 +110,15 @@ fn module_of(mechanism: Mechanism) -> &'static str {
 
 #[test]
 fn options_are_read_with_any_quotes_and_errors_show_none() {
-    let read =
-        of_setting("a.PlainLoginModule required\n user_a=\"x; \\\"y\\\\\" user_b = 'it\"s' user_c=z ;")
-            .unwrap();
+    let read = of_setting(
+        "a.PlainLoginModule required\n user_a=\"x; \\\"y\\\\\" user_b = 'it\"s' user_c=z ;",
+    )
+    .unwrap();
     assert_eq!(read.into_values().collect::<Vec<_>>(), ["x; \"y\\", "it\"s", "z"]);
 
-    for wrong in ["required u=\"secret\"", "required u=\"secret;", "u=secret;", "required u=secret; more"] {
+    for wrong in
+        ["required u=\"secret\"", "required u=\"secret;", "u=secret;", "required u=secret; more"]
+    {
         assert!(!of_setting(&format!("PlainLoginModule {wrong}")).unwrap_err().contains("secret"));
     }
     assert!(of_setting("JndiLoginModule required;").is_err());

@@ -1,4 +1,5 @@
-//! The system properties that Kafka's scripts would pass to Java, such as `-Djava.security.auth.login.config` in `KAFKA_OPTS`.
+//! The system properties that Kafka's scripts would pass to Java, such as
+//! `-Djava.security.auth.login.config` in `KAFKA_OPTS`.
 
 use std::collections::BTreeMap;
 
@@ -21,9 +22,14 @@ impl JavaOptions {
         let mut properties = BTreeMap::new();
 
         for variable in VARIABLES {
-            for word in value_of(variable).unwrap_or_default().replace(['"', '\''], "").split_whitespace() {
-                if let Some((name, value)) = word.strip_prefix("-D").and_then(|pair| pair.split_once('=')) {
-                    properties.insert(name.to_owned(), Property { value: value.to_owned(), variable });
+            for word in
+                value_of(variable).unwrap_or_default().replace(['"', '\''], "").split_whitespace()
+            {
+                if let Some((name, value)) =
+                    word.strip_prefix("-D").and_then(|pair| pair.split_once('='))
+                {
+                    properties
+                        .insert(name.to_owned(), Property { value: value.to_owned(), variable });
                 }
             }
         }

@@ -1,4 +1,5 @@
-//! The public keys for OAUTHBEARER (RFC 7517), from a file or a URL. A thread keeps them current; no login waits for it.
+//! The public keys for OAUTHBEARER (RFC 7517), from a file or a URL. A thread keeps them current;
+//! no login waits for it.
 
 use std::error::Error;
 use std::sync::{Arc, Mutex, Weak, mpsc};
@@ -44,7 +45,9 @@ enum Source {
 impl KeySet {
     /// Loads the keys. A provider that does not answer does not stop the start.
     pub(super) fn start(settings: &SecuritySettings) -> Result<KeySet, String> {
-        let url = settings.get(URL).ok_or(format!("OAUTHBEARER accepts only signed tokens: set {URL}"))?;
+        let url = settings
+            .get(URL)
+            .ok_or(format!("OAUTHBEARER accepts only signed tokens: set {URL}"))?;
         let is_web = |uri: &Uri| matches!(uri.scheme_str(), Some("http" | "https"));
         let (source, period) = match (
             url.strip_prefix("file://").or(url.strip_prefix("file:")),
@@ -52,10 +55,13 @@ impl KeySet {
         ) {
             (Some(path), _) => (Source::File(path.into()), INTERVAL),
             (None, Some(uri)) => {
-                let period_ms = settings.number("sasl.oauthbearer.jwks.endpoint.refresh.ms", 3_600_000)?;
+                let period_ms =
+                    settings.number("sasl.oauthbearer.jwks.endpoint.refresh.ms", 3_600_000)?;
                 (Source::Url(uri, settings.clone()), Duration::from_millis(period_ms.into()))
             }
-            (None, None) => return Err(format!("{URL} must begin with https://, http:// or file:")),
+            (None, None) => {
+                return Err(format!("{URL} must begin with https://, http:// or file:"));
+            }
         };
         if let Source::File(path) = &source {
             source.load().map_err(|why| format!("{URL}: {path}: {why}"))?;
@@ -75,14 +81,18 @@ impl KeySet {
             let key = &key.common;
 
             (header.kid.is_none() || key.key_id == header.kid)
-                && key.public_key_use.as_ref().is_none_or(|purpose| *purpose == PublicKeyUse::Signature)
+                && key
+                    .public_key_use
+                    .as_ref()
+                    .is_none_or(|purpose| *purpose == PublicKeyUse::Signature)
                 && key
                     .key_algorithm
                     .is_none_or(|algorithm| algorithm.to_string().parse().ok() == Some(header.alg))
         };
 
         let mut keys = self.0.lock().expect("no panic under this lock");
-        let fitting = keys.all.iter().filter(fits).filter_map(|key| DecodingKey::from_jwk(key).ok());
+        let fitting =
+            keys.all.iter().filter(fits).filter_map(|key| DecodingKey::from_jwk(key).ok());
         let found: Vec<DecodingKey> = fitting.take(4).collect();
 
         keys.is_outdated |= found.is_empty();
@@ -103,7 +113,8 @@ impl Source {
                         (keys().is_outdated, failures) = (true, failures + 1);
                         if failures.is_power_of_two() {
                             tracing::warn!(
-                                "{URL} cannot be read, so only the keys from before are accepted: {why}"
+                                "{URL} cannot be read, so only the keys from before are accepted: \
+                                 {why}"
                             );
                         }
                     }
@@ -121,8 +132,8 @@ impl Source {
             Source::File(path) => std::fs::read(path)?.into(),
             Source::Url(uri, settings) => {
                 let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-                let body =
-                    runtime.block_on(async { tokio::time::timeout(PATIENCE, get(uri, settings)).await });
+                let body = runtime
+                    .block_on(async { tokio::time::timeout(PATIENCE, get(uri, settings)).await });
                 // Dropping it would wait for a name lookup that hangs.
                 runtime.shutdown_background();
                 body??
@@ -137,7 +148,8 @@ impl Source {
     }
 }
 
-/// Reads a key, unless it is not for signatures. Providers write the numbers, and the fields that are not needed, in many ways.
+/// Reads a key, unless it is not for signatures. Providers write the numbers, and the fields that
+/// are not needed, in many ways.
 fn signing_key(key: &Value) -> Option<Jwk> {
     if key["key_ops"].as_array().is_some_and(|operations| !operations.contains(&"verify".into())) {
         return None;
@@ -164,15 +176,22 @@ fn signing_key(key: &Value) -> Option<Jwk> {
     serde_json::from_value(needed.into()).ok()
 }
 
-async fn get(uri: &Uri, settings: &SecuritySettings) -> Result<Bytes, Box<dyn Error + Send + Sync>> {
-    let (authority, is_tls) = (uri.authority().ok_or("it has no host")?, uri.scheme_str() == Some("https"));
-    let (host, port) =
-        (authority.host().trim_matches(['[', ']']), uri.port_u16().unwrap_or(if is_tls { 443 } else { 80 }));
+async fn get(
+    uri: &Uri,
+    settings: &SecuritySettings,
+) -> Result<Bytes, Box<dyn Error + Send + Sync>> {
+    let (authority, is_tls) =
+        (uri.authority().ok_or("it has no host")?, uri.scheme_str() == Some("https"));
+    let (host, port) = (
+        authority.host().trim_matches(['[', ']']),
+        uri.port_u16().unwrap_or(if is_tls { 443 } else { 80 }),
+    );
     let mut socket: Box<dyn Socket> = Box::new(tokio::net::TcpStream::connect((host, port)).await?);
     if is_tls {
         socket = tls::connect(tls::web_client(settings)?.into(), host, socket).await?.0;
     }
-    let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(socket)).await?;
+    let (mut sender, connection) =
+        hyper::client::conn::http1::handshake(TokioIo::new(socket)).await?;
     tokio::spawn(connection);
     let request = Request::get(uri.path_and_query().map_or("/", |path| path.as_str()));
     let request = request
@@ -190,8 +209,7 @@ async fn get(uri: &Uri, settings: &SecuritySettings) -> Result<Bytes, Box<dyn Er
 fn keys_are_read_as_providers_write_them() {
     let encode = |bytes: &[u8]| Base64UrlUnpadded::encode_string(bytes);
     let long = encode(&[&[0], &[9; 32][..]].concat());
-    let mut key =
-        serde_json::json!({"kty": "EC", "crv": "P-256", "x": encode(&[7; 31]), "y": long, "x5c": "a"});
+    let mut key = serde_json::json!({"kty": "EC", "crv": "P-256", "x": encode(&[7; 31]), "y": long, "x5c": "a"});
 
     let read = DecodingKey::from_jwk(&signing_key(&key).unwrap()).unwrap();
     assert_eq!(read.try_get_as_bytes().unwrap(), [&[4, 0][..], &[7; 31], &[9; 32]].concat());

@@ -1,4 +1,5 @@
-//! Checks the tokens of OAUTHBEARER (RFC 7519; KIP-768). No setting accepts a token without a public key's signature.
+//! Checks the tokens of OAUTHBEARER (RFC 7519; KIP-768). No setting accepts a token without a
+//! public key's signature.
 
 use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::{Validation, decode, decode_header};
@@ -37,8 +38,13 @@ impl Validator {
         })
     }
 
-    /// Returns the user and the end of the login. The error continues "its token", and quotes nothing of it.
-    pub(super) fn verify(&self, token: &str, now: Timestamp) -> Result<(String, Timestamp), &'static str> {
+    /// Returns the user and the end of the login. The error continues "its token", and quotes
+    /// nothing of it.
+    pub(super) fn verify(
+        &self,
+        token: &str,
+        now: Timestamp,
+    ) -> Result<(String, Timestamp), &'static str> {
         let claims = self.signed_claims(token)?;
         let time = |claim: &Value| claim.as_f64().map(|seconds| (seconds * 1000.0) as i64);
 
@@ -46,7 +52,10 @@ impl Validator {
         if expires <= now.0 {
             return Err("has expired");
         }
-        if claims.get("nbf").is_some_and(|from| time(from).is_none_or(|from| from > now.0 + self.skew_ms)) {
+        if claims
+            .get("nbf")
+            .is_some_and(|from| time(from).is_none_or(|from| from > now.0 + self.skew_ms))
+        {
             return Err("is not valid yet");
         }
 
@@ -54,20 +63,25 @@ impl Validator {
             return Err("is not from sasl.oauthbearer.expected.issuer");
         }
 
-        let audiences = claims["aud"].as_array().map_or(std::slice::from_ref(&claims["aud"]), Vec::as_slice);
+        let audiences =
+            claims["aud"].as_array().map_or(std::slice::from_ref(&claims["aud"]), Vec::as_slice);
         let is_named = |expected: &str| audiences.iter().any(|audience| audience == expected);
         if self.audiences.as_ref().is_some_and(|expected| !words(expected).any(is_named)) {
             return Err("is not for sasl.oauthbearer.expected.audience");
         }
 
         let user = claims[&self.subject].as_str().filter(|user| !user.trim().is_empty());
-        Ok((user.ok_or("lacks the claim of sasl.oauthbearer.sub.claim.name")?.into(), Timestamp(expires)))
+        Ok((
+            user.ok_or("lacks the claim of sasl.oauthbearer.sub.claim.name")?.into(),
+            Timestamp(expires),
+        ))
     }
 
     /// Returns the claims of a token with a valid signature.
     fn signed_claims(&self, token: &str) -> Result<Value, &'static str> {
         let token = token.trim_end_matches('=');
-        let header = decode_header(token).ok().filter(|header| header.crit.is_none()).ok_or(NO_JWT)?;
+        let header =
+            decode_header(token).ok().filter(|header| header.crit.is_none()).ok_or(NO_JWT)?;
 
         // The crate would use the system's clock, and take a list of issuers.
         let mut only_signature = Validation::new(header.alg);
@@ -92,7 +106,9 @@ fn expected<'a>(settings: &'a SecuritySettings, claim: &str) -> Result<Option<&'
     let allow = format!("sasl.oauthbearer.allow.unverified.{claim}");
 
     match settings.get(&expected) {
-        None if !settings.is_true(&allow) => Err(format!("set {expected}, or {allow}=true to accept any")),
+        None if !settings.is_true(&allow) => {
+            Err(format!("set {expected}, or {allow}=true to accept any"))
+        }
         given => Ok(given),
     }
 }

@@ -1,4 +1,5 @@
-//! Lets `jsonwebtoken` check signatures with ring. Its own backends would add a second library of cryptography.
+//! Lets `jsonwebtoken` check signatures with ring. Its own backends would add a second library of
+//! cryptography.
 
 use jsonwebtoken::crypto::{CryptoProvider, JwtVerifier, KeyUtils};
 use jsonwebtoken::errors::{Error, ErrorKind};
@@ -35,7 +36,10 @@ impl RingVerifier {
     fn is_valid(&self, message: &[u8], signature: &[u8]) -> bool {
         let rsa = |padding| match &self.key {
             DecodingKeyKind::RsaModulusExponent { n, e } => {
-                let key = RsaPublicKeyComponents { n: without_leading_zeros(n), e: without_leading_zeros(e) };
+                let key = RsaPublicKeyComponents {
+                    n: without_leading_zeros(n),
+                    e: without_leading_zeros(e),
+                };
                 key.verify(padding, message, signature).is_ok()
             }
             DecodingKeyKind::SecretOrDer(_) => false,

@@ -32,8 +32,12 @@ pub(super) fn keystore(settings: &SecuritySettings) -> Result<Option<Contents>, 
 /// Returns the contents of the truststore, if the settings have one.
 pub(super) fn truststore(settings: &SecuritySettings) -> Result<Option<Contents>, String> {
     let setting = "ssl.truststore.password";
-    let passwords =
-        Passwords { setting, store: settings.get(setting), key: None, max_iterations: MAX_ITERATIONS };
+    let passwords = Passwords {
+        setting,
+        store: settings.get(setting),
+        key: None,
+        max_iterations: MAX_ITERATIONS,
+    };
 
     load(settings, TRUSTSTORE, &["ssl.truststore.certificates"], passwords)
 }
@@ -57,7 +61,9 @@ fn load(
 
     match settings.get(file) {
         None if text.is_empty() => Ok(None),
-        None => pem::read(&text, passwords).map(Some).map_err(|why| format!("{}: {why}", inline[0])),
+        None => {
+            pem::read(&text, passwords).map(Some).map_err(|why| format!("{}: {why}", inline[0]))
+        }
         Some(_) if !text.is_empty() => {
             Err(format!("set either {file} or {}; give the other one an empty value", inline[0]))
         }

@@ -22,7 +22,8 @@ use super::unsupported;
 /// The name of the HTTP endpoint in settings, health and metrics.
 pub(crate) const HTTP_LISTENER: &str = "http";
 
-/// Returns the security of a listener. Fails if its settings ask for anything that would not be enforced.
+/// Returns the security of a listener. Fails if its settings ask for anything that would not be
+/// enforced.
 pub(crate) fn of_listener(
     settings: SecuritySettings,
     protocol: Protocol,
@@ -32,41 +33,55 @@ pub(crate) fn of_listener(
 
     let mut security = Security { stores: Some(stores.clone()), ..Security::default() };
     if protocol.sasl {
-        security.max_login_bytes = Some(settings.number("sasl.server.max.receive.size", u32::MAX)? as usize);
+        security.max_login_bytes =
+            Some(settings.number("sasl.server.max.receive.size", u32::MAX)? as usize);
         security.former_owner = Some(former_owner);
         security.sasl = Some(Session::new(Arc::new(ListenerRealm::read(&settings)?)));
-        security.failure_delay =
-            Duration::from_millis(settings.number("connection.failed.authentication.delay.ms", 100)?.into());
+        security.failure_delay = Duration::from_millis(
+            settings.number("connection.failed.authentication.delay.ms", 100)?.into(),
+        );
     }
     if protocol.tls {
         let auth = client_auth(&settings, protocol)?;
-        if protocol.sasl && client_auth(&settings, Protocol { sasl: false, ..protocol }) != Ok(auth) {
+        if protocol.sasl && client_auth(&settings, Protocol { sasl: false, ..protocol }) != Ok(auth)
+        {
             let name = settings.listener().to_lowercase();
             tracing::warn!(
-                "with SASL, ssl.client.auth is ignored, as in Kafka: set listener.name.{name}.ssl.client.auth"
+                "with SASL, ssl.client.auth is ignored, as in Kafka: set \
+                 listener.name.{name}.ssl.client.auth"
             );
         }
 
         // With SASL, the certificate does not name the user.
-        let rules =
-            MappingRules::parse(settings.get("ssl.principal.mapping.rules").filter(|_| !protocol.sasl))?;
+        let rules = MappingRules::parse(
+            settings.get("ssl.principal.mapping.rules").filter(|_| !protocol.sasl),
+        )?;
         security.acceptor = Some(TlsListener::start(settings, auth, rules, stores)?);
     }
     Ok(security)
 }
 
-/// Returns the security of the HTTP endpoint with TLS. Probes and scrapers rarely have a certificate, so only its own
-/// setting asks for one.
-pub(crate) fn of_http(settings: &SecuritySettings, stores: &DynamicStores) -> Result<Security, String> {
+/// Returns the security of the HTTP endpoint with TLS. Probes and scrapers rarely have a
+/// certificate, so only its own setting asks for one.
+pub(crate) fn of_http(
+    settings: &SecuritySettings,
+    stores: &DynamicStores,
+) -> Result<Security, String> {
     let settings = settings.of_listener(HTTP_LISTENER);
     unsupported::check_tls(&settings)?;
 
     let auth = parse_client_auth(settings.own("ssl.client.auth"))?;
     let rules = MappingRules::parse(settings.own("ssl.principal.mapping.rules"))?;
-    Ok(Security { acceptor: Some(TlsListener::start(settings, auth, rules, stores)?), ..Security::default() })
+    Ok(Security {
+        acceptor: Some(TlsListener::start(settings, auth, rules, stores)?),
+        ..Security::default()
+    })
 }
 
-fn load(settings: &SecuritySettings, auth: ClientAuth) -> Result<Loaded<Arc<ServerConfig>>, String> {
+fn load(
+    settings: &SecuritySettings,
+    auth: ClientAuth,
+) -> Result<Loaded<Arc<ServerConfig>>, String> {
     let identity = Identity::required(settings, Role::Server)?;
     let config = tls::server(settings, &identity, auth)?.into();
 
@@ -82,7 +97,10 @@ fn load(settings: &SecuritySettings, auth: ClientAuth) -> Result<Loaded<Arc<Serv
 fn user(names: UserNames) -> User {
     let is_derivable = former_owner(&names.name) == names.former_name;
 
-    User { name: names.name, former: names.former_name.map(|name| FormerUser { name, is_derivable }) }
+    User {
+        name: names.name,
+        former: names.former_name.map(|name| FormerUser { name, is_derivable }),
+    }
 }
 
 /// Returns the former spelling of a token's owner, if that is a subject in Kafka's spelling.
@@ -129,7 +147,8 @@ impl TlsListener {
         stores: &DynamicStores,
     ) -> Result<Arc<dyn Acceptor>, String> {
         let name = settings.listener().to_owned();
-        let certificates = stores.add(&name, settings, Box::new(move |settings| load(settings, auth)))?;
+        let certificates =
+            stores.add(&name, settings, Box::new(move |settings| load(settings, auth)))?;
 
         Ok(Arc::new(TlsListener { certificates, rules }))
     }
@@ -139,7 +158,9 @@ impl Acceptor for TlsListener {
     fn accept(&self, socket: Box<dyn Socket>) -> Handshake<'_, (Box<dyn Socket>, Option<User>)> {
         Box::pin(async move {
             let (socket, true) = tls::sniff(socket).await? else {
-                return Err("this listener needs TLS: correct the client's security.protocol".into());
+                return Err(
+                    "this listener needs TLS: correct the client's security.protocol".into()
+                );
             };
 
             let config = self.certificates.current().await?.config.clone();

@@ -1,4 +1,5 @@
-//! TLS and SASL, set up by Kafka's settings: for listeners, between brokers, and for the command line.
+//! TLS and SASL, set up by Kafka's settings: for listeners, between brokers, and for the command
+//! line.
 
 mod certificate;
 pub(crate) mod client;

@@ -1,7 +1,7 @@
 //! Mutual TLS between the nodes of a cluster (`quipu.peer.tls`).
 //!
-//! One authority often signs the certificates of brokers and of clients, so a valid certificate is not enough: its subject
-//! must be that of this node, or its user must be in `super.users`.
+//! One authority often signs the certificates of brokers and of clients, so a valid certificate is
+//! not enough: its subject must be that of this node, or its user must be in `super.users`.
 
 use std::sync::Arc;
 
@@ -32,12 +32,20 @@ pub(crate) fn of_peers(
     let super_users = settings.get("super.users").unwrap_or_default().split(';');
     let tls = Arc::new(PeerTls {
         accepts_plain: matches!(mode, "allow" | "prefer"),
-        nodes: super_users.filter_map(|user| user.trim().strip_prefix("User:")).map(str::to_string).collect(),
+        nodes: super_users
+            .filter_map(|user| user.trim().strip_prefix("User:"))
+            .map(str::to_string)
+            .collect(),
         rules: MappingRules::parse(settings.get("ssl.principal.mapping.rules"))?,
         ends: stores.add(PEER, settings, Box::new(Ends::load))?,
     });
     let connector = (mode != "allow").then(|| tls.clone() as Arc<dyn Connector>);
-    Ok(Security { acceptor: Some(tls), connector, stores: Some(stores.clone()), ..Security::default() })
+    Ok(Security {
+        acceptor: Some(tls),
+        connector,
+        stores: Some(stores.clone()),
+        ..Security::default()
+    })
 }
 
 #[derive(Debug)]
@@ -61,23 +69,25 @@ impl Ends {
         let as_server = Identity::required(settings, Role::Server)?;
         let as_client = Identity::required(settings, Role::Client)?;
         if !as_server.suits_role || !as_client.suits_role {
-            return Err(
-                "a node's certificate must allow the usages serverAuth, clientAuth and digitalSignature"
-                    .into(),
-            );
+            return Err("a node's certificate must allow the usages serverAuth, clientAuth and \
+                        digitalSignature"
+                .into());
         }
 
         let own_subjects = [as_server.subject()?, as_client.subject()?];
         if own_subjects.iter().any(Subject::is_empty) {
             return Err(
-                "a node's certificate needs a subject, such as CN=broker: other nodes know it by that".into(),
+                "a node's certificate needs a subject, such as CN=broker: other nodes know it by \
+                 that"
+                    .into(),
             );
         }
 
         let server = tls::server(settings, &as_server, ClientAuth::Required)?.into();
         let client = tls::client(settings)?.into();
 
-        let identity = std::cmp::min_by_key(as_server, as_client, |identity| identity.validity.not_after);
+        let identity =
+            std::cmp::min_by_key(as_server, as_client, |identity| identity.validity.not_after);
         Ok(Loaded { config: Ends { server, client, own_subjects }, identity })
     }
 }
@@ -86,10 +96,12 @@ impl PeerTls {
     /// Returns the socket if the other side is a node.
     fn of_node(&self, ends: &Ends, secured: Secured) -> Result<Box<dyn Socket>, String> {
         let (socket, subject) = secured;
-        let subject =
-            subject.filter(|subject| !subject.is_empty()).ok_or("its certificate has no subject")?;
+        let subject = subject
+            .filter(|subject| !subject.is_empty())
+            .ok_or("its certificate has no subject")?;
 
-        // The former spelling does not depend on how an authority has encoded a text, and loses no character.
+        // The former spelling does not depend on how an authority has encoded a text, and loses no
+        // character.
         if ends.own_subjects.iter().any(|own| own.former_spelling() == subject.former_spelling()) {
             return Ok(socket);
         }
@@ -123,7 +135,11 @@ impl Acceptor for PeerTls {
 }
 
 impl Connector for PeerTls {
-    fn connect<'a>(&'a self, host: &'a str, socket: Box<dyn Socket>) -> Handshake<'a, Box<dyn Socket>> {
+    fn connect<'a>(
+        &'a self,
+        host: &'a str,
+        socket: Box<dyn Socket>,
+    ) -> Handshake<'a, Box<dyn Socket>> {
         Box::pin(async move {
             let ends = &self.ends.current().await?.config;
 

@@ -13,7 +13,8 @@ use super::jwt::Validator;
 use super::settings::SecuritySettings;
 use super::{jaas, random};
 
-/// The most credentials of delegation tokens that are kept: one for each mechanism and each token that can exist.
+/// The most credentials of delegation tokens that are kept: one for each mechanism and each token
+/// that can exist.
 const MOST_TOKENS: usize = 20_000;
 
 /// The realm of one listener.
@@ -24,7 +25,8 @@ pub(super) struct ListenerRealm {
     key: hmac::Key,
     hashes: BTreeMap<String, hmac::Tag>,
     validator: Option<Validator>,
-    /// By their salt. Deriving one takes milliseconds, which a stranger must not cause with each login.
+    /// By their salt. Deriving one takes milliseconds, which a stranger must not cause with each
+    /// login.
     tokens: Mutex<BTreeMap<(Scram, Vec<u8>), Credential>>,
 }
 
@@ -43,7 +45,9 @@ impl ListenerRealm {
                 Mechanism::parse(name).map_err(|why| format!("sasl.enabled.mechanisms: {why}"))?;
             let settings = settings.of_mechanism(name);
             settings.refuse_plugins()?;
-            realm.mechanisms.push((mechanism, settings.number("connections.max.reauth.ms", 0)?.into()));
+            realm
+                .mechanisms
+                .push((mechanism, settings.number("connections.max.reauth.ms", 0)?.into()));
             match mechanism {
                 Mechanism::Plain => realm.read_users(&settings)?,
                 Mechanism::Bearer => realm.validator = Some(Validator::read(&settings)?),
@@ -60,13 +64,17 @@ impl ListenerRealm {
                     return Err(format!("the user {user} of PLAIN has an empty password"));
                 }
                 Some(user) => {
-                    _ = self.hashes.insert(user.to_string(), hmac::sign(&self.key, password.as_bytes()))
+                    _ = self
+                        .hashes
+                        .insert(user.to_string(), hmac::sign(&self.key, password.as_bytes()))
                 }
                 None => {}
             }
         }
         if self.hashes.is_empty() {
-            return Err("PLAIN has no users: name them as user_NAME=\"PASSWORD\" in sasl.jaas.config or the JAAS file".into());
+            return Err("PLAIN has no users: name them as user_NAME=\"PASSWORD\" in \
+                        sasl.jaas.config or the JAAS file"
+                .into());
         }
         Ok(())
     }
@@ -80,7 +88,8 @@ impl Realm for ListenerRealm {
     fn verify_password(&self, user: &str, password: &str) -> bool {
         // An unknown user takes the same work.
         let hash = self.hashes.get(user);
-        hmac::verify(&self.key, password.as_bytes(), hash.map_or(&[0; 32], hmac::Tag::as_ref)).is_ok()
+        hmac::verify(&self.key, password.as_bytes(), hash.map_or(&[0; 32], hmac::Tag::as_ref))
+            .is_ok()
             & hash.is_some()
     }
 
@@ -103,7 +112,8 @@ impl Realm for ListenerRealm {
         if tokens.len() > MOST_TOKENS {
             tokens.clear();
         }
-        let derive = || scram.credential(&scram.salted(password, &salt, iterations), &salt, iterations);
+        let derive =
+            || scram.credential(&scram.salted(password, &salt, iterations), &salt, iterations);
         tokens.entry((scram, salt.clone())).or_insert_with(derive).clone()
     }
 }

@@ -1,4 +1,5 @@
-//! Loads the certificates of a port again when their files or their dynamic configs change. Open connections keep the old ones.
+//! Loads the certificates of a port again when their files or their dynamic configs change. Open
+//! connections keep the old ones.
 
 use std::fmt::{self, Debug};
 use std::sync::{Arc, OnceLock, Weak};
@@ -42,7 +43,8 @@ pub(super) struct Rotating<T> {
 }
 
 struct State<T> {
-    /// The dynamic configs that handshakes must use. `None` while the node reads them from its metadata log.
+    /// The dynamic configs that handshakes must use. `None` while the node reads them from its
+    /// metadata log.
     wanted: Option<StoreConfigs>,
     /// The dynamic configs that `loaded` is made from.
     configs: StoreConfigs,
@@ -53,7 +55,8 @@ struct State<T> {
 type Files = [Option<Vec<u8>>; 3];
 
 impl<T: Send + Sync + 'static> Rotating<T> {
-    /// Loads the static stores, and starts a thread that watches the files as long as they are used.
+    /// Loads the static stores, and starts a thread that watches the files as long as they are
+    /// used.
     pub(super) fn start(
         name: &str,
         settings: SecuritySettings,
@@ -89,7 +92,8 @@ impl<T: Send + Sync + 'static> Rotating<T> {
         Ok(rotating)
     }
 
-    /// Returns the certificates for a handshake, once those of the newest dynamic configs are loaded.
+    /// Returns the certificates for a handshake, once those of the newest dynamic configs are
+    /// loaded.
     pub(super) async fn current(&self) -> Result<Arc<Loaded<T>>, String> {
         let mut changes = self.state.subscribe();
         let state = changes.wait_for(|state| state.wanted.as_ref() == Some(&state.configs)).await;
@@ -104,14 +108,16 @@ impl<T: Send + Sync + 'static> Rotating<T> {
         (state.configs.clone(), state.loaded.clone().ok())
     }
 
-    /// Sets the dynamic configs for all later handshakes. With `None`, these wait until the configs are known.
+    /// Sets the dynamic configs for all later handshakes. With `None`, these wait until the configs
+    /// are known.
     pub(super) fn set(&self, configs: Option<StoreConfigs>) {
         self.state.send_modify(|state| state.wanted = configs);
 
         self.watcher.get().expect("it is set at the start").unpark();
     }
 
-    /// Loads the stores again if their configs have changed, or their files differ from those that were `seen`.
+    /// Loads the stores again if their configs have changed, or their files differ from those that
+    /// were `seen`.
     fn reload(&self, seen: &mut Files) {
         let Some(wanted) = self.state.borrow().wanted.clone() else { return };
         let settings = self.settings.overridden(&wanted);

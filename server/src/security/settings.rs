@@ -1,4 +1,5 @@
-//! The security settings of a listener or a client. `listener.name.NAME.ssl.*` takes precedence over `ssl.*`.
+//! The security settings of a listener or a client. `listener.name.NAME.ssl.*` takes precedence
+//! over `ssl.*`.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -33,7 +34,8 @@ impl Protocol {
                 Ok(Protocol { tls: known.ends_with("SSL"), sasl: known.starts_with("SASL") })
             }
             _ => Err(format!(
-                "{name} is no security protocol: there are PLAINTEXT, SSL, SASL_PLAINTEXT and SASL_SSL"
+                "{name} is no security protocol: there are PLAINTEXT, SSL, SASL_PLAINTEXT and \
+                 SASL_SSL"
             )),
         }
     }
@@ -66,8 +68,11 @@ pub(super) fn normal(name: &str) -> String {
 
 impl SecuritySettings {
     /// Later pairs override earlier ones.
-    pub(crate) fn new<'a>(pairs: impl IntoIterator<Item = (&'a String, &'a String)>) -> SecuritySettings {
-        let values = pairs.into_iter().map(|(name, value)| (normal(name), value.trim().to_string()));
+    pub(crate) fn new<'a>(
+        pairs: impl IntoIterator<Item = (&'a String, &'a String)>,
+    ) -> SecuritySettings {
+        let values =
+            pairs.into_iter().map(|(name, value)| (normal(name), value.trim().to_string()));
         SecuritySettings { values: values.collect(), ..SecuritySettings::default() }
     }
 
@@ -79,10 +84,12 @@ impl SecuritySettings {
         SecuritySettings { listener: name.to_owned(), prefix: prefix(name), ..self.clone() }
     }
 
-    /// Returns whether a name is that of a config of this listener's stores. As in Kafka, the listener's name must be in
-    /// lower case: a second spelling would be a second config, which comes to life when the first is deleted.
+    /// Returns whether a name is that of a config of this listener's stores. As in Kafka, the
+    /// listener's name must be in lower case: a second spelling would be a second config, which
+    /// comes to life when the first is deleted.
     pub(super) fn is_own_store(&self, name: &str) -> bool {
-        split_store_config(name).is_some_and(|(listener, _)| listener == self.listener.to_lowercase())
+        split_store_config(name)
+            .is_some_and(|(listener, _)| listener == self.listener.to_lowercase())
     }
 
     /// Returns the settings with dynamic configs in place of static ones.
@@ -101,7 +108,8 @@ impl SecuritySettings {
         &self.listener
     }
 
-    /// Returns a value that is set with the prefixes of the listener and a mechanism, and is not empty.
+    /// Returns a value that is set with the prefixes of the listener and a mechanism, and is not
+    /// empty.
     pub(super) fn of_mechanism_only(&self, mechanism: &str, name: &str) -> Option<&str> {
         self.own(&format!("{}.{name}", normal(mechanism))).filter(|value| !value.is_empty())
     }
@@ -121,7 +129,8 @@ impl SecuritySettings {
         self.given(name).filter(|value| !value.is_empty())
     }
 
-    /// Returns the settings as one SASL mechanism of the listener sees them: `listener.name.NAME.MECHANISM.*` comes first.
+    /// Returns the settings as one SASL mechanism of the listener sees them:
+    /// `listener.name.NAME.MECHANISM.*` comes first.
     pub(super) fn of_mechanism(&self, mechanism: &str) -> SecuritySettings {
         let (own, mut all) = (format!("{}{}.", self.prefix, normal(mechanism)), self.clone());
         let renamed = |(name, value): (&String, &String)| {
@@ -133,7 +142,8 @@ impl SecuritySettings {
 
     pub(super) fn number(&self, name: &str, default: u32) -> Result<u32, String> {
         let Some(value) = self.get(name) else { return Ok(default) };
-        let number: u64 = value.parse().map_err(|_| format!("{name}={value}: expected a whole number"))?;
+        let number: u64 =
+            value.parse().map_err(|_| format!("{name}={value}: expected a whole number"))?;
         Ok(number.try_into().unwrap_or(u32::MAX))
     }
 
@@ -144,7 +154,9 @@ impl SecuritySettings {
 
     pub(super) fn refuse_plugin(&self, name: &str) -> Result<(), String> {
         if self.get(name).is_some_and(|class| !class.starts_with("org.apache.kafka.")) {
-            return Err(format!("{name} names a Java class, which cannot run here: remove the setting"));
+            return Err(format!(
+                "{name} names a Java class, which cannot run here: remove the setting"
+            ));
         }
         Ok(())
     }

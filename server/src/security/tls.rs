@@ -1,4 +1,5 @@
-//! Both ends of TLS with rustls, which has only TLS 1.2 and 1.3, and only suites with forward secrecy and AEAD.
+//! Both ends of TLS with rustls, which has only TLS 1.2 and 1.3, and only suites with forward
+//! secrecy and AEAD.
 
 use std::sync::Arc;
 
@@ -39,15 +40,21 @@ pub(super) enum ClientAuth {
 
 /// Returns the cryptography that `ssl.enabled.protocols` and `ssl.cipher.suites` allow.
 pub(super) fn provider(settings: &SecuritySettings) -> Result<Arc<CryptoProvider>, String> {
-    let allows = |name, word: &str| settings.get(name).is_none_or(|list| words(list).any(|one| one == word));
+    let allows =
+        |name, word: &str| settings.get(name).is_none_or(|list| words(list).any(|one| one == word));
     let mut provider = ring_provider();
     provider.cipher_suites.retain(|suite| {
-        let version = if matches!(suite, SupportedCipherSuite::Tls13(_)) { "TLSv1.3" } else { "TLSv1.2" };
+        let version =
+            if matches!(suite, SupportedCipherSuite::Tls13(_)) { "TLSv1.3" } else { "TLSv1.2" };
         let name = suite.suite().as_str().unwrap_or_default().replace("TLS13_", "TLS_");
         allows("ssl.enabled.protocols", version) && allows("ssl.cipher.suites", &name)
     });
     if provider.cipher_suites.is_empty() {
-        return Err("ssl.enabled.protocols and ssl.cipher.suites allow no safe suite of TLSv1.2 or TLSv1.3: remove them".into());
+        return Err(
+            "ssl.enabled.protocols and ssl.cipher.suites allow no safe suite of TLSv1.2 or \
+             TLSv1.3: remove them"
+                .into(),
+        );
     }
     Ok(Arc::new(provider))
 }
@@ -100,14 +107,18 @@ pub(super) fn web_client(settings: &SecuritySettings) -> Result<ClientConfig, St
     client(&SecuritySettings::new(&jaas::of_listener(settings, Mechanism::Bearer)?))
 }
 
-/// Waits for the first byte of a connection. Returns the socket, and whether a TLS handshake begins.
+/// Waits for the first byte of a connection. Returns the socket, and whether a TLS handshake
+/// begins.
 pub(super) async fn sniff(socket: Box<dyn Socket>) -> Result<(Box<dyn Socket>, bool), String> {
     let mut socket = BufReader::with_capacity(READ_BYTES, socket);
     let first = socket.fill_buf().await.ok().and_then(<[u8]>::first).copied().ok_or("")?;
     Ok((Box::new(socket), first == HANDSHAKE))
 }
 
-pub(super) async fn accept(config: Arc<ServerConfig>, socket: Box<dyn Socket>) -> Result<Secured, String> {
+pub(super) async fn accept(
+    config: Arc<ServerConfig>,
+    socket: Box<dyn Socket>,
+) -> Result<Secured, String> {
     let stream = TlsAcceptor::from(config)
         .accept(socket)
         .await
@@ -122,7 +133,9 @@ pub(super) async fn connect(
     socket: Box<dyn Socket>,
 ) -> Result<Secured, String> {
     let name = ServerName::try_from(host.to_string()).map_err(|e| format!("{host}: {e}"))?;
-    let stream = TlsConnector::from(config).connect(name, BufReader::with_capacity(READ_BYTES, socket)).await;
+    let stream = TlsConnector::from(config)
+        .connect(name, BufReader::with_capacity(READ_BYTES, socket))
+        .await;
     let stream = stream.map_err(|e| format!("the TLS handshake failed: {e}"))?;
     let subject = subject(stream.get_ref().1)?;
     Ok((Box::new(stream), subject))

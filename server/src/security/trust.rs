@@ -1,4 +1,5 @@
-//! Decides whether a certificate is trusted: it is in the truststore itself, or an authority in there has issued it.
+//! Decides whether a certificate is trusted: it is in the truststore itself, or an authority in
+//! there has issued it.
 
 pub(super) mod normalized;
 pub(super) mod revocation;
@@ -36,7 +37,8 @@ pub(super) struct Trusted {
 }
 
 impl Trust {
-    /// Loads the trust for certificates of one role. Without a truststore, the system's authorities vouch for servers.
+    /// Loads the trust for certificates of one role. Without a truststore, the system's authorities
+    /// vouch for servers.
     pub(super) fn load(settings: &SecuritySettings, role: Role) -> Result<Trust, String> {
         let certificates = match keystore::truststore(settings)? {
             Some(contents) => contents.trusted,
@@ -47,7 +49,9 @@ impl Trust {
         let mut trust = Trust { revocations: Revocations::load(settings)?, ..Trust::default() };
         for der in certificates {
             let Some(parsed) = certificate::parse(&der) else {
-                tracing::warn!("a certificate of the truststore cannot be read, and is not trusted");
+                tracing::warn!(
+                    "a certificate of the truststore cannot be read, and is not trusted"
+                );
                 continue;
             };
 
@@ -62,7 +66,8 @@ impl Trust {
 
         if trust.pinned.is_empty() {
             return Err(format!(
-                "no authority is trusted: put its certificate into {TRUSTSTORE} or ssl.truststore.certificates"
+                "no authority is trusted: put its certificate into {TRUSTSTORE} or \
+                 ssl.truststore.certificates"
             ));
         }
         Ok(trust)
@@ -90,7 +95,8 @@ impl Trust {
         } else if self.pinned.contains(own) {
             Ok(Trusted { has_name_constraints: false })
         } else {
-            self.check_path(&NormalizedChain::new(own, issuers), role, now).map_err(certificate_error)
+            self.check_path(&NormalizedChain::new(own, issuers), role, now)
+                .map_err(certificate_error)
         }
     }
 
@@ -104,7 +110,8 @@ impl Trust {
             signatures::ALGORITHMS.all.iter().map(|inner| chain.restoring(*inner)).collect();
         let algorithms: Vec<_> =
             restoring.iter().map(|one| one as &dyn SignatureVerificationAlgorithm).collect();
-        let usage = if role == Role::Server { KeyUsage::server_auth() } else { KeyUsage::client_auth() };
+        let usage =
+            if role == Role::Server { KeyUsage::server_auth() } else { KeyUsage::client_auth() };
 
         let check_issuers = |path: &webpki::VerifiedPath<'_>| {
             path.intermediate_certificates().try_for_each(|issuer| self.check_issuer(&issuer.der()))
@@ -123,8 +130,11 @@ impl Trust {
         let is_free = |der: &[u8]| {
             certificate::parse(der).is_some_and(|one| matches!(one.name_constraints(), Ok(None)))
         };
-        let are_issuers_free = path.intermediate_certificates().all(|issuer| is_free(&issuer.der()));
-        Ok(Trusted { has_name_constraints: path.anchor().name_constraints.is_some() || !are_issuers_free })
+        let are_issuers_free =
+            path.intermediate_certificates().all(|issuer| is_free(&issuer.der()));
+        Ok(Trusted {
+            has_name_constraints: path.anchor().name_constraints.is_some() || !are_issuers_free,
+        })
     }
 
     fn check_issuer(&self, der: &[u8]) -> Result<(), webpki::Error> {

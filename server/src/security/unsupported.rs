@@ -22,9 +22,15 @@ const JAVA_RESTRICTIONS: [&str; 2] = ["jdk.tls.namedGroups", "jdk.tls.server.Sig
 const JAVA_REVOCATION: &str = "com.sun.net.ssl.checkRevocation";
 
 /// Checks the settings of a listener for clients.
-pub(super) fn check_listener(settings: &SecuritySettings, protocol: Protocol) -> Result<(), String> {
+pub(super) fn check_listener(
+    settings: &SecuritySettings,
+    protocol: Protocol,
+) -> Result<(), String> {
     for (name, remedy) in LISTENER_LIMITS {
-        if settings.own(name).is_some_and(|limit| !limit.is_empty() && limit.parse() != Ok(i32::MAX)) {
+        if settings
+            .own(name)
+            .is_some_and(|limit| !limit.is_empty() && limit.parse() != Ok(i32::MAX))
+        {
             return Err(format!("{name} is not supported for a single listener: {remedy}"));
         }
     }
@@ -58,8 +64,8 @@ pub(super) fn check_tls(settings: &SecuritySettings) -> Result<(), String> {
 
     match settings.java.get(JAVA_REVOCATION) {
         Some(property) if property.value.eq_ignore_ascii_case("true") => Err(format!(
-            "-D{JAVA_REVOCATION} in {} is not supported: no revocation lists are fetched. Keep them in the file \
-             {REVOKED}, and remove the option",
+            "-D{JAVA_REVOCATION} in {} is not supported: no revocation lists are fetched. Keep \
+             them in the file {REVOKED}, and remove the option",
             property.variable
         )),
         _ => Ok(()),

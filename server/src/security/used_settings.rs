@@ -1,4 +1,5 @@
-//! Which security settings a port acts on. The start names all others, so that none seems to protect something.
+//! Which security settings a port acts on. The start names all others, so that none seems to
+//! protect something.
 
 use quipu_core::config::listener_security::{Reader, reader};
 use quipu_core::exchange::sasl::mechanisms::Mechanism;
@@ -30,7 +31,8 @@ impl Port {
             return self.reads(&name) && !self.needs_prefix(&name);
         };
 
-        let without_mechanism = |mechanism: &Mechanism| own.strip_prefix(&(normal(mechanism.name()) + "."));
+        let without_mechanism =
+            |mechanism: &Mechanism| own.strip_prefix(&(normal(mechanism.name()) + "."));
         match Mechanism::ALL.iter().find_map(without_mechanism) {
             Some(name) => reader(name) == Some(Reader::Mechanism) && self.reads(name),
             None => self.reads(own),

@@ -18,12 +18,21 @@ const FLAGS: &[(&str, &str)] = &[
     ("VOTERS", "quipu.voters"),
 ];
 
-/// Variables that are not settings: those that the command line reads, those of other commands, and those that
-/// container images set.
-const NOT_SETTINGS: &[&str] =
-    &["CONFIG", "LOG_LEVEL", "LOG_FORMAT", "BOOTSTRAP", "VERSION", "HOME", "CONTAINER", "COMMAND_CONFIG"];
+/// Variables that are not settings: those that the command line reads, those of other commands, and
+/// those that container images set.
+const NOT_SETTINGS: &[&str] = &[
+    "CONFIG",
+    "LOG_LEVEL",
+    "LOG_FORMAT",
+    "BOOTSTRAP",
+    "VERSION",
+    "HOME",
+    "CONTAINER",
+    "COMMAND_CONFIG",
+];
 
-/// Returns the settings in these variables. Unknown configs are reported when the layers are merged.
+/// Returns the settings in these variables. Unknown configs are reported when the layers are
+/// merged.
 pub(crate) fn from_environment(
     variables: impl Iterator<Item = (OsString, OsString)>,
 ) -> Result<Vec<Given>, String> {
@@ -34,7 +43,8 @@ pub(crate) fn from_environment(
         if NOT_SETTINGS.contains(&rest) || is_of_a_service(rest, &value) {
             continue;
         }
-        let value = value.into_string().map_err(|_| format!("environment variable {name} is not UTF-8"))?;
+        let value =
+            value.into_string().map_err(|_| format!("environment variable {name} is not UTF-8"))?;
         out.push(Given { name: config(rest), value, origin: Origin::Variable(name.to_string()) });
     }
     // The environment has no fixed order, but error messages should have one.
@@ -42,8 +52,8 @@ pub(crate) fn from_environment(
     Ok(out)
 }
 
-/// Returns whether Kubernetes has set this variable for a Service named `quipu`: `SERVICE_HOST`, `SERVICE_PORT_CLIENT`,
-/// `PORT=tcp://10.0.0.7:9092`, `PORT_9092_TCP_ADDR`.
+/// Returns whether Kubernetes has set this variable for a Service named `quipu`: `SERVICE_HOST`,
+/// `SERVICE_PORT_CLIENT`, `PORT=tcp://10.0.0.7:9092`, `PORT_9092_TCP_ADDR`.
 pub(super) fn is_of_a_service(rest: &str, value: &OsStr) -> bool {
     let is_address = || value.to_str().is_some_and(|value| value.contains("://"));
     let is_port = |port: &str| port.starts_with(|first: char| first.is_ascii_digit());
@@ -78,15 +88,27 @@ mod tests {
 
     #[test]
     fn underscore_in_a_variable_is_a_dot() {
-        assert_eq!(read(&[("QUIPU_LOG_RETENTION_MS", "5")]), [("log.retention.ms".into(), "5".into())]);
-        assert_eq!(read(&[("QUIPU_DURABILITY", "none")]), [("quipu.durability".into(), "none".into())]);
-        assert_eq!(read(&[("QUIPU_QUIPU_DURABILITY", "none")]), [("quipu.durability".into(), "none".into())]);
+        assert_eq!(
+            read(&[("QUIPU_LOG_RETENTION_MS", "5")]),
+            [("log.retention.ms".into(), "5".into())]
+        );
+        assert_eq!(
+            read(&[("QUIPU_DURABILITY", "none")]),
+            [("quipu.durability".into(), "none".into())]
+        );
+        assert_eq!(
+            read(&[("QUIPU_QUIPU_DURABILITY", "none")]),
+            [("quipu.durability".into(), "none".into())]
+        );
         assert_eq!(read(&[("QUIPU_DATA_DIR", "/d")]), [("log.dirs".into(), "/d".into())]);
     }
 
     #[test]
     fn other_variables_are_ignored() {
-        assert_eq!(read(&[("PATH", "/bin"), ("QUIPU_CONFIG", "x"), ("QUIPUS", "1"), ("KAFKA_X", "1")]), []);
+        assert_eq!(
+            read(&[("PATH", "/bin"), ("QUIPU_CONFIG", "x"), ("QUIPUS", "1"), ("KAFKA_X", "1")]),
+            []
+        );
         let of_kubernetes = [
             ("QUIPU_SERVICE_HOST", "10.0.0.7"),
             ("QUIPU_SERVICE_PORT", "9092"),
@@ -106,8 +128,8 @@ mod tests {
         let told = merge(&[from_environment(variables.into_iter()).unwrap()]).unwrap_err();
         assert_eq!(
             told,
-            ["environment variable QUIPU_LOG_RETENSION_MS: Unknown broker config 'log.retension.ms'; \
-              did you mean 'log.retention.ms'?"]
+            ["environment variable QUIPU_LOG_RETENSION_MS: Unknown broker config \
+              'log.retension.ms'; did you mean 'log.retention.ms'?"]
         );
         let binary = [(OsString::from("QUIPU_LISTEN"), OsString::from_vec(vec![0xff]))];
         assert!(from_environment(binary.into_iter()).unwrap_err().contains("not UTF-8"));

@@ -1,8 +1,9 @@
-//! Reads the environment of Kafka's container images: `KAFKA_LOG_RETENTION_MS` (Apache, Confluent) and
-//! `KAFKA_CFG_LOG_RETENTION_MS` (Bitnami) are `log.retention.ms`.
+//! Reads the environment of Kafka's container images: `KAFKA_LOG_RETENTION_MS` (Apache, Confluent)
+//! and `KAFKA_CFG_LOG_RETENTION_MS` (Bitnami) are `log.retention.ms`.
 //!
-//! Clients and scripts use variables with the same prefix. So an unknown name never stops a start, and an invalid value
-//! does only if it is about security, or the variables clearly describe a broker.
+//! Clients and scripts use variables with the same prefix. So an unknown name never stops a start,
+//! and an invalid value does only if it is about security, or the variables clearly describe a
+//! broker.
 
 use std::collections::BTreeMap;
 
@@ -20,15 +21,32 @@ const CLIENT_AUTH: &str = "ssl.client.auth";
 const CLUSTER_ID: &str = "quipu.cluster.id";
 
 /// Variables for the JVM and the images' scripts, without the prefix: whole names, and beginnings.
-const NOT_SETTINGS: [&str; 8] =
-    ["OPTS", "PORT", "HOME", "VERSION", "DEBUG", "ENABLE_KRAFT", "KRAFT_MODE", "INITIAL_CONTROLLERS"];
+const NOT_SETTINGS: [&str; 8] = [
+    "OPTS",
+    "PORT",
+    "HOME",
+    "VERSION",
+    "DEBUG",
+    "ENABLE_KRAFT",
+    "KRAFT_MODE",
+    "INITIAL_CONTROLLERS",
+];
 const NOT_SETTINGS_FROM: [&str; 4] = ["JMX_", "LOG4J_", "TOOLS_LOG4J_", "SERVICE_"];
 /// Configs that only the environment of a broker has.
-const OF_BROKERS: [&str; 6] =
-    ["node.id", "broker.id", "process.roles", "listeners", "advertised.listeners", "zookeeper.connect"];
+const OF_BROKERS: [&str; 6] = [
+    "node.id",
+    "broker.id",
+    "process.roles",
+    "listeners",
+    "advertised.listeners",
+    "zookeeper.connect",
+];
 /// Configs that take precedence over another one, beside those with synonyms.
-const OUTRANKS: [(&str, &str); 3] =
-    [("node.id", "broker.id"), ("log.dirs", "log.dir"), ("log.retention.minutes", "log.retention.hours")];
+const OUTRANKS: [(&str, &str); 3] = [
+    ("node.id", "broker.id"),
+    ("log.dirs", "log.dir"),
+    ("log.retention.minutes", "log.retention.hours"),
+];
 
 /// The settings in Kafka's variables.
 #[derive(Debug, Default)]
@@ -42,17 +60,23 @@ pub(crate) struct KafkaEnvironment {
 
 impl KafkaEnvironment {
     /// Reads the variables, except for those whose configs are set in `higher` layers.
-    pub(crate) fn read(variables: &BTreeMap<String, String>, higher: &[Vec<Given>]) -> KafkaEnvironment {
-        let mut all: Vec<Given> = variables.iter().filter_map(|(name, value)| setting(name, value)).collect();
+    pub(crate) fn read(
+        variables: &BTreeMap<String, String>,
+        higher: &[Vec<Given>],
+    ) -> KafkaEnvironment {
+        let mut all: Vec<Given> =
+            variables.iter().filter_map(|(name, value)| setting(name, value)).collect();
         // Bitnami's names come last, and win.
-        let is_bitnamis =
-            |given: &Given| matches!(&given.origin, Origin::Variable(name) if name.starts_with(BITNAMI));
+        let is_bitnamis = |given: &Given| matches!(&given.origin, Origin::Variable(name) if name.starts_with(BITNAMI));
         all.sort_by_key(is_bitnamis);
         if let Some(keystore) =
             all.iter().find(|given| is_bitnamis(given) && given.name.contains("ssl.keystore."))
         {
             // Unlike Kafka, that image asks for certificates by default.
-            all.insert(0, Given { name: CLIENT_AUTH.into(), value: "required".into(), ..keystore.clone() });
+            all.insert(
+                0,
+                Given { name: CLIENT_AUTH.into(), value: "required".into(), ..keystore.clone() },
+            );
         }
         let is_brokers = all.iter().any(|given| OF_BROKERS.contains(&given.name.as_str()));
         if is_brokers {
@@ -61,8 +85,10 @@ impl KafkaEnvironment {
             // In scripts, KAFKA_LOG_DIR is where log4j writes.
             all.retain(|given| given.name != "log.dir");
         }
-        let is_no = |value: &String| ["no", "false", "0"].contains(&value.to_ascii_lowercase().as_str());
-        let forbids_plaintext = is_brokers && variables.get("ALLOW_PLAINTEXT_LISTENER").is_some_and(is_no);
+        let is_no =
+            |value: &String| ["no", "false", "0"].contains(&value.to_ascii_lowercase().as_str());
+        let forbids_plaintext =
+            is_brokers && variables.get("ALLOW_PLAINTEXT_LISTENER").is_some_and(is_no);
         let mut read = KafkaEnvironment { forbids_plaintext, ..KafkaEnvironment::default() };
         for given in all {
             if higher.iter().flatten().any(|other| would_override(&given.name, &other.name)) {
@@ -72,7 +98,9 @@ impl KafkaEnvironment {
             let is_binding =
                 is_obsolete(&given.name) || is_known && (is_brokers || is_of_security(&given.name));
             match Settings::new().set(&given.name, &given.value) {
-                Err(why) if !is_binding => read.ignored.push(format!("{} is ignored: {why}", given.origin)),
+                Err(why) if !is_binding => {
+                    read.ignored.push(format!("{} is ignored: {why}", given.origin))
+                }
                 _ => read.settings.push(given),
             }
         }
@@ -85,8 +113,8 @@ impl KafkaEnvironment {
     }
 }
 
-/// Returns the setting of a variable. In a name, `_` is a dot, `__` an underscore and `___` a dash. An empty variable is
-/// not set, except for the one that turns the check of host names off.
+/// Returns the setting of a variable. In a name, `_` is a dot, `__` an underscore and `___` a dash.
+/// An empty variable is not set, except for the one that turns the check of host names off.
 fn setting(variable: &str, value: &str) -> Option<Given> {
     let rest = variable.strip_prefix(BITNAMI).or_else(|| variable.strip_prefix(PREFIX))?;
     // Kubernetes also sets variables for Services such as `kafka-ui`.
@@ -97,13 +125,15 @@ fn setting(variable: &str, value: &str) -> Option<Given> {
         || rest.ends_with("CLUSTER_ID")
         || endings.any(|ending| is_of_a_service(ending, value.as_ref()));
     let name = rest.to_ascii_lowercase().replace("___", "-").replace('_', ".").replace("..", "_");
-    // Bitnami has names of its own for this. Ignoring them would let clients in without a certificate.
+    // Bitnami has names of its own for this. Ignoring them would let clients in without a
+    // certificate.
     let name = match name.strip_prefix("tls.").and_then(|rest| rest.strip_suffix("client.auth")) {
         Some("") => CLIENT_AUTH.to_string(),
         Some(listener) => format!("listener.name.{listener}{CLIENT_AUTH}"),
         None => name,
     };
-    let is_set = !value.trim().is_empty() || name.ends_with("ssl.endpoint.identification.algorithm");
+    let is_set =
+        !value.trim().is_empty() || name.ends_with("ssl.endpoint.identification.algorithm");
     (!is_other && is_set).then(|| Given {
         name,
         value: value.to_string(),
@@ -122,5 +152,6 @@ fn cluster_id(variables: &BTreeMap<String, String>) -> Option<Given> {
 fn would_override(name: &str, other: &str) -> bool {
     name == other
         || OUTRANKS.contains(&(name, other))
-        || broker_def(name).is_some_and(|def| def.synonyms.iter().any(|synonym| synonym.name == other))
+        || broker_def(name)
+            .is_some_and(|def| def.synonyms.iter().any(|synonym| synonym.name == other))
 }

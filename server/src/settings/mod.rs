@@ -1,4 +1,5 @@
-//! The sources of the broker's settings. Each overrides those after it: flags, `QUIPU_*`, the config file, `KAFKA_*`.
+//! The sources of the broker's settings. Each overrides those after it: flags, `QUIPU_*`, the
+//! config file, `KAFKA_*`.
 
 mod environment;
 pub(crate) mod kafka_environment;
@@ -75,8 +76,11 @@ pub(crate) fn merge(layers: &[Vec<Given>]) -> Result<Settings, Vec<String>> {
         if let Err(why) = settings.set(&given.name, &given.value) {
             let is_quoted =
                 given.value.len() > 1 && given.value.starts_with('"') && given.value.ends_with('"');
-            let hint =
-                if is_quoted { ". The quotes are a part of the value here: leave them out" } else { "" };
+            let hint = if is_quoted {
+                ". The quotes are a part of the value here: leave them out"
+            } else {
+                ""
+            };
             wrong.push(format!("{}: {why}{hint}", given.origin));
         }
     }
@@ -84,8 +88,9 @@ pub(crate) fn merge(layers: &[Vec<Given>]) -> Result<Settings, Vec<String>> {
     if wrong.is_empty() { Ok(settings) } else { Err(wrong) }
 }
 
-/// Reads a config file: TOML, or Java properties as in Kafka's `server.properties`. The file extension decides. A file
-/// with another extension is read as TOML if that is possible, else as properties.
+/// Reads a config file: TOML, or Java properties as in Kafka's `server.properties`. The file
+/// extension decides. A file with another extension is read as TOML if that is possible, else as
+/// properties.
 pub(crate) fn from_file(path: &Path) -> Result<Vec<Given>, String> {
     let unread = |why: String| format!("cannot read the config file {}: {why}", path.display());
     let bytes = std::fs::read(path).map_err(|e| unread(e.to_string()))?;
@@ -101,9 +106,11 @@ pub(crate) fn from_file(path: &Path) -> Result<Vec<Given>, String> {
 /// Parses the settings of `--set name=value`.
 pub(crate) fn from_sets(sets: &[String]) -> Result<Vec<Given>, String> {
     let read = |text: &String| match text.split_once('=') {
-        Some((name, value)) if !name.trim().is_empty() => {
-            Ok(Given { name: name.trim().into(), value: value.trim().into(), origin: Origin::Flag("--set") })
-        }
+        Some((name, value)) if !name.trim().is_empty() => Ok(Given {
+            name: name.trim().into(),
+            value: value.trim().into(),
+            origin: Origin::Flag("--set"),
+        }),
         _ => Err(format!("--set {text}: expected name=value")),
     };
     sets.iter().map(read).collect()
@@ -128,7 +135,8 @@ mod tests {
     #[test]
     fn higher_layer_overrides_lower_ones() {
         let file = vec![given("num.partitions", "2", Origin::Line("f".into(), 1))];
-        let environment = vec![given("num.partitions", "3", Origin::Variable("QUIPU_NUM_PARTITIONS".into()))];
+        let environment =
+            vec![given("num.partitions", "3", Origin::Variable("QUIPU_NUM_PARTITIONS".into()))];
         let flags = from_sets(&["num.partitions = 4".into()]).unwrap();
         let settings = merge(&[file.clone(), environment.clone(), flags]).unwrap();
         assert_eq!(settings.get("num.partitions"), Some("4"));
@@ -138,13 +146,15 @@ mod tests {
 
     #[test]
     fn wrong_settings_are_reported_with_their_source() {
-        let file = vec![given("log.retension.ms", "1", Origin::Line("server.properties".into(), 7))];
+        let file =
+            vec![given("log.retension.ms", "1", Origin::Line("server.properties".into(), 7))];
         let environment =
             vec![given("num.partitions", "many", Origin::Variable("QUIPU_NUM_PARTITIONS".into()))];
         let told = merge(&[file, environment]).unwrap_err();
         assert_eq!(
             told[0],
-            "server.properties:7: Unknown broker config 'log.retension.ms'; did you mean 'log.retention.ms'?"
+            "server.properties:7: Unknown broker config 'log.retension.ms'; did you mean \
+             'log.retention.ms'?"
         );
         assert!(
             told[1].starts_with("environment variable QUIPU_NUM_PARTITIONS: Invalid value many"),
@@ -156,10 +166,12 @@ mod tests {
     fn key_without_continued_lines_is_not_printed() {
         for gap in ["", "\n"] {
             let text = format!(
-                "ssl.keystore.key={gap}-----BEGIN PRIVATE KEY-----\nMIIEsecret\n-----END PRIVATE KEY-----"
+                "ssl.keystore.key={gap}-----BEGIN PRIVATE KEY-----\nMIIEsecret\n-----END PRIVATE \
+                 KEY-----"
             );
-            let told =
-                merge(&[super::properties::read(Path::new("f"), &text).unwrap()]).unwrap_err().concat();
+            let told = merge(&[super::properties::read(Path::new("f"), &text).unwrap()])
+                .unwrap_err()
+                .concat();
             assert!(told.contains("cut short") && !told.contains("secret"), "{told}");
         }
     }
@@ -187,6 +199,10 @@ mod tests {
         assert_eq!(read("a.properties", "log.dirs=/var/quipu"), expected);
         assert_eq!(read("conf", "log.dirs=/var/quipu"), expected);
         assert_eq!(read("conf", "log.dirs=\"/var/quipu\""), expected);
-        assert!(from_file(Path::new("/nowhere/x.toml")).unwrap_err().contains("cannot read the config file"));
+        assert!(
+            from_file(Path::new("/nowhere/x.toml"))
+                .unwrap_err()
+                .contains("cannot read the config file")
+        );
     }
 }

@@ -1,5 +1,5 @@
-//! Settings in files for Kafka that are in no table of configs: removed ones, those of a single listener, and those of
-//! plugins.
+//! Settings in files for Kafka that are in no table of configs: removed ones, those of a single
+//! listener, and those of plugins.
 
 use std::collections::BTreeMap;
 
@@ -28,10 +28,16 @@ const REMOVED: [&str; 16] = [
     "quota.producer.default",
     "replica.lag.max.messages",
 ];
-/// The prefixes of settings whose other part the user or a plugin chooses: those of ZooKeeper, of single listeners, of
-/// config providers, of tiered storage, and of Confluent's distribution.
-const FAMILIES: [&str; 6] =
-    ["zookeeper.", "listener.name.", "config.providers.", "rsm.config.", "rlmm.config.", "confluent."];
+/// The prefixes of settings whose other part the user or a plugin chooses: those of ZooKeeper, of
+/// single listeners, of config providers, of tiered storage, and of Confluent's distribution.
+const FAMILIES: [&str; 6] = [
+    "zookeeper.",
+    "listener.name.",
+    "config.providers.",
+    "rsm.config.",
+    "rlmm.config.",
+    "confluent.",
+];
 /// The default host.
 const HOST: &str = "127.0.0.1";
 /// Kafka's port, the default.
@@ -49,12 +55,14 @@ pub(crate) fn is_meaningless(name: &str) -> bool {
     is_obsolete(name) && !ADDRESSES.contains(&name)
 }
 
-/// Sets `listeners` and `advertised.listeners` from the addresses in old files, unless they are already set.
+/// Sets `listeners` and `advertised.listeners` from the addresses in old files, unless they are
+/// already set.
 pub(super) fn set_listeners(settings: &mut Settings, layers: &[Vec<Given>]) -> Result<(), String> {
     let all = layers.iter().flatten().filter(|given| ADDRESSES.contains(&given.name.as_str()));
     let named: BTreeMap<&str, &Given> = all.map(|given| (given.name.as_str(), given)).collect();
-    let [host, port, told_host, told_port] = ADDRESSES
-        .map(|name| named.get(name).map(|given| given.value.trim()).filter(|value| !value.is_empty()));
+    let [host, port, told_host, told_port] = ADDRESSES.map(|name| {
+        named.get(name).map(|given| given.value.trim()).filter(|value| !value.is_empty())
+    });
     let addresses = [
         ("listeners", host.or(port).map(|_| (host.unwrap_or(HOST), port.unwrap_or(PORT)))),
         (

@@ -17,8 +17,8 @@ pub(super) fn read(path: &Path, text: &str) -> Result<Vec<Given>, String> {
     Ok(out)
 }
 
-/// Returns the logical lines with their numbers, without comments and empty lines. A backslash at the end of a line
-/// continues it on the next.
+/// Returns the logical lines with their numbers, without comments and empty lines. A backslash at
+/// the end of a line continues it on the next.
 fn logical_lines(text: &str) -> Vec<(usize, String)> {
     let mut out: Vec<(usize, String)> = Vec::new();
     let mut open = false;
@@ -97,15 +97,20 @@ mod tests {
     #[test]
     fn properties_are_split_as_in_java() {
         let text = "a=1\n  b : 2\nc 3\nd=\ne\n f\\ g = x=y\n";
-        let expected = owned(&[("a", "1"), ("b", "2"), ("c", "3"), ("d", ""), ("e", ""), ("f g", "x=y")]);
+        let expected =
+            owned(&[("a", "1"), ("b", "2"), ("c", "3"), ("d", ""), ("e", ""), ("f g", "x=y")]);
         assert_eq!(pairs(text), expected);
     }
 
     #[test]
     fn properties_support_comments_and_continued_lines() {
-        let text = "# one\n! two\n\nlisteners=PLAINTEXT://a:1,\\\n   PLAINTEXT://b:2\r\npath=C:\\\\x\\\\\nz=\\u00e9\\t\n";
-        let expected =
-            owned(&[("listeners", "PLAINTEXT://a:1,PLAINTEXT://b:2"), ("path", "C:\\x\\"), ("z", "é\t")]);
+        let text = "# one\n! two\n\nlisteners=PLAINTEXT://a:1,\\\n   \
+                    PLAINTEXT://b:2\r\npath=C:\\\\x\\\\\nz=\\u00e9\\t\n";
+        let expected = owned(&[
+            ("listeners", "PLAINTEXT://a:1,PLAINTEXT://b:2"),
+            ("path", "C:\\x\\"),
+            ("z", "é\t"),
+        ]);
         assert_eq!(pairs(text), expected);
     }
 

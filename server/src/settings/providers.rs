@@ -1,5 +1,5 @@
-//! Replaces variables in values, as Kafka's config providers do: `${env:HOST}`, `${file:/run/secrets/kafka:password}`
-//! and `${directory:/run/secrets:password}`.
+//! Replaces variables in values, as Kafka's config providers do: `${env:HOST}`,
+//! `${file:/run/secrets/kafka:password}` and `${directory:/run/secrets:password}`.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -21,16 +21,21 @@ enum Provider {
 const CLASSES: [(&str, &str, Provider); 3] = [
     ("env", "org.apache.kafka.common.config.provider.EnvVarConfigProvider", Provider::Environment),
     ("file", "org.apache.kafka.common.config.provider.FileConfigProvider", Provider::File),
-    ("directory", "org.apache.kafka.common.config.provider.DirectoryConfigProvider", Provider::Directory),
+    (
+        "directory",
+        "org.apache.kafka.common.config.provider.DirectoryConfigProvider",
+        Provider::Directory,
+    ),
 ];
 
-const MALFORMED: &str = "a variable in it lacks its closing brace, has an unknown provider, or is not found; \
-    write ${env:NAME} or ${file:PATH:KEY}";
+const MALFORMED: &str = "a variable in it lacks its closing brace, has an unknown provider, or is \
+                         not found; write ${env:NAME} or ${file:PATH:KEY}";
 
 /// Replaces the variables in all values.
 ///
-/// `env`, `file` and `directory` need no `config.providers`; other names for them do, as in Kafka. If a variable is not
-/// found, Kafka leaves it in the value, which then causes other errors. Here that is an error by itself.
+/// `env`, `file` and `directory` need no `config.providers`; other names for them do, as in Kafka.
+/// If a variable is not found, Kafka leaves it in the value, which then causes other errors. Here
+/// that is an error by itself.
 pub(crate) fn resolve(
     layers: &mut [Vec<Given>],
     environment: &BTreeMap<String, String>,
@@ -40,8 +45,12 @@ pub(crate) fn resolve(
     for given in layers.iter_mut().flatten() {
         match replaced(&given.value, &providers, environment) {
             Ok(value) => given.value = value,
-            // What looks like a variable may be a password, or reach into the next one because it lacks its brace.
-            Err(_) if is_secret(&given.name) && !has_only_plain_variables(&given.value, &providers) => {
+            // What looks like a variable may be a password, or reach into the next one because it
+            // lacks its brace.
+            Err(_)
+                if is_secret(&given.name)
+                    && !has_only_plain_variables(&given.value, &providers) =>
+            {
                 wrong.push(format!("{}: {}: {MALFORMED}", given.origin, given.name));
             }
             Err(why) => wrong.push(format!("{}: {}: {why}", given.origin, given.name)),
@@ -50,7 +59,8 @@ pub(crate) fn resolve(
     if wrong.is_empty() { Ok(()) } else { Err(wrong) }
 }
 
-/// Replaces the variables in a client's file. As in Kafka, it must declare its providers: a password may look like a variable.
+/// Replaces the variables in a client's file. As in Kafka, it must declare its providers: a
+/// password may look like a variable.
 pub(crate) fn resolve_for_client(given: Vec<Given>) -> Result<Vec<Given>, String> {
     if !given.iter().any(|one| is_declaration(&one.name)) {
         return Ok(given);
@@ -63,19 +73,23 @@ pub(crate) fn resolve_for_client(given: Vec<Given>) -> Result<Vec<Given>, String
 
 /// Replaces the variables in one file, with the environment of this process.
 pub(crate) fn resolve_here(mut given: Vec<Given>) -> Result<Vec<Given>, String> {
-    let environment =
-        std::env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
+    let environment = std::env::vars_os()
+        .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
 
-    resolve(std::slice::from_mut(&mut given), &environment.collect()).map_err(|wrong| wrong.join("; "))?;
+    resolve(std::slice::from_mut(&mut given), &environment.collect())
+        .map_err(|wrong| wrong.join("; "))?;
     Ok(given)
 }
 
-/// Returns whether each `${` begins a variable that consists of a declared provider and ordinary names.
+/// Returns whether each `${` begins a variable that consists of a declared provider and ordinary
+/// names.
 fn has_only_plain_variables(value: &str, providers: &BTreeMap<String, Option<Provider>>) -> bool {
-    let is_name = |name: &str| name.chars().all(|next| next.is_alphanumeric() || "/._-".contains(next));
+    let is_name =
+        |name: &str| name.chars().all(|next| next.is_alphanumeric() || "/._-".contains(next));
 
     value.split("${").skip(1).all(|rest| {
-        let parts: Vec<&str> = rest.split_once('}').map_or("", |(inner, _)| inner).split(':').collect();
+        let parts: Vec<&str> =
+            rest.split_once('}').map_or("", |(inner, _)| inner).split(':').collect();
 
         match (providers.get(parts[0]), &parts[1..]) {
             (Some(Some(Provider::Environment)), [_, _, ..]) | (None, _) => false,
@@ -89,12 +103,14 @@ pub(crate) fn is_declaration(name: &str) -> bool {
     name == "config.providers" || name.starts_with("config.providers.") && name.ends_with(".class")
 }
 
-/// Returns the providers by the names that variables use. `None` is a class that this version does not have.
+/// Returns the providers by the names that variables use. `None` is a class that this version does
+/// not have.
 fn declared(layers: &[Vec<Given>]) -> BTreeMap<String, Option<Provider>> {
     let mut providers: BTreeMap<String, Option<Provider>> =
         CLASSES.iter().map(|(name, _, provider)| (name.to_string(), Some(*provider))).collect();
-    let value =
-        |name: &str| layers.iter().flatten().rev().find(|given| given.name == name).map(|g| g.value.trim());
+    let value = |name: &str| {
+        layers.iter().flatten().rev().find(|given| given.name == name).map(|g| g.value.trim())
+    };
     for name in words(value("config.providers").unwrap_or_default()) {
         if let Some(class) = value(&format!("config.providers.{name}.class")) {
             let known = CLASSES.iter().find(|(_, known, _)| *known == class);
@@ -111,7 +127,8 @@ fn replaced(
 ) -> Result<String, String> {
     let (mut out, mut rest) = (String::new(), value);
     while let Some((before, after)) = rest.split_once("${") {
-        let variable = after.split_once('}').and_then(|(inner, after)| Some((inner.split_once(':')?, after)));
+        let variable =
+            after.split_once('}').and_then(|(inner, after)| Some((inner.split_once(':')?, after)));
         let Some(((name, what), after)) = variable else {
             // Without the name of a provider, the text is not a variable.
             out += before;
@@ -122,9 +139,12 @@ fn replaced(
         let shown = format!("${{{name}:{what}}}");
         let found = match providers.get(name) {
             Some(Some(provider)) => provider.find(what, environment),
-            Some(None) => Err(format!("the class of the config provider {name} is not in this version")),
+            Some(None) => {
+                Err(format!("the class of the config provider {name} is not in this version"))
+            }
             None => Err(format!(
-                "there is no config provider {name}; write ${{env:NAME}} for an environment variable"
+                "there is no config provider {name}; write ${{env:NAME}} for an environment \
+                 variable"
             )),
         };
         out += before;
@@ -179,7 +199,10 @@ mod tests {
 
     #[test]
     fn variables_are_replaced_anywhere_in_a_value() {
-        assert_eq!(value("a=x://${env:HOST}:1,y://${env:HOST}:2"), "x://a.example:1,y://a.example:2");
+        assert_eq!(
+            value("a=x://${env:HOST}:1,y://${env:HOST}:2"),
+            "x://a.example:1,y://a.example:2"
+        );
         assert_eq!(value("a=${env:HOST}"), "a.example");
         for plain in ["$", "${", "${HOST}", "$env:HOST", "{env:HOST}"] {
             assert_eq!(value(&format!("a={plain}")), plain);
@@ -200,7 +223,9 @@ mod tests {
     #[test]
     fn config_providers_are_named_by_the_file() {
         let named = |class: &str| {
-            resolved(&format!("config.providers=e\nconfig.providers.e.class={class}\na=${{e:HOST}}"))
+            resolved(&format!(
+                "config.providers=e\nconfig.providers.e.class={class}\na=${{e:HOST}}"
+            ))
         };
         assert_eq!(named(CLASSES[0].1).unwrap()[2].1, "a.example");
         assert!(named("com.example.Vault").unwrap_err()[0].contains("not in this version"));
@@ -208,7 +233,9 @@ mod tests {
 
     #[test]
     fn errors_show_no_part_of_a_secret() {
-        for value in [r#"a="${env:A" b="sesame" c="${env:C}";"#, "${open:sesame}", "${env:A:-sesame}"] {
+        for value in
+            [r#"a="${env:A" b="sesame" c="${env:C}";"#, "${open:sesame}", "${env:A:-sesame}"]
+        {
             let error = resolved(&format!("sasl.jaas.config={value}")).unwrap_err().concat();
             assert!(!error.contains("sesame"), "{error}");
         }
@@ -219,7 +246,10 @@ mod tests {
     #[test]
     fn missing_variable_is_reported_with_its_line() {
         let told = |file: &str| resolved(file).unwrap_err().join("; ");
-        assert_eq!(told("a=${env:PORT}"), "p:1: a: ${env:PORT}: the environment variable PORT is not set");
+        assert_eq!(
+            told("a=${env:PORT}"),
+            "p:1: a: ${env:PORT}: the environment variable PORT is not set"
+        );
         assert!(told("a=${vault:x:y}").contains("there is no config provider vault"));
         assert!(told("a=${env:HOST:b}").contains("neither a path nor a default"));
     }

@@ -1,10 +1,10 @@
-//! Decodes config files as editors save them: with a byte-order mark, in UTF-8, UTF-16 or Latin-1, and with any line
-//! endings.
+//! Decodes config files as editors save them: with a byte-order mark, in UTF-8, UTF-16 or Latin-1,
+//! and with any line endings.
 
 use std::borrow::Cow;
 
-/// Returns the text of a file, with `\n` as line endings. Java properties are Latin-1, but are read as UTF-8 if they
-/// are valid UTF-8.
+/// Returns the text of a file, with `\n` as line endings. Java properties are Latin-1, but are read
+/// as UTF-8 if they are valid UTF-8.
 ///
 /// # Errors
 /// Fails if the file is not UTF-8 and `latin1` is false.
@@ -18,8 +18,8 @@ pub(super) fn decode(bytes: &[u8], latin1: bool) -> Result<String, String> {
     Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
 }
 
-/// Decodes UTF-8 or, line by line, Latin-1: Java reads Latin-1, but many users save UTF-8. A line with letters in both
-/// encodings is refused as an editor's mistake.
+/// Decodes UTF-8 or, line by line, Latin-1: Java reads Latin-1, but many users save UTF-8. A line
+/// with letters in both encodings is refused as an editor's mistake.
 fn utf8(bytes: &[u8], latin1: bool) -> Result<Cow<'_, str>, String> {
     if let Ok(text) = std::str::from_utf8(bytes) {
         return Ok(text.into());
@@ -47,7 +47,8 @@ fn has_utf8_letters(line: &[u8]) -> bool {
 
 fn utf16(bytes: &[u8], unit: impl Fn([u8; 2]) -> u16) -> Result<String, String> {
     let (pairs, rest) = bytes.as_chunks::<2>();
-    let text = char::decode_utf16(pairs.iter().map(|pair| unit(*pair))).collect::<Result<String, _>>();
+    let text =
+        char::decode_utf16(pairs.iter().map(|pair| unit(*pair))).collect::<Result<String, _>>();
     text.ok()
         .filter(|_| rest.is_empty())
         .ok_or_else(|| "it is not UTF-16, as its first bytes say".to_string())
@@ -59,8 +60,9 @@ mod tests {
 
     #[test]
     fn config_files_are_read_in_common_encodings() {
-        let wide =
-            |unit: fn(u16) -> [u8; 2]| "\u{feff}a=é\r\nb".encode_utf16().flat_map(unit).collect::<Vec<u8>>();
+        let wide = |unit: fn(u16) -> [u8; 2]| {
+            "\u{feff}a=é\r\nb".encode_utf16().flat_map(unit).collect::<Vec<u8>>()
+        };
         for bytes in [
             "a=é\nb".as_bytes(),
             "\u{feff}a=é\r\nb".as_bytes(),
@@ -71,13 +73,21 @@ mod tests {
         ] {
             assert_eq!(decode(bytes, true).as_deref(), Ok("a=é\nb"), "{bytes:?}");
         }
-        assert!(decode(b"a\r\nb=\xe9", false).is_err_and(|why| why.contains("line 2 is not UTF-8")));
+        assert!(
+            decode(b"a\r\nb=\xe9", false).is_err_and(|why| why.contains("line 2 is not UTF-8"))
+        );
         let mixed = "# é\na=é\n".as_bytes();
         assert_eq!(
             decode(&[mixed, b"b=\xe9\n# \xe9 \xc3\xa9"].concat(), true).as_deref(),
             Ok("# é\na=é\nb=é\n# é Ã©")
         );
-        assert!(decode(b"a\nb=\xe9\xc3\xa9", true).is_err_and(|why| why.contains("line 2 is not UTF-8")));
-        assert!(decode(&[0xff, 0xfe, b'a'], true).is_err() && decode(&[0xff, 0xfe, 0, 0xd8], true).is_err());
+        assert!(
+            decode(b"a\nb=\xe9\xc3\xa9", true)
+                .is_err_and(|why| why.contains("line 2 is not UTF-8"))
+        );
+        assert!(
+            decode(&[0xff, 0xfe, b'a'], true).is_err()
+                && decode(&[0xff, 0xfe, 0, 0xd8], true).is_err()
+        );
     }
 }

@@ -1,4 +1,5 @@
-//! Parses settings in TOML. Keys may be dotted or quoted; the names of nested tables are joined with dots.
+//! Parses settings in TOML. Keys may be dotted or quoted; the names of nested tables are joined
+//! with dots.
 
 use std::path::Path;
 
@@ -18,7 +19,8 @@ pub(super) fn read(path: &Path, text: &str) -> Result<Vec<Given>, String> {
             }
             // In TOML, a key cannot have both a value and keys below it.
             _ if e.message().contains("key") && !e.message().contains("no value") => {
-                " (names that begin with another name, such as max.connections.per.ip, must be in quotes)"
+                " (names that begin with another name, such as max.connections.per.ip, must be in \
+                 quotes)"
             }
             _ => "",
         };
@@ -27,7 +29,8 @@ pub(super) fn read(path: &Path, text: &str) -> Result<Vec<Given>, String> {
     let mut out = Vec::new();
     flatten(table.get_ref(), "", &mut |name, value, at| {
         let line = line_of(text, at);
-        let value = plain(value).map_err(|why| format!("{}:{line}: {name}: {why}", path.display()))?;
+        let value =
+            plain(value).map_err(|why| format!("{}:{line}: {name}: {why}", path.display()))?;
         out.push(Given { name, value, origin: Origin::Line(path.to_path_buf(), line) });
         Ok(())
     })?;
@@ -39,8 +42,11 @@ type Each<'a> = dyn FnMut(String, &DeValue<'_>, usize) -> Result<(), String> + '
 /// Calls `each` with every value that is not a table. The parser limits the depth of nested tables.
 fn flatten(table: &DeTable<'_>, prefix: &str, each: &mut Each<'_>) -> Result<(), String> {
     for (key, value) in table {
-        let name =
-            if prefix.is_empty() { key.get_ref().to_string() } else { format!("{prefix}.{}", key.get_ref()) };
+        let name = if prefix.is_empty() {
+            key.get_ref().to_string()
+        } else {
+            format!("{prefix}.{}", key.get_ref())
+        };
         match value.get_ref() {
             DeValue::Table(inner) => flatten(inner, &name, each)?,
             other => each(name, other, key.span().start)?,
@@ -60,7 +66,8 @@ fn plain(value: &DeValue<'_>) -> Result<String, String> {
         DeValue::Float(number) => Ok(number.as_str().to_string()),
         DeValue::Boolean(yes) => Ok(yes.to_string()),
         DeValue::Array(items) => {
-            let words: Result<Vec<String>, String> = items.iter().map(Spanned::get_ref).map(word).collect();
+            let words: Result<Vec<String>, String> =
+                items.iter().map(Spanned::get_ref).map(word).collect();
             Ok(words?.join(","))
         }
         DeValue::Datetime(_) => Err("a date is no setting".to_string()),
@@ -84,8 +91,11 @@ mod tests {
     use super::read;
 
     fn pairs(text: &str) -> Vec<(String, String)> {
-        let mut all: Vec<_> =
-            read(Path::new("q.toml"), text).unwrap().into_iter().map(|g| (g.name, g.value)).collect();
+        let mut all: Vec<_> = read(Path::new("q.toml"), text)
+            .unwrap()
+            .into_iter()
+            .map(|g| (g.name, g.value))
+            .collect();
         all.sort();
         all
     }

@@ -37,7 +37,10 @@ impl Broker {
         let mut line = String::new();
         while !line.starts_with("durability") {
             line.clear();
-            assert!(stdout.read_line(&mut line).unwrap() > 0, "the broker ended before it was ready");
+            assert!(
+                stdout.read_line(&mut line).unwrap() > 0,
+                "the broker ended before it was ready"
+            );
             if let Some(address) = line.strip_prefix("listening") {
                 bootstrap = address.trim().to_string();
             }
@@ -70,7 +73,11 @@ impl Broker {
     /// Runs a command that must fail. Returns its standard error.
     pub(crate) fn complained(&self, args: &[&str]) -> String {
         let output = self.run_with(args, "");
-        assert!(!output.status.success(), "{args:?} succeeded: {}", String::from_utf8_lossy(&output.stdout));
+        assert!(
+            !output.status.success(),
+            "{args:?} succeeded: {}",
+            String::from_utf8_lossy(&output.stdout)
+        );
         String::from_utf8(output.stderr).unwrap()
     }
 }

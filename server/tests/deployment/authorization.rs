@@ -7,17 +7,24 @@ use crate::node::{Node, cluster, start_all};
 /// Requires SCRAM and ACLs. All commands of a node read the file that [`log_in`] writes.
 fn secure(node: &mut Node) {
     node.set("QUIPU_COMMAND_CONFIG", &node.dir.join("client.properties").display().to_string())
-        .set("KAFKA_LISTENER_SECURITY_PROTOCOL_MAP", "PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT")
+        .set(
+            "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP",
+            "PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT",
+        )
         .set("QUIPU_PEER_TLS", "off")
         .set("KAFKA_SASL_ENABLED_MECHANISMS", "SCRAM-SHA-512")
-        .set("KAFKA_AUTHORIZER_CLASS_NAME", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
+        .set(
+            "KAFKA_AUTHORIZER_CLASS_NAME",
+            "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        )
         .set("KAFKA_SUPER_USERS", "User:root");
 }
 
 fn log_in(node: &Node, user: &str) {
     let jaas = format!("ScramLoginModule required username={user} password={user}-secret;");
-    let text =
-        format!("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-512\nsasl.jaas.config={jaas}");
+    let text = format!(
+        "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-512\nsasl.jaas.config={jaas}"
+    );
     fs::write(node.dir.join("client.properties"), text).unwrap();
 }
 
@@ -39,14 +46,20 @@ fn users_acls_and_quotas_survive_the_death_of_all_brokers() {
         "user delete old",
         "topic create ann-1",
         "topic create hidden",
-        "acl add --allow ann --allow-host 127.0.0.0/8 --producer --consumer --topic ann- --group ann- --pattern prefixed",
+        "acl add --allow ann --allow-host 127.0.0.0/8 --producer --consumer --topic ann- --group \
+         ann- --pattern prefixed",
         "quota set --user ann producer_byte_rate=9000000",
-    ].into_iter().enumerate() {
+    ]
+    .into_iter()
+    .enumerate()
+    {
         nodes[at % 3].run(line, "");
     }
     let before: String = nodes.iter().map(Node::log).collect();
     assert!(
-        before.contains("ACL [Allow 'User:ann' at '127.0.0.0/8' to Read Group 'ann-' (Prefixed)] created by"),
+        before.contains(
+            "ACL [Allow 'User:ann' at '127.0.0.0/8' to Read Group 'ann-' (Prefixed)] created by"
+        ),
         "{before}"
     );
     nodes.iter_mut().for_each(Node::kill);
@@ -54,8 +67,13 @@ fn users_acls_and_quotas_survive_the_death_of_all_brokers() {
     let [root, ann, _] = &nodes;
     log_in(ann, "ann");
     ann.run("produce ann-1", "hello\n");
-    assert_eq!(ann.run("consume ann-1 --group ann-g --from-beginning --exit-at-end", ""), "hello\n");
-    assert!(!ann.run("topic list", "").contains("hidden") && !root.run("user list", "").contains("old"));
+    assert_eq!(
+        ann.run("consume ann-1 --group ann-g --from-beginning --exit-at-end", ""),
+        "hello\n"
+    );
+    assert!(
+        !ann.run("topic list", "").contains("hidden") && !root.run("user list", "").contains("old")
+    );
     assert!(root.run("quota list --format json", "").contains("9000000"));
     for (line, why) in [
         ("consume hidden", "TOPIC_AUTHORIZATION_FAILED"),
@@ -65,7 +83,9 @@ fn users_acls_and_quotas_survive_the_death_of_all_brokers() {
     }
     root.run("acl remove --topic ann-1 --pattern match", "");
     ann.wait_for("false", || ann.run("topic list", "").contains("ann-1").to_string());
-    assert!(!before.contains("-secret") && nodes.iter().all(|node| !node.log().contains("-secret")));
+    assert!(
+        !before.contains("-secret") && nodes.iter().all(|node| !node.log().contains("-secret"))
+    );
 }
 
 #[test]
@@ -74,32 +94,47 @@ fn kafkas_scripts_set_up_users_acls_and_quotas() {
     secure(&mut nodes[0]);
     let dir = nodes[0].dir.display().to_string();
     fs::write(format!("{dir}/server.properties"), format!("log.dirs={dir}/data")).unwrap();
-    nodes[0].run(&format!("kafka kafka-storage format -c {dir}/server.properties -S SCRAM-SHA-512=[name=root,password=root-secret]"), "");
+    nodes[0].run(
+        &format!(
+            "kafka kafka-storage format -c {dir}/server.properties -S \
+             SCRAM-SHA-512=[name=root,password=root-secret]"
+        ),
+        "",
+    );
     assert!(!fs::read_to_string(format!("{dir}/data/initial-users")).unwrap().contains("-secret"));
     start_all(&mut nodes);
     let [node] = &nodes;
     log_in(node, "root");
-    let script =
-        |line: &str| node.run(&format!("kafka kafka-{line} -b {} -c {dir}/client.properties", node.host), "");
-    script("configs --alter --user ann --add-config SCRAM-SHA-512=[iterations=5000,password=ann-secret]");
+    let script = |line: &str| {
+        node.run(&format!("kafka kafka-{line} -b {} -c {dir}/client.properties", node.host), "")
+    };
+    script(
+        "configs --alter --user ann --add-config \
+         SCRAM-SHA-512=[iterations=5000,password=ann-secret]",
+    );
     assert_eq!(
         script("configs --describe --user ann"),
         "SCRAM credential configs for user-principal 'ann' are SCRAM-SHA-512=iterations=5000\n"
     );
     script(
-        "configs --alter --entity-type users --entity-default --entity-type clients --entity-name c --add-config consumer_byte_rate=5",
+        "configs --alter --entity-type users --entity-default --entity-type clients --entity-name \
+         c --add-config consumer_byte_rate=5",
     );
     let described = script("configs --describe --entity-type users --entity-type clients");
     assert_eq!(
         described,
         "Quota configs for the default user-principal, client-id 'c' are consumer_byte_rate=5.0\n"
     );
-    script("acls --add --allow-principal User:ann --operation Create --operation DescribeConfigs --cluster");
-    script("acls --remove --force --allow-principal User:ann --operation DescribeConfigs --cluster");
-    assert!(
-        script("acls --list")
-            .ends_with(":\n\t(principal=User:ann, host=*, operation=CREATE, permissionType=ALLOW)\n\n")
+    script(
+        "acls --add --allow-principal User:ann --operation Create --operation DescribeConfigs \
+         --cluster",
     );
+    script(
+        "acls --remove --force --allow-principal User:ann --operation DescribeConfigs --cluster",
+    );
+    assert!(script("acls --list").ends_with(
+        ":\n\t(principal=User:ann, host=*, operation=CREATE, permissionType=ALLOW)\n\n"
+    ));
     for (line, why) in [
         ("acl add --topic t", "name a user"),
         ("acl add --allow a --group g --operation write", "has only the operations"),

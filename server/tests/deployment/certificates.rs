@@ -16,7 +16,12 @@ pub(crate) fn sh(dir: &str, script: &str) {
 pub(crate) fn issue(dir: &str, name: &str, by: &str, options: &str) {
     let request = "openssl req -x509 -newkey ed25519 -nodes";
 
-    sh(dir, &format!("{request} -CA {by}.crt -CAkey {by}.key -keyout {name}.key -out {name}.crt {options}"));
+    sh(
+        dir,
+        &format!(
+            "{request} -CA {by}.crt -CAkey {by}.key -keyout {name}.key -out {name}.crt {options}"
+        ),
+    );
     sh(dir, &format!("cat {name}.key {name}.crt {by}.crt >{name}.pem"));
 }
 
@@ -37,7 +42,10 @@ fn every_revocation_list_counts_also_for_issuers() {
     // Without a number, the second list is of version 1.
     sh(
         &dir,
-        &format!("sed -i /crlnumber/d ca.cnf; {AUTHORITY} -revoke team.crt; {AUTHORITY} -gencrl >>crl.pem"),
+        &format!(
+            "sed -i /crlnumber/d ca.cnf; {AUTHORITY} -revoke team.crt; {AUTHORITY} -gencrl \
+             >>crl.pem"
+        ),
     );
     node.wait_for("loaded the changed", || node.log());
     refused(node, "CertificateRevoked");
@@ -88,7 +96,12 @@ fn node_does_not_start_with_a_certificate_that_others_would_refuse() {
 #[test]
 fn common_name_is_the_host_only_without_dns_names_and_constraints() {
     let ([mut node], dir) = broker("SSL");
-    issue(&dir, "limited", "ca", "-subj /CN=limited -addext 'nameConstraints=permitted;DNS:shop.test'");
+    issue(
+        &dir,
+        "limited",
+        "ca",
+        "-subj /CN=limited -addext 'nameConstraints=permitted;DNS:shop.test'",
+    );
     client(&dir, "");
     node.set("KAFKA_LISTENERS", "SSL://localhost:0")
         .set("KAFKA_SSL_KEYSTORE_LOCATION", &format!("{dir}/own.pem"));
@@ -103,8 +116,13 @@ fn common_name_is_the_host_only_without_dns_names_and_constraints() {
         node.start();
 
         let banner = node.wait_for("localhost:", || node.banner());
-        let port: String =
-            banner.split("localhost:").nth(1).unwrap().chars().take_while(char::is_ascii_digit).collect();
+        let port: String = banner
+            .split("localhost:")
+            .nth(1)
+            .unwrap()
+            .chars()
+            .take_while(char::is_ascii_digit)
+            .collect();
         node.set("QUIPU_BOOTSTRAP", &format!("localhost:{port}"));
 
         if is_accepted {
@@ -123,8 +141,12 @@ fn unusable_replacement_is_a_warning_in_health() {
     let [node] = &nodes;
 
     sh(&dir, "mv ca.key broker.p12");
-    let health = node.wait_for("no certificate that belongs to its key", || node.get("/health/ready"));
-    assert!(health.contains("200 OK") && health.contains("\"warnings\":[\"the old certificates"), "{health}");
+    let health =
+        node.wait_for("no certificate that belongs to its key", || node.get("/health/ready"));
+    assert!(
+        health.contains("200 OK") && health.contains("\"warnings\":[\"the old certificates"),
+        "{health}"
+    );
 
     sh(&dir, "mv second.pem broker.p12");
     node.wait_for("\"reasons\":[]}", || node.get("/health/ready"));
@@ -133,19 +155,26 @@ fn unusable_replacement_is_a_warning_in_health() {
 #[test]
 fn http_endpoint_has_tls_and_asks_for_a_certificate() {
     let ([mut node], dir) = broker("SSL");
-    node.set("QUIPU_HTTP_TLS", "true").set("KAFKA_LISTENER_NAME_HTTP_SSL_CLIENT_AUTH", "required").start();
+    node.set("QUIPU_HTTP_TLS", "true")
+        .set("KAFKA_LISTENER_NAME_HTTP_SSL_CLIENT_AUTH", "required")
+        .start();
 
     let get = |path: &str, options: &str| {
-        let client = format!("openssl s_client -quiet -verify_return_error -CAfile ca.crt {options}");
-        let script = format!("printf 'GET {path} HTTP/1.0\\r\\n\\r\\n' | {client} {}:9404", node.host);
+        let client =
+            format!("openssl s_client -quiet -verify_return_error -CAfile ca.crt {options}");
+        let script =
+            format!("printf 'GET {path} HTTP/1.0\\r\\n\\r\\n' | {client} {}:9404", node.host);
         let output = Command::new("sh").args(["-c", &script]).current_dir(&dir).output().unwrap();
 
         String::from_utf8(output.stdout).unwrap()
     };
 
     node.wait_for("200 OK", || get("/health/ready", "-cert alice.pem"));
-    node.wait_for("quipu_certificate_days_left{listener=\"http\"}", || get("/metrics", "-cert alice.pem"));
-    for refused in [get("/metrics", ""), get("/metrics", "-cert foreign.pem"), node.get("/metrics")] {
+    node.wait_for("quipu_certificate_days_left{listener=\"http\"}", || {
+        get("/metrics", "-cert alice.pem")
+    });
+    for refused in [get("/metrics", ""), get("/metrics", "-cert foreign.pem"), node.get("/metrics")]
+    {
         assert_eq!(refused, "");
     }
 }

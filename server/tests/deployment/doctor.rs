@@ -2,7 +2,8 @@
 
 use crate::node::{cluster, start_all};
 
-/// Returns what the doctor says if each of two brokers advertises the host of this node, and this port.
+/// Returns what the doctor says if each of two brokers advertises the host of this node, and this
+/// port.
 fn findings(advertised: [(usize, u16); 2]) -> String {
     let mut nodes = cluster::<2>();
     for (at, (of, port)) in advertised.into_iter().enumerate() {
@@ -41,5 +42,8 @@ fn swapped_volumes_are_found() {
     nodes[0].run("doctor --local", "");
     let other = nodes[1].dir.join("data");
     let found = nodes[0].set("KAFKA_LOG_DIRS", other.to_str().unwrap()).fails("doctor --local");
-    assert!(found.contains("node.id 1, not to node.id 0") && found.contains("swap them back"), "{found}");
+    assert!(
+        found.contains("node.id 1, not to node.id 0") && found.contains("swap them back"),
+        "{found}"
+    );
 }

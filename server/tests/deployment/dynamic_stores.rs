@@ -36,7 +36,10 @@ fn new_truststore_applies_at_once_and_after_a_crash() {
     node.start();
     node.wait_until_ready();
 
-    sh(&dir, "openssl pkcs12 -export -nokeys -in other-ca.crt -passout pass:new-secret -out other.p12");
+    sh(
+        &dir,
+        "openssl pkcs12 -export -nokeys -in other-ca.crt -passout pass:new-secret -out other.p12",
+    );
     let change = set(&node, &dir, 1, TRUSTSTORE, "other.p12");
     assert!(node.fails(&change).contains("cannot be read as PKCS#12 with ssl.truststore.password"));
     node.run(&format!("{change},listener.name.ssl.ssl.truststore.password=new-secret"), "");
@@ -50,8 +53,9 @@ fn new_truststore_applies_at_once_and_after_a_crash() {
     let shown = node.run(&configs(&node, &dir, "--broker 1 --describe"), "") + &node.log();
     assert!(shown.contains("other.p12") && !shown.contains("new-secret"), "{shown}");
 
-    let delete =
-        format!("--broker 1 --alter --delete-config {TRUSTSTORE},listener.name.ssl.ssl.truststore.password");
+    let delete = format!(
+        "--broker 1 --alter --delete-config {TRUSTSTORE},listener.name.ssl.ssl.truststore.password"
+    );
     node.run(&configs(&node, &dir, &delete), "");
     refused(&node, "UnknownCA");
 }
@@ -79,9 +83,13 @@ fn missing_truststore_closes_the_listener_until_it_is_back() {
     restart(node.set("QUIPU_SSL_DYNAMIC_ENABLE", "false"));
     node.wait_until_ready();
     assert!(
-        node.fails(&set(&node, &dir, 1, TRUSTSTORE, "ca.crt")).contains("quipu.ssl.dynamic.enable is false")
+        node.fails(&set(&node, &dir, 1, TRUSTSTORE, "ca.crt"))
+            .contains("quipu.ssl.dynamic.enable is false")
     );
-    node.run(&configs(&node, &dir, &format!("--broker 1 --alter --delete-config {TRUSTSTORE}")), "");
+    node.run(
+        &configs(&node, &dir, &format!("--broker 1 --alter --delete-config {TRUSTSTORE}")),
+        "",
+    );
 }
 
 #[test]
@@ -89,7 +97,12 @@ fn unusable_stores_are_refused_and_change_nothing() {
     let (mut node, dir) = mutual();
     node.start();
     node.wait_until_ready();
-    issue(&dir, "elsewhere", "ca", "-subj /OU=Tests/CN=broker -addext subjectAltName=DNS:elsewhere");
+    issue(
+        &dir,
+        "elsewhere",
+        "ca",
+        "-subj /OU=Tests/CN=broker -addext subjectAltName=DNS:elsewhere",
+    );
 
     for (config, file, why) in [
         (KEYSTORE, "missing.pem", "No such file"),
@@ -115,12 +128,18 @@ fn unusable_stores_are_refused_and_change_nothing() {
 #[test]
 fn client_without_rights_learns_nothing_about_files() {
     let (mut node, dir) = mutual();
-    node.set("KAFKA_AUTHORIZER_CLASS_NAME", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
-        .start();
+    node.set(
+        "KAFKA_AUTHORIZER_CLASS_NAME",
+        "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    )
+    .start();
     node.wait_until_ready();
 
     let error = node.fails(&set(&node, &dir, 1, TRUSTSTORE, "missing.pem"));
-    assert!(error.to_lowercase().contains("authorization") && !error.contains("No such file"), "{error}");
+    assert!(
+        error.to_lowercase().contains("authorization") && !error.contains("No such file"),
+        "{error}"
+    );
 }
 
 #[test]
@@ -146,7 +165,9 @@ fn cluster_moves_to_another_authority_and_meets_again_after_a_crash() {
     let too_early = nodes[1].fails(&set(&nodes[1], &dir, 1, KEYSTORE, "moved.pem"));
     assert!(too_early.contains("Add a new authority to all truststores first"), "{too_early}");
 
-    for (config, file) in [(TRUSTSTORE, "both.crt"), (KEYSTORE, "moved.pem"), (TRUSTSTORE, "other-ca.crt")] {
+    for (config, file) in
+        [(TRUSTSTORE, "both.crt"), (KEYSTORE, "moved.pem"), (TRUSTSTORE, "other-ca.crt")]
+    {
         for (id, node) in nodes.iter().enumerate() {
             node.run(&set(node, &dir, id, config, file), "");
 

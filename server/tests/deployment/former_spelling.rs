@@ -17,7 +17,10 @@ fn both_spellings_allow_and_deny_at_every_broker() {
     for node in &mut nodes {
         node.set("KAFKA_LISTENERS", &format!("SSL://{0}:9092,CONTROLLER://{0}:9093", node.host))
             .set("KAFKA_SSL_CLIENT_AUTH", "required")
-            .set("KAFKA_AUTHORIZER_CLASS_NAME", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
+            .set(
+                "KAFKA_AUTHORIZER_CLASS_NAME",
+                "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+            )
             .set("KAFKA_SUPER_USERS", "User:CN=root#1")
             .set("QUIPU_COMMAND_CONFIG", &format!("{dir}/client.properties"));
     }
@@ -29,7 +32,10 @@ fn both_spellings_allow_and_deny_at_every_broker() {
             [("allow", allowed, prefix), ("deny", denied, &format!("{prefix}-no"))]
         {
             nodes[0].run(
-                &format!("acl add --{permission} {user} --operation all --topic {name} --pattern prefixed"),
+                &format!(
+                    "acl add --{permission} {user} --operation all --topic {name} --pattern \
+                     prefixed"
+                ),
                 "",
             );
         }
@@ -43,7 +49,9 @@ fn both_spellings_allow_and_deny_at_every_broker() {
         for prefix in ["a", "b"] {
             node.run(&format!("topic create {prefix}-{id}"), "");
             assert!(
-                node.fails(&format!("topic create {prefix}-no-{id}")).to_lowercase().contains("authoriz")
+                node.fails(&format!("topic create {prefix}-no-{id}"))
+                    .to_lowercase()
+                    .contains("authoriz")
             );
         }
     }

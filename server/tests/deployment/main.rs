@@ -1,4 +1,5 @@
-//! Tests of nodes that are deployed as in containers: set up by Kafka's variables, and watched over HTTP.
+//! Tests of nodes that are deployed as in containers: set up by Kafka's variables, and watched over
+//! HTTP.
 
 mod authorization;
 mod certificates;

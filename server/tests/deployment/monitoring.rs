@@ -21,7 +21,8 @@ fn wait_for_sum(nodes: &[Node], series: &str, expected: i64) {
 fn metrics_and_health_follow_a_cluster_through_failures() {
     let mut nodes = cluster::<3>();
     start_all(&mut nodes);
-    // The coordinator has only one of the three partitions, so it must ask other brokers for the lag.
+    // The coordinator has only one of the three partitions, so it must ask other brokers for the
+    // lag.
     nodes[0].run("topic create t --partitions 3 --replication-factor 1", "");
     nodes[0].run("produce t --round-robin", &"x\n".repeat(6));
     nodes[0].run("consume t -g g --count 6", "");
@@ -36,7 +37,11 @@ fn metrics_and_health_follow_a_cluster_through_failures() {
     wait_for_sum(&nodes, "kafka_server_replicamanager_underreplicatedpartitions", 1);
     wait_for_sum(&nodes, "kafka_controller_kafkacontroller_activecontrollercount", 1);
     nodes[1].kill();
-    assert!(nodes[0].wait_for("quorum has no leader", || nodes[0].get("/health/ready")).contains(" 503 "));
+    assert!(
+        nodes[0]
+            .wait_for("quorum has no leader", || nodes[0].get("/health/ready"))
+            .contains(" 503 ")
+    );
     assert!(nodes[0].get("/health/live").contains("200 OK"));
 }
 
@@ -53,7 +58,8 @@ fn each_query_of_the_dashboard_has_series() {
     let dashboard: Value =
         serde_json::from_str(include_str!("../../../docs/grafana-dashboard.json")).unwrap();
     for target in dashboard["panels"].as_array().unwrap().iter().map(|panel| &panel["targets"][0]) {
-        let selectors: Vec<&str> = target["expr"].as_str().unwrap().rsplit("{job").skip(1).collect();
+        let selectors: Vec<&str> =
+            target["expr"].as_str().unwrap().rsplit("{job").skip(1).collect();
         assert!(!selectors.is_empty(), "{target}");
         for name in selectors.iter().map(|before| before.rsplit(['(', ' ']).next()) {
             let series = page
@@ -80,13 +86,15 @@ fn series_requests_and_connections_are_bounded() {
     let page = node.get("/metrics");
     assert_eq!(page.matches("topic=").count(), 50);
     assert!(
-        page.contains("\nquipu_metrics_dropped_series 1151\n") && page.contains("leadercount 100\n"),
+        page.contains("\nquipu_metrics_dropped_series 1151\n")
+            && page.contains("leadercount 100\n"),
         "{page}"
     );
     assert!(node.get("/").contains("404 Not Found"));
     assert!(node.http("POST /metrics HTTP/1.1\r\n\r\n").contains(" 405 "));
     assert!(node.http("\0\0\0\n\0\x12").contains(" 400 "));
     assert!(!node.get(&format!("/health/live?{}", "x".repeat(60_000))).contains("200 OK"));
-    let taken = Node::new(1).set("QUIPU_HTTP_LISTEN", &format!("{}:9404", node.host)).fails("serve");
+    let taken =
+        Node::new(1).set("QUIPU_HTTP_LISTEN", &format!("{}:9404", node.host)).fails("serve");
     assert!(taken.contains("choose another address with --http-listen"), "{taken}");
 }

@@ -42,7 +42,8 @@ impl Node {
         let dir = std::env::temp_dir().join(format!("quipu-deployment-{host}"));
         let _ = fs::remove_dir_all(&dir);
         fs::create_dir(&dir).unwrap();
-        let mut node = Node { host: host.clone(), dir: dir.clone(), variables: Vec::new(), child: None };
+        let mut node =
+            Node { host: host.clone(), dir: dir.clone(), variables: Vec::new(), child: None };
         node.set("KAFKA_NODE_ID", &id.to_string())
             .set("KAFKA_LOG_DIRS", dir.join("data").to_str().unwrap())
             .set("KAFKA_LISTENERS", &format!("PLAINTEXT://{host}:9092,CONTROLLER://{host}:9093"))
@@ -109,7 +110,9 @@ impl Node {
     pub(crate) fn http(&self, request: &str) -> String {
         let mut response = String::new();
         if let Ok(mut stream) = TcpStream::connect((self.host.as_str(), 9404)) {
-            let _ = stream.write_all(request.as_bytes()).and_then(|()| stream.read_to_string(&mut response));
+            let _ = stream
+                .write_all(request.as_bytes())
+                .and_then(|()| stream.read_to_string(&mut response));
         }
         response
     }

@@ -5,13 +5,15 @@ use crate::node::{Node, cluster, start_all};
 #[test]
 fn controllers_are_found_by_address_and_hold_no_partitions() {
     let mut nodes: [Node; 5] = std::array::from_fn(Node::new);
-    let servers: Vec<String> = nodes[..3].iter().map(|node| format!("{}:9093", node.host)).collect();
+    let servers: Vec<String> =
+        nodes[..3].iter().map(|node| format!("{}:9093", node.host)).collect();
     for (id, node) in nodes.iter_mut().enumerate() {
         let (role, name, port) =
             if id < 3 { ("controller", "CONTROLLER", 9093) } else { ("broker", "PLAINTEXT", 9092) };
         node.set("KAFKA_LISTENERS", &format!("{name}://{}:{port}", node.host))
             .set("KAFKA_PROCESS_ROLES", role);
-        node.set("KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS", &servers.join(",")).set("CLUSTER_ID", "shop");
+        node.set("KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS", &servers.join(","))
+            .set("CLUSTER_ID", "shop");
     }
     nodes[0].start();
     nodes[0].wait_for(&format!("waiting for {}", servers[1]), || nodes[0].log());
@@ -35,7 +37,9 @@ fn node_with_another_cluster_id_neither_joins_nor_starts() {
     start_all(&mut nodes);
     let node = &mut nodes[2];
     node.kill();
-    assert!(node.set("CLUSTER_ID", "other").fails("serve").contains("KAFKA_KRAFT_CLUSTER_ID) is other"));
+    assert!(
+        node.set("CLUSTER_ID", "other").fails("serve").contains("KAFKA_KRAFT_CLUSTER_ID) is other")
+    );
     std::fs::remove_dir_all(node.dir.join("data")).unwrap();
     node.start();
     node.wait_for("belongs to cluster 'other'", || node.get("/health/ready"));

@@ -18,7 +18,10 @@ fn command_line_reads_config_providers_and_the_jaas_file() {
     let sasl = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN";
     let entry = "PlainLoginModule required username=bob password";
 
-    client(&dir, &format!("{sasl}\nconfig.providers=env\nsasl.jaas.config={entry}=${{env:PASSWORD}};"));
+    client(
+        &dir,
+        &format!("{sasl}\nconfig.providers=env\nsasl.jaas.config={entry}=${{env:PASSWORD}};"),
+    );
     node.run("topic list", "");
     node.run(&format!("kafka kafka-topics --list -b {} -c {dir}/client.properties", node.host), "");
 
@@ -34,7 +37,11 @@ fn data_is_closed_to_other_users() {
     nodes[0].run("produce t", "x\n");
     nodes[0].kill();
 
-    let open = Command::new("find").arg(nodes[0].dir.join("data")).args(["-perm", "/007"]).output().unwrap();
+    let open = Command::new("find")
+        .arg(nodes[0].dir.join("data"))
+        .args(["-perm", "/007"])
+        .output()
+        .unwrap();
     assert!(open.status.success() && open.stdout.is_empty(), "{open:?}");
 }
 
@@ -85,6 +92,9 @@ fn control_characters_in_names_are_escaped() {
     }
 
     for (shown, command) in outputs {
-        assert!(shown.contains("a\\nrow") && !shown.contains(['\x1b', '\u{9b}']), "{command}: {shown:?}");
+        assert!(
+            shown.contains("a\\nrow") && !shown.contains(['\x1b', '\u{9b}']),
+            "{command}: {shown:?}"
+        );
     }
 }

@@ -7,12 +7,15 @@ use std::process::Command;
 
 use crate::node::{Node, cluster, start_all};
 
-const SASL: &str = "sasl.mechanism=PLAIN\nsasl.jaas.config=PlainLoginModule required username=bob password=";
+const SASL: &str =
+    "sasl.mechanism=PLAIN\nsasl.jaas.config=PlainLoginModule required username=bob password=";
 
-/// Makes certificates for these nodes, and gives each the one named `broker`. Returns their directory.
+/// Makes certificates for these nodes, and gives each the one named `broker`. Returns their
+/// directory.
 pub(crate) fn certify(nodes: &mut [Node]) -> String {
     let dir = nodes[0].dir.join("tls").display().to_string();
-    let mut script = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/clients/make-certificates"));
+    let mut script =
+        Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/clients/make-certificates"));
     let made = script.arg(&dir).args(nodes.iter().map(|node| &node.host)).output().unwrap();
     assert!(made.status.success(), "{made:?}");
     for node in nodes {
@@ -23,7 +26,8 @@ pub(crate) fn certify(nodes: &mut [Node]) -> String {
     dir
 }
 
-/// Returns a single broker with this protocol that does not run yet, and the directory of the certificates.
+/// Returns a single broker with this protocol that does not run yet, and the directory of the
+/// certificates.
 pub(crate) fn broker(protocol: &str) -> ([Node; 1], String) {
     let mut nodes = [Node::new(1)];
     let (dir, [node]) = (certify(&mut nodes), &mut nodes);
@@ -70,7 +74,8 @@ fn only_valid_certificates_get_in() {
         assert!(node.run(&format!("consume {version} --exit-at-end"), "") == records);
     }
     let log = node.wait_for("as user 'ALICE'", || node.log());
-    let unused = "listener.name.sll.ssl.client.auth, listener.name.ssl.plain.sasl.jaas.config, sasl.enabled.mechanisms\"";
+    let unused = "listener.name.sll.ssl.client.auth, listener.name.ssl.plain.sasl.jaas.config, \
+                  sasl.enabled.mechanisms\"";
     assert!(log.lines().any(|line| line.contains("WARN") && line.contains(unused)), "{log}");
     for (settings, why) in [
         ("", "CertificateRequired"),
@@ -96,7 +101,9 @@ fn certificate_is_replaced_without_a_restart() {
     node.run("topic list", "");
     let rotate = |name: &str, times: usize| {
         fs::rename(format!("{dir}/{name}"), &keystore).unwrap();
-        node.wait_for(&times.to_string(), || node.log().matches("loaded the changed").count().to_string());
+        node.wait_for(&times.to_string(), || {
+            node.log().matches("loaded the changed").count().to_string()
+        });
     };
     rotate("alice.pem", 1);
     refused(node, "not valid for name");
@@ -112,8 +119,11 @@ fn certificate_is_replaced_without_a_restart() {
 #[test]
 fn password_is_needed_and_no_secret_is_shown() {
     let (mut nodes, dir) = broker("SASL_SSL");
-    let inline = |name: &str| fs::read_to_string(format!("{dir}/{name}")).unwrap().replace('\n', " ");
-    nodes[0].set("KAFKA_SSL_KEYSTORE_LOCATION", "").set("KAFKA_SSL_KEYSTORE_KEY", &inline("encrypted.key"));
+    let inline =
+        |name: &str| fs::read_to_string(format!("{dir}/{name}")).unwrap().replace('\n', " ");
+    nodes[0]
+        .set("KAFKA_SSL_KEYSTORE_LOCATION", "")
+        .set("KAFKA_SSL_KEYSTORE_KEY", &inline("encrypted.key"));
     nodes[0].set("KAFKA_SSL_KEYSTORE_CERTIFICATE_CHAIN", &inline("broker.crt"));
     assert!(nodes[0].fails("serve").contains("cannot be read with ssl.key.password"));
     nodes[0].set("KAFKA_SSL_KEY_PASSWORD", "store-secret").set("QUIPU_LOG_LEVEL", "trace");
@@ -130,10 +140,16 @@ fn password_is_needed_and_no_secret_is_shown() {
         "kafka kafka-configs -b {} -c {dir}/client.properties --describe --all --broker 1",
         node.host
     );
-    let shown =
-        [node.run(&describe, ""), node.wait_for("as user 'bob'", || node.log()), node.get("/metrics")]
-            .concat();
-    assert!(shown.contains("ssl.key.password=null") && !shown.contains("logins_failed_total 0"), "{shown}");
+    let shown = [
+        node.run(&describe, ""),
+        node.wait_for("as user 'bob'", || node.log()),
+        node.get("/metrics"),
+    ]
+    .concat();
+    assert!(
+        shown.contains("ssl.key.password=null") && !shown.contains("logins_failed_total 0"),
+        "{shown}"
+    );
     assert!(!shown.contains("-secret") && !shown.contains("PRIVATE KEY"), "{shown}");
 }
 

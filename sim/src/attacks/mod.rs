@@ -1,5 +1,6 @@
-//! The finite list of attacks against a broker under all claims. It contains every field of every message in every
-//! version at each boundary of its type, and every pair of fields in the newest version.
+//! The finite list of attacks against a broker under all claims. It contains every field of every
+//! message in every version at each boundary of its type, and every pair of fields in the newest
+//! version.
 
 pub mod shape;
 mod twins;
@@ -41,7 +42,8 @@ pub struct Tally {
     pub broken: Vec<(String, String)>,
 }
 
-/// The format of the requests of one API in one version, for callers that draw the changes themselves.
+/// The format of the requests of one API in one version, for callers that draw the changes
+/// themselves.
 pub struct Form {
     key: ApiKey,
     version: i16,
@@ -72,12 +74,14 @@ impl Form {
         self.key.name() == api
     }
 
-    /// Returns a frame, without its length, that names the topic with this id and has these changes. Places beyond
-    /// the last one wrap around. A way that does not exist for a place changes nothing.
+    /// Returns a frame, without its length, that names the topic with this id and has these
+    /// changes. Places beyond the last one wrap around. A way that does not exist for a place
+    /// changes nothing.
     pub fn request(&self, topic: [u8; 16], twists: &[Twist]) -> Bytes {
         let form = (self.key.flexible(self.version), topic);
         let (_, places) = body(&self.fields, form, &[]);
-        let twists: Vec<Twist> = twists.iter().map(|(place, way)| (place % places.max(1), *way)).collect();
+        let twists: Vec<Twist> =
+            twists.iter().map(|(place, way)| (place % places.max(1), *way)).collect();
         framed(self.key, self.version, &body(&self.fields, form, &twists).0)
     }
 }
@@ -108,15 +112,16 @@ pub(crate) fn framed(key: ApiKey, version: i16, body: &[u8]) -> Bytes {
     frame.into()
 }
 
-/// Returns a broker with a topic that coordinates all groups, so that their requests are not refused at the door.
+/// Returns a broker with a topic that coordinates all groups, so that their requests are not
+/// refused at the door.
 fn victim() -> Solo {
     let mut solo = Solo::with_topic(values::TOPIC);
     [GROUP_OFFSETS, SHARE_STATE].into_iter().for_each(|name| solo.create_topic(name));
     solo
 }
 
-/// Sends every changed request to a new broker, and in the newest version also every pair of changes. The broker must
-/// keep working.
+/// Sends every changed request to a new broker, and in the newest version also every pair of
+/// changes. The broker must keep working.
 fn attack(key: ApiKey, version: i16, tally: &mut Tally) {
     let shape = fields(&format!("{key}Request"), version);
     let mut solo = victim();
@@ -145,7 +150,9 @@ fn attack(key: ApiKey, version: i16, tally: &mut Tally) {
         }
     });
     if let Err(panic) = catch_unwind(AssertUnwindSafe(|| solo.goes_on())) {
-        tally.broken.push((format!("{key} {version}: after all"), Difference::of_panic(panic).to_string()));
+        tally
+            .broken
+            .push((format!("{key} {version}: after all"), Difference::of_panic(panic).to_string()));
     }
 }
 
@@ -153,16 +160,23 @@ fn attack(key: ApiKey, version: i16, tally: &mut Tally) {
 fn trespass(key: ApiKey, version: i16, rights: Rights, tally: &mut Tally) {
     let mut twins = Twins::new(rights);
     let form = (key.flexible(version), twins.topic_id());
-    cases(&Form::of(key, version).fields, form, version == *key.accepted().end(), |Case { says, body }| {
-        tally.trespasses += 1;
-        if let Err(panic) = catch_unwind(AssertUnwindSafe(|| twins.ask(&framed(key, version, &body)))) {
-            tally.broken.push((
-                format!("{key} {version}, rights {rights:?}: {says}"),
-                Difference::of_panic(panic).to_string(),
-            ));
-            twins = Twins::new(rights);
-        }
-    });
+    cases(
+        &Form::of(key, version).fields,
+        form,
+        version == *key.accepted().end(),
+        |Case { says, body }| {
+            tally.trespasses += 1;
+            if let Err(panic) =
+                catch_unwind(AssertUnwindSafe(|| twins.ask(&framed(key, version, &body))))
+            {
+                tally.broken.push((
+                    format!("{key} {version}, rights {rights:?}: {says}"),
+                    Difference::of_panic(panic).to_string(),
+                ));
+                twins = Twins::new(rights);
+            }
+        },
+    );
 }
 
 /// Decodes every changed response, as a client does.

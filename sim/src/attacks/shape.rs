@@ -1,4 +1,5 @@
-//! The fields of messages according to the schema. Messages are built from them without the codec under test.
+//! The fields of messages according to the schema. Messages are built from them without the codec
+//! under test.
 
 use std::sync::LazyLock;
 

@@ -1,5 +1,6 @@
-//! Two brokers that differ only in what one user may not see. Whatever that user sends, both must give the same answers,
-//! and neither may store anything. So the user learns nothing and changes nothing.
+//! Two brokers that differ only in what one user may not see. Whatever that user sends, both must
+//! give the same answers, and neither may store anything. So the user learns nothing and changes
+//! nothing.
 
 use bytes::Bytes;
 use quipu_core::config::security::AUTHORIZERS;
@@ -33,7 +34,8 @@ impl Twins {
     /// Starts both brokers.
     pub fn new(rights: Rights) -> Twins {
         Twins([false, true].map(|has_secrets| {
-            // Each has a user, so that both draw the same random numbers and their topics get the same ids.
+            // Each has a user, so that both draw the same random numbers and their topics get the
+            // same ids.
             let name = if has_secrets { "t" } else { "unknown" };
             let users = format!("SCRAM-SHA-256=[name={name},salt=YWJj,saltedpassword=YWJj]");
             let mut solo = Solo::with_configs(
@@ -76,10 +78,14 @@ impl Twins {
             let before = solo.stored();
             solo.ask(frame);
             let mut responses = std::mem::take(&mut solo.sent);
-            assert!(solo.stored() == before, "a user without the right has changed something: {responses:?}");
+            assert!(
+                solo.stored() == before,
+                "a user without the right has changed something: {responses:?}"
+            );
             solo.hang_up();
             // This response has a random id, and nothing else.
-            responses.retain(|response| !matches!(response, Response::GetTelemetrySubscriptions(_)));
+            responses
+                .retain(|response| !matches!(response, Response::GetTelemetrySubscriptions(_)));
             responses
         });
         assert!(plain == secret, "a user without the right sees {secret:?} in place of {plain:?}");
@@ -108,7 +114,8 @@ fn usual(solo: &mut Solo, keys: &[ApiKey]) {
     }
 }
 
-/// Adds a topic, an ACL, a group with offsets and a transactional id, under the names that attacks use.
+/// Adds a topic, an ACL, a group with offsets and a transactional id, under the names that attacks
+/// use.
 fn add_secrets(solo: &mut Solo) {
     solo.create_topic("x");
     allow(solo, "User:x", "x");
@@ -125,8 +132,15 @@ fn add_secrets(solo: &mut Solo) {
 #[test]
 fn twins_differ_for_a_super_user() {
     use ApiKey::*;
-    for key in [Fetch, Produce, ListOffsets, OffsetFetch, DescribeGroups, DescribeTransactions, DeleteTopics]
-    {
+    for key in [
+        Fetch,
+        Produce,
+        ListOffsets,
+        OffsetFetch,
+        DescribeGroups,
+        DescribeTransactions,
+        DeleteTopics,
+    ] {
         let mut twins = Twins::new(Rights::None);
         let frame = Form::of(key, *key.accepted().start()).request(twins.topic_id(), &[]);
         twins.ask(&frame);

@@ -1,5 +1,5 @@
-//! Builds messages in which one or two fields are wrong: at a boundary of their type, null, empty, doubled, or with a
-//! wrong length.
+//! Builds messages in which one or two fields are wrong: at a boundary of their type, null, empty,
+//! doubled, or with a wrong length.
 
 use super::shape::{Node, uvarint};
 use super::values;
@@ -7,7 +7,8 @@ use super::values;
 /// The length of the longest string in versions that are not flexible.
 const LONGEST: usize = i16::MAX as usize;
 
-/// Changed arrays: the description, the length that is written, and the real one; -1 stands for null.
+/// Changed arrays: the description, the length that is written, and the real one; -1 stands for
+/// null.
 const ARRAYS: [(&str, i64, usize); 8] = [
     ("null", -1, 0),
     ("empty", 0, 0),
@@ -20,8 +21,12 @@ const ARRAYS: [(&str, i64, usize); 8] = [
 ];
 
 /// Changed strings and bytes of which only the length is wrong.
-const LENGTHS: [(&str, i64); 4] =
-    [("null", -1), ("of length -2", -2), ("longer than the frame", 30_000), ("2^31-1 long", i32::MAX as i64)];
+const LENGTHS: [(&str, i64); 4] = [
+    ("null", -1),
+    ("of length -2", -2),
+    ("longer than the frame", 30_000),
+    ("2^31-1 long", i32::MAX as i64),
+];
 
 /// A change: the place in the message, in the order of writing, and the way in which it is changed.
 pub type Twist = (usize, usize);
@@ -50,8 +55,8 @@ pub(super) struct Case {
     pub(super) body: Vec<u8>,
 }
 
-/// Builds the correct message, and one for every possible change. With `pairs`, also builds one for every two
-/// changes.
+/// Builds the correct message, and one for every possible change. With `pairs`, also builds one for
+/// every two changes.
 pub(super) fn cases(
     fields: &[Node],
     (flexible, topic): (bool, [u8; 16]),
@@ -63,7 +68,8 @@ pub(super) fn cases(
         // A field cannot be changed if the other change has removed it.
         let all = writer.told.len() == twists.len();
         if all {
-            let says = if twists.is_empty() { "as it should be".into() } else { writer.told.join(", ") };
+            let says =
+                if twists.is_empty() { "as it should be".into() } else { writer.told.join(", ") };
             each(Case { says, body: writer.out });
         }
         (all, writer.places)
@@ -81,10 +87,16 @@ pub(super) fn cases(
 }
 
 /// Writes a message with these changes, as far as the places and ways exist.
-fn written<'a>(fields: &'a [Node], (flexible, topic): (bool, [u8; 16]), twists: &'a [Twist]) -> Writer<'a> {
+fn written<'a>(
+    fields: &'a [Node],
+    (flexible, topic): (bool, [u8; 16]),
+    twists: &'a [Twist],
+) -> Writer<'a> {
     let (path, out) = (Vec::new(), Vec::new());
-    let joins = fields.iter().any(|node| ["member_epoch", "share_session_epoch"].contains(&&*node.name));
-    let mut writer = Writer { joins, flexible, topic, twists, places: 0, told: Vec::new(), path, out };
+    let joins =
+        fields.iter().any(|node| ["member_epoch", "share_session_epoch"].contains(&&*node.name));
+    let mut writer =
+        Writer { joins, flexible, topic, twists, places: 0, told: Vec::new(), path, out };
     writer.structure(fields);
     writer
 }
@@ -121,7 +133,9 @@ impl<'a> Writer<'a> {
         if node.array {
             self.array(node);
         } else if node.kind == "struct" && node.nullable {
-            let way = self.turn().and_then(|way| [("null", 0xff), ("neither null nor there", 2)].get(way));
+            let way = self
+                .turn()
+                .and_then(|way| [("null", 0xff), ("neither null nor there", 2)].get(way));
             if let Some((what, _)) = way {
                 self.tell(what);
             }
@@ -140,7 +154,8 @@ impl<'a> Writer<'a> {
         if let Some((what, ..)) = way {
             self.tell(what);
         }
-        let plain = if self.joins && values::is_empty_in_a_join(&node.name) { (0, 0) } else { (1, 1) };
+        let plain =
+            if self.joins && values::is_empty_in_a_join(&node.name) { (0, 0) } else { (1, 1) };
         let (claims, has) = way.map_or(plain, |(_, claims, has)| (*claims, *has));
         self.length(claims, 4);
         (0..has).for_each(|_| self.value(node));
@@ -150,7 +165,9 @@ impl<'a> Writer<'a> {
         match node.kind.as_str() {
             "struct" => self.structure(&node.inside),
             "bool" => self.raw(&[("no", vec![0]), ("2", vec![2]), ("255", vec![255])], &[1]),
-            "uuid" => self.raw(&[("zero", vec![0; 16]), ("all ones", vec![255; 16])], &self.topic.clone()),
+            "uuid" => {
+                self.raw(&[("zero", vec![0; 16]), ("all ones", vec![255; 16])], &self.topic.clone())
+            }
             "int8" => self.number(node, 1),
             "int16" | "uint16" => self.number(node, 2),
             "int32" | "uint32" => self.number(node, 4),
@@ -218,8 +235,8 @@ impl<'a> Writer<'a> {
         self.out.extend(contents.unwrap_or_default());
     }
 
-    /// Writes a length as the version encodes it, even an impossible one. Versions that are not flexible use `fixed`
-    /// bytes.
+    /// Writes a length as the version encodes it, even an impossible one. Versions that are not
+    /// flexible use `fixed` bytes.
     fn length(&mut self, claims: i64, fixed: usize) {
         if self.flexible {
             return uvarint((claims + 1) as u64 & 0xffff_ffff, &mut self.out);
@@ -242,7 +259,8 @@ impl<'a> Writer<'a> {
             self.tell(what);
             return self.out.extend(*bytes);
         }
-        let known = way.and_then(|way| fields.iter().filter(|n| n.tag.is_some()).nth(way - strange.len()));
+        let known =
+            way.and_then(|way| fields.iter().filter(|n| n.tag.is_some()).nth(way - strange.len()));
         let Some(node) = known else { return self.out.push(0) };
         self.tell(&format!("with its tagged field {}", node.name));
         let before = std::mem::take(&mut self.out);
@@ -271,7 +289,11 @@ mod tests {
                 cases(&fields, (key.flexible(version), [7; 16]), false, |case| all.push(case));
                 let read = decode_request(&framed(key, version, &all[0].body));
                 assert!(read.is_ok(), "{key} {version}: {read:?}");
-                assert!(fields.is_empty() || all.len() > 5, "{key} {version} has {} cases", all.len());
+                assert!(
+                    fields.is_empty() || all.len() > 5,
+                    "{key} {version} has {} cases",
+                    all.len()
+                );
                 // A change may produce the value that the field has anyway.
                 let same = all[1..].iter().filter(|case| case.body == all[0].body).count();
                 assert!(

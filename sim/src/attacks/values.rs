@@ -1,5 +1,5 @@
-//! Plausible values for fields, by the field's name. With them, a request is processed up to the changed field. Also
-//! record batches, valid and invalid.
+//! Plausible values for fields, by the field's name. With them, a request is processed up to the
+//! changed field. Also record batches, valid and invalid.
 
 use quipu_core::record::BatchBuilder;
 use quipu_core::time::Timestamp;
@@ -30,12 +30,15 @@ pub(super) fn number(name: &str, joins: bool) -> i64 {
     match name {
         "member_epoch" if joins => 0,
         "max_records" => 10,
-        "acks" | "replica_id" | "session_epoch" | "producer_id" | "producer_epoch" | "retention_time_ms" => {
-            -1
-        }
-        "leader_epoch" | "current_leader_epoch" | "last_fetched_epoch" | "committed_leader_epoch" => -1,
+        "acks" | "replica_id" | "session_epoch" | "producer_id" | "producer_epoch"
+        | "retention_time_ms" => -1,
+        "leader_epoch"
+        | "current_leader_epoch"
+        | "last_fetched_epoch"
+        | "committed_leader_epoch" => -1,
         "timestamp" | "generation_id" | "generation_id_or_member_epoch" | "member_epoch" => -1,
-        "num_partitions" | "replication_factor" | "min_bytes" | "broker_id" | "broker_ids" | "replicas" => 1,
+        "num_partitions" | "replication_factor" | "min_bytes" | "broker_id" | "broker_ids"
+        | "replicas" => 1,
         "resource_type" | "count" => 2,
         "max_bytes" | "partition_max_bytes" => 1 << 20,
         "session_timeout_ms" => 10_000,
@@ -47,8 +50,13 @@ pub(super) fn number(name: &str, joins: bool) -> i64 {
 /// Returns whether a list must be empty in a member's first request.
 pub(super) fn is_empty_in_a_join(name: &str) -> bool {
     name.ends_with("_tasks")
-        || ["topic_partitions", "source_topic_regex", "acknowledgement_batches", "forgotten_topics_data"]
-            .contains(&name)
+        || [
+            "topic_partitions",
+            "source_topic_regex",
+            "acknowledgement_batches",
+            "forgotten_topics_data",
+        ]
+        .contains(&name)
 }
 
 /// Returns a valid batch.

@@ -1,5 +1,5 @@
-//! The claims: what must hold for brokers after every step, and for what clients saw at the end of a run. Each has a file, which begins
-//! with the id that a failure prints: `S4`, `H12`.
+//! The claims: what must hold for brokers after every step, and for what clients saw at the end of
+//! a run. Each has a file, which begins with the id that a failure prints: `S4`, `H12`.
 
 pub(crate) mod connections;
 pub mod history;
@@ -36,8 +36,8 @@ pub struct Cluster<'a> {
     pub disks: &'a [SimDisk],
 }
 
-/// A claim about the state of brokers, which must be true of every broker at every moment. It keeps what it needs to
-/// know of earlier steps itself.
+/// A claim about the state of brokers, which must be true of every broker at every moment. It keeps
+/// what it needs to know of earlier steps itself.
 pub trait Claim {
     /// Returns the id that a failure prints, as `S4`.
     fn id(&self) -> &'static str;
@@ -51,20 +51,23 @@ pub trait Claim {
     fn damaged(&mut self, _server: usize) {}
     /// Called when only the files of one partition were damaged. [`BrokerModel::damaged`] names it.
     fn log_damaged(&mut self, _server: usize) {}
-    /// Called when a broker's disk has lost, or may have lost, data that it had acknowledged, and is not empty. The
-    /// broker does not know of the loss.
+    /// Called when a broker's disk has lost, or may have lost, data that it had acknowledged, and
+    /// is not empty. The broker does not know of the loss.
     fn forgets(&mut self, _server: usize) {}
-    /// Called when a broker's disk was replaced by an older copy. Other brokers know that, and must not count on
-    /// anything that the broker says by mistake.
+    /// Called when a broker's disk was replaced by an older copy. Other brokers know that, and must
+    /// not count on anything that the broker says by mistake.
     fn is_older(&mut self, _server: usize) {}
-    /// Called when an operator requests an unclean leader election: committed records of the partition may be lost.
+    /// Called when an operator requests an unclean leader election: committed records of the
+    /// partition may be lost.
     fn let_go(&mut self, _log: LogId) {}
     /// Called when all in-sync replicas of a partition have lost some of its records.
     fn lost(&mut self, _log: LogId) {}
-    /// Called when a committed record of a topic, or of the metadata, is left without an intact replica.
+    /// Called when a committed record of a topic, or of the metadata, is left without an intact
+    /// replica.
     fn impaired(&mut self, _topic: &str) {}
-    /// Called when a process has opened its log directory. `before` is the model as it was until then. `damaged` is
-    /// true if any file on this disk may be damaged: the broker may then refuse data that was on it.
+    /// Called when a process has opened its log directory. `before` is the model as it was until
+    /// then. `damaged` is true if any file on this disk may be damaged: the broker may then refuse
+    /// data that was on it.
     fn started(
         &mut self,
         _server: usize,
@@ -86,7 +89,12 @@ pub trait Claim {
         Ok(())
     }
     /// The same as `told`, where there are several brokers.
-    fn told_among(&mut self, _scene: &Scene<'_>, _cluster: &Cluster<'_>, _effect: &Effect) -> Verdict {
+    fn told_among(
+        &mut self,
+        _scene: &Scene<'_>,
+        _cluster: &Cluster<'_>,
+        _effect: &Effect,
+    ) -> Verdict {
         Ok(())
     }
     /// The same as `stepped`, where there are several brokers.
@@ -101,11 +109,12 @@ pub trait Claim {
     fn ended(&mut self, _server: usize, _in_order: bool) {}
 }
 
-/// Claims that are checked elsewhere. H12 is H1 after a power loss. Once all faults are healed, everything completes
-/// (L), all replicas are in sync and stay so (L3), no broker keeps a log that it is no replica of (L4), and the
-/// metadata quorum elects one leader that stays (L5). Nothing panics (P1), the same seed gives the same run (P10), and
-/// no broker runs apart from its cluster (P12). Partitions work while a minority is faulty (L6) and after the healing
-/// (L7), or health reports a problem (L8).
+/// Claims that are checked elsewhere. H12 is H1 after a power loss. Once all faults are healed,
+/// everything completes (L), all replicas are in sync and stay so (L3), no broker keeps a log that
+/// it is no replica of (L4), and the metadata quorum elects one leader that stays (L5). Nothing
+/// panics (P1), the same seed gives the same run (P10), and no broker runs apart from its cluster
+/// (P12). Partitions work while a minority is faulty (L6) and after the healing (L7), or health
+/// reports a problem (L8).
 const ELSEWHERE: [&str; 11] = ["H12", "L", "L3", "L4", "L5", "L6", "L7", "L8", "P1", "P10", "P12"];
 
 /// The claims about heavy load.
@@ -124,7 +133,8 @@ pub fn names() -> BTreeSet<&'static str> {
         .collect()
 }
 
-/// Returns all claims about state for `servers` brokers, which may forget producers that are silent for `silent_ms`.
+/// Returns all claims about state for `servers` brokers, which may forget producers that are silent
+/// for `silent_ms`.
 pub fn state_claims(servers: usize, silent_ms: i64) -> Vec<Box<dyn Claim>> {
     let mut all: Vec<Box<dyn Claim>> = vec![
         Box::new(state::committed_records_stay::CommittedRecordsStay::new(servers)),
@@ -134,7 +144,9 @@ pub fn state_claims(servers: usize, silent_ms: i64) -> Vec<Box<dyn Claim>> {
         Box::new(state::acknowledged_is_durable::AcknowledgedIsDurable),
         Box::new(state::offsets_are_dense::OffsetsAreDense::default()),
         Box::new(state::producer_sequences::ProducerSequences::new(silent_ms)),
-        Box::new(state::producer_state_matches_log::ProducerStateMatchesLog::new(servers, silent_ms)),
+        Box::new(state::producer_state_matches_log::ProducerStateMatchesLog::new(
+            servers, silent_ms,
+        )),
         Box::new(state::last_stable_offset::LastStableOffset::new(servers)),
         Box::new(state::one_group_member_per_partition::OneGroupMemberPerPartition::new(servers)),
         Box::new(state::offset_commit_needs_generation::OffsetCommitNeedsGeneration::new(servers)),
@@ -143,7 +155,9 @@ pub fn state_claims(servers: usize, silent_ms: i64) -> Vec<Box<dyn Claim>> {
         Box::new(state::compaction_needs_two_segments::CompactionNeedsTwoSegments::new(servers)),
         Box::new(state::recovery_is_idempotent::RecoveryIsIdempotent::default()),
         Box::new(state::no_false_losses::NoFalseLosses),
-        Box::new(state::failed_disk_acknowledges_nothing::FailedDiskAcknowledgesNothing::new(servers)),
+        Box::new(state::failed_disk_acknowledges_nothing::FailedDiskAcknowledgesNothing::new(
+            servers,
+        )),
         Box::new(state::fetch_max_wait::FetchMaxWait::new(servers)),
         Box::new(state::one_response_per_request::OneResponsePerRequest::new(servers)),
         Box::new(state::no_false_sequence_gaps::NoFalseSequenceGaps::new(servers)),

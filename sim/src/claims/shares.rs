@@ -1,5 +1,5 @@
-//! The claims that have applied to a run: the run has given them something to judge, and no excuse has covered it.
-//! A claim that holds in a run to which it did not apply is no evidence.
+//! The claims that have applied to a run: the run has given them something to judge, and no excuse
+//! has covered it. A claim that holds in a run to which it did not apply is no evidence.
 
 use std::collections::BTreeSet;
 
@@ -37,13 +37,17 @@ fn of_history(world: &World) -> Vec<Row> {
     let history = &world.history;
     let is_durable = is_fully_durable(world);
     let acknowledged = || history.sends.iter().filter(|sent| matches!(sent.fate, Fate::Done(_)));
-    let idempotent = acknowledged().any(|sent| sent.idempotent && !history.is_impaired(&sent.partition));
+    let idempotent =
+        acknowledged().any(|sent| sent.idempotent && !history.is_impaired(&sent.partition));
 
-    let commits = history.transactions.iter().any(|transaction| matches!(transaction.fate, Fate::Done(_)));
+    let commits =
+        history.transactions.iter().any(|transaction| matches!(transaction.fate, Fate::Done(_)));
     let transacts = commits && !transactions::is_excused(history);
     let has_offsets = !history.is_topic_impaired(GROUP_OFFSETS);
-    let sights =
-        history.sightings.iter().any(|seen| seen.offset >= 0 && !history.is_impaired(&seen.partition));
+    let sights = history
+        .sightings
+        .iter()
+        .any(|seen| seen.offset >= 0 && !history.is_impaired(&seen.partition));
 
     vec![
         (&[DURABILITY], is_durable),
@@ -70,7 +74,8 @@ fn of_state(world: &World) -> Vec<Row> {
     let writes = intact().any(|sent| matches!(sent.fate, Fate::Done(_)));
     let restarts = world.restarts() > 0;
     let has_groups = !history.members.is_empty() && !history.is_topic_impaired(GROUP_OFFSETS);
-    let has_transactions = !history.transactions.is_empty() && !history.is_topic_impaired(TRANSACTION_STATE);
+    let has_transactions =
+        !history.transactions.is_empty() && !history.is_topic_impaired(TRANSACTION_STATE);
     let has_struck = |faults: &[&str]| faults.iter().any(|fault| world.struck.contains_key(fault));
 
     vec![
@@ -84,7 +89,10 @@ fn of_state(world: &World) -> Vec<Row> {
         (&["S23"], !history.trims.is_empty()),
         (&["S25"], has_user(world, |does| matches!(does, Deeds::Visit(_)))),
         (&["S26"], has_user(world, |does| matches!(does, Deeds::Beat(_)))),
-        (&["S27"], has_user(world, |does| matches!(does, Deeds::Share(_))) && !history.has_losses()),
+        (
+            &["S27"],
+            has_user(world, |does| matches!(does, Deeds::Share(_))) && !history.has_losses(),
+        ),
         (&["S28"], world.has_compacted_undamaged() && !history.has_losses()),
         (&["S29"], world.has_compacted()),
         (&["P3", "P14"], restarts),
@@ -100,8 +108,10 @@ fn is_fully_durable(world: &World) -> bool {
     let History { logs, excused, sends, .. } = &world.history;
     let partitions = world.plan().partitions();
 
-    let is_read = logs.len() == partitions.len() && logs.values().all(|log| log.unreadable.is_none());
-    let is_excused = logs.keys().any(|of| excused.contains_key(of)) || world.history.reissued_at.is_some();
+    let is_read =
+        logs.len() == partitions.len() && logs.values().all(|log| log.unreadable.is_none());
+    let is_excused =
+        logs.keys().any(|of| excused.contains_key(of)) || world.history.reissued_at.is_some();
     let is_promised =
         sends.iter().any(|sent| matches!(sent.fate, Fate::Done(_)) && world.history.promises(sent));
 

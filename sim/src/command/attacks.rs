@@ -19,7 +19,8 @@ pub(super) fn run(api: Option<&str>) -> Result<bool, String> {
         println!("BROKEN {attack}\n    {story}");
     }
     println!(
-        "{} requests, of which {} could be read and {} were answered at once; {} answers; {:.1} s, the slowest {:.1} ms ({})",
+        "{} requests, of which {} could be read and {} were answered at once; {} answers; {:.1} \
+         s, the slowest {:.1} ms ({})",
         tally.requests,
         tally.read,
         tally.answered,

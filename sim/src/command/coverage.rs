@@ -1,5 +1,5 @@
-//! What `quipu-sim coverage` prints about a sweep: which rare situations occurred, which faults struck while something
-//! was under way, and what never occurred.
+//! What `quipu-sim coverage` prints about a sweep: which rare situations occurred, which faults
+//! struck while something was under way, and what never occurred.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -34,7 +34,9 @@ impl Coverage {
     /// Returns all of it in words.
     pub(super) fn told(&self) -> String {
         let mut told = String::new();
-        self.tell_probes(&mut told).and_then(|()| self.tell_crossings(&mut told)).expect("a string takes it");
+        self.tell_probes(&mut told)
+            .and_then(|()| self.tell_crossings(&mut told))
+            .expect("a string takes it");
         told
     }
 
@@ -47,7 +49,9 @@ impl Coverage {
             coverage::NAMES.len()
         )?;
         let width = coverage::NAMES.iter().map(|name| name.len()).max().unwrap_or(0);
-        self.probes.iter().try_for_each(|(name, times)| writeln!(out, "  {name:<width$} {times:>9}"))?;
+        self.probes
+            .iter()
+            .try_for_each(|(name, times)| writeln!(out, "  {name:<width$} {times:>9}"))?;
         tell_missing(out, "probes that never came up", &never)?;
         tell_missing(out, "faults that never struck", &missing(Fault::NAMES, &self.struck))
     }
@@ -63,17 +67,28 @@ impl Coverage {
         let mut never: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
         for fault in Fault::NAMES {
             let times = |kind: &&str| self.crossings.get(&(fault, kind)).copied();
-            let came: Vec<String> =
-                kinds.iter().filter_map(|kind| times(kind).map(|times| format!("{kind} {times}"))).collect();
-            writeln!(out, "  {fault}: {}", if came.is_empty() { "never".into() } else { came.join(", ") })?;
-            let missed: Vec<&str> = kinds.iter().filter(|kind| times(kind).is_none()).copied().collect();
+            let came: Vec<String> = kinds
+                .iter()
+                .filter_map(|kind| times(kind).map(|times| format!("{kind} {times}")))
+                .collect();
+            writeln!(
+                out,
+                "  {fault}: {}",
+                if came.is_empty() { "never".into() } else { came.join(", ") }
+            )?;
+            let missed: Vec<&str> =
+                kinds.iter().filter(|kind| times(kind).is_none()).copied().collect();
             if !missed.is_empty() {
                 never.insert(fault, missed);
             }
         }
         let never = never.iter().map(|(fault, kinds)| format!("\n  {fault}: {}", kinds.join(", ")));
         let never: String = never.collect();
-        if never.is_empty() { Ok(()) } else { writeln!(out, "crossings that never came up:{never}") }
+        if never.is_empty() {
+            Ok(())
+        } else {
+            writeln!(out, "crossings that never came up:{never}")
+        }
     }
 }
 
@@ -81,7 +96,10 @@ fn add<K: Ord>(all: &mut Counts<K>, run: Counts<K>) {
     run.into_iter().for_each(|(key, times)| *all.entry(key).or_insert(0) += times);
 }
 
-fn missing<const N: usize>(names: [&'static str; N], counts: &Counts<&'static str>) -> Vec<&'static str> {
+fn missing<const N: usize>(
+    names: [&'static str; N],
+    counts: &Counts<&'static str>,
+) -> Vec<&'static str> {
     names.into_iter().filter(|name| !counts.contains_key(name)).collect()
 }
 
@@ -107,8 +125,9 @@ mod tests {
         let mut coverage = run();
         coverage.add(run());
         let told = coverage.told();
-        let has =
-            |line: &str| assert!(told.lines().any(|l| l.trim_end() == line), "{line}\nis not in\n{told}");
+        let has = |line: &str| {
+            assert!(told.lines().any(|l| l.trim_end() == line), "{line}\nis not in\n{told}")
+        };
         has(&format!("1 of {} probes came up:", coverage::NAMES.len()));
         has(&format!("probes that never came up: {}", coverage::NAMES[1..].join(", ")));
         has(&format!(
@@ -122,7 +141,10 @@ mod tests {
             told.contains("crossings that never came up:\n") && told.contains("\n  storm: trim\n"),
             "{told}"
         );
-        let never = told.lines().find(|l| l.starts_with("faults that never struck")).expect("most never did");
+        let never = told
+            .lines()
+            .find(|l| l.starts_with("faults that never struck"))
+            .expect("most never did");
         assert!(never.contains("power loss") && !never.contains("storm"), "{never}");
     }
 }

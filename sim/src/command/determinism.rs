@@ -1,4 +1,5 @@
-//! `quipu-sim determinism`: runs the same seeds in two processes, and finds the first seed whose stories differ.
+//! `quipu-sim determinism`: runs the same seeds in two processes, and finds the first seed whose
+//! stories differ.
 
 use std::ops::Range;
 use std::process::{Child, Command, Stdio};
@@ -30,7 +31,11 @@ pub(super) fn compare(seeds: &Range<u64>, brokers: Brokers) -> Result<bool, Stri
     }
     let wanted = (seeds.end - seeds.start) as usize;
     if (first.len(), second.len()) != (wanted, wanted) {
-        return Err(format!("{} and {} of {wanted} seeds came to an end", first.len(), second.len()));
+        return Err(format!(
+            "{} and {} of {wanted} seeds came to an end",
+            first.len(),
+            second.len()
+        ));
     }
     println!("{wanted} seeds ran in two processes: every hash is the same");
     println!("checks: {wanted} passed, 0 failed, 0 skipped");
@@ -38,8 +43,8 @@ pub(super) fn compare(seeds: &Range<u64>, brokers: Brokers) -> Result<bool, Stri
 }
 
 fn spawn(seeds: &Range<u64>, brokers: Brokers) -> Result<Child, String> {
-    let program =
-        std::env::current_exe().map_err(|e| format!("cannot find the path of this program: {e}"))?;
+    let program = std::env::current_exe()
+        .map_err(|e| format!("cannot find the path of this program: {e}"))?;
     Command::new(program)
         .args(["hashes", "--brokers", brokers.word()])
         .args(["--seeds", &format!("{}..{}", seeds.start, seeds.end)])

@@ -24,7 +24,10 @@ pub(super) fn print(plan: &Plan, broken: &Broken, small: bool) {
             shrunk.load_ms,
             plan.load_ms
         );
-        println!("           as a plan for `quipu-sim run --plan FILE --trace`:\n{}", run::written(&shrunk));
+        println!(
+            "           as a plan for `quipu-sim run --plan FILE --trace`:\n{}",
+            run::written(&shrunk)
+        );
     }
 }
 
@@ -40,7 +43,8 @@ pub(super) fn again(plan: &Plan) -> String {
 
 /// Returns the commit that this was run on, if git knows it.
 fn commit() -> String {
-    let asked = Command::new("git").args(["describe", "--always", "--dirty", "--abbrev=12"]).output();
+    let asked =
+        Command::new("git").args(["describe", "--always", "--dirty", "--abbrev=12"]).output();
     let told = asked
         .ok()
         .filter(|o| o.status.success())

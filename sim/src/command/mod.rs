@@ -58,7 +58,8 @@ pub enum Command {
         /// Continue after a claim broke.
         #[arg(long)]
         keep_going: bool,
-        /// Fail if a claim applies in too few seeds, too many seeds prove nothing, or a probe is never hit.
+        /// Fail if a claim applies in too few seeds, too many seeds prove nothing, or a probe is
+        /// never hit.
         #[arg(long)]
         floors: bool,
     },
@@ -96,8 +97,8 @@ pub enum Command {
         #[arg(long, value_name = "N", default_value = "1")]
         brokers: Brokers,
     },
-    /// Send a broker every boundary value of each field of each request, and a client those of each response, and check
-    /// all claims.
+    /// Send a broker every boundary value of each field of each request, and a client those of each
+    /// response, and check all claims.
     Attacks {
         /// Run only the attacks on one API, by its name in Kafka.
         #[arg(value_name = "API")]
@@ -127,13 +128,14 @@ pub enum Command {
     },
     /// Run the plans again that once found bugs.
     Regressions,
-    /// Print the simulated throughput and latency of fixed worlds with slow links and disks, and fail if they are worse
-    /// than recorded.
+    /// Print the simulated throughput and latency of fixed worlds with slow links and disks, and
+    /// fail if they are worse than recorded.
     Perf {
         /// The worlds to run [default: all].
         #[arg(value_name = "WORLD")]
         worlds: Vec<String>,
-        /// Write the figures of all worlds to this file, usually sim/perf.txt, instead of comparing them.
+        /// Write the figures of all worlds to this file, usually sim/perf.txt, instead of comparing
+        /// them.
         #[arg(long, value_name = "FILE", conflicts_with = "worlds")]
         record: Option<PathBuf>,
     },
@@ -151,8 +153,8 @@ pub enum Command {
     },
     /// Plant historical bugs in a copy of the sources, then run seeds until each bug is detected.
     ///
-    /// Each patch in sim/mutants plants one bug, and names the claims that should detect it. The result is a table. A bug
-    /// that none of them detects is a failure.
+    /// Each patch in sim/mutants plants one bug, and names the claims that should detect it. The
+    /// result is a table. A bug that none of them detects is a failure.
     Mutants(mutants::Mutants),
 }
 
@@ -172,14 +174,16 @@ impl FromStr for Seeds {
 }
 
 impl Command {
-    /// Runs the command. Returns `Ok(false)` if a claim broke. An error means that the command made no sense, and is
-    /// written for people.
+    /// Runs the command. Returns `Ok(false)` if a claim broke. An error means that the command made
+    /// no sense, and is written for people.
     pub fn run(self) -> Result<bool, String> {
         crate::panics::keep_quiet();
         match self {
-            Command::Run { seed, brokers, plan, trace, show_plan } => {
-                run::run(run::plan_of(seed.map(|seed| (seed, brokers)), plan.as_deref())?, trace, show_plan)
-            }
+            Command::Run { seed, brokers, plan, trace, show_plan } => run::run(
+                run::plan_of(seed.map(|seed| (seed, brokers)), plan.as_deref())?,
+                trace,
+                show_plan,
+            ),
             Command::Sweep { seeds, brokers, jobs, twice_every, keep_going, floors } => {
                 let options = sweep::Options { brokers, jobs, twice_every, keep_going };
                 let swept = sweep::sweep(&seeds.0, &options);
@@ -209,7 +213,8 @@ impl Command {
             Command::Regressions => regressions::run_all(),
             Command::Perf { worlds, record } => crate::perf::run(&worlds, record.as_deref()),
             Command::Coverage { seeds, brokers, jobs } => {
-                let options = sweep::Options { brokers, jobs, twice_every: u64::MAX, keep_going: true };
+                let options =
+                    sweep::Options { brokers, jobs, twice_every: u64::MAX, keep_going: true };
                 let swept = sweep::sweep(&seeds.0, &options);
                 print!("{}", swept.coverage());
                 Ok(swept.is_good())

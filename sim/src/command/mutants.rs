@@ -25,7 +25,8 @@ pub struct Mutants {
     /// Draw N bugs instead of naming them.
     #[arg(long, value_name = "N", conflicts_with = "ids", requires = "by")]
     drawn: Option<usize>,
-    /// The text that decides which bugs are drawn, such as the name of a commit: the same text draws the same bugs.
+    /// The text that decides which bugs are drawn, such as the name of a commit: the same text
+    /// draws the same bugs.
     #[arg(long, value_name = "TEXT", requires = "drawn")]
     by: Option<String>,
     /// Accepted for older scripts: seeds are swept for every bug.
@@ -66,7 +67,8 @@ fn judge_all(chosen: Vec<Mutant>, workshop: &Workshop, options: &mutants::Option
     for mutant in chosen {
         let row = mutants::judge(mutant, workshop, options);
         println!("{}", table.row(&row));
-        // Each bug takes a minute, so a pipe should get the row at once. If the pipe is closed, the last line says so.
+        // Each bug takes a minute, so a pipe should get the row at once. If the pipe is closed, the
+        // last line says so.
         let _ = std::io::stdout().flush();
         good &= row.is_seen();
         if let Some(remark) = remark_on(&row) {
@@ -96,15 +98,19 @@ fn check_all(chosen: &[Mutant], workshop: &Workshop, jobs: usize) -> bool {
     wrong.is_empty()
 }
 
-/// Returns the named directory, or else the nearest one from the current directory upwards that has seeded bugs.
+/// Returns the named directory, or else the nearest one from the current directory upwards that has
+/// seeded bugs.
 fn root_of(named: Option<&Path>) -> Result<PathBuf, String> {
     let here = std::env::current_dir().map_err(|e| format!("the current directory: {e}"))?;
     let is_root = |dir: &&Path| dir.join("sim/mutants").is_dir();
     match named {
         Some(dir) if is_root(&dir) => Ok(dir.to_path_buf()),
-        Some(dir) => Err(format!("{} has no sim/mutants: name the root of the sources", dir.display())),
+        Some(dir) => {
+            Err(format!("{} has no sim/mutants: name the root of the sources", dir.display()))
+        }
         None => here.ancestors().find(is_root).map(Path::to_path_buf).ok_or_else(|| {
-            "no sim/mutants here or above: run this in the sources, or name their root with --sources DIR"
+            "no sim/mutants here or above: run this in the sources, or name their root with \
+             --sources DIR"
                 .into()
         }),
     }

@@ -26,15 +26,16 @@ pub(super) fn run_all() -> Result<bool, String> {
         } else {
             failed += 1
         }
-        let state = broken.map_or("holds".to_string(), |b| format!("{} BREAKS: {}", b.claim, b.story));
+        let state =
+            broken.map_or("holds".to_string(), |b| format!("{} BREAKS: {}", b.claim, b.story));
         println!("{claim} seed {seed}: {words}\n    {state}");
     }
     println!("checks: {passed} passed, {failed} failed, 0 skipped");
     Ok(failed == 0 && passed > 0)
 }
 
-/// Parses plans of two lines each: the claim and what the bug was, then the plan. Lines that begin with `#` are for
-/// readers.
+/// Parses plans of two lines each: the claim and what the bug was, then the plan. Lines that begin
+/// with `#` are for readers.
 fn read(text: &str) -> Result<Vec<Pinned>, String> {
     let mut lines = text.lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
     let mut all = Vec::new();
@@ -63,7 +64,10 @@ mod tests {
         assert!(read("P1 a panic").is_err());
         let plan = serde_json::to_string(&Plan::draw(1)).unwrap();
         let pinned = read(&format!("# for readers\nP1 a panic\n{plan}\n")).unwrap();
-        assert_eq!((pinned.len(), pinned[0].claim.as_str(), pinned[0].words.as_str()), (1, "P1", "a panic"));
+        assert_eq!(
+            (pinned.len(), pinned[0].claim.as_str(), pinned[0].words.as_str()),
+            (1, "P1", "a panic")
+        );
     }
 
     #[test]

@@ -1,4 +1,5 @@
-//! The table of a sweep: the share of seeds in which each claim has applied, and the floors for these shares.
+//! The table of a sweep: the share of seeds in which each claim has applied, and the floors for
+//! these shares.
 
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -85,7 +86,9 @@ impl Shares {
         }
         if self.discarded * 100 > MOST_DISCARDED * self.seeds {
             let share = self.percent(self.discarded);
-            missed.push(format!("{share:.1} % of the seeds prove nothing, at most {MOST_DISCARDED} % may"));
+            missed.push(format!(
+                "{share:.1} % of the seeds prove nothing, at most {MOST_DISCARDED} % may"
+            ));
         }
 
         missed
@@ -104,12 +107,17 @@ impl Shares {
 mod tests {
     use super::*;
 
-    /// Returns the shares of 100 seeds, of which so many are durable, and the first ones prove nothing.
+    /// Returns the shares of 100 seeds, of which so many are durable, and the first ones prove
+    /// nothing.
     fn shares(durable: u64, discarded: u64) -> Shares {
         let mut all = Shares::default();
         for seed in 0..100 {
             let durability = (seed < durable).then_some(shares::DURABILITY);
-            all.add(seed, &durability.into_iter().chain([shares::DELETED_KEYS]).collect(), seed < discarded);
+            all.add(
+                seed,
+                &durability.into_iter().chain([shares::DELETED_KEYS]).collect(),
+                seed < discarded,
+            );
         }
         all
     }
@@ -121,7 +129,10 @@ mod tests {
             shares(96, 2).below_floors(),
             ["H1 has applied in 94.0 % of the seeds, the floor is 95 %"]
         );
-        assert_eq!(shares(100, 3).below_floors(), ["3.0 % of the seeds prove nothing, at most 2 % may"]);
+        assert_eq!(
+            shares(100, 3).below_floors(),
+            ["3.0 % of the seeds prove nothing, at most 2 % may"]
+        );
     }
 
     #[test]

@@ -9,8 +9,8 @@ use std::time::Duration;
 use super::run::written;
 use crate::shell::{self, Outcome};
 
-/// The longest that a seed may run, in real time, on any machine. After that, something is in a loop in which simulated
-/// time stands still.
+/// The longest that a seed may run, in real time, on any machine. After that, something is in a
+/// loop in which simulated time stands still.
 const LONGEST: Duration = Duration::from_secs(120);
 
 /// The words in the line of a seed whose run proves nothing.
@@ -27,14 +27,16 @@ pub(super) fn one(seed: u64, aloud: bool, show_plan: bool) -> bool {
     std::thread::spawn(move || {
         std::thread::sleep(LONGEST);
         println!(
-            "CLAIM BROKEN  L: seed {seed} hangs: it has run for {LONGEST:?}, and most seeds take less than one second"
+            "CLAIM BROKEN  L: seed {seed} hangs: it has run for {LONGEST:?}, and most seeds take \
+             less than one second"
         );
         std::process::exit(1);
     });
-    let Outcome { broken, hash, seconds, acknowledged, read, faults, discarded } = shell::run(plan, aloud);
+    let Outcome { broken, hash, seconds, acknowledged, read, faults, discarded } =
+        shell::run(plan, aloud);
     println!(
-        "seed {seed}: {brokers} brokers, {seconds:.0} simulated seconds, {faults} faults, {acknowledged} records acknowledged, \
-         {read} read, hash {hash:016x}{}",
+        "seed {seed}: {brokers} brokers, {seconds:.0} simulated seconds, {faults} faults, \
+         {acknowledged} records acknowledged, {read} read, hash {hash:016x}{}",
         discarded.map(|why| format!("{DISCARDED}{why}")).unwrap_or_default()
     );
     if let Some(broken) = &broken {
@@ -44,12 +46,17 @@ pub(super) fn one(seed: u64, aloud: bool, show_plan: bool) -> bool {
     broken.is_none()
 }
 
-/// Runs seeds, and every `twice_every`th of them twice. Returns true if every claim holds in each, and if both runs of
-/// a seed have the same story.
-pub(super) fn many(seeds: &Range<u64>, jobs: Option<usize>, twice_every: u64) -> Result<bool, String> {
-    let program =
-        std::env::current_exe().map_err(|e| format!("cannot find the path of this program: {e}"))?;
-    let jobs = jobs.or_else(|| std::thread::available_parallelism().ok().map(usize::from)).unwrap_or(1);
+/// Runs seeds, and every `twice_every`th of them twice. Returns true if every claim holds in each,
+/// and if both runs of a seed have the same story.
+pub(super) fn many(
+    seeds: &Range<u64>,
+    jobs: Option<usize>,
+    twice_every: u64,
+) -> Result<bool, String> {
+    let program = std::env::current_exe()
+        .map_err(|e| format!("cannot find the path of this program: {e}"))?;
+    let jobs =
+        jobs.or_else(|| std::thread::available_parallelism().ok().map(usize::from)).unwrap_or(1);
     let (next, good) = (AtomicU64::new(seeds.start), AtomicBool::new(true));
     let (proved, told) = (AtomicU64::new(0), Mutex::new(()));
     let ran = |seed: u64| {
@@ -67,10 +74,13 @@ pub(super) fn many(seeds: &Range<u64>, jobs: Option<usize>, twice_every: u64) ->
                     }
                     let first = ran(seed);
                     let second = seed.is_multiple_of(twice_every.max(1)).then(|| ran(seed));
-                    let (held, story) = first.unwrap_or_else(|e| (false, e.to_string().into_bytes()));
-                    let same = second.is_none_or(|again| again.is_ok_and(|(_, again)| again == story));
+                    let (held, story) =
+                        first.unwrap_or_else(|e| (false, e.to_string().into_bytes()));
+                    let same =
+                        second.is_none_or(|again| again.is_ok_and(|(_, again)| again == story));
                     let story = String::from_utf8_lossy(&story);
-                    proved.fetch_add(u64::from(held && same && !story.contains(DISCARDED)), Relaxed);
+                    proved
+                        .fetch_add(u64::from(held && same && !story.contains(DISCARDED)), Relaxed);
                     if !held || !same {
                         good.store(false, Relaxed);
                         let _lock = told.lock().expect("no panic under this lock");
@@ -81,7 +91,9 @@ pub(super) fn many(seeds: &Range<u64>, jobs: Option<usize>, twice_every: u64) ->
         }
     });
     let (all, proved) = (seeds.end - seeds.start, proved.into_inner());
-    println!("{all} seeds of the shell, each in its own process: {proved} prove something and hold");
+    println!(
+        "{all} seeds of the shell, each in its own process: {proved} prove something and hold"
+    );
     println!("checks: {proved} passed, {} failed, 0 skipped", u64::from(!good.load(Relaxed)));
     Ok(good.into_inner())
 }

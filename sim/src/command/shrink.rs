@@ -10,7 +10,8 @@ use crate::run;
 /// How many runs it may take to shrink a plan.
 const MOST_RUNS: usize = 400;
 
-/// `quipu-sim shrink`. Returns true if all claims of the plan hold, so that there is nothing to shrink.
+/// `quipu-sim shrink`. Returns true if all claims of the plan hold, so that there is nothing to
+/// shrink.
 pub(super) fn command(plan: Plan, out: Option<&Path>) -> Result<bool, String> {
     let Some(broken) = run::run(plan.clone(), false).broken else {
         println!("all claims hold for seed {}: there is nothing to shrink", plan.seed);
@@ -45,7 +46,8 @@ pub(super) fn shrink(plan: Plan, claim: &str) -> Plan {
         best = search.fewer_faults(best);
         best = search.fewer_users(best);
         best = search.less_time(best);
-        if before == (best.faults.len(), best.users.len(), best.load_ms) || search.runs >= MOST_RUNS {
+        if before == (best.faults.len(), best.users.len(), best.load_ms) || search.runs >= MOST_RUNS
+        {
             return best;
         }
     }
@@ -59,7 +61,8 @@ struct Search<'a> {
 impl Search<'_> {
     fn breaks(&mut self, plan: &Plan) -> bool {
         self.runs += 1;
-        self.runs <= MOST_RUNS && run::run(plan.clone(), false).broken.is_some_and(|b| b.claim == self.claim)
+        self.runs <= MOST_RUNS
+            && run::run(plan.clone(), false).broken.is_some_and(|b| b.claim == self.claim)
     }
 
     /// Removes ranges of faults, half of them at first, then fewer.
@@ -95,8 +98,8 @@ impl Search<'_> {
     }
 }
 
-/// Returns the plan without one client. Faults that strike this client are removed too, and the others keep their
-/// targets.
+/// Returns the plan without one client. Faults that strike this client are removed too, and the
+/// others keep their targets.
 fn without(plan: &Plan, gone: usize) -> Plan {
     let mut plan = plan.clone();
     plan.users.remove(gone);
@@ -117,9 +120,12 @@ mod tests {
 
     #[test]
     fn shrinking_a_plan_keeps_fault_targets() {
-        let plan = (0..).map(Plan::draw).find(|p| p.users.len() > 4).expect("some plan has five clients");
-        let cut =
-            |user| crate::plan::fault::FaultPlan { at_ms: 1, what: Fault::KillUser { user, down_ms: 1 } };
+        let plan =
+            (0..).map(Plan::draw).find(|p| p.users.len() > 4).expect("some plan has five clients");
+        let cut = |user| crate::plan::fault::FaultPlan {
+            at_ms: 1,
+            what: Fault::KillUser { user, down_ms: 1 },
+        };
         let plan = Plan { faults: vec![cut(1), cut(2), cut(4)], ..plan };
         let left: Vec<usize> = without(&plan, 2)
             .faults

@@ -14,8 +14,8 @@ use crate::plan::brokers::Brokers;
 use crate::run::{self, Outcome};
 use crate::watch::Broken;
 
-/// How long a seed may take: no step of a broker may go on for ever. Ordinary seeds take a second. Where other
-/// processes have the processors, as in the test suite, that second can become minutes.
+/// How long a seed may take: no step of a broker may go on for ever. Ordinary seeds take a second.
+/// Where other processes have the processors, as in the test suite, that second can become minutes.
 const PATIENCE: Duration = Duration::from_secs(1_200);
 
 /// The options of a sweep.
@@ -53,8 +53,10 @@ pub(super) struct Swept {
 
 /// Runs all seeds.
 pub(super) fn sweep(seeds: &Range<u64>, options: &Options) -> Swept {
-    let jobs =
-        options.jobs.or_else(|| std::thread::available_parallelism().ok().map(usize::from)).unwrap_or(1);
+    let jobs = options
+        .jobs
+        .or_else(|| std::thread::available_parallelism().ok().map(usize::from))
+        .unwrap_or(1);
     let (next, stop) = (AtomicU64::new(seeds.start), AtomicBool::new(false));
     let swept = Mutex::new(Swept::default());
     let began = Instant::now();
@@ -88,7 +90,10 @@ fn one(seed: u64, options: &Options, swept: &Mutex<Swept>, stop: &AtomicBool) {
             outcome.broken = Some(Broken {
                 claim: "P10",
                 says: "the same seed gives the same run",
-                story: format!("the hashes of two runs are {:016x} and {:016x}", outcome.hash, again.hash),
+                story: format!(
+                    "the hashes of two runs are {:016x} and {:016x}",
+                    outcome.hash, again.hash
+                ),
             });
         }
     }
@@ -101,7 +106,13 @@ fn one(seed: u64, options: &Options, swept: &Mutex<Swept>, stop: &AtomicBool) {
     }
 }
 
-fn tell(seeds: &Range<u64>, options: &Options, swept: &Mutex<Swept>, stop: &AtomicBool, began: Instant) {
+fn tell(
+    seeds: &Range<u64>,
+    options: &Options,
+    swept: &Mutex<Swept>,
+    stop: &AtomicBool,
+    began: Instant,
+) {
     let all = seeds.end - seeds.start;
     let mut told = Instant::now();
     loop {
@@ -110,7 +121,9 @@ fn tell(seeds: &Range<u64>, options: &Options, swept: &Mutex<Swept>, stop: &Atom
         if swept.seeds >= all || stop.load(Relaxed) {
             return;
         }
-        if let Some((seed, since)) = swept.running.iter().find(|(_, since)| since.elapsed() > PATIENCE) {
+        if let Some((seed, since)) =
+            swept.running.iter().find(|(_, since)| since.elapsed() > PATIENCE)
+        {
             // Only the end of the process can stop a seed that is running.
             println!("SEED {seed} has not finished within {} s", since.elapsed().as_secs());
             println!("  again    {}", failure::again(&options.brokers.plan(*seed)));
@@ -157,8 +170,9 @@ impl Swept {
         let took = took.as_secs_f64().max(0.001);
         let proves_nothing: u64 = self.discarded.values().sum();
         format!(
-            "{:.1} simulated hours, {} faults, {} operations, {proves_nothing} seeds prove nothing; \
-             a second: {:.0} simulated seconds, {:.0} steps, {:.0} events, {:.0} operations",
+            "{:.1} simulated hours, {} faults, {} operations, {proves_nothing} seeds prove \
+             nothing; a second: {:.0} simulated seconds, {:.0} steps, {:.0} events, {:.0} \
+             operations",
             self.seconds / 3600.0,
             self.coverage.struck.values().sum::<u64>(),
             self.operations,
@@ -172,11 +186,13 @@ impl Swept {
     fn print(&self, took: Duration) {
         println!("{} seeds in {:.1} s: {}", self.seeds, took.as_secs_f64(), self.rates(took));
         println!(
-            "{} ran twice; {} steps of brokers; {} records acknowledged and {} read; hash of all {:016x}",
+            "{} ran twice; {} steps of brokers; {} records acknowledged and {} read; hash of all \
+             {:016x}",
             self.twice, self.steps, self.acknowledged, self.read, self.hash
         );
         println!(
-            "{} elections of the metadata quorum; {} times a partition was given to a leader; {} changes of who is in sync",
+            "{} elections of the metadata quorum; {} times a partition was given to a leader; {} \
+             changes of who is in sync",
             self.elections, self.led, self.in_sync
         );
         println!("faults: {}", listed(&self.coverage.struck));
@@ -190,18 +206,22 @@ impl Swept {
         println!("prove nothing and do not count: {}", listed(&self.discarded));
         print!("{}", self.shares.table());
         let mut claims: BTreeMap<&str, Vec<u64>> = BTreeMap::new();
-        self.broken.iter().for_each(|(seed, broken)| claims.entry(broken.claim).or_default().push(*seed));
-        claims
+        self.broken
             .iter()
-            .for_each(|(claim, seeds)| println!("BROKEN {claim} in {} seeds: {seeds:?}", seeds.len()));
+            .for_each(|(seed, broken)| claims.entry(broken.claim).or_default().push(*seed));
+        claims.iter().for_each(|(claim, seeds)| {
+            println!("BROKEN {claim} in {} seeds: {seeds:?}", seeds.len())
+        });
         let failed = self.broken.len() as u64;
         let proved = self.seeds - self.discarded.values().sum::<u64>();
         println!("checks: {} passed, {failed} failed, 0 skipped", proved.saturating_sub(failed));
     }
 
-    /// Returns a line for each floor that the sweep has missed, and for each probe that it has not hit.
+    /// Returns a line for each floor that the sweep has missed, and for each probe that it has not
+    /// hit.
     pub(super) fn below_floors(&self) -> Vec<String> {
-        let unhit = self.coverage.unhit_probes().into_iter().filter(|probe| !RARE_PROBES.contains(probe));
+        let unhit =
+            self.coverage.unhit_probes().into_iter().filter(|probe| !RARE_PROBES.contains(probe));
         let unhit = unhit.map(|probe| format!("no seed has hit \"{probe}\""));
 
         self.shares.below_floors().into_iter().chain(unhit).collect()

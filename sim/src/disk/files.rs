@@ -1,4 +1,5 @@
-//! The files and directories of a simulated disk: the durable state of each, and all changes since then, in order.
+//! The files and directories of a simulated disk: the durable state of each, and all changes since
+//! then, in order.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -16,7 +17,8 @@ pub(crate) const SECTOR: u64 = 512;
 /// Identifies a file or directory for its whole life.
 pub(crate) type NodeId = u64;
 
-/// A file. Its current and its durable contents, and copies of the disk, share memory until one of them changes.
+/// A file. Its current and its durable contents, and copies of the disk, share memory until one of
+/// them changes.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct FileNode {
     /// The contents as programs see them.
@@ -49,8 +51,8 @@ impl FileNode {
         self.unsynced.push(Change::Length(self.now.len() as u64));
     }
 
-    /// Overwrites durable data, as far as there is any, and returns the number of bytes. Programs see the change only
-    /// after a power loss.
+    /// Overwrites durable data, as far as there is any, and returns the number of bytes. Programs
+    /// see the change only after a power loss.
     pub(crate) fn scribble(&mut self, at: u64, bytes: &Bytes) -> u64 {
         let covers = (self.durable.len() as u64).saturating_sub(at).min(bytes.len() as u64);
         if covers > 0 {
@@ -77,7 +79,8 @@ impl FileNode {
         self.unsynced.push(Change::Length(len));
     }
 
-    /// Makes everything written since the last sync durable. Data that a failed sync has dropped stays lost.
+    /// Makes everything written since the last sync durable. Data that a failed sync has dropped
+    /// stays lost.
     pub(crate) fn sync(&mut self) {
         if self.unsynced.is_empty() {
             return;
@@ -99,13 +102,15 @@ impl FileNode {
         }
     }
 
-    /// Simulates a failed sync: some of the unsynced data becomes durable, and all of it counts as synced.
+    /// Simulates a failed sync: some of the unsynced data becomes durable, and all of it counts as
+    /// synced.
     pub(crate) fn fail_sync(&mut self, rng: &mut Rng) {
         self.durable = Arc::new(self.survivor(rng));
         self.unsynced.clear();
     }
 
-    /// Simulates a power loss: of the unsynced data, some sectors survive. The file has any of the lengths it had.
+    /// Simulates a power loss: of the unsynced data, some sectors survive. The file has any of the
+    /// lengths it had.
     pub(crate) fn lose_power(&mut self, rng: &mut Rng) {
         self.now = Arc::new(self.survivor(rng));
         self.filled = self.now.len() as u64;
@@ -122,8 +127,8 @@ impl FileNode {
     }
 
     fn survivor(&self, rng: &mut Rng) -> Vec<u8> {
-        // Now and then nothing or everything survives. If only single sectors were drawn, that would hardly ever
-        // happen.
+        // Now and then nothing or everything survives. If only single sectors were drawn, that
+        // would hardly ever happen.
         let chance = [0, 50, 90, 100][rng.below(4) as usize];
         let mut image = self.durable.to_vec();
         let mut cached = image.clone();
@@ -145,15 +150,25 @@ impl FileNode {
             lengths.push(cached.len() as u64);
         }
 
-        let pick =
-            if rng.percent(chance) { lengths.len() - 1 } else { rng.below(lengths.len() as u64) as usize };
+        let pick = if rng.percent(chance) {
+            lengths.len() - 1
+        } else {
+            rng.below(lengths.len() as u64) as usize
+        };
         image.resize(lengths[pick] as usize, 0);
         image
     }
 }
 
-/// Copies some of the sectors that a write has touched. Each is copied whole, so with what earlier writes put there.
-fn keep_sectors(image: &mut Vec<u8>, cached: &[u8], written: Range<u64>, chance: u64, rng: &mut Rng) {
+/// Copies some of the sectors that a write has touched. Each is copied whole, so with what earlier
+/// writes put there.
+fn keep_sectors(
+    image: &mut Vec<u8>,
+    cached: &[u8],
+    written: Range<u64>,
+    chance: u64,
+    rng: &mut Rng,
+) {
     let mut from = written.start;
 
     while from < written.end {
@@ -212,8 +227,8 @@ impl DirNode {
         self.unsynced.push(entry);
     }
 
-    /// Makes all changes durable. Only the changes since the last sync are applied again, because a directory has
-    /// many entries and few of them are new.
+    /// Makes all changes durable. Only the changes since the last sync are applied again, because a
+    /// directory has many entries and few of them are new.
     pub(crate) fn sync(&mut self) {
         self.unsynced.drain(..).for_each(|entry| apply(&mut self.durable, &entry));
     }
@@ -237,7 +252,8 @@ impl DirNode {
         self.durable.extend(other.durable.clone());
     }
 
-    /// Simulates a power loss: each entry created, renamed or removed since the last sync keeps or loses that change.
+    /// Simulates a power loss: each entry created, renamed or removed since the last sync keeps or
+    /// loses that change.
     pub(crate) fn lose_power(&mut self, rng: &mut Rng) {
         let chance = [0, 50, 90, 100][rng.below(4) as usize];
         let mut image = self.durable.clone();

@@ -14,8 +14,8 @@ pub enum Loss {
 }
 
 impl SimDisk {
-    /// Returns the worst loss that acknowledged data must survive. If the broker acknowledges without syncing, that
-    /// is the end of its process, not a power loss.
+    /// Returns the worst loss that acknowledged data must survive. If the broker acknowledges
+    /// without syncing, that is the end of its process, not a power loss.
     pub fn worst_loss(&self) -> Loss {
         if self.lock().is_unsynced { Loss::Process } else { Loss::Power }
     }
@@ -32,8 +32,8 @@ impl SimDisk {
         found.map(|d| d.after(loss).keys().cloned().collect()).unwrap_or_default()
     }
 
-    /// Returns the last name with this ending in a directory that is not greater than `name`, among those that
-    /// certainly survive a loss.
+    /// Returns the last name with this ending in a directory that is not greater than `name`, among
+    /// those that certainly survive a loss.
     pub fn floor_after(&self, loss: Loss, dir: &str, name: &str, ending: &str) -> Option<String> {
         let world = self.lock();
         let found = world.find_after(loss, dir).and_then(|node| world.dirs.get(&node))?;
@@ -41,7 +41,8 @@ impl SimDisk {
         names.rev().map(|(name, _)| name).find(|name| name.ends_with(ending)).cloned()
     }
 
-    /// Returns bytes of a file that certainly survive a loss, or `None` if there are fewer than `len`.
+    /// Returns bytes of a file that certainly survive a loss, or `None` if there are fewer than
+    /// `len`.
     pub fn bytes_after(&self, loss: Loss, path: &str, at: u64, len: usize) -> Option<Vec<u8>> {
         let world = self.lock();
         let file = world.find_after(loss, path).and_then(|node| world.files.get(&node))?;

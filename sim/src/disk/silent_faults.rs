@@ -1,5 +1,5 @@
-//! Faults that a disk does not report: lost and misdirected writes, an older image, an empty disk. Also reads that
-//! fail now and then.
+//! Faults that a disk does not report: lost and misdirected writes, an older image, an empty disk.
+//! Also reads that fail now and then.
 
 use super::Loss;
 use super::files::NodeId;
@@ -33,7 +33,8 @@ impl Image {
 }
 
 impl SimDisk {
-    /// Loses or misdirects the next write after `changes` more changing operations. The write reports success.
+    /// Loses or misdirects the next write after `changes` more changing operations. The write
+    /// reports success.
     pub fn betray_after(&self, changes: u64, how: SilentFault) {
         let mut world = self.lock();
         world.betray_at = Some((world.changes + changes + 1, how));
@@ -44,14 +45,18 @@ impl SimDisk {
         !self.lock().betrayed.is_empty()
     }
 
-    /// Returns and clears the effects of such writes: the files and positions at which the contents are wrong.
+    /// Returns and clears the effects of such writes: the files and positions at which the contents
+    /// are wrong.
     pub fn betrayed(&self) -> Vec<(String, u64)> {
         let mut world = self.lock();
         let hit = std::mem::take(&mut world.betrayed);
-        hit.into_iter().filter_map(|(node, at)| Some((world.path_of(ROOT, "", node)?, at))).collect()
+        hit.into_iter()
+            .filter_map(|(node, at)| Some((world.path_of(ROOT, "", node)?, at)))
+            .collect()
     }
 
-    /// Loses the end of a file durably, from a byte on. The file becomes shorter, or has zeros there.
+    /// Loses the end of a file durably, from a byte on. The file becomes shorter, or has zeros
+    /// there.
     ///
     /// # Panics
     /// Panics if there is no such file.
@@ -113,7 +118,8 @@ impl SimDisk {
         world.revive();
     }
 
-    /// Stops the machine and replaces its disk with an empty one. [`SimDisk::roll_back`] puts the old disk back.
+    /// Stops the machine and replaces its disk with an empty one. [`SimDisk::roll_back`] puts the
+    /// old disk back.
     pub fn unmount(&self) {
         self.keep_image();
         let image = self.lock().image.take();
@@ -131,12 +137,15 @@ impl SimDisk {
 impl DiskState {
     /// Loses or misdirects this write if that is due, and returns whether it did.
     pub(super) fn betray(&mut self, node: NodeId, at: u64, bytes: &bytes::Bytes) -> bool {
-        // Every other write goes to this file, and any power loss may lose it. The fault would be wasted there.
+        // Every other write goes to this file, and any power loss may lose it. The fault would be
+        // wasted there.
         if self.betray_at.is_some() && self.find(SYNCED_ENDS).is_ok_and(|found| found == node) {
             return false;
         }
 
-        let Some((_, how)) = self.betray_at.take_if(|(when, _)| *when <= self.changes) else { return false };
+        let Some((_, how)) = self.betray_at.take_if(|(when, _)| *when <= self.changes) else {
+            return false;
+        };
         self.files.get_mut(&node).expect("the file that is written to").write_nowhere(at, bytes);
         self.betrayed.push((node, at));
         if how == SilentFault::Misdirected {
@@ -225,7 +234,10 @@ mod tests {
             String::from_utf8(disk.contents("f").unwrap()).unwrap()
         });
 
-        assert_eq!(Vec::from_iter(std::collections::BTreeSet::from_iter(survivors)), ["..", "a.", "ab"]);
+        assert_eq!(
+            Vec::from_iter(std::collections::BTreeSet::from_iter(survivors)),
+            ["..", "a.", "ab"]
+        );
     }
 
     #[test]

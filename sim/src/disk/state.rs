@@ -90,7 +90,8 @@ impl DiskState {
     }
 
     pub(super) fn find(&self, path: &str) -> DiskResult<NodeId> {
-        let missing = || error(DiskErrorKind::NotFound, &format!("{path}: no such file or directory"));
+        let missing =
+            || error(DiskErrorKind::NotFound, &format!("{path}: no such file or directory"));
         path.split('/').filter(|part| !part.is_empty()).try_fold(ROOT, |dir, part| {
             self.dirs.get(&dir).and_then(|d| d.now.get(part)).copied().ok_or_else(missing)
         })
@@ -98,9 +99,9 @@ impl DiskState {
 
     /// Returns the file or directory that a path certainly leads to after a loss.
     pub(super) fn find_after(&self, loss: Loss, path: &str) -> Option<NodeId> {
-        path.split('/')
-            .filter(|part| !part.is_empty())
-            .try_fold(ROOT, |dir, part| self.dirs.get(&dir).and_then(|d| d.after(loss).get(part)).copied())
+        path.split('/').filter(|part| !part.is_empty()).try_fold(ROOT, |dir, part| {
+            self.dirs.get(&dir).and_then(|d| d.after(loss).get(part)).copied()
+        })
     }
 
     /// Returns the directory that contains a path, and the name in it.
@@ -114,7 +115,8 @@ impl DiskState {
         self.dirs.get_mut(&node).ok_or_else(|| error(DiskErrorKind::Io, "not a directory"))
     }
 
-    /// Returns random numbers for one more item. They do not depend on how many the previous item used.
+    /// Returns random numbers for one more item. They do not depend on how many the previous item
+    /// used.
     pub(super) fn fork(&mut self) -> Rng {
         let rng = self.rng.clone();
         self.rng.bits();

@@ -1,4 +1,5 @@
-//! What damaged disks have done to the promises of a run. Each claim asks about the partitions that it depends on.
+//! What damaged disks have done to the promises of a run. Each claim asks about the partitions that
+//! it depends on.
 
 use quipu_client::TopicPartition;
 
@@ -16,12 +17,14 @@ pub struct FencedWrite {
 }
 
 impl History {
-    /// Returns whether the record that fenced an older epoch may be lost, because no intact replica had it.
+    /// Returns whether the record that fenced an older epoch may be lost, because no intact replica
+    /// had it.
     pub fn may_have_lost_fence(&self, write: &FencedWrite) -> bool {
         self.excused.get(&write.partition).is_some_and(|from| *from <= write.fenced_at)
     }
 
-    /// Returns whether a committed record of a partition was left without an intact replica, or the metadata was.
+    /// Returns whether a committed record of a partition was left without an intact replica, or the
+    /// metadata was.
     pub fn is_impaired(&self, partition: &TopicPartition) -> bool {
         self.lost_metadata || self.impaired.contains(partition)
     }

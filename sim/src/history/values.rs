@@ -1,4 +1,5 @@
-//! The contents of records: the key, value and headers of a record follow from its number and its topic.
+//! The contents of records: the key, value and headers of a record follow from its number and its
+//! topic.
 
 use bytes::Bytes;
 use quipu_client::NewRecord;
@@ -12,12 +13,14 @@ use crate::workload::transactional_processor::COMPACTED_LEDGER;
 /// Returns the key that a record of the compacted topic changes, and whether the record deletes it.
 pub fn change(number: u64) -> (u64, bool) {
     let mut rng = Rng::new(number ^ 0x006b_6579);
-    // Keys that are seldom written stay deleted for long enough that compaction removes the deletion, too.
+    // Keys that are seldom written stay deleted for long enough that compaction removes the
+    // deletion, too.
     let key = if rng.percent(70) { rng.below(7) } else { 7 + rng.below(200) };
     (key, rng.percent(30))
 }
 
-/// Returns the record with a number. A deletion has no value, so its first header also holds the number.
+/// Returns the record with a number. A deletion has no value, so its first header also holds the
+/// number.
 pub(super) fn record(number: u64, sent: &Sent) -> NewRecord {
     let mut rng = Rng::new(number ^ 0x5eed);
     // The tail of a log in memory keeps the buffers in which large records arrived.
@@ -39,8 +42,10 @@ pub(super) fn record(number: u64, sent: &Sent) -> NewRecord {
     } else if &*sent.partition.topic == COMPACTED_LEDGER {
         key = Some(number);
     }
-    let header =
-        |i| RecordHeader { key: format!("h{i}").into(), value: Some(Bytes::from(format!("{number}"))) };
+    let header = |i| RecordHeader {
+        key: format!("h{i}").into(),
+        value: Some(Bytes::from(format!("{number}"))),
+    };
     NewRecord {
         topic: sent.partition.topic.to_string(),
         partition: Some(sent.partition.partition),

@@ -1,14 +1,16 @@
-//! Checks that each seeded bug still compiles. Bugs that can be planted side by side are type-checked together.
+//! Checks that each seeded bug still compiles. Bugs that can be planted side by side are
+//! type-checked together.
 //!
-//! Bugs that compile together also compile alone. If they do not compile together, they are halved until the culprit is
-//! found.
+//! Bugs that compile together also compile alone. If they do not compile together, they are halved
+//! until the culprit is found.
 
 use super::patch::Mutant;
 use super::workshop::Workshop;
 
 /// The result of planting bugs side by side.
 pub(super) struct Together<'a> {
-    /// The bugs that were planted: the first one, and all that do not touch lines of an earlier one.
+    /// The bugs that were planted: the first one, and all that do not touch lines of an earlier
+    /// one.
     pub planted: Vec<&'a Mutant>,
     /// The bugs that were not planted.
     pub left: Vec<&'a Mutant>,
@@ -16,7 +18,8 @@ pub(super) struct Together<'a> {
     pub checked: Result<(), String>,
 }
 
-/// Type-checks the sources with each of these bugs. Returns the errors, each with the name of its bug.
+/// Type-checks the sources with each of these bugs. Returns the errors, each with the name of its
+/// bug.
 pub fn check_types(mutants: &[Mutant], workshop: &Workshop, jobs: usize) -> Vec<String> {
     wrong(mutants, |together| workshop.check(together, jobs))
 }
@@ -59,10 +62,12 @@ mod tests {
         let told = wrong(&all, |some| {
             // A2 touches a line of A1.
             let clash = |mutant: &&Mutant| mutant.id == "A2" && some[0].id == "A1";
-            let (left, planted): (Vec<&Mutant>, Vec<&Mutant>) = some.iter().copied().partition(clash);
+            let (left, planted): (Vec<&Mutant>, Vec<&Mutant>) =
+                some.iter().copied().partition(clash);
             let ids: Vec<&str> = planted.iter().map(|mutant| mutant.id.as_str()).collect();
             asked.borrow_mut().push(ids.concat());
-            let checked = if ids.contains(&"A3") { Err("x.rs:1: error: no".to_string()) } else { Ok(()) };
+            let checked =
+                if ids.contains(&"A3") { Err("x.rs:1: error: no".to_string()) } else { Ok(()) };
             Together { planted, left, checked }
         });
         assert_eq!(told, ["A3-a-name: x.rs:1: error: no"]);

@@ -7,7 +7,8 @@ use crate::claims;
 use crate::plan::brokers::Brokers;
 
 /// The keys that a head may have. Those before `here` are required.
-const KEYS: [&str; 8] = ["source", "cause", "symptom", "checkers", "here", "panic", "brokers", "shell"];
+const KEYS: [&str; 8] =
+    ["source", "cause", "symptom", "checkers", "here", "panic", "brokers", "shell"];
 /// How many of these keys are required.
 const NEEDED: usize = 4;
 
@@ -20,8 +21,8 @@ pub struct Mutant {
     pub name: String,
     /// The claims that should detect it.
     pub checkers: Vec<String>,
-    /// The words that a panic may have to count as detection by P1. If there are none, any panic counts, provided that
-    /// P1 is named at all.
+    /// The words that a panic may have to count as detection by P1. If there are none, any panic
+    /// counts, provided that P1 is named at all.
     pub panics: Vec<String>,
     /// How many brokers the plans have that should show it.
     pub brokers: Brokers,
@@ -34,8 +35,8 @@ pub struct Mutant {
 }
 
 impl Mutant {
-    /// Reads a patch. The name of its file has the id and the name of the bug, and its head says which claims should
-    /// detect it.
+    /// Reads a patch. The name of its file has the id and the name of the bug, and its head says
+    /// which claims should detect it.
     pub fn read(path: &Path) -> Result<Mutant, String> {
         let text = std::fs::read_to_string(path).map_err(|e| format!("{}: {e}", path.display()))?;
         let stem = path.file_stem().and_then(|stem| stem.to_str()).unwrap_or_default();
@@ -45,7 +46,8 @@ impl Mutant {
 
     fn parse(stem: &str, text: &str) -> Result<Mutant, String> {
         let wrong = |what: String| format!("{stem}.patch: {what}");
-        let (id, name) = stem.split_once('-').ok_or_else(|| wrong("call it ID-NAME.patch".into()))?;
+        let (id, name) =
+            stem.split_once('-').ok_or_else(|| wrong("call it ID-NAME.patch".into()))?;
         let mut said = head(text).map_err(wrong)?;
         if let Some(missing) = KEYS[..NEEDED].iter().find(|key| !said.contains_key(**key)) {
             return Err(wrong(format!("its head has no line `# {missing}: ..`")));
@@ -56,15 +58,19 @@ impl Mutant {
             let claims: Vec<&str> = claims.into_iter().collect();
             return Err(wrong(format!("there is no claim {unknown}, only {}", claims.join(" "))));
         }
-        let files: Vec<PathBuf> =
-            text.lines().filter_map(|line| line.strip_prefix("+++ b/")).map(PathBuf::from).collect();
+        let files: Vec<PathBuf> = text
+            .lines()
+            .filter_map(|line| line.strip_prefix("+++ b/"))
+            .map(PathBuf::from)
+            .collect();
         if checkers.is_empty() || files.is_empty() {
             return Err(wrong("it names no claim, or changes nothing".into()));
         }
         let in_shell = said.contains_key("shell");
         let panics = said.remove("panic").unwrap_or_default();
         let (id, name, path) = (id.to_string(), name.to_string(), PathBuf::new());
-        let brokers = said.get("brokers").and_then(|all| all.first()).map(|word| word.parse().map_err(wrong));
+        let brokers =
+            said.get("brokers").and_then(|all| all.first()).map(|word| word.parse().map_err(wrong));
         let brokers = brokers.transpose()?.unwrap_or_default();
         Ok(Mutant { id, name, checkers, panics, brokers, in_shell, files, path })
     }
@@ -78,7 +84,12 @@ impl Mutant {
 
 /// Returns the words in all lines of a key.
 fn words(said: &BTreeMap<&str, Vec<String>>, key: &str) -> Vec<String> {
-    said.get(key).into_iter().flatten().flat_map(|all| all.split_whitespace()).map(str::to_string).collect()
+    said.get(key)
+        .into_iter()
+        .flatten()
+        .flat_map(|all| all.split_whitespace())
+        .map(str::to_string)
+        .collect()
 }
 
 /// Parses the lines before the first change: `# key: text`. Indented lines continue the text.
@@ -86,11 +97,13 @@ fn head(text: &str) -> Result<BTreeMap<&str, Vec<String>>, String> {
     let mut said: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     let mut last = None;
     for line in text.lines().take_while(|line| !line.starts_with("diff ")) {
-        let told = line.strip_prefix("# ").ok_or_else(|| format!("`{line}` does not begin with `# `"))?;
+        let told =
+            line.strip_prefix("# ").ok_or_else(|| format!("`{line}` does not begin with `# `"))?;
         let more = last.filter(|_| told.starts_with("  "));
         match (more, told.split_once(": ").filter(|(key, _)| KEYS.contains(key))) {
             (Some(key), _) => {
-                let text = said.get_mut(key).and_then(|all| all.last_mut()).expect("it is there twice");
+                let text =
+                    said.get_mut(key).and_then(|all| all.last_mut()).expect("it is there twice");
                 text.push(' ');
                 text.push_str(told.trim());
             }
@@ -98,7 +111,9 @@ fn head(text: &str) -> Result<BTreeMap<&str, Vec<String>>, String> {
                 said.entry(key).or_default().push(text.trim().to_string());
                 last = Some(key);
             }
-            (None, None) => return Err(format!("`{line}` begins with none of {}", KEYS.join(", "))),
+            (None, None) => {
+                return Err(format!("`{line}` begins with none of {}", KEYS.join(", ")));
+            }
         }
     }
     Ok(said)
@@ -156,7 +171,8 @@ mod tests {
         assert!(!m.intends("S2", "") && !m.intends("P1", "index out of bounds"));
         let any = parse(&format!("{HEAD}# checkers: P1\n"), CHANGE).expect("a seeded bug");
         assert_eq!(m.brokers, Brokers::One);
-        let three = parse(&format!("{HEAD}# checkers: P1\n# brokers: 3\n"), CHANGE).expect("a seeded bug");
+        let three =
+            parse(&format!("{HEAD}# checkers: P1\n# brokers: 3\n"), CHANGE).expect("a seeded bug");
         assert_eq!(three.brokers, Brokers::Three);
         assert!(any.intends("P1", "whatever it says"));
     }

@@ -1,4 +1,5 @@
-//! The pipe between the runner and the program that it has built. Each line reports a seed that has ended.
+//! The pipe between the runner and the program that it has built. Each line reports a seed that has
+//! ended.
 
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, Command, Stdio};
@@ -14,8 +15,8 @@ pub(super) fn tell(line: &impl Serialize) -> bool {
     writeln!(std::io::stdout(), "{line}").is_ok()
 }
 
-/// Starts the program, in the runner, and reads its lines until it ends, fails, writes something that is no report, or
-/// writes nothing for `patience`.
+/// Starts the program, in the runner, and reads its lines until it ends, fails, writes something
+/// that is no report, or writes nothing for `patience`.
 pub(super) fn listen<T: DeserializeOwned>(
     mut command: Command,
     patience: Duration,

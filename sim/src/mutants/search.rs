@@ -1,5 +1,5 @@
-//! Searches for a seed in which a seeded bug shows. This file has both sides of the pipe between the runner and the
-//! program that it has built.
+//! Searches for a seed in which a seeded bug shows. This file has both sides of the pipe between
+//! the runner and the program that it has built.
 
 use std::ops::Range;
 use std::path::Path;
@@ -14,7 +14,8 @@ use super::pipe;
 use crate::run::run;
 use crate::watch::Broken;
 
-/// How long it may take until the next seed ends. A bug that keeps seeds from ending proves nothing.
+/// How long it may take until the next seed ends. A bug that keeps seeds from ending proves
+/// nothing.
 const PATIENCE: Duration = Duration::from_secs(300);
 
 /// A seed has ended. This is a line of the pipe.
@@ -40,7 +41,8 @@ pub(super) struct Found {
     pub(super) others: Vec<(u64, Claimed)>,
 }
 
-/// Runs seeds, in the program, until one breaks a claim that should detect the bug. Reports each seed that has ended.
+/// Runs seeds, in the program, until one breaks a claim that should detect the bug. Reports each
+/// seed that has ended.
 pub fn serve(mutant: &Mutant, seeds: Range<u64>, jobs: usize) {
     // A panic counts as a broken claim, and the story has its message.
     crate::panics::keep_quiet();
@@ -54,7 +56,8 @@ pub fn serve(mutant: &Mutant, seeds: Range<u64>, jobs: usize) {
                         return;
                     }
                     let broken = broken_in(mutant, seed);
-                    let broken = broken.map(|b| Claimed { claim: b.claim.to_string(), story: b.story });
+                    let broken =
+                        broken.map(|b| Claimed { claim: b.claim.to_string(), story: b.story });
                     if broken.as_ref().is_some_and(|b| mutant.intends(&b.claim, &b.story)) {
                         first.fetch_min(seed, Relaxed);
                     }
@@ -68,13 +71,18 @@ pub fn serve(mutant: &Mutant, seeds: Range<u64>, jobs: usize) {
     });
 }
 
-/// Runs a seed with the sources that this program was built from. Returns the claim that broke, if any.
+/// Runs a seed with the sources that this program was built from. Returns the claim that broke, if
+/// any.
 fn broken_in(mutant: &Mutant, seed: u64) -> Option<Broken> {
     #[cfg(madsim)]
     if mutant.in_shell {
         return crate::shell::run(crate::shell::plan_of(seed), false).broken;
     }
-    assert!(!mutant.in_shell, "{} is in the shell, but this program was built without it", mutant.id);
+    assert!(
+        !mutant.in_shell,
+        "{} is in the shell, but this program was built without it",
+        mutant.id
+    );
     run(mutant.brokers.plan(seed), false).broken
 }
 
@@ -135,7 +143,8 @@ mod tests {
     #[test]
     fn lowest_seed_that_breaks_an_expected_claim_counts() {
         let (a, b, c) = (line(4, "S1"), line(2, "S1"), line(1, "P1"));
-        let found = heard(&[r#"{"seed":0,"broken":null}"#, &a, &c, &b], "true").expect("all is well");
+        let found =
+            heard(&[r#"{"seed":0,"broken":null}"#, &a, &c, &b], "true").expect("all is well");
         assert_eq!(found.seen.map(|(seed, _)| seed), Some(2));
         assert_eq!(found.others.iter().map(|(seed, _)| *seed).collect::<Vec<_>>(), [1]);
         assert_eq!(heard(&[r#"{"seed":0,"broken":null}"#], "true"), Ok(Found::default()));
@@ -145,7 +154,9 @@ mod tests {
     fn failing_program_proves_nothing() {
         let quiet = r#"{"seed":0,"broken":null}"#;
         assert!(heard(&[quiet], "exit 3").is_err_and(|why| why.contains("ended with")));
-        assert!(heard(&[quiet], "exec sleep 30").is_err_and(|why| why.contains("no seed finished")));
+        assert!(
+            heard(&[quiet], "exec sleep 30").is_err_and(|why| why.contains("no seed finished"))
+        );
         assert!(heard(&["what?"], "true").is_err_and(|why| why.contains("what?")));
         let seen = heard(&[&line(3, "S1")], "exec sleep 30").expect("it was seen before");
         assert_eq!(seen.seen.map(|(seed, _)| seed), Some(3));

@@ -85,15 +85,23 @@ mod tests {
         let mut table = Table::of(&all);
         let head = table.head();
 
-        let kill = |seed: u64| Ok(Kill { claim: "H1".into(), seed, seeds: seed + 1, others: vec![] });
+        let kill =
+            |seed: u64| Ok(Kill { claim: "H1".into(), seed, seeds: seed + 1, others: vec![] });
         let outcomes = [kill(6), Err("nothing broke".to_string()), kill(99), kill(0)];
         let rows = all.into_iter().zip(outcomes).map(|(mutant, outcome)| Row { mutant, outcome });
         let lines: Vec<String> = rows.map(|row| table.row(&row)).collect();
-        assert!(lines[0].starts_with("| C01 | a-name | S1 H1           | H1      | 6 "), "{}", lines[0]);
+        assert!(
+            lines[0].starts_with("| C01 | a-name | S1 H1           | H1      | 6 "),
+            "{}",
+            lines[0]
+        );
         assert!(lines[1].contains("| NOBODY "), "{}", lines[1]);
 
         let straight = |line: &str| line.len() == lines[0].len();
-        assert!(head.lines().chain(lines.iter().map(String::as_str)).all(straight), "{head}\n{lines:?}");
+        assert!(
+            head.lines().chain(lines.iter().map(String::as_str)).all(straight),
+            "{head}\n{lines:?}"
+        );
 
         let foot = "3 of 4 seeded bugs were seen, half of them within 7 seeds, all within 100\n\
                     checks: 3 passed, 1 failed, 0 skipped";

@@ -81,17 +81,25 @@ mod tests {
 
     #[test]
     fn bug_is_detected_if_only_its_seed_breaks() {
-        let found =
-            || Found { seen: Some(broke(106, "H1")), others: vec![broke(107, "P1"), broke(101, "P1")] };
+        let found = || Found {
+            seen: Some(broke(106, "H1")),
+            others: vec![broke(107, "P1"), broke(101, "P1")],
+        };
         let others = vec!["P1".to_string()];
         let kill = Kill { claim: "H1".into(), seed: 106, seeds: 7, others };
         assert_eq!(judged(found(), None), Ok(kill));
-        assert!(judged(found(), Some("S2")).is_err_and(|why| why.contains("without the bug, too: S2")));
+        assert!(
+            judged(found(), Some("S2")).is_err_and(|why| why.contains("without the bug, too: S2"))
+        );
     }
 
     #[test]
     fn unexpected_claim_does_not_detect_a_bug() {
-        let why = judged(Found { seen: None, others: vec![broke(101, "P1")] }, None).expect_err("no proof");
-        assert!(why.contains("none of S1 H1 broke in 50 seeds; seed 101 broke P1: so it went"), "{why}");
+        let why = judged(Found { seen: None, others: vec![broke(101, "P1")] }, None)
+            .expect_err("no proof");
+        assert!(
+            why.contains("none of S1 H1 broke in 50 seeds; seed 101 broke P1: so it went"),
+            "{why}"
+        );
     }
 }

@@ -1,5 +1,5 @@
-//! The workshop, where bugs are planted: a copy of the sources under `target`, built again and again with the same
-//! build directory.
+//! The workshop, where bugs are planted: a copy of the sources under `target`, built again and
+//! again with the same build directory.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -14,8 +14,8 @@ const PROGRAM: &str = "until_broken";
 /// The arguments with which cargo builds the shell on madsim, as `cargo simtest` does.
 const MADSIM: &[&str] = &["--config", "target.'cfg(all())'.rustflags=['--cfg=madsim']"];
 
-/// Small codegen units, because a bug changes few of them. Only the packages in which bugs are planted have them; the
-/// others are built as they are for the sources themselves.
+/// Small codegen units, because a bug changes few of them. Only the packages in which bugs are
+/// planted have them; the others are built as they are for the sources themselves.
 const UNITS: [&str; 6] = [
     "--config",
     "profile.sim.package.quipu-protocol.codegen-units=256",
@@ -34,9 +34,9 @@ pub struct Workshop {
 }
 
 impl Workshop {
-    /// Copies the sources to where they are built, `target`. The copy has the files of the working tree that are
-    /// committed or could be. A copy that is already there is only updated, so that cargo builds no more than has
-    /// changed.
+    /// Copies the sources to where they are built, `target`. The copy has the files of the working
+    /// tree that are committed or could be. A copy that is already there is only updated, so that
+    /// cargo builds no more than has changed.
     pub fn open(root: &Path, target: &Path) -> Result<Workshop, String> {
         std::fs::create_dir_all(target).map_err(|e| format!("{}: {e}", target.display()))?;
         let (root, target) = (absolute(root)?, absolute(target)?);
@@ -89,7 +89,8 @@ impl Workshop {
         }
         let made = to.parent().map_or(Ok(()), std::fs::create_dir_all);
         // The file is written and not copied, because cargo goes by the time of the last change.
-        made.and_then(|()| std::fs::write(&to, contents)).map_err(|e| format!("{}: {e}", to.display()))
+        made.and_then(|()| std::fs::write(&to, contents))
+            .map_err(|e| format!("{}: {e}", to.display()))
     }
 
     /// Plants a bug. Refuses a patch that changes nothing, because it would prove nothing.
@@ -125,8 +126,8 @@ impl Workshop {
         self.compile(shell, jobs)
     }
 
-    /// Plants as many of these bugs as can be planted side by side, type-checks the sources, and removes the bugs
-    /// again.
+    /// Plants as many of these bugs as can be planted side by side, type-checks the sources, and
+    /// removes the bugs again.
     pub(super) fn check<'a>(&self, mutants: &[&'a Mutant], jobs: usize) -> Together<'a> {
         let mut together = Together { planted: Vec::new(), left: Vec::new(), checked: Ok(()) };
         for mutant in mutants {
@@ -166,15 +167,23 @@ impl Workshop {
         finish(self.cargo(packages, shell), jobs)
     }
 
-    /// Returns the directory in which the sources themselves are built, because it has all external packages already.
-    /// Builds with madsim have their own directory, or each kind of build would make cargo repeat the other.
+    /// Returns the directory in which the sources themselves are built, because it has all external
+    /// packages already. Builds with madsim have their own directory, or each kind of build would
+    /// make cargo repeat the other.
     fn target(&self, shell: bool) -> PathBuf {
         if shell { self.target.join("madsim") } else { self.target.clone() }
     }
 
     fn cargo(&self, what: &[&str], shell: bool) -> Command {
         let mut cargo = Command::new("cargo");
-        cargo.args(what).args(["--quiet", "--locked", "--message-format", "short", "--example", PROGRAM]);
+        cargo.args(what).args([
+            "--quiet",
+            "--locked",
+            "--message-format",
+            "short",
+            "--example",
+            PROGRAM,
+        ]);
         cargo.args(if shell { MADSIM } else { &[] }).current_dir(&self.tree);
         cargo.env("CARGO_TARGET_DIR", self.target(shell)).env("CARGO_INCREMENTAL", "1");
         cargo
@@ -183,7 +192,8 @@ impl Workshop {
 
 /// Runs cargo. The error is the first one of the compiler.
 fn finish(mut cargo: Command, jobs: usize) -> Result<(), String> {
-    let built = cargo.args(["--jobs", &jobs.to_string()]).output().map_err(|e| format!("cargo: {e}"))?;
+    let built =
+        cargo.args(["--jobs", &jobs.to_string()]).output().map_err(|e| format!("cargo: {e}"))?;
     if built.status.success() {
         return Ok(());
     }
@@ -197,7 +207,8 @@ pub(super) fn applies(root: &Path, mutant: &Mutant) -> Result<(), String> {
     apply(&absolute(root)?, mutant, true)
 }
 
-/// Returns an absolute path. Directories that git and cargo are told must not depend on where they are started.
+/// Returns an absolute path. Directories that git and cargo are told must not depend on where they
+/// are started.
 fn absolute(path: &Path) -> Result<PathBuf, String> {
     path.canonicalize().map_err(|e| format!("{}: {e}", path.display()))
 }

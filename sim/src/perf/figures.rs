@@ -1,6 +1,7 @@
 //! The figures of one world, as a row of a table, and their comparison with the recorded ones.
 
-/// A figure may be worse than recorded by this many percent. Any change of the broker moves events a little.
+/// A figure may be worse than recorded by this many percent. Any change of the broker moves events
+/// a little.
 const TOLERANCE_PERCENT: u64 = 10;
 
 /// The columns of the table. Only in the first one, more is better.
@@ -55,8 +56,10 @@ impl Figures {
 
     /// Returns a sentence for each figure that is worse than in a world's row of a table.
     pub(super) fn worse_than(&self, table: &str, name: &str) -> Vec<String> {
-        let row = table.lines().map(str::split_whitespace).find(|row| row.clone().next() == Some(name));
-        let recorded: Vec<u64> = row.into_iter().flatten().filter_map(|cell| cell.parse().ok()).collect();
+        let row =
+            table.lines().map(str::split_whitespace).find(|row| row.clone().next() == Some(name));
+        let recorded: Vec<u64> =
+            row.into_iter().flatten().filter_map(|cell| cell.parse().ok()).collect();
         if recorded.len() != COLUMNS.len() {
             return vec![format!("{name} has no recorded figures")];
         }
@@ -66,7 +69,9 @@ impl Figures {
             true => now * 100 < then * (100 - TOLERANCE_PERCENT),
             false => now * 100 > then * (100 + TOLERANCE_PERCENT),
         });
-        worse.map(|((column, now), then)| format!("{name}: {column} is {now}, and was {then}")).collect()
+        worse
+            .map(|((column, now), then)| format!("{name}: {column} is {now}, and was {then}"))
+            .collect()
     }
 }
 
@@ -82,7 +87,10 @@ mod tests {
 
         assert!(worse(Figures { throughput_kb: 90, p99_us: 110, ..recorded }).is_empty());
         assert!(worse(Figures { throughput_kb: 500, p99_us: 1, ..recorded }).is_empty());
-        assert_eq!(worse(Figures { throughput_kb: 89, ..recorded }), ["far: kB/s is 89, and was 100"]);
+        assert_eq!(
+            worse(Figures { throughput_kb: 89, ..recorded }),
+            ["far: kB/s is 89, and was 100"]
+        );
         assert_eq!(worse(Figures { left_isr: 1, ..recorded }), ["far: left-isr is 1, and was 0"]);
         assert_eq!(recorded.worse_than(&table, "near"), ["near has no recorded figures"]);
     }

@@ -1,4 +1,5 @@
-//! Runs one world with costs, and measures it in simulated time. All claims hold there as in any other run.
+//! Runs one world with costs, and measures it in simulated time. All claims hold there as in any
+//! other run.
 
 use super::figures::Figures;
 use crate::history::{Fate, History};
@@ -58,7 +59,8 @@ fn add_producer(figures: &mut Figures, history: &History, seconds: u64) {
     }
 
     latencies.sort_unstable();
-    let percentile = |percent: usize| latencies.get(latencies.len() * percent / 100).copied().unwrap_or(0);
+    let percentile =
+        |percent: usize| latencies.get(latencies.len() * percent / 100).copied().unwrap_or(0);
 
     figures.throughput_kb = bytes / seconds / 1_000;
     figures.p50_us = percentile(50);

@@ -1,5 +1,6 @@
-//! `quipu-sim perf`: throughput, latency and queues in fixed worlds whose links and disks have costs. Time is simulated,
-//! so the figures are the same on every machine, and they are compared with those in `sim/perf.txt`.
+//! `quipu-sim perf`: throughput, latency and queues in fixed worlds whose links and disks have
+//! costs. Time is simulated, so the figures are the same on every machine, and they are compared
+//! with those in `sim/perf.txt`.
 
 mod figures;
 mod measurement;
@@ -12,8 +13,8 @@ use worlds::WORLDS;
 
 const RECORDED: &str = include_str!("../../perf.txt");
 
-/// Measures the named worlds, or all. Returns whether every claim holds and no figure is worse than recorded. With
-/// `record`, the figures are written to that file instead of being compared.
+/// Measures the named worlds, or all. Returns whether every claim holds and no figure is worse than
+/// recorded. With `record`, the figures are written to that file instead of being compared.
 ///
 /// # Errors
 /// A name is unknown, or the file cannot be written.

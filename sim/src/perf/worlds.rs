@@ -1,7 +1,9 @@
-//! The fixed worlds of `quipu-sim perf`: three brokers, one topic with three replicas, and one producer.
+//! The fixed worlds of `quipu-sim perf`: three brokers, one topic with three replicas, and one
+//! producer.
 //!
-//! Bandwidths and the bounds on queued bytes are about an eighth of those in a cloud, so that a run takes seconds.
-//! Round trips, syncs and timeouts have their real lengths, unless a world says otherwise.
+//! Bandwidths and the bounds on queued bytes are about an eighth of those in a cloud, so that a run
+//! takes seconds. Round trips, syncs and timeouts have their real lengths, unless a world says
+//! otherwise.
 
 use crate::plan::heavy_load::{BROKERS, Conditions, FAST, MB, USUAL};
 
@@ -13,9 +15,22 @@ pub(super) const WORLDS: [Conditions; 10] = [
     // One record at a time needs one round trip and one sync.
     Conditions { name: "back-to-back", partitions: 1, linger_ms: 0, ..USUAL },
     // 1.5 MB in flight allow 15 MB/s.
-    Conditions { name: "far", round_trip_ms: 100, most_open: 1_800, linger_ms: 20, seconds: 4, ..USUAL },
+    Conditions {
+        name: "far",
+        round_trip_ms: 100,
+        most_open: 1_800,
+        linger_ms: 20,
+        seconds: 4,
+        ..USUAL
+    },
     // These two should have the same latency.
-    Conditions { name: "16-partitions", sync_ms: 10, most_open: 5_000, records_per_s: Some(4_000), ..USUAL },
+    Conditions {
+        name: "16-partitions",
+        sync_ms: 10,
+        most_open: 5_000,
+        records_per_s: Some(4_000),
+        ..USUAL
+    },
     Conditions {
         name: "1000-partitions",
         sync_ms: 10,

@@ -69,9 +69,11 @@ mod tests {
 
     #[test]
     fn plan_has_the_requested_number_of_brokers() {
-        let count = |word: &str, seed| word.parse::<Brokers>().expect("a number").plan(seed).servers.len();
+        let count =
+            |word: &str, seed| word.parse::<Brokers>().expect("a number").plan(seed).servers.len();
         assert_eq!([count("1", 7), count("3", 7), count("5", 7)], [1, 3, 5]);
-        let mixed: std::collections::BTreeSet<usize> = (0..40).map(|seed| count("mixed", seed)).collect();
+        let mixed: std::collections::BTreeSet<usize> =
+            (0..40).map(|seed| count("mixed", seed)).collect();
         assert_eq!(mixed, [1, 3, 5].into());
         assert!("4".parse::<Brokers>().is_err());
         let same = |plan: Plan| serde_json::to_string(&plan).expect("a plan can be written");

@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The speeds of the links between brokers and of their disks. Clients are near their brokers. Reads, the cleaner and
-/// the steps of a broker cost nothing extra.
+/// The speeds of the links between brokers and of their disks. Clients are near their brokers.
+/// Reads, the cleaner and the steps of a broker cost nothing extra.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Costs {
     /// The round trip between two brokers, in microseconds.

@@ -1,4 +1,5 @@
-//! Draws a plan from a seed, as swarm testing does: each seed leaves out some kinds of faults and has more of others.
+//! Draws a plan from a seed, as swarm testing does: each seed leaves out some kinds of faults and
+//! has more of others.
 
 mod administrators;
 mod cluster;
@@ -97,21 +98,28 @@ fn pair(name: &str, value: impl ToString) -> (String, String) {
     (name.to_string(), value.to_string())
 }
 
-/// Returns the time after which group offsets expire, in minutes, and producers, in milliseconds. It is Kafka's
-/// default of days, or shorter than a long load. It is never short if wall clocks jump, since then anything may look
-/// old. For producers, it is also not short if clocks are far apart, or if a client retries a batch for ever: once
-/// its producer has expired, the batch would rightly be written again.
+/// Returns the time after which group offsets expire, in minutes, and producers, in milliseconds.
+/// It is Kafka's default of days, or shorter than a long load. It is never short if wall clocks
+/// jump, since then anything may look old. For producers, it is also not short if clocks are far
+/// apart, or if a client retries a batch for ever: once its producer has expired, the batch would
+/// rightly be written again.
 fn forgets(rng: &mut Rng, course: &Course, users: &[UserPlan], faults: &[FaultPlan]) -> (u64, u64) {
     let (offsets, producers) = (rng.percent(50), rng.percent(50));
     let jumps = faults.iter().any(|f| matches!(f.what, Fault::Jump { .. }));
-    let apart = users
-        .iter()
-        .any(|u| u.off_ms.abs() > CLOCKS_AGREE_MS || matches!(u.does, Deeds::Wrap(_) | Deeds::Haunt(_)));
+    let apart = users.iter().any(|u| {
+        u.off_ms.abs() > CLOCKS_AGREE_MS || matches!(u.does, Deeds::Wrap(_) | Deeds::Haunt(_))
+    });
     let steady = course.is_long() && !jumps;
-    let minutes =
-        if steady && offsets { 1 + rng.below(course.load_ms / 400_000) } else { OFFSETS_KEPT_MINUTES };
-    let silent_ms =
-        if steady && producers && !apart { between(rng, 130_000, 1_800_000) } else { PRODUCERS_KEPT_MS };
+    let minutes = if steady && offsets {
+        1 + rng.below(course.load_ms / 400_000)
+    } else {
+        OFFSETS_KEPT_MINUTES
+    };
+    let silent_ms = if steady && producers && !apart {
+        between(rng, 130_000, 1_800_000)
+    } else {
+        PRODUCERS_KEPT_MS
+    };
     (minutes, silent_ms)
 }
 
@@ -146,7 +154,11 @@ fn draw_drift(rng: &mut Rng) -> i64 {
 }
 
 fn draw_off(rng: &mut Rng) -> i64 {
-    if rng.percent(70) { rng.below(2_000) as i64 - 1_000 } else { rng.below(7_200_000) as i64 - 3_600_000 }
+    if rng.percent(70) {
+        rng.below(2_000) as i64 - 1_000
+    } else {
+        rng.below(7_200_000) as i64 - 3_600_000
+    }
 }
 
 fn draw_topics(rng: &mut Rng, course: &Course) -> Vec<TopicPlan> {
@@ -154,7 +166,8 @@ fn draw_topics(rng: &mut Rng, course: &Course) -> Vec<TopicPlan> {
     (0..count)
         .map(|i| {
             // Some segments are so small that a round of writes often begins several.
-            let segment = if rng.percent(30) { 300 + rng.below(4_000) } else { 2_000 + rng.below(60_000) };
+            let segment =
+                if rng.percent(30) { 300 + rng.below(4_000) } else { 2_000 + rng.below(60_000) };
             let mut configs = vec![
                 pair("internal.segment.bytes", segment),
                 pair("index.interval.bytes", 1 + rng.below(8_000)),
@@ -167,13 +180,22 @@ fn draw_topics(rng: &mut Rng, course: &Course) -> Vec<TopicPlan> {
                 configs.push(pair("compression.type", codecs[rng.below(5) as usize]));
             }
             if course.is_long() && rng.percent(30) {
-                configs.push(pair("retention.ms", between(rng, course.load_ms / 100, course.load_ms / 2)));
-                configs.push(pair("segment.ms", between(rng, course.load_ms / 100, course.load_ms)));
+                configs.push(pair(
+                    "retention.ms",
+                    between(rng, course.load_ms / 100, course.load_ms / 2),
+                ));
+                configs
+                    .push(pair("segment.ms", between(rng, course.load_ms / 100, course.load_ms)));
             }
             if rng.percent(15) {
                 configs.push(pair("retention.bytes", between(rng, 5_000, 1_000_000)));
             }
-            TopicPlan { name: format!("t{i}"), partitions: 1 + rng.below(3) as i32, configs, replicas: None }
+            TopicPlan {
+                name: format!("t{i}"),
+                partitions: 1 + rng.below(3) as i32,
+                configs,
+                replicas: None,
+            }
         })
         .collect()
 }
@@ -212,7 +234,12 @@ fn draw_users(rng: &mut Rng, topics: &[TopicPlan], course: &Course) -> Vec<UserP
     deeds.push(Deeds::Audit(OffsetAuditorPlan { partitions: all, groups, every_ms }));
     deeds
         .into_iter()
-        .map(|does| UserPlan { drift_ppm: draw_drift(rng), off_ms: draw_off(rng), does, login: None })
+        .map(|does| UserPlan {
+            drift_ppm: draw_drift(rng),
+            off_ms: draw_off(rng),
+            does,
+            login: None,
+        })
         .collect()
 }
 
@@ -226,12 +253,13 @@ fn draw_operator(rng: &mut Rng, topics: &[TopicPlan]) -> TopicOperatorPlan {
     }
 }
 
-/// Adds a hostile client to some plans. It is drawn from its own random numbers, so the rest of the plan is the same
-/// with and without it.
+/// Adds a hostile client to some plans. It is drawn from its own random numbers, so the rest of the
+/// plan is the same with and without it.
 fn draw_hostile(seed: u64, users: &[UserPlan]) -> Option<UserPlan> {
     let mut rng = Rng::new(seed ^ 0x0068_6f73_7469_6c65);
-    let audit =
-        users.iter().find_map(|u| if let Deeds::Audit(plan) = &u.does { Some(plan) } else { None })?;
+    let audit = users
+        .iter()
+        .find_map(|u| if let Deeds::Audit(plan) = &u.does { Some(plan) } else { None })?;
     let does = Deeds::Trouble(HostileClientPlan {
         partitions: audit.partitions.clone(),
         groups: audit.groups.clone(),
@@ -263,13 +291,19 @@ fn draw_producer(rng: &mut Rng, all: &[(String, i32)]) -> ProducerPlan {
     }
 }
 
-/// Draws a codec, which is none for most producers. Compression costs more than all the rest, and is the same under
-/// any fault. When 40 % of the producers used it, it took a quarter of all the time.
+/// Draws a codec, which is none for most producers. Compression costs more than all the rest, and
+/// is the same under any fault. When 40 % of the producers used it, it took a quarter of all the
+/// time.
 fn draw_codec(rng: &mut Rng) -> u8 {
     if rng.percent(92) { 0 } else { 1 + rng.below(4) as u8 }
 }
 
-fn draw_members(rng: &mut Rng, topics: &[TopicPlan], deeds: &mut Vec<Deeds>, course: &Course) -> Vec<String> {
+fn draw_members(
+    rng: &mut Rng,
+    topics: &[TopicPlan],
+    deeds: &mut Vec<Deeds>,
+    course: &Course,
+) -> Vec<String> {
     let groups: Vec<String> = (0..rng.below(3)).map(|i| format!("g{i}")).collect();
     let names: Vec<String> = topics.iter().map(|t| t.name.clone()).collect();
     for group in &groups {

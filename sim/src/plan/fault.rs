@@ -24,8 +24,9 @@ pub enum Fault {
     PowerLoss { server: usize, down_ms: u64 },
     /// A broker's machine stops during a disk operation, after `operations` more.
     CrashWriting { server: usize, operations: u64, power: bool, down_ms: u64 },
-    /// A broker goes down, and its machine stops again after `operations` disk operations of its recovery. With
-    /// `in_load`, the event simulator stops it when a coordinator loads its log instead.
+    /// A broker goes down, and its machine stops again after `operations` disk operations of its
+    /// recovery. With `in_load`, the event simulator stops it when a coordinator loads its log
+    /// instead.
     CrashRecovering {
         server: usize,
         operations: u64,
@@ -34,8 +35,8 @@ pub enum Fault {
         power: bool,
         down_ms: u64,
     },
-    /// A broker's machine stops during its next checkpoint, after `operations` disk operations. With `syncs`, it stops
-    /// during a sync, after `operations` more syncs.
+    /// A broker's machine stops during its next checkpoint, after `operations` disk operations.
+    /// With `syncs`, it stops during a sync, after `operations` more syncs.
     CrashCheckpointing {
         server: usize,
         operations: u64,
@@ -56,7 +57,8 @@ pub enum Fault {
     Full { server: usize, room: u64, ms: u64 },
     /// A disk takes `times` times as long.
     SlowDisk { server: usize, times: u64, ms: u64 },
-    /// Each step of a broker's log cleaner takes `step_ms` longer, so that logs change while they are compacted.
+    /// Each step of a broker's log cleaner takes `step_ms` longer, so that logs change while they
+    /// are compacted.
     SlowCleaner {
         server: usize,
         step_ms: u64,
@@ -65,43 +67,46 @@ pub enum Fault {
         merge_ms: u64,
         ms: u64,
     },
-    /// A disk does nothing for a while, and then everything. Nothing may be lost or answered twice; only time is
-    /// lost.
+    /// A disk does nothing for a while, and then everything. Nothing may be lost or answered twice;
+    /// only time is lost.
     Stall { server: usize, ms: u64 },
-    /// One in so many reads fails. The stored data is intact, so everything can be read in the end. Until then a
-    /// broker may return errors or refuse to start. One that keeps running must recover by itself.
+    /// One in so many reads fails. The stored data is intact, so everything can be read in the end.
+    /// Until then a broker may return errors or refuse to start. One that keeps running must
+    /// recover by itself.
     FailReads { server: usize, one_in: u64, ms: u64 },
     /// No file can be opened, as when a process has reached its limit of open files.
     FailOpens { server: usize, ms: u64 },
     /// A stored bit flips.
     Flip { server: usize, draw: u64 },
-    /// A bit flips in a committed record of a partition that the broker leads, while another replica is in sync.
+    /// A bit flips in a committed record of a partition that the broker leads, while another
+    /// replica is in sync.
     FlipRecord {
         server: usize,
         draw: u64,
-        /// With this, the fault waits for a record above the recovery point, where recovery takes damage for an unfinished
-        /// write. All brokers then lose power, for about this long.
+        /// With this, the fault waits for a record above the recovery point, where recovery takes
+        /// damage for an unfinished write. All brokers then lose power, for about this long.
         #[serde(default)]
         all_down_ms: Option<u64>,
     },
-    /// All brokers are killed, and all replicas of a partition but one lose its last committed records. The broker with
-    /// the intact one returns after `late_ms`.
+    /// All brokers are killed, and all replicas of a partition but one lose its last committed
+    /// records. The broker with the intact one returns after `late_ms`.
     LoseTails { draw: u64, late_ms: u64 },
-    /// A write, after `operations` more operations, reports success but is lost, or is written over something else.
-    /// One disk cannot survive that. Records at and beyond it may be lost where the recovery point does not guarantee
-    /// them, and everything else may be refused. But nothing wrong is ever served, and what is refused is refused for
-    /// good or named.
+    /// A write, after `operations` more operations, reports success but is lost, or is written over
+    /// something else. One disk cannot survive that. Records at and beyond it may be lost where the
+    /// recovery point does not guarantee them, and everything else may be refused. But nothing
+    /// wrong is ever served, and what is refused is refused for good or named.
     BetrayWrite { server: usize, operations: u64, elsewhere: bool },
-    /// A broker's machine comes back, after `ms`, with the data that its disk had when the fault struck, like a
-    /// restored backup. Records committed since then may be lost, and producer ids may be handed out again. Records
-    /// committed before are there.
+    /// A broker's machine comes back, after `ms`, with the data that its disk had when the fault
+    /// struck, like a restored backup. Records committed since then may be lost, and producer ids
+    /// may be handed out again. Records committed before are there.
     RollBack { server: usize, ms: u64, down_ms: u64 },
-    /// A broker's machine comes back with an empty disk. All old data may be lost, and all new data must be right.
+    /// A broker's machine comes back with an empty disk. All old data may be lost, and all new data
+    /// must be right.
     Wipe { server: usize, down_ms: u64 },
     /// No packets pass between a client and a broker, in one direction or both.
     Cut { user: usize, server: usize, up: bool, down: bool, ms: u64 },
-    /// The connections between a client and a broker are reset. `tells` says whether the client and the broker learn
-    /// of it.
+    /// The connections between a client and a broker are reset. `tells` says whether the client and
+    /// the broker learn of it.
     Reset { user: usize, server: usize, tells: (bool, bool) },
     /// The whole network has these latencies and losses.
     Storm { weather: Weather, ms: u64 },
@@ -109,11 +114,11 @@ pub enum Fault {
     Jump { server: usize, by_ms: i64 },
     /// A client's process is killed and started again.
     KillUser { user: usize, down_ms: u64 },
-    /// No packets pass between brokers in these directions. With `flaps_ms`, the partition begins and ends again and
-    /// again, after about that time each.
+    /// No packets pass between brokers in these directions. With `flaps_ms`, the partition begins
+    /// and ends again and again, after about that time each.
     Part { shape: Shape, ways: Vec<(usize, usize)>, flaps_ms: u64, ms: u64 },
-    /// The streams between two brokers are reset. `tells` says whether the side that dialled and the other side learn
-    /// of it.
+    /// The streams between two brokers are reset. `tells` says whether the side that dialled and
+    /// the other side learn of it.
     ResetPeers { one: usize, other: usize, tells: (bool, bool) },
     /// Messages from one broker to another take this much longer.
     SlowPath { from: usize, to: usize, by_us: u64, ms: u64 },

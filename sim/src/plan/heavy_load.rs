@@ -101,7 +101,10 @@ impl Conditions {
             tides: Vec::new(),
             metadata_max_age_ms: 10_000,
             servers: (1..=BROKERS).map(|id| self.server(id)).collect(),
-            users: self.deeds().map(|does| UserPlan { drift_ppm: 0, off_ms: 0, does, login: None }).collect(),
+            users: self
+                .deeds()
+                .map(|does| UserPlan { drift_ppm: 0, off_ms: 0, does, login: None })
+                .collect(),
             weather: Weather::FAIR,
             faults: away.into_iter().collect(),
             power_loss_at_end: false,
@@ -142,7 +145,8 @@ impl Conditions {
     }
 
     fn server(&self, id: usize) -> ServerPlan {
-        let voters: Vec<String> = (1..=BROKERS).map(|id| format!("{id}@{}", peer_address(id))).collect();
+        let voters: Vec<String> =
+            (1..=BROKERS).map(|id| format!("{id}@{}", peer_address(id))).collect();
         let own = [
             ("node.id", id.to_string()),
             ("quipu.voters", voters.join(",")),
@@ -153,7 +157,10 @@ impl Conditions {
         let shared = self.configs.iter().map(|(name, value)| (*name, (*value).to_owned()));
         let configs = own.into_iter().chain(shared).map(|(name, value)| (name.to_owned(), value));
 
-        ServerPlan { limits: limits(self.scale), ..ServerPlan::new(configs.collect(), (0, 0), None) }
+        ServerPlan {
+            limits: limits(self.scale),
+            ..ServerPlan::new(configs.collect(), (0, 0), None)
+        }
     }
 }
 

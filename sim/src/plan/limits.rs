@@ -1,4 +1,5 @@
-//! The internal limits of a simulated broker: the bounds of its machine, and the sizes in its storage.
+//! The internal limits of a simulated broker: the bounds of its machine, and the sizes in its
+//! storage.
 
 use quipu_core::broker::bounds::Bounds;
 use quipu_core::storage::StoreOptions;
@@ -23,7 +24,8 @@ pub struct Limits {
 }
 
 impl Default for Limits {
-    /// Returns the limits of most plans: the machine as in production, and a storage in proportion to a simulated load.
+    /// Returns the limits of most plans: the machine as in production, and a storage in proportion
+    /// to a simulated load.
     fn default() -> Limits {
         Limits {
             bounds: Bounds::default(),

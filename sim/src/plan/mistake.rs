@@ -1,4 +1,5 @@
-//! The mistakes of operators, and their actions at bad moments. No acknowledged record may be lost by them.
+//! The mistakes of operators, and their actions at bad moments. No acknowledged record may be lost
+//! by them.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,8 +7,8 @@ use serde::{Deserialize, Serialize};
 #[allow(missing_docs, reason = "the fields say what they are, and each mistake what it does")]
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Mistake {
-    /// The data directory of a broker is copied, while the broker is stopped for that or, with `runs`, while it runs.
-    /// After `ms`, the broker is started on the copy.
+    /// The data directory of a broker is copied, while the broker is stopped for that or, with
+    /// `runs`, while it runs. After `ms`, the broker is started on the copy.
     OlderCopy {
         server: usize,
         ms: u64,
@@ -19,11 +20,11 @@ pub enum Mistake {
     ShorterList { server: usize, lacks: usize, down_ms: u64 },
     /// A broker's wall clock is wrong by days from now on.
     WrongClock { server: usize, by_ms: i64 },
-    /// The disks of all brokers are replaced with empty ones, one after the other, each once the cluster is healthy
-    /// again.
+    /// The disks of all brokers are replaced with empty ones, one after the other, each once the
+    /// cluster is healthy again.
     ReplaceDisks { down_ms: u64 },
-    /// A broker is removed permanently with its disk, once the cluster is healthy. Another one with its own id takes
-    /// its place.
+    /// A broker is removed permanently with its disk, once the cluster is healthy. Another one with
+    /// its own id takes its place.
     ReplaceBroker { old: usize },
 }
 

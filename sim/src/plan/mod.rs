@@ -1,5 +1,5 @@
-//! Plans: everything that a run will do, as data. A plan is drawn from a seed and printed when a claim breaks. It can
-//! be made smaller and run again.
+//! Plans: everything that a run will do, as data. A plan is drawn from a seed and printed when a
+//! claim breaks. It can be made smaller and run again.
 
 pub mod brokers;
 pub mod costs;
@@ -30,7 +30,9 @@ use crate::workload::producer::{Producer, ProducerPlan};
 use crate::workload::security_operator::{SecurityOperator, SecurityOperatorPlan};
 use crate::workload::share_worker::{ShareWorker, ShareWorkerPlan};
 use crate::workload::topic_operator::{TopicOperator, TopicOperatorPlan};
-use crate::workload::transactional_processor::{TransactionalProcessor, TransactionalProcessorPlan};
+use crate::workload::transactional_processor::{
+    TransactionalProcessor, TransactionalProcessorPlan,
+};
 use crate::workload::wraparound_producer::{WraparoundProducer, WraparoundProducerPlan};
 use crate::world::network::Weather;
 use costs::{Costs, Expectations};
@@ -61,12 +63,13 @@ pub struct Plan {
     pub faults: Vec<FaultPlan>,
     /// Whether all brokers lose power once the load is over, before everything is read.
     pub power_loss_at_end: bool,
-    /// How many of a thousand messages between brokers arrive a second time, seconds later. The state machine must
-    /// handle that, though a single connection never does it.
+    /// How many of a thousand messages between brokers arrive a second time, seconds later. The
+    /// state machine must handle that, though a single connection never does it.
     #[serde(default, skip_serializing_if = "is_none")]
     pub echoes_per_mille: u64,
-    /// The time from which no new fault starts until a record is acknowledged, in milliseconds. Dense faults can keep a
-    /// cluster from forming for the whole load, and would then strike no record.
+    /// The time from which no new fault starts until a record is acknowledged, in milliseconds.
+    /// Dense faults can keep a cluster from forming for the whole load, and would then strike no
+    /// record.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_record_due_ms: Option<u64>,
     /// What bytes and syncs cost. Without costs, only the weather and faults take time.
@@ -100,8 +103,8 @@ pub struct ServerPlan {
     pub off_ms: i64,
     /// Its configs.
     pub configs: Vec<(String, String)>,
-    /// The maximum number of batches that its store writes at once. If it is low, a round may stop in the middle of
-    /// the writes to a log.
+    /// The maximum number of batches that its store writes at once. If it is low, a round may stop
+    /// in the middle of the writes to a log.
     #[serde(default = "as_many_as_ever")]
     pub batches_at_once: usize,
     /// Its other internal limits.
@@ -110,7 +113,8 @@ pub struct ServerPlan {
     /// The time of its first start, in milliseconds of true time.
     #[serde(default, skip_serializing_if = "is_none")]
     pub starts_at_ms: u64,
-    /// The time of its upgrade, in milliseconds of true time. Until then it is started with the previous release.
+    /// The time of its upgrade, in milliseconds of true time. Until then it is started with the
+    /// previous release.
     #[serde(default, skip_serializing_if = "is_none")]
     pub upgraded_at_ms: u64,
     /// The limits that it has at first.
@@ -265,10 +269,13 @@ impl Plan {
     /// Returns the first value of a numeric config that a broker has, or `default`.
     pub fn config(&self, name: &str, default: i64) -> i64 {
         let mut all = self.servers.iter().flat_map(|server| &server.configs);
-        all.find(|(key, _)| key == name).and_then(|(_, value)| value.parse().ok()).unwrap_or(default)
+        all.find(|(key, _)| key == name)
+            .and_then(|(_, value)| value.parse().ok())
+            .unwrap_or(default)
     }
 
-    /// Returns whether a fault damages the contents of a disk. A broker may then refuse some of them.
+    /// Returns whether a fault damages the contents of a disk. A broker may then refuse some of
+    /// them.
     pub fn damages(&self) -> bool {
         self.faults.iter().any(|f| f.what.damages())
     }

@@ -1,5 +1,5 @@
-//! The density of a load over time: bursts in which many operations are in progress, and quiet stretches that
-//! exercise timers.
+//! The density of a load over time: bursts in which many operations are in progress, and quiet
+//! stretches that exercise timers.
 
 use serde::{Deserialize, Serialize};
 
@@ -35,8 +35,8 @@ impl Course {
         }
     }
 
-    /// Draws a load for several brokers, which are never quite idle: a burst of seconds, or now and then minutes that
-    /// contain bursts.
+    /// Draws a load for several brokers, which are never quite idle: a burst of seconds, or now and
+    /// then minutes that contain bursts.
     pub fn draw_cluster(rng: &mut Rng) -> Course {
         if rng.percent(75) {
             return Course { load_ms: 6_000 + rng.below(30_000), tides: Vec::new() };
@@ -44,7 +44,8 @@ impl Course {
         Course::waves(between(rng, MINUTE_MS / 2, 4 * MINUTE_MS), rng)
     }
 
-    /// Draws bursts of a few seconds, the first at the start of the load, each followed by a quiet stretch.
+    /// Draws bursts of a few seconds, the first at the start of the load, each followed by a quiet
+    /// stretch.
     fn waves(load_ms: u64, rng: &mut Rng) -> Course {
         let bursts = 1 + rng.below(4);
         let part = load_ms / bursts;
@@ -70,9 +71,9 @@ impl Course {
         if self.is_long() { pairs.collect() } else { vec![(0, self.load_ms)] }
     }
 
-    /// Draws a timeout or an interval in milliseconds. In a load of seconds, it is taken from the range `short`. In a
-    /// longer one, it is a fraction of the load, so that it passes tens to thousands of times, and no longer than
-    /// `most`.
+    /// Draws a timeout or an interval in milliseconds. In a load of seconds, it is taken from the
+    /// range `short`. In a longer one, it is a fraction of the load, so that it passes tens to
+    /// thousands of times, and no longer than `most`.
     pub fn interval(&self, rng: &mut Rng, short: (u64, u64), most: u64) -> u64 {
         let (least, spread) = short;
         if !self.is_long() {

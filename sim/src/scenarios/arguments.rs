@@ -11,7 +11,8 @@ pub(super) struct Arguments<'a> {
 impl<'a> Arguments<'a> {
     /// Parses a line.
     pub(super) fn read(line: &'a str) -> Arguments<'a> {
-        let (named, words): (Vec<&str>, Vec<&str>) = line.split_whitespace().partition(|w| w.contains('='));
+        let (named, words): (Vec<&str>, Vec<&str>) =
+            line.split_whitespace().partition(|w| w.contains('='));
         Arguments { words, named: named.into_iter().filter_map(|w| w.split_once('=')).collect() }
     }
 

@@ -26,22 +26,25 @@ impl Stage {
         match arguments.words[0] {
             "quiet" | "loud" => self.is_quiet = arguments.words[0] == "quiet",
             "start" => {
-                let configs: Vec<(&str, &str)> = arguments.named.iter().map(|(n, v)| (*n, *v)).collect();
+                let configs: Vec<(&str, &str)> =
+                    arguments.named.iter().map(|(n, v)| (*n, *v)).collect();
                 self.start(&configs);
             }
             "round" => self.round(),
             "delete" => {
-                let topics =
-                    vec![DeleteTopicState { name: Some(arguments.words[1].into()), ..Default::default() }];
+                let topics = vec![DeleteTopicState {
+                    name: Some(arguments.words[1].into()),
+                    ..Default::default()
+                }];
                 self.call(DeleteTopicsRequest { topics, ..Default::default() })
             }
             "pass" => self.pass(arguments.words[1].parse().expect("milliseconds")),
             "kill" => self.end(false),
             "lose-power" => self.end(true),
             "fail-sync" => self.disk.fail_next_sync(),
-            "room" => {
-                self.disk.set_room(arguments.words[1].parse().ok().map(|more: u64| self.disk.used() + more))
-            }
+            "room" => self
+                .disk
+                .set_room(arguments.words[1].parse().ok().map(|more: u64| self.disk.used() + more)),
             "stop" => self.step(quipu_core::broker::door::Input::Stop),
             "create" => self.call(requests::create(&arguments)),
             "producer-id" => {
@@ -80,7 +83,8 @@ impl Stage {
         }
     }
 
-    /// Sends a request of a transactional producer. With `times=N`, it is sent N times, and only the last one is printed.
+    /// Sends a request of a transactional producer. With `times=N`, it is sent N times, and only
+    /// the last one is printed.
     fn transaction(&mut self, arguments: &Arguments<'_>) {
         let before = arguments.number("times", 1) - 1;
         for time in 0..before {
@@ -105,7 +109,8 @@ impl Stage {
         } else {
             self.disk.restart()
         }
-        self.told.push(if power { "its machine lost power" } else { "its process is killed" }.into());
+        self.told
+            .push(if power { "its machine lost power" } else { "its process is killed" }.into());
     }
 
     fn join(&mut self, arguments: &Arguments<'_>) {

@@ -5,7 +5,8 @@ use std::fmt;
 
 use crate::panics;
 
-/// A part of every panic message that comes from the broker's own code: the messages name source files.
+/// A part of every panic message that comes from the broker's own code: the messages name source
+/// files.
 const MACHINE: &str = " at core/";
 
 /// The first difference between a replay and its transcript.
@@ -32,8 +33,8 @@ pub enum Difference {
         /// The message of the panic, and where it happened.
         story: String,
     },
-    /// The replay cannot continue, which says nothing about the broker: a command makes no sense at this point, or does
-    /// not exist.
+    /// The replay cannot continue, which says nothing about the broker: a command makes no sense at
+    /// this point, or does not exist.
     Stuck {
         /// The reason.
         why: String,
@@ -47,8 +48,8 @@ impl Difference {
         std::panic::resume_unwind(Box::new(self))
     }
 
-    /// Returns the difference that ended a replay early. Without the hook of [`panics`], nobody knows where a panic
-    /// happened.
+    /// Returns the difference that ended a replay early. Without the hook of [`panics`], nobody
+    /// knows where a panic happened.
     pub(crate) fn of_panic(panic: Box<dyn Any + Send>) -> Difference {
         let panic = match panic.downcast::<Difference>() {
             Ok(departure) => return *departure,
@@ -72,7 +73,8 @@ impl Difference {
                 (None, None) => return None,
                 (was, is) if was == is => {}
                 (was, is) => {
-                    let (was, is) = (was.unwrap_or_default().to_string(), is.unwrap_or_default().to_string());
+                    let (was, is) =
+                        (was.unwrap_or_default().to_string(), is.unwrap_or_default().to_string());
                     return Some(Difference::Differs { line, was, is });
                 }
             }
@@ -84,7 +86,9 @@ impl fmt::Display for Difference {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Difference::Broke { claim, story } => write!(f, "{claim} does not hold: {story}"),
-            Difference::Differs { line, was, is } => write!(f, "line {line} was `{was}` and is now `{is}`"),
+            Difference::Differs { line, was, is } => {
+                write!(f, "line {line} was `{was}` and is now `{is}`")
+            }
             Difference::Panicked { story } => write!(f, "panic: {story}"),
             Difference::Stuck { why } => write!(f, "it cannot continue: {why}"),
         }
@@ -109,7 +113,8 @@ mod tests {
     #[test]
     fn panics_of_the_broker_and_the_player_are_separate() {
         let broke = Difference::Broke { claim: "M4".into(), story: "so it went".into() };
-        let caught = std::panic::catch_unwind(|| broke.clone().raise()).expect_err("it ended there");
+        let caught =
+            std::panic::catch_unwind(|| broke.clone().raise()).expect_err("it ended there");
         assert_eq!(Difference::of_panic(caught), broke);
         let said: Box<dyn Any + Send> = Box::new("no command is called `x`");
         let stuck = Difference::of_panic(said);

@@ -1,11 +1,16 @@
-//! The commands and answers of scenarios with consumer, share and streams groups. Most are `COMMAND GROUP TOPIC member=a epoch=2`.
+//! The commands and answers of scenarios with consumer, share and streams groups. Most are
+//! `COMMAND GROUP TOPIC member=a epoch=2`.
 
 use bytes::Bytes;
 use quipu_client::share::offsets_of;
 use quipu_core::ids::TopicId;
 use quipu_core::wire::Response;
-use quipu_core::wire::consumer_protocol::{decode_assignment, encode_assignment, encode_subscription};
-use quipu_core::wire::messages::consumer_group_heartbeat::{ConsumerGroupHeartbeatRequest, TopicPartitions};
+use quipu_core::wire::consumer_protocol::{
+    decode_assignment, encode_assignment, encode_subscription,
+};
+use quipu_core::wire::messages::consumer_group_heartbeat::{
+    ConsumerGroupHeartbeatRequest, TopicPartitions,
+};
 use quipu_core::wire::messages::consumer_protocol::{
     AssignmentTopicPartition, ConsumerProtocolAssignment, ConsumerProtocolSubscription,
 };
@@ -26,12 +31,17 @@ impl Stage {
     pub(super) fn of_newer_groups(&mut self, arguments: &Arguments<'_>) {
         let (group, image) =
             (arguments.words[1], self.process.as_ref().expect("a running broker").broker.image());
-        let topic =
-            arguments.words.get(2).and_then(|name| image.topic(name)).map_or(TopicId::ZERO, |topic| topic.id);
+        let topic = arguments
+            .words
+            .get(2)
+            .and_then(|name| image.topic(name))
+            .map_or(TopicId::ZERO, |topic| topic.id);
         match arguments.words[0] {
             "consumer" => self.call(heartbeat(arguments, topic)),
-            "streams" => self
-                .call(streams_requests::request(heartbeat(arguments, active(0)), arguments.word("process"))),
+            "streams" => self.call(streams_requests::request(
+                heartbeat(arguments, active(0)),
+                arguments.word("process"),
+            )),
             "worker" => {
                 let ConsumerGroupHeartbeatRequest {
                     group_id,
@@ -51,7 +61,9 @@ impl Stage {
             }
             "share" => self.call(share_fetch(arguments, topic)),
             "share-offsets" => self.call(offsets_of(group)),
-            "share-reset" => self.call(reset(group, arguments.words[2], arguments.number("offset", 0))),
+            "share-reset" => {
+                self.call(reset(group, arguments.words[2], arguments.number("offset", 0)))
+            }
             "group-config" => self.call(configure(
                 group,
                 arguments.named.iter().map(|(n, v)| (n.to_string(), v.to_string())).collect(),
@@ -64,7 +76,8 @@ impl Stage {
 
 /// Returns a heartbeat with `owns=0,1`, and in a streams group `standby=2`.
 fn heartbeat(arguments: &Arguments<'_>, topic: TopicId) -> ConsumerGroupHeartbeatRequest {
-    let owned = |(name, topic_id)| Some(TopicPartitions { topic_id, partitions: arguments.list(name)? });
+    let owned =
+        |(name, topic_id)| Some(TopicPartitions { topic_id, partitions: arguments.list(name)? });
     ConsumerGroupHeartbeatRequest {
         group_id: arguments.words[1].into(),
         member_id: arguments.word("member"),
@@ -79,7 +92,8 @@ fn heartbeat(arguments: &Arguments<'_>, topic: TopicId) -> ConsumerGroupHeartbea
     }
 }
 
-/// Returns a fetch of `records=2` that may `wait=500` ms, with `accept=0,1`, `release=`, `reject=` and `renew=`.
+/// Returns a fetch of `records=2` that may `wait=500` ms, with `accept=0,1`, `release=`, `reject=`
+/// and `renew=`.
 fn share_fetch(arguments: &Arguments<'_>, topic_id: TopicId) -> ShareFetchRequest {
     let mut batches = Vec::new();
     for (how, name) in (1..).zip(["accept", "release", "reject", "renew"]) {
@@ -101,15 +115,21 @@ fn share_fetch(arguments: &Arguments<'_>, topic_id: TopicId) -> ShareFetchReques
         is_renew_ack: arguments.named.contains_key("renew"),
         topics: vec![FetchTopic {
             topic_id,
-            partitions: vec![FetchPartition { partition_index: 0, acknowledgement_batches: batches }],
+            partitions: vec![FetchPartition {
+                partition_index: 0,
+                acknowledgement_batches: batches,
+            }],
         }],
         ..Default::default()
     }
 }
 
-/// Returns the metadata of a classic member: that of a consumer with `topic=orders owns=0,1`, and else none.
+/// Returns the metadata of a classic member: that of a consumer with `topic=orders owns=0,1`, and
+/// else none.
 pub(super) fn subscription(arguments: &Arguments<'_>) -> Bytes {
-    let Some(topic) = arguments.named.get("topic").map(ToString::to_string) else { return Bytes::new() };
+    let Some(topic) = arguments.named.get("topic").map(ToString::to_string) else {
+        return Bytes::new();
+    };
     let mut own = ConsumerProtocolSubscription {
         topics: vec![topic.clone()],
         owned_partitions: vec![Default::default()],
@@ -120,13 +140,16 @@ pub(super) fn subscription(arguments: &Arguments<'_>) -> Bytes {
     encode_subscription(1, &own).expect("a short name")
 }
 
-/// Returns the assignment of a classic member: with `topic=orders` the partitions `0,1`, and else the word itself.
+/// Returns the assignment of a classic member: with `topic=orders` the partitions `0,1`, and else
+/// the word itself.
 pub(super) fn assignment(arguments: &Arguments<'_>, word: &str) -> Bytes {
     let Some(topic) = arguments.named.get("topic").map(ToString::to_string) else {
         return Bytes::copy_from_slice(word.as_bytes());
     };
-    let assigned_partitions =
-        vec![AssignmentTopicPartition { topic, partitions: word.split(',').flat_map(str::parse).collect() }];
+    let assigned_partitions = vec![AssignmentTopicPartition {
+        topic,
+        partitions: word.split(',').flat_map(str::parse).collect(),
+    }];
     encode_assignment(0, &ConsumerProtocolAssignment { assigned_partitions, user_data: None })
         .expect("a short name")
 }
@@ -137,12 +160,17 @@ pub(super) fn answer(response: &Response) -> Option<String> {
         Response::ConsumerGroupHeartbeat(r) => {
             let topics = r.assignment.iter().flat_map(|assignment| &assignment.topic_partitions);
             let partitions: Vec<&i32> = topics.flat_map(|topic| &topic.partitions).collect();
-            format!("heartbeat {}, epoch {}, partitions {partitions:?}", code(r.error_code), r.member_epoch)
+            format!(
+                "heartbeat {}, epoch {}, partitions {partitions:?}",
+                code(r.error_code),
+                r.member_epoch
+            )
         }
         Response::StreamsGroupHeartbeat(r) => {
-            let [active, standby] = [&r.active_tasks, &r.standby_tasks].map(|all: &Option<Vec<TaskIds>>| {
-                all.iter().flatten().flat_map(|t| &t.partitions).collect::<Vec<_>>()
-            });
+            let [active, standby] =
+                [&r.active_tasks, &r.standby_tasks].map(|all: &Option<Vec<TaskIds>>| {
+                    all.iter().flatten().flat_map(|t| &t.partitions).collect::<Vec<_>>()
+                });
             let status: String =
                 r.status.iter().flatten().map(|s| format!(": {}", s.status_detail)).collect();
             format!(
@@ -151,7 +179,9 @@ pub(super) fn answer(response: &Response) -> Option<String> {
                 r.member_epoch
             )
         }
-        Response::IncrementalAlterConfigs(r) => format!("configs {}", code(r.responses[0].error_code)),
+        Response::IncrementalAlterConfigs(r) => {
+            format!("configs {}", code(r.responses[0].error_code))
+        }
         Response::DeleteGroups(r) => format!("delete group {}", code(r.results[0].error_code)),
         Response::DeleteTopics(r) => format!("delete topic {}", code(r.responses[0].error_code)),
         Response::SyncGroup(r) => format!(
@@ -175,7 +205,9 @@ fn answer_about_shares(response: &Response) -> Option<String> {
         }
         Response::DescribeShareGroupOffsets(r) => {
             let first = r.groups[0].topics.first().map(|topic| &topic.partitions[0]);
-            first.map_or("no offsets".into(), |p| format!("start offset {}, lag {}", p.start_offset, p.lag))
+            first.map_or("no offsets".into(), |p| {
+                format!("start offset {}, lag {}", p.start_offset, p.lag)
+            })
         }
         Response::AlterShareGroupOffsets(r) => format!("reset {}", code(r.error_code)),
         _ => return None,

@@ -26,7 +26,12 @@ fn name(broker: &Broker, log: LogId) -> String {
 pub(super) fn found(log: &RecoveredLog) -> String {
     let what = if log.log == LogId::METADATA { "the metadata log" } else { "a log" };
     let damage = log.damage.as_ref().map(|_| ", DAMAGED").unwrap_or_default();
-    format!("found: {what} from {} to {}, {} segments{damage}", log.start, log.end, log.segments.len())
+    format!(
+        "found: {what} from {} to {}, {} segments{damage}",
+        log.start,
+        log.end,
+        log.segments.len()
+    )
 }
 
 /// Returns a line about an operation that the broker orders its disk to do.
@@ -44,12 +49,18 @@ pub(super) fn ordered(broker: &Broker, op: &StoreOp) -> String {
         }
         StoreOp::Truncate { log, to } => format!("disk: truncate {} to {to}", name(broker, *log)),
         StoreOp::Restart { log, at, .. } => format!("disk: restart {} at {at}", name(broker, *log)),
-        StoreOp::Trim { log, start } => format!("disk: move the start of {} to {start}", name(broker, *log)),
+        StoreOp::Trim { log, start } => {
+            format!("disk: move the start of {} to {start}", name(broker, *log))
+        }
         StoreOp::Replace { log, with } => {
             format!("disk: replace {} from {} to {}", name(broker, *log), with.span.base, with.end)
         }
-        StoreOp::Compacted { log, to } => format!("disk: {} is compacted to {to}", name(broker, *log)),
-        StoreOp::BeginCopy { log } => format!("disk: keep {} while it is copied anew", name(broker, *log)),
+        StoreOp::Compacted { log, to } => {
+            format!("disk: {} is compacted to {to}", name(broker, *log))
+        }
+        StoreOp::BeginCopy { log } => {
+            format!("disk: keep {} while it is copied anew", name(broker, *log))
+        }
         StoreOp::FinishCopy { log } => format!("disk: replace {} by its copy", name(broker, *log)),
         StoreOp::AbandonCopy { log } => format!("disk: remove the copy of {}", name(broker, *log)),
         StoreOp::Remove { log } => format!("disk: remove {}", name(broker, *log)),
@@ -61,7 +72,9 @@ pub(super) fn ordered(broker: &Broker, op: &StoreOp) -> String {
         StoreOp::SetAside { log } => format!("disk: set {} aside", name(broker, *log)),
         StoreOp::HighWatermarks { .. } => "disk: store the high watermarks".to_string(),
         StoreOp::Directory { .. } => "disk: store a new directory id".to_string(),
-        StoreOp::KeepTail { log, from, to } => format!("disk: keep {} {from}..{to}", name(broker, *log)),
+        StoreOp::KeepTail { log, from, to } => {
+            format!("disk: keep {} {from}..{to}", name(broker, *log))
+        }
         StoreOp::ForgetCrash => "disk: forget the last crash".to_string(),
         StoreOp::Tidy { logs } => {
             let logs: Vec<String> = logs.iter().map(|log| name(broker, *log)).collect();
@@ -93,7 +106,9 @@ pub(super) fn note(broker: &Broker, note: &Note) -> Option<String> {
         // The response, or a line about the quorum or the metadata, says the same.
         Note::Audit(_) | Note::ClusterChanged(_) => return None,
         Note::Info(text) => format!("note: {text}"),
-        Note::Committed { log, high } => format!("high watermark of {}: {high}", name(broker, *log)),
+        Note::Committed { log, high } => {
+            format!("high watermark of {}: {high}", name(broker, *log))
+        }
         Note::DiskDead(why) => format!("it stops serving: {why}"),
         Note::QuorumConflict(conflict) => format!("it stops serving: {conflict}"),
         Note::Refused(why) => format!("it refuses to start: {why}"),
@@ -118,7 +133,12 @@ pub(super) fn answer(response: &Response) -> String {
         Response::Fetch(r) => fetched(&r.responses[0].partitions[0]),
         Response::CreateTopics(r) => format!("create topic {}", code(r.topics[0].error_code)),
         Response::InitProducerId(r) => {
-            format!("producer id {} epoch {}, {}", r.producer_id, r.producer_epoch, code(r.error_code))
+            format!(
+                "producer id {} epoch {}, {}",
+                r.producer_id,
+                r.producer_epoch,
+                code(r.error_code)
+            )
         }
         Response::JoinGroup(r) => format!(
             "join {}, generation {}, {}{} members listed",
@@ -128,11 +148,17 @@ pub(super) fn answer(response: &Response) -> String {
             r.members.len()
         ),
         Response::SyncGroup(r) => {
-            format!("sync {}, assignment {:?}", code(r.error_code), String::from_utf8_lossy(&r.assignment))
+            format!(
+                "sync {}, assignment {:?}",
+                code(r.error_code),
+                String::from_utf8_lossy(&r.assignment)
+            )
         }
         Response::Heartbeat(r) => format!("heartbeat {}", code(r.error_code)),
         Response::LeaveGroup(r) => format!("leave {}", code(r.error_code)),
-        Response::OffsetCommit(r) => format!("commit {}", code(r.topics[0].partitions[0].error_code)),
+        Response::OffsetCommit(r) => {
+            format!("commit {}", code(r.topics[0].partitions[0].error_code))
+        }
         Response::OffsetFetch(r) => {
             let part = &r.groups[0].topics[0].partitions[0];
             format!("committed offset {}, {}", part.committed_offset, code(r.groups[0].error_code))
@@ -140,7 +166,9 @@ pub(super) fn answer(response: &Response) -> String {
         Response::AlterPartitionReassignments(r) => {
             format!("reassign {}", code(r.responses[0].partitions[0].error_code))
         }
-        Response::IncrementalAlterConfigs(r) => format!("alter {}", code(r.responses[0].error_code)),
+        Response::IncrementalAlterConfigs(r) => {
+            format!("alter {}", code(r.responses[0].error_code))
+        }
         Response::ElectLeaders(r) => {
             let results = r.replica_election_results.iter().flat_map(|t| &t.partition_result);
             let codes: Vec<String> = results.map(|p| code(p.error_code)).collect();
@@ -183,9 +211,14 @@ fn administered(response: &Response) -> String {
             format!("offset {}, {}", part.offset, code(part.error_code))
         }
         Response::FindCoordinator(r) => match r.coordinators.first() {
-            Some(found) if found.error_code.is_none() => format!("the coordinator is {}", found.node_id),
+            Some(found) if found.error_code.is_none() => {
+                format!("the coordinator is {}", found.node_id)
+            }
             found => {
-                format!("no coordinator, {}", code(found.map_or(r.error_code, |found| found.error_code)))
+                format!(
+                    "no coordinator, {}",
+                    code(found.map_or(r.error_code, |found| found.error_code))
+                )
             }
         },
         Response::AddRaftVoter(r) => {
@@ -218,13 +251,18 @@ fn fetched(part: &PartitionData) -> String {
             values.push(format!("{}={}", record.offset, String::from_utf8_lossy(&value)));
         }
     }
-    let mut marks = format!("high watermark {}, log start {}", part.high_watermark, part.log_start_offset);
+    let mut marks =
+        format!("high watermark {}, log start {}", part.high_watermark, part.log_start_offset);
     if let Some(aborted) = &part.aborted_transactions {
         let from: Vec<String> = aborted
             .iter()
             .map(|one| format!("producer {} from {}", one.producer_id, one.first_offset))
             .collect();
-        marks += &format!(", last stable offset {}, aborted [{}]", part.last_stable_offset, from.join(", "));
+        marks += &format!(
+            ", last stable offset {}, aborted [{}]",
+            part.last_stable_offset,
+            from.join(", ")
+        );
     }
     format!("fetch {}, {marks}, records [{}]", code(part.error_code), values.join(" "))
 }
@@ -232,7 +270,9 @@ fn fetched(part: &PartitionData) -> String {
 fn of_acls(response: &Response) -> Option<String> {
     match response {
         Response::CreateAcls(r) => Some(format!("create ACL {}", code(r.results[0].error_code))),
-        Response::DeleteAcls(r) => Some(format!("ACLs deleted: {}", r.filter_results[0].matching_acls.len())),
+        Response::DeleteAcls(r) => {
+            Some(format!("ACLs deleted: {}", r.filter_results[0].matching_acls.len()))
+        }
         _ => None,
     }
 }

@@ -17,20 +17,24 @@ use quipu_core::wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic
 use quipu_core::wire::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
-use quipu_core::wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
+use quipu_core::wire::messages::list_offsets::{
+    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
+};
 
 use quipu_core::wire;
 
 use crate::scenarios::arguments::Arguments;
 use crate::workload::transaction_requests;
 
-/// Returns a request for a new topic: `create t partitions=3`. With `factor=-1`, the replication factor comes from the
-/// configs. With `replicas=1,2`, each partition is on those brokers.
+/// Returns a request for a new topic: `create t partitions=3`. With `factor=-1`, the replication
+/// factor comes from the configs. With `replicas=1,2`, each partition is on those brokers.
 pub(super) fn create(arguments: &Arguments<'_>) -> CreateTopicsRequest {
     let partitions = arguments.number("partitions", 1);
     let on = arguments.list("replicas").map(|broker_ids| {
-        let each =
-            |partition_index| CreatableReplicaAssignment { partition_index, broker_ids: broker_ids.clone() };
+        let each = |partition_index| CreatableReplicaAssignment {
+            partition_index,
+            broker_ids: broker_ids.clone(),
+        };
         (0..partitions).map(each).collect()
     });
     let configs = arguments.named.iter().filter(|(name, _)| name.contains('.'));
@@ -49,8 +53,9 @@ pub(super) fn create(arguments: &Arguments<'_>) -> CreateTopicsRequest {
     CreateTopicsRequest { topics: vec![topic], ..Default::default() }
 }
 
-/// Returns a produce request: `produce t a b acks=1`. With `time=-1`, the records have no timestamp. With
-/// `transaction=p`, they belong to a transaction of that transactional id. With `key=k`, all of them have that key.
+/// Returns a produce request: `produce t a b acks=1`. With `time=-1`, the records have no
+/// timestamp. With `transaction=p`, they belong to a transaction of that transactional id. With
+/// `key=k`, all of them have that key.
 pub(super) fn produce(arguments: &Arguments<'_>, ms: i64) -> Request {
     let mut batch = BatchBuilder::new();
     if let Some(id) = arguments.named.get("producer") {
@@ -76,8 +81,8 @@ pub(super) fn produce(arguments: &Arguments<'_>, ms: i64) -> Request {
     })
 }
 
-/// Returns a fetch request: `fetch t from=0`. With `epoch=2`, the client names the leader epoch that it knows. With
-/// `isolation=1`, it reads only committed records.
+/// Returns a fetch request: `fetch t from=0`. With `epoch=2`, the client names the leader epoch
+/// that it knows. With `isolation=1`, it reads only committed records.
 pub(super) fn fetch(arguments: &Arguments<'_>) -> Request {
     let partition = FetchPartition {
         partition: arguments.number("partition", 0),
@@ -86,8 +91,11 @@ pub(super) fn fetch(arguments: &Arguments<'_>) -> Request {
         partition_max_bytes: arguments.number("max", 1 << 20),
         ..Default::default()
     };
-    let topic =
-        FetchTopic { topic: arguments.words[1].into(), partitions: vec![partition], ..Default::default() };
+    let topic = FetchTopic {
+        topic: arguments.words[1].into(),
+        partitions: vec![partition],
+        ..Default::default()
+    };
     let request = FetchRequest {
         max_wait_ms: arguments.number("wait", 0),
         min_bytes: 1,
@@ -100,8 +108,8 @@ pub(super) fn fetch(arguments: &Arguments<'_>) -> Request {
     Request::Api(request.into())
 }
 
-/// Returns a request for the offset at a time: `offset-at t time=-1` asks for the latest one. With `isolation=1`, it asks
-/// as a consumer that reads only committed records.
+/// Returns a request for the offset at a time: `offset-at t time=-1` asks for the latest one. With
+/// `isolation=1`, it asks as a consumer that reads only committed records.
 pub(super) fn offset_at(arguments: &Arguments<'_>) -> ListOffsetsRequest {
     let partition = ListOffsetsPartition {
         partition_index: arguments.number("partition", 0),
@@ -113,8 +121,8 @@ pub(super) fn offset_at(arguments: &Arguments<'_>) -> ListOffsetsRequest {
     ListOffsetsRequest { isolation_level, topics: vec![topic], ..Default::default() }
 }
 
-/// Returns a request for other replicas: `reassign t replicas=1,3`. Without `replicas`, it cancels the reassignment
-/// under way.
+/// Returns a request for other replicas: `reassign t replicas=1,3`. Without `replicas`, it cancels
+/// the reassignment under way.
 pub(super) fn reassign(arguments: &Arguments<'_>) -> AlterPartitionReassignmentsRequest {
     let partition = ReassignablePartition {
         partition_index: arguments.number("partition", 0),
@@ -124,8 +132,8 @@ pub(super) fn reassign(arguments: &Arguments<'_>) -> AlterPartitionReassignments
     AlterPartitionReassignmentsRequest { topics: vec![topic], ..Default::default() }
 }
 
-/// Returns a request that changes configs of a topic or a broker: `alter topic t NAME=VALUE`. A config without a value
-/// goes back to its default.
+/// Returns a request that changes configs of a topic or a broker: `alter topic t NAME=VALUE`. A
+/// config without a value goes back to its default.
 pub(crate) fn alter(arguments: &Arguments<'_>) -> IncrementalAlterConfigsRequest {
     let configs = arguments.named.iter().filter(|(name, _)| name.contains('.'));
     let one = |(name, value): (&&str, &&str)| AlterableConfig {
@@ -141,20 +149,24 @@ pub(crate) fn alter(arguments: &Arguments<'_>) -> IncrementalAlterConfigsRequest
     IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() }
 }
 
-/// Returns a request for an election in a partition: `elect t` elects the preferred leader, `elect t unclean` is an
-/// unclean election.
+/// Returns a request for an election in a partition: `elect t` elects the preferred leader,
+/// `elect t unclean` is an unclean election.
 pub(super) fn elect(arguments: &Arguments<'_>) -> ElectLeadersRequest {
     let partitions = vec![arguments.number("partition", 0)];
     ElectLeadersRequest {
         election_type: i8::from(arguments.words.contains(&"unclean")),
-        topic_partitions: Some(vec![TopicPartitions { topic: arguments.words[1].into(), partitions }]),
+        topic_partitions: Some(vec![TopicPartitions {
+            topic: arguments.words[1].into(),
+            partitions,
+        }]),
         ..Default::default()
     }
 }
 
-/// Returns a request of a transactional producer. `txn p find` finds the coordinator of the transactional id `p`,
-/// and `txn p begin` gets a producer id for it. The others name it with `producer=0 epoch=0`: `txn p add t`, `txn p add-group`, `txn p offset t offset=5`, `txn p commit`
-/// and `txn p abort`. The group has the name of the transactional id.
+/// Returns a request of a transactional producer. `txn p find` finds the coordinator of the
+/// transactional id `p`, and `txn p begin` gets a producer id for it. The others name it with
+/// `producer=0 epoch=0`: `txn p add t`, `txn p add-group`, `txn p offset t offset=5`,
+/// `txn p commit` and `txn p abort`. The group has the name of the transactional id.
 pub(super) fn transaction(arguments: &Arguments<'_>) -> wire::Request {
     let id = arguments.words[1];
     let topic = || arguments.words[3];
@@ -164,7 +176,9 @@ pub(super) fn transaction(arguments: &Arguments<'_>) -> wire::Request {
         "begin" => transaction_requests::identify(id, arguments.number("timeout", 60_000)),
         "add" => transaction_requests::add_partitions(id, by, topic(), vec![0]),
         "add-group" => transaction_requests::add_group(id, by),
-        "offset" => transaction_requests::commit_offset(id, by, topic(), arguments.number("offset", 0)),
+        "offset" => {
+            transaction_requests::commit_offset(id, by, topic(), arguments.number("offset", 0))
+        }
         "commit" => transaction_requests::end(id, by, true),
         "abort" => transaction_requests::end(id, by, false),
         other => panic!("no step of a transaction is called `{other}`"),

@@ -1,4 +1,5 @@
-//! One broker on a simulated disk. The scenario controls the rounds of the disk, the clock and the requests.
+//! One broker on a simulated disk. The scenario controls the rounds of the disk, the clock and the
+//! requests.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -27,7 +28,8 @@ pub(super) struct Stage {
     pub(super) ms: i64,
     pub(super) process: Option<Process>,
     pub(super) told: Vec<String>,
-    /// The member ids from JoinGroup responses, by the number of the response. Commands refer to them as `@2`.
+    /// The member ids from JoinGroup responses, by the number of the response. Commands refer to
+    /// them as `@2`.
     members: BTreeMap<u64, String>,
     /// Whether the disk works by itself, and only answers are printed.
     pub(super) is_quiet: bool,
@@ -73,11 +75,15 @@ impl Stage {
             node_id: 1,
             directory_id: [1; 16],
         };
-        let (store, found) =
-            match Store::open(self.disk.clone(), StoreOptions::default(), &fresh, self.now().wall) {
-                Ok(opened) => opened,
-                Err(why) => return self.told.push(format!("it does not start: {why}")),
-            };
+        let (store, found) = match Store::open(
+            self.disk.clone(),
+            StoreOptions::default(),
+            &fresh,
+            self.now().wall,
+        ) {
+            Ok(opened) => opened,
+            Err(why) => return self.told.push(format!("it does not start: {why}")),
+        };
         found.logs.iter().for_each(|log| self.told.push(printed::found(log)));
         let mut settings = Settings::new();
         for (name, value) in [("offsets.topic.num.partitions", "1")].iter().chain(configs) {
@@ -119,7 +125,9 @@ impl Stage {
     /// Returns a member id: the word itself, or for `@n` the member id from response `n`.
     pub(super) fn member(&self, word: &str) -> String {
         match word.strip_prefix('@').and_then(|n| n.parse().ok()) {
-            Some(answer) => self.members.get(&answer).expect("an answer that told a member id").clone(),
+            Some(answer) => {
+                self.members.get(&answer).expect("an answer that told a member id").clone()
+            }
             None => word.to_string(),
         }
     }
@@ -141,7 +149,9 @@ impl Stage {
 
     /// In a quiet scenario, lets the disk finish, and drops all lines but the answers.
     pub(super) fn settle(&mut self) {
-        while self.is_quiet && self.process.as_ref().is_some_and(|process| !process.queue.is_empty()) {
+        while self.is_quiet
+            && self.process.as_ref().is_some_and(|process| !process.queue.is_empty())
+        {
             self.round();
         }
         self.told.retain(|line| !self.is_quiet || line.starts_with("answer"));
@@ -208,7 +218,9 @@ impl Process {
                 }
                 told.push(format!("answer {}: {}", to.seq, answer(&response)));
             }
-            Effect::Close { reason, .. } => told.push(format!("the connection is closed: {reason}")),
+            Effect::Close { reason, .. } => {
+                told.push(format!("the connection is closed: {reason}"))
+            }
             Effect::Note(note) => told.extend(printed::note(&self.broker, &note)),
             Effect::Rules(_)
             | Effect::Quotas(..)

@@ -1,5 +1,5 @@
-//! The process of a broker: a complete node over a simulated disk, like the one that `quipu serve` runs over a real
-//! disk.
+//! The process of a broker: a complete node over a simulated disk, like the one that `quipu serve`
+//! runs over a real disk.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -40,7 +40,8 @@ pub(super) async fn serve(stage: Arc<Stage>, id: usize) {
     machine.end(power, down_ms);
 }
 
-/// Returns whether a broker syncs records to disk before it acknowledges them. Only such a broker may lose power.
+/// Returns whether a broker syncs records to disk before it acknowledges them. Only such a broker
+/// may lose power.
 fn is_synced(server: &ServerPlan) -> bool {
     BrokerConfig::new(settings(&server.configs)).durability == Durability::Synced
 }
@@ -56,7 +57,8 @@ async fn start(stage: &Stage, id: usize) -> Result<Node, String> {
         directory_id: [id as u8 + 1; 16],
     };
     let synced = is_synced(server);
-    let options = StoreOptions { batches_at_once: server.batches_at_once, synced, ..StoreOptions::default() };
+    let options =
+        StoreOptions { batches_at_once: server.batches_at_once, synced, ..StoreOptions::default() };
     let (store, found) = match Store::open(machine.disk.clone(), options, &fresh, wall()) {
         Ok(opened) => opened,
         Err(why) => return Err(format!("its log directory cannot be opened: {why}")),

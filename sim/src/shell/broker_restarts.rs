@@ -43,7 +43,9 @@ pub(super) async fn keep(
         } else {
             machine.disk.restart();
         }
-        stage.say(|| format!("broker {} is down{}", id + 1, if down.power { ": power" } else { "" }));
+        stage.say(|| {
+            format!("broker {} is down{}", id + 1, if down.power { ": power" } else { "" })
+        });
         sleep(Duration::from_millis(down.down_ms.max(1))).await;
         machine.life.fetch_add(1, Relaxed);
         world.restart(node);

@@ -1,4 +1,5 @@
-//! The task of one simulated client: a workload that uses the real client over simulated connections.
+//! The task of one simulated client: a workload that uses the real client over simulated
+//! connections.
 
 use std::future::pending;
 use std::sync::Arc;

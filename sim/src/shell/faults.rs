@@ -76,7 +76,10 @@ impl Nodes {
                 cut(ways.into_iter().filter(|(is, _)| *is).map(|(_, way)| way).collect(), ms);
             }
             Fault::Part { ways, ms, .. } => {
-                cut(ways.into_iter().map(|(a, b)| (self.brokers[a], self.brokers[b])).collect(), ms);
+                cut(
+                    ways.into_iter().map(|(a, b)| (self.brokers[a], self.brokers[b])).collect(),
+                    ms,
+                );
             }
             Fault::Storm { weather, ms } => {
                 set_weather(&net, &weather);

@@ -1,6 +1,6 @@
-//! Runs the real shell in a simulated world. Complete nodes and the connections of the real client run unchanged on
-//! madsim's clock, scheduler and network, over our simulated disks. The plans, the workloads and the claims about
-//! histories are those of the event simulator.
+//! Runs the real shell in a simulated world. Complete nodes and the connections of the real client
+//! run unchanged on madsim's clock, scheduler and network, over our simulated disks. The plans, the
+//! workloads and the claims about histories are those of the event simulator.
 //!
 //! ```text
 //!  run ──► broker_restarts ──► broker: Store<SimDisk>, net::Node ◄── chaos on every connection
@@ -8,9 +8,9 @@
 //!   └────► client: workload + net::client ──────────────────────────────┘
 //! ```
 //!
-//! The event simulator can check the state machine after every step, and is much faster. This one covers the bugs
-//! that only the shell can have: cancelled tasks, misdirected responses, half-open connections. It is built only with
-//! `--cfg madsim`.
+//! The event simulator can check the state machine after every step, and is much faster. This one
+//! covers the bugs that only the shell can have: cancelled tasks, misdirected responses, half-open
+//! connections. It is built only with `--cfg madsim`.
 
 mod broker;
 mod broker_restarts;
@@ -72,18 +72,20 @@ struct Remains {
 
 /// Returns the plan of a seed for one or three brokers, limited to what this simulator supports.
 pub fn plan_of(seed: u64) -> Plan {
-    let brokers = if Rng::new(seed ^ 0x0073_6865_6c6c).percent(40) { Brokers::One } else { Brokers::Three };
+    let brokers =
+        if Rng::new(seed ^ 0x0073_6865_6c6c).percent(40) { Brokers::One } else { Brokers::Three };
     plan::fitted(brokers.plan(seed))
 }
 
-/// Runs a plan on a thread of its own, as madsim requires. One process can run several plans, but for reproducible
-/// results each run should have its own process.
+/// Runs a plan on a thread of its own, as madsim requires. One process can run several plans, but
+/// for reproducible results each run should have its own process.
 pub fn run(plan: Plan, aloud: bool) -> Outcome {
     let ran = std::thread::spawn(move || {
         chaos::begin(plan.seed);
         let mut runtime = Runtime::with_seed_and_config(plan.seed, madsim::Config::default());
         runtime.set_time_limit(LIMIT);
-        let conducted = std::panic::AssertUnwindSafe(|| runtime.block_on(run::conduct(plan, aloud)));
+        let conducted =
+            std::panic::AssertUnwindSafe(|| runtime.block_on(run::conduct(plan, aloud)));
         std::panic::catch_unwind(conducted)
             .map_err(|_| panics::last().unwrap_or_else(|| "a panic".to_string()))
     });
@@ -119,12 +121,13 @@ fn judged(remains: &Remains) -> Outcome {
     }
 }
 
-/// Checks the claims about histories. Deposed leaders that do not know it yet may return old offsets, and can only be
-/// recognised from inside the broker. The claims about such offsets are therefore skipped if there are several
-/// brokers.
+/// Checks the claims about histories. Deposed leaders that do not know it yet may return old
+/// offsets, and can only be recognised from inside the broker. The claims about such offsets are
+/// therefore skipped if there are several brokers.
 fn checked(history: &History) -> Option<Broken> {
     let needs_insight = ["H10", "H14"];
-    let claims = history::ALL.iter().filter(|claim| !history.several || !needs_insight.contains(&claim.id));
+    let claims =
+        history::ALL.iter().filter(|claim| !history.several || !needs_insight.contains(&claim.id));
     claims.into_iter().find_map(|claim| {
         let story = (claim.check)(history).err()?;
         Some(Broken { claim: claim.id, says: claim.says, story })
@@ -133,9 +136,12 @@ fn checked(history: &History) -> Option<Broken> {
 
 fn proves_nothing(history: &History) -> Option<&'static str> {
     let told = history.sends.iter().filter(|s| s.fate != Fate::Open).count();
-    let failed = history.sends.iter().filter(|s| matches!(s.fate, Fate::Failed | Fate::Unknown)).count();
+    let failed =
+        history.sends.iter().filter(|s| matches!(s.fate, Fate::Failed | Fate::Unknown)).count();
     match () {
-        () if history.acknowledged() < LEAST_ACKNOWLEDGED => Some("hardly anything was acknowledged"),
+        () if history.acknowledged() < LEAST_ACKNOWLEDGED => {
+            Some("hardly anything was acknowledged")
+        }
         () if failed * 2 > told => Some("most records failed"),
         () => None,
     }

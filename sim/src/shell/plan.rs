@@ -1,16 +1,17 @@
-//! Limits the plans of the event simulator to what this one supports. It cannot look into brokers to see what they
-//! may forget.
+//! Limits the plans of the event simulator to what this one supports. It cannot look into brokers
+//! to see what they may forget.
 
 use crate::plan::fault::{Blow, Fault, FaultPlan};
 use crate::plan::{Deeds, Plan};
 use crate::rng::Rng;
 use crate::world::network::Weather;
 
-/// The maximum length of the load in milliseconds. A simulated second costs a hundred times as much as in the event
-/// simulator.
+/// The maximum length of the load in milliseconds. A simulated second costs a hundred times as much
+/// as in the event simulator.
 const LOAD_MS: u64 = 12_000;
-/// Configs that let brokers rightly delete or lose acknowledged data. When they do so can be seen only from inside the
-/// broker. Some plans get unsynced brokers all the same, and no faults that such a broker may lose records in.
+/// Configs that let brokers rightly delete or lose acknowledged data. When they do so can be seen
+/// only from inside the broker. Some plans get unsynced brokers all the same, and no faults that
+/// such a broker may lose records in.
 const FORGETFUL: [&str; 5] = [
     "retention.ms",
     "retention.bytes",
@@ -19,7 +20,8 @@ const FORGETFUL: [&str; 5] = [
     "quipu.durability",
 ];
 
-/// One in so many plans has brokers that acknowledge records before they are on disk (`quipu.durability=none`).
+/// One in so many plans has brokers that acknowledge records before they are on disk
+/// (`quipu.durability=none`).
 const UNSYNCED: u64 = 6;
 
 /// Limits a plan to what this simulator supports.
@@ -48,8 +50,8 @@ pub(super) fn fitted(mut plan: Plan) -> Plan {
     plan
 }
 
-/// Lets brokers acknowledge records that are only in memory, and removes all faults that end a process without an
-/// orderly stop.
+/// Lets brokers acknowledge records that are only in memory, and removes all faults that end a
+/// process without an orderly stop.
 fn keep_power(plan: &mut Plan) {
     for server in &mut plan.servers {
         server.configs.push(("quipu.durability".into(), "none".into()));
@@ -68,12 +70,18 @@ fn keep_power(plan: &mut Plan) {
     });
 }
 
-/// Adapts a fault to this simulator. It does not know the leader, so a broker determined by the time of the fault is
-/// struck instead. Faults that damage a disk, or depend on its timing, are left to the event simulator.
+/// Adapts a fault to this simulator. It does not know the leader, so a broker determined by the
+/// time of the fault is struck instead. Faults that damage a disk, or depend on its timing, are
+/// left to the event simulator.
 fn fit(FaultPlan { at_ms, what }: FaultPlan, count: usize) -> Option<FaultPlan> {
     let server = at_ms as usize % count;
     let others = || (0..count).filter(move |other| *other != server);
-    let part = |ways, ms| Fault::Part { shape: crate::plan::fault::Shape::Isolated, ways, flaps_ms: 0, ms };
+    let part = |ways, ms| Fault::Part {
+        shape: crate::plan::fault::Shape::Isolated,
+        ways,
+        flaps_ms: 0,
+        ms,
+    };
     let what = match what {
         Fault::StrikeLeader { blow, ms } => match blow {
             Blow::Kill => Fault::Kill { server, down_ms: ms },

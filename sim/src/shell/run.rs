@@ -18,12 +18,13 @@ use crate::plan::Plan;
 use crate::rng::Rng;
 use crate::workload::final_reader::FinalReader;
 
-/// How long the cluster may take to settle once all faults are healed: many times the longest timeout.
+/// How long the cluster may take to settle once all faults are healed: many times the longest
+/// timeout.
 const PATIENCE: Duration = Duration::from_secs(400);
 /// The interval at which that is checked.
 const LOOK: Duration = Duration::from_millis(250);
-/// The time after healing in which a broker that was cut off must catch up with the metadata. The final reader asks any
-/// broker, and this tier cannot look into them.
+/// The time after healing in which a broker that was cut off must catch up with the metadata. The
+/// final reader asks any broker, and this tier cannot look into them.
 const CATCH_UP: Duration = Duration::from_secs(10);
 
 /// Runs a plan from start to end.
@@ -62,8 +63,8 @@ pub(super) async fn conduct(plan: Plan, aloud: bool) -> Remains {
     }
 }
 
-/// Draws from every source of randomness and time that programs use. Two runs of a seed have the same trace only if
-/// the simulator controls all of them.
+/// Draws from every source of randomness and time that programs use. Two runs of a seed have the
+/// same trace only if the simulator controls all of them.
 fn chance() -> [u64; 3] {
     let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     [madsim::rand::random(), RandomState::new().hash_one(0), wall.as_nanos() as u64]
@@ -105,7 +106,8 @@ fn start_client(stage: &Arc<Stage>, id: usize) -> madsim::task::NodeId {
     machine.init(move || client::play(Arc::clone(&theirs), id)).build().id()
 }
 
-/// Waits until no broker and no client is waiting for anything. The error lists those that still are.
+/// Waits until no broker and no client is waiting for anything. The error lists those that still
+/// are.
 async fn rest(stage: &Arc<Stage>) -> Result<(), String> {
     let since = Instant::now();
     loop {
@@ -122,7 +124,8 @@ async fn rest(stage: &Arc<Stage>) -> Result<(), String> {
 
 /// Starts one more client, which reads every partition from its first record to its end.
 async fn read_all(stage: &Arc<Stage>) -> Result<(), String> {
-    let partitions = stage.plan.partitions().into_iter().map(|(t, p)| TopicPartition::new(t, p)).collect();
+    let partitions =
+        stage.plan.partitions().into_iter().map(|(t, p)| TopicPartition::new(t, p)).collect();
     let id = stage.plan.users.len();
     let rng = Rng::new(stage.plan.seed ^ 0x0000_6c61_7374);
     let workload = Box::new(FinalReader::new(partitions));

@@ -1,4 +1,5 @@
-//! The state that the tasks of a run share: the machines, the history, the trace, and whether the load continues.
+//! The state that the tasks of a run share: the machines, the history, the trace, and whether the
+//! load continues.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, MutexGuard};
@@ -48,8 +49,8 @@ pub(super) struct Machine {
     pub(super) status: Mutex<String>,
     /// Whether its disk was ever full.
     pub(super) was_full: AtomicBool,
-    /// How the machine ends when its disk fails as planned: with or without a power loss, and for how many
-    /// milliseconds.
+    /// How the machine ends when its disk fails as planned: with or without a power loss, and for
+    /// how many milliseconds.
     pub(super) crash: Mutex<Option<(bool, u64)>>,
 }
 
@@ -103,12 +104,15 @@ impl Machine {
 impl Stage {
     pub(super) fn new(plan: Plan, machines: Vec<Machine>, aloud: bool) -> Stage {
         let mut rng = Rng::new(plan.seed ^ 0x0070_6c61_7965_7273);
-        let client = |workload| ClientState { workload, rng: Rng::new(rng.bits()), life: 0, is_up: false };
+        let client =
+            |workload| ClientState { workload, rng: Rng::new(rng.bits()), life: 0, is_up: false };
         let clients = plan.users.iter().map(|user| user.does.workload()).map(client).collect();
         let several = plan.servers.len() > 1;
         let hangs_up_after_us = Some(REQUEST_TIMEOUT_MS as u64 * 1_000);
-        let history = History { offsets_kept_us: u64::MAX, several, hangs_up_after_us, ..History::default() };
-        let told = Told { history, trace: Trace::new(aloud), clients, is_loading: true, wrong: None };
+        let history =
+            History { offsets_kept_us: u64::MAX, several, hangs_up_after_us, ..History::default() };
+        let told =
+            Told { history, trace: Trace::new(aloud), clients, is_loading: true, wrong: None };
         Stage { plan, machines, begun: Instant::now(), told: Mutex::new(told) }
     }
 
@@ -129,7 +133,8 @@ impl Stage {
 
     /// Returns the settings for the next process of a client.
     pub(super) fn settings(&self, id: usize) -> ClientSettings {
-        let bootstrap = (1..=self.machines.len()).map(|id| Address { host: host(id), port: PORT }).collect();
+        let bootstrap =
+            (1..=self.machines.len()).map(|id| Address { host: host(id), port: PORT }).collect();
         let mut told = self.told();
         let ClientState { workload, rng, life, is_up } = &mut told.clients[id];
         let mut settings = ClientSettings {
@@ -163,7 +168,11 @@ impl Stage {
     }
 
     /// Calls a workload, and returns what it requests.
-    pub(super) fn act(&self, id: usize, deed: impl FnOnce(&mut dyn Workload, &mut Env<'_>)) -> Turn {
+    pub(super) fn act(
+        &self,
+        id: usize,
+        deed: impl FnOnce(&mut dyn Workload, &mut Env<'_>),
+    ) -> Turn {
         let now = self.now();
         let mut told = self.told();
         let Told { history, trace, clients, is_loading, .. } = &mut *told;
@@ -197,15 +206,18 @@ impl Stage {
         client.workload.ended();
     }
 
-    /// Describes the brokers and clients that still wait for something. Returns nothing once all have finished.
+    /// Describes the brokers and clients that still wait for something. Returns nothing once all
+    /// have finished.
     pub(super) fn restless(&self) -> Vec<String> {
-        let down = self.machines.iter().enumerate().filter(|(_, machine)| !machine.is_up.load(Relaxed));
+        let down =
+            self.machines.iter().enumerate().filter(|(_, machine)| !machine.is_up.load(Relaxed));
         let mut waiting: Vec<String> =
             down.map(|(id, _)| format!("broker {} is not ready", id + 1)).collect();
         let told = self.told();
         // Once the final reader runs, the other clients do not come back.
         let others_count = told.clients.len() == self.plan.users.len();
-        let waits = |p: &&ClientState| if p.is_up { !p.workload.is_at_rest() } else { others_count };
+        let waits =
+            |p: &&ClientState| if p.is_up { !p.workload.is_at_rest() } else { others_count };
         let clients = told.clients.iter().enumerate().filter(|(_, p)| waits(p));
         waiting.extend(clients.map(|(id, p)| {
             format!("user {id} ({}) waits for {}", p.workload.kind(), p.workload.waits_for())
@@ -217,8 +229,10 @@ impl Stage {
 impl Stage {
     /// Returns the last statuses of the brokers.
     pub(super) fn statuses(&self) -> String {
-        let each =
-            self.machines.iter().map(|m| m.status.lock().expect("nobody panics under this lock").clone());
+        let each = self
+            .machines
+            .iter()
+            .map(|m| m.status.lock().expect("nobody panics under this lock").clone());
         each.collect::<Vec<_>>().join("\n           ")
     }
 }

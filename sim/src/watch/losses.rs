@@ -18,7 +18,8 @@ impl Watch {
         }
     }
 
-    /// Records that a file of one log was damaged. The claims go on checking the broker's other logs and its metadata.
+    /// Records that a file of one log was damaged. The claims go on checking the broker's other
+    /// logs and its metadata.
     pub fn damage_within(&mut self, server: usize, log: LogId) {
         self.damaged[server] = true;
         self.models[server].damaged.insert(log);
@@ -49,7 +50,8 @@ impl Watch {
         }
     }
 
-    /// Records that an operator requests an unclean election. Committed records of that partition may be lost.
+    /// Records that an operator requests an unclean election. Committed records of that partition
+    /// may be lost.
     pub fn let_go(&mut self, log: LogId) {
         self.partitions.let_go(log);
         self.claims.iter_mut().for_each(|claim| claim.let_go(log));
@@ -69,14 +71,19 @@ impl Watch {
         self.partitions.lost_with_disks().collect()
     }
 
-    /// Returns the impaired partitions of a cluster. Each has its topic, and the first offset that may be lost, if any may.
+    /// Returns the impaired partitions of a cluster. Each has its topic, and the first offset that
+    /// may be lost, if any may.
     pub fn impaired(&self) -> impl Iterator<Item = (TopicPartition, Option<i64>)> + '_ {
         self.impaired.iter().map(|(log, topic)| {
-            (TopicPartition::new(topic.as_str(), log.partition), self.partitions.replicas.exposed_from(*log))
+            (
+                TopicPartition::new(topic.as_str(), log.partition),
+                self.partitions.replicas.exposed_from(*log),
+            )
         })
     }
 
-    /// Tells the claims of the partitions that have become impaired, as soon as a broker knows their topics.
+    /// Tells the claims of the partitions that have become impaired, as soon as a broker knows
+    /// their topics.
     pub(super) fn note_losses(&mut self, scene: &Scene<'_>) {
         if self.metadata.torn && !std::mem::replace(&mut self.partitions.forgot, true) {
             self.impair(CLUSTER_METADATA, LogId::METADATA);
@@ -103,9 +110,9 @@ impl Watch {
         self.claims.iter_mut().for_each(|c| c.damaged(server));
     }
 
-    /// Records that a broker's disk is replaced with an older copy, and that other brokers know it. The broker comes
-    /// back as a new one that has some of the records. Only records that it alone had received since the copy may be
-    /// lost.
+    /// Records that a broker's disk is replaced with an older copy, and that other brokers know it.
+    /// The broker comes back as a new one that has some of the records. Only records that it alone
+    /// had received since the copy may be lost.
     pub fn aged(&mut self, server: usize) {
         self.damaged[server] = true;
         self.damaged_anywhere[server] = true;

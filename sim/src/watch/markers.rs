@@ -1,4 +1,5 @@
-//! Where the transactions of the compacted ledger end. Clients never see a marker, and the cleaner removes the evidence.
+//! Where the transactions of the compacted ledger end. Clients never see a marker, and the cleaner
+//! removes the evidence.
 
 use quipu_client::TopicPartition;
 use quipu_core::broker::door::Effect;
@@ -12,7 +13,11 @@ impl Watch {
     pub(super) fn note_markers(&mut self, scene: &Scene<'_>, effect: &Effect) {
         let Effect::Store { op: StoreOp::Append { log, .. }, .. } = effect else { return };
         let is_ledger = || {
-            scene.broker.image().topic_by_id(log.topic).is_some_and(|topic| topic.name == COMPACTED_LEDGER)
+            scene
+                .broker
+                .image()
+                .topic_by_id(log.topic)
+                .is_some_and(|topic| topic.name == COMPACTED_LEDGER)
         };
 
         for marker in scene.written.iter().filter(|batch| batch.is_marker && is_ledger()) {
@@ -20,11 +25,12 @@ impl Watch {
             let markers = self.markers.entry(partition).or_default();
 
             let batches = self.models[scene.server].logs[log].batches.iter().rev();
-            let earlier =
-                batches.filter(|batch| batch.base < marker.base && batch.producer == marker.producer);
+            let earlier = batches
+                .filter(|batch| batch.base < marker.base && batch.producer == marker.producer);
 
-            for offset in
-                earlier.take_while(|batch| !batch.is_marker).flat_map(|batch| batch.base..batch.next)
+            for offset in earlier
+                .take_while(|batch| !batch.is_marker)
+                .flat_map(|batch| batch.base..batch.next)
             {
                 let newest = markers.entry(offset).or_insert(marker.base);
                 *newest = marker.base.max(*newest);

@@ -1,4 +1,5 @@
-//! Read-only admin requests, such as DescribeCluster and ListGroups, and what must hold for every response.
+//! Read-only admin requests, such as DescribeCluster and ListGroups, and what must hold for every
+//! response.
 
 use std::collections::BTreeSet;
 
@@ -77,7 +78,8 @@ fn producers(name: String) -> (Target, Request) {
     (Target::Any, request.into())
 }
 
-/// Requests all configs of a topic, of the cluster, and of broker 1, which may not be the broker that answers.
+/// Requests all configs of a topic, of the cluster, and of broker 1, which may not be the broker
+/// that answers.
 fn configs(topic: String) -> (Target, Request) {
     let resource = |resource_type, resource_name| m::describe_configs::DescribeConfigsResource {
         resource_type,
@@ -112,17 +114,25 @@ pub fn judge(response: &Response) -> Verdict {
                     within(&moved.adding_replicas, &moved.replicas),
                     "a replica is added and not among all",
                 )?;
-                must(within(&moved.removing_replicas, &moved.replicas), "one is removed and not among all")
+                must(
+                    within(&moved.removing_replicas, &moved.replicas),
+                    "one is removed and not among all",
+                )
             })
         }
         Response::DescribeGroups(r) => r.groups.iter().try_for_each(|group| {
-            let members: BTreeSet<&str> = group.members.iter().map(|m| m.member_id.as_str()).collect();
+            let members: BTreeSet<&str> =
+                group.members.iter().map(|m| m.member_id.as_str()).collect();
             must(members.len() == group.members.len(), "a member is told twice")?;
             must(group.group_state != "Dead" || members.is_empty(), "a dead group has members")
         }),
         Response::DescribeLogDirs(r) => {
-            let logs = r.results.iter().flat_map(|dir| &dir.topics).flat_map(|topic| &topic.partitions);
-            must(logs.into_iter().all(|log| log.partition_size >= 0), "a log has less than no bytes")
+            let logs =
+                r.results.iter().flat_map(|dir| &dir.topics).flat_map(|topic| &topic.partitions);
+            must(
+                logs.into_iter().all(|log| log.partition_size >= 0),
+                "a log has less than no bytes",
+            )
         }
         _ => Ok(()),
     }
@@ -132,12 +142,18 @@ fn judge_quorum(told: &m::describe_quorum::DescribeQuorumResponsePartition) -> V
     if told.error_code.is_err() {
         return Ok(());
     }
-    // A leader whose vote was removed leads until the removal is committed, though it is no longer among the voters.
+    // A leader whose vote was removed leads until the removal is committed, though it is no longer
+    // among the voters.
     let leader = told.current_voters.iter().find(|voter| voter.replica_id == told.leader_id);
-    must(leader.is_none_or(|l| l.log_end_offset >= told.high_watermark), "more is committed than there is")
+    must(
+        leader.is_none_or(|l| l.log_end_offset >= told.high_watermark),
+        "more is committed than there is",
+    )
 }
 
-fn judge_partition(told: &m::describe_topic_partitions::DescribeTopicPartitionsResponsePartition) -> Verdict {
+fn judge_partition(
+    told: &m::describe_topic_partitions::DescribeTopicPartitionsResponsePartition,
+) -> Verdict {
     let (all, isr) = (&told.replica_nodes, &told.isr_nodes);
     let eligible = told.eligible_leader_replicas.as_deref().unwrap_or_default();
     must(told.leader_id < 0 || isr.contains(&told.leader_id), "the leader is not in sync")?;
@@ -159,19 +175,23 @@ mod tests {
 
     #[test]
     fn impossible_admin_responses_are_detected() {
-        let topic = TopicPlan { name: "t".into(), partitions: 2, configs: Vec::new(), replicas: None };
+        let topic =
+            TopicPlan { name: "t".into(), partitions: 2, configs: Vec::new(), replicas: None };
         let mut rng = Rng::new(1);
-        let keys: BTreeSet<_> =
-            (0..500).map(|_| draw(&mut rng, std::slice::from_ref(&topic), &["g".into()]).1.key()).collect();
+        let keys: BTreeSet<_> = (0..500)
+            .map(|_| draw(&mut rng, std::slice::from_ref(&topic), &["g".into()]).1.key())
+            .collect();
         assert_eq!(keys.len(), 9, "{keys:?}");
         let partition = |leader_id, isr: &[i32], elr: &[i32]| {
-            judge_partition(&m::describe_topic_partitions::DescribeTopicPartitionsResponsePartition {
-                leader_id,
-                replica_nodes: vec![1, 2, 3],
-                isr_nodes: isr.to_vec(),
-                eligible_leader_replicas: Some(elr.to_vec()),
-                ..Default::default()
-            })
+            judge_partition(
+                &m::describe_topic_partitions::DescribeTopicPartitionsResponsePartition {
+                    leader_id,
+                    replica_nodes: vec![1, 2, 3],
+                    isr_nodes: isr.to_vec(),
+                    eligible_leader_replicas: Some(elr.to_vec()),
+                    ..Default::default()
+                },
+            )
         };
         assert!(partition(1, &[1, 2], &[3]).is_ok() && partition(-1, &[], &[3]).is_ok());
         assert!(partition(3, &[1, 2], &[]).is_err() && partition(1, &[1, 4], &[]).is_err());

@@ -1,4 +1,5 @@
-//! A consumer without a group. It assigns itself partitions, continues at its last position, and seeks now and then.
+//! A consumer without a group. It assigns itself partitions, continues at its last position, and
+//! seeks now and then.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +17,8 @@ use crate::plan::tide::between;
 pub struct AssignedConsumerPlan {
     /// The partitions that it reads.
     pub partitions: Vec<(String, i32)>,
-    /// How many times in a thousand it seeks, whenever it checks its positions or reaches the end of a partition.
+    /// How many times in a thousand it seeks, whenever it checks its positions or reaches the end
+    /// of a partition.
     pub seeks_per_mille: u64,
     /// The maximum number of bytes of a partition in one response.
     pub partition_bytes: i32,
@@ -33,8 +35,8 @@ pub struct AssignedConsumer {
     /// Its position and the last known end, by partition.
     at: BTreeMap<TopicPartition, (i64, i64)>,
     run: u64,
-    /// The positions of seeks that are not done yet. Records from elsewhere that still arrive are skipped, as in any
-    /// consumer.
+    /// The positions of seeks that are not done yet. Records from elsewhere that still arrive are
+    /// skipped, as in any consumer.
     sought: BTreeMap<TopicPartition, i64>,
     /// Partitions that could not be read. They are tried again later.
     unreadable: Vec<TopicPartition>,
@@ -52,8 +54,9 @@ impl AssignedConsumer {
         }
     }
 
-    /// Seeks backwards in a partition now and then: mostly a little, seldom to the beginning. It must not do so after
-    /// every poll, or it would never reach the end and read the same records for ever.
+    /// Seeks backwards in a partition now and then: mostly a little, seldom to the beginning. It
+    /// must not do so after every poll, or it would never reach the end and read the same records
+    /// for ever.
     fn maybe_seek(&mut self, env: &mut Env<'_>, partition: TopicPartition, next: i64) {
         if env.loading && next > 0 && env.rng.below(1000) < self.plan.seeks_per_mille {
             let to = next - between(env.rng, 1, next as u64) as i64;
@@ -128,8 +131,10 @@ impl Workload for AssignedConsumer {
         }));
         let assign = self.plan.partitions.iter().map(|(topic, partition)| {
             let partition = TopicPartition::new(topic.as_str(), *partition);
-            let start =
-                self.at.get(&partition).map_or(Start::Beginning, |(at, _)| Start::Offset(Offset(*at)));
+            let start = self
+                .at
+                .get(&partition)
+                .map_or(Start::Beginning, |(at, _)| Start::Offset(Offset(*at)));
             (partition, start)
         });
         env.commands.push(Command::Assign(assign.collect()));
@@ -140,11 +145,13 @@ impl Workload for AssignedConsumer {
         for partition in std::mem::take(&mut self.unreadable) {
             let at = self.at.get(&partition).map_or(0, |(at, _)| *at);
             self.seek(env, partition.clone(), at);
-            // Nothing from before the seek is on its way, and compaction may have removed the record at this offset.
+            // Nothing from before the seek is on its way, and compaction may have removed the
+            // record at this offset.
             self.sought.remove(&partition);
         }
         let count = self.at.len() as u64;
-        let some = self.at.iter().nth(env.rng.below(count) as usize).map(|(of, at)| (of.clone(), at.0));
+        let some =
+            self.at.iter().nth(env.rng.below(count) as usize).map(|(of, at)| (of.clone(), at.0));
         if let Some((of, next)) = some {
             self.maybe_seek(env, of, next);
         }
@@ -154,7 +161,9 @@ impl Workload for AssignedConsumer {
 
     fn told(&mut self, env: &mut Env<'_>, event: Event) {
         match event {
-            Event::Records { partition, records, next, .. } if self.is_stale(&partition, &records, next) => {
+            Event::Records { partition, records, next, .. }
+                if self.is_stale(&partition, &records, next) =>
+            {
                 // Even skipped records must be as they were written.
                 for fetched in &records {
                     env.history.recognise(&partition, fetched.record.offset.0, fetched);

@@ -1,5 +1,5 @@
-//! An operator who replaces a lost broker with one that has a new id. The operator unregisters the old broker,
-//! removes its vote, and reassigns its partitions to the new one.
+//! An operator who replaces a lost broker with one that has a new id. The operator unregisters the
+//! old broker, removes its vote, and reassigns its partitions to the new one.
 
 use std::collections::BTreeSet;
 
@@ -66,8 +66,8 @@ impl BrokerReplacer {
     fn looked(&mut self, env: &mut Env<'_>, metadata: &MetadataResponse) {
         let topics: Vec<ReassignableTopic> =
             metadata.topics.iter().filter_map(|topic| moved(&self.plan, topic)).collect();
-        // If the new broker is missing from the response, it cannot take over partitions yet. A broker with hardly
-        // any metadata also gives such a response, and lists no partitions.
+        // If the new broker is missing from the response, it cannot take over partitions yet. A
+        // broker with hardly any metadata also gives such a response, and lists no partitions.
         if !metadata.brokers.iter().any(|broker| broker.node_id == self.plan.new) {
             return;
         }
@@ -75,22 +75,29 @@ impl BrokerReplacer {
             self.stage = Stage::Done;
             return;
         }
-        let request = AlterPartitionReassignmentsRequest { timeout_ms: 5_000, topics, ..Default::default() };
+        let request =
+            AlterPartitionReassignmentsRequest { timeout_ms: 5_000, topics, ..Default::default() };
         self.asked.ask(env, Stage::Waits, Target::Any, request.into());
     }
 }
 
-/// Returns the partitions of a topic that have the lost broker as a replica, with the new broker in its place.
+/// Returns the partitions of a topic that have the lost broker as a replica, with the new broker in
+/// its place.
 fn moved(
     plan: &BrokerReplacerPlan,
     topic: &quipu_core::wire::messages::metadata::MetadataResponseTopic,
 ) -> Option<ReassignableTopic> {
-    let named = topic.partitions.iter().filter(|partition| partition.replica_nodes.contains(&plan.old));
+    let named =
+        topic.partitions.iter().filter(|partition| partition.replica_nodes.contains(&plan.old));
     let partitions = named.map(|partition| {
         let mut seen = BTreeSet::new();
-        let instead = partition.replica_nodes.iter().map(|id| if *id == plan.old { plan.new } else { *id });
+        let instead =
+            partition.replica_nodes.iter().map(|id| if *id == plan.old { plan.new } else { *id });
         let replicas = instead.filter(|id| seen.insert(*id)).collect();
-        ReassignablePartition { partition_index: partition.partition_index, replicas: Some(replicas) }
+        ReassignablePartition {
+            partition_index: partition.partition_index,
+            replicas: Some(replicas),
+        }
     });
     let partitions: Vec<ReassignablePartition> = partitions.collect();
     let name = topic.name.clone().filter(|_| !partitions.is_empty())?;
@@ -125,8 +132,8 @@ impl Workload for BrokerReplacer {
         env.say(|| format!("{stage:?} of broker {}: {result:?}", self.plan.old));
         match (stage, result) {
             (Stage::TakesVote, Ok(Response::RemoveRaftVoter(told))) => {
-                // A broker of the previous release cannot store the removal. Once the load is over, such brokers are
-                // no longer upgraded, so the operator continues without it.
+                // A broker of the previous release cannot store the removal. Once the load is over,
+                // such brokers are no longer upgraded, so the operator continues without it.
                 let goes_on = match told.error_code {
                     ErrorCode::UNSUPPORTED_VERSION => !env.loading,
                     code => matches!(code, ErrorCode::NONE | ErrorCode::VOTER_NOT_FOUND),
@@ -136,7 +143,8 @@ impl Workload for BrokerReplacer {
                 }
             }
             (Stage::Unregisters, Ok(Response::UnregisterBroker(told))) => {
-                if matches!(told.error_code, ErrorCode::NONE | ErrorCode::BROKER_ID_NOT_REGISTERED) {
+                if matches!(told.error_code, ErrorCode::NONE | ErrorCode::BROKER_ID_NOT_REGISTERED)
+                {
                     self.stage = Stage::TakesVote;
                 }
             }
@@ -174,7 +182,11 @@ mod tests {
         };
         let topic = MetadataResponseTopic {
             name: Some("t".into()),
-            partitions: vec![partition(0, &[2, 1]), partition(1, &[2, 3]), partition(2, &[1, 3, 4])],
+            partitions: vec![
+                partition(0, &[2, 1]),
+                partition(1, &[2, 3]),
+                partition(2, &[1, 3, 4]),
+            ],
             ..Default::default()
         };
         let replicas: Vec<_> = moved(&plan, &topic)

@@ -1,6 +1,8 @@
 //! A producer that loads one topic evenly, at a fixed rate or as fast as the cluster answers.
 
-use quipu_client::{Acks, ClientSettings, Command, Event, Outcome, ProducerSettings, TopicPartition};
+use quipu_client::{
+    Acks, ClientSettings, Command, Event, Outcome, ProducerSettings, TopicPartition,
+};
 use serde::{Deserialize, Serialize};
 
 use super::{Env, Workload};
@@ -25,7 +27,8 @@ pub struct BulkProducerPlan {
     pub starts_at_ms: u64,
     /// The most records without an answer. A record has about 850 bytes on average.
     pub most_open: u64,
-    /// How long a batch waits for more records. A partition has at most five batches in flight, or one with acks=1.
+    /// How long a batch waits for more records. A partition has at most five batches in flight, or
+    /// one with acks=1.
     pub linger_ms: i64,
     /// The records per second. Without a rate, each answer is followed by a new record.
     pub records_per_s: Option<u64>,

@@ -1,13 +1,18 @@
-//! A consumer with `isolation.level=read_committed`. It reads every partition of a topic once, in order.
+//! A consumer with `isolation.level=read_committed`. It reads every partition of a topic once, in
+//! order.
 //!
-//! After the load, it also asks for the ends of the partitions. It is at rest only when it has reached them, so a
-//! transaction that never ends is detected.
+//! After the load, it also asks for the ends of the partitions. It is at rest only when it has
+//! reached them, so a transaction that never ends is detected.
 
 use std::collections::BTreeMap;
 
-use quipu_client::{Command, ConsumerSettings, Event, Isolation, Reset, Start, Target, TopicPartition};
+use quipu_client::{
+    Command, ConsumerSettings, Event, Isolation, Reset, Start, Target, TopicPartition,
+};
 use quipu_core::ids::Offset;
-use quipu_core::wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
+use quipu_core::wire::messages::list_offsets::{
+    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
+};
 use quipu_core::wire::{ErrorCode, Response};
 use serde::{Deserialize, Serialize};
 
@@ -39,7 +44,12 @@ pub struct CommittedReader {
 impl CommittedReader {
     /// Creates a consumer that follows the plan.
     pub fn new(plan: CommittedReaderPlan) -> CommittedReader {
-        CommittedReader { plan, at: BTreeMap::new(), ends: BTreeMap::new(), asked: PendingRequests::new() }
+        CommittedReader {
+            plan,
+            at: BTreeMap::new(),
+            ends: BTreeMap::new(),
+            asked: PendingRequests::new(),
+        }
     }
 
     fn partitions(&self) -> impl Iterator<Item = TopicPartition> + use<> {

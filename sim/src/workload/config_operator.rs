@@ -1,12 +1,16 @@
-//! An operator who alters topic configs, compares their values on all brokers, and sends other read-only admin
-//! requests.
+//! An operator who alters topic configs, compares their values on all brokers, and sends other
+//! read-only admin requests.
 
 use quipu_client::{CallError, Event, Target, TopicPartition};
 use quipu_core::ids::BrokerId;
 use quipu_core::wire::messages::add_raft_voter::AddRaftVoterRequest;
-use quipu_core::wire::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
+use quipu_core::wire::messages::describe_configs::{
+    DescribeConfigsRequest, DescribeConfigsResource,
+};
 use quipu_core::wire::messages::incremental_alter_configs as alter;
-use quipu_core::wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
+use quipu_core::wire::messages::list_offsets::{
+    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
+};
 use quipu_core::wire::messages::remove_raft_voter::RemoveRaftVoterRequest;
 use quipu_core::wire::resource_type::TOPIC;
 use quipu_core::wire::{ErrorCode, Request, Response};
@@ -17,7 +21,8 @@ use super::topic_operator::TopicPlan;
 use super::{Env, Workload, admin_queries};
 use crate::history::{Alteration, Fate, OffsetLookup, Shown};
 
-/// A config that has no effect on topics that are not compacted. Each alteration gives it a different value.
+/// A config that has no effect on topics that are not compacted. Each alteration gives it a
+/// different value.
 pub(crate) const IDLE_CONFIG: &str = "delete.retention.ms";
 /// The ListOffsets timestamp that requests the record with the highest timestamp (KIP-734).
 pub(crate) const LATEST_TIME: i64 = -3;
@@ -81,7 +86,8 @@ impl ConfigOperator {
         }
         if self.plan.votes_percent > 0 && env.rng.percent(self.plan.votes_percent) {
             let voter_id = self.plan.voters[env.rng.below(self.plan.voters.len() as u64) as usize];
-            // Voters are added more often than removed. Otherwise there would be a single voter most of the time.
+            // Voters are added more often than removed. Otherwise there would be a single voter
+            // most of the time.
             let request = match env.rng.percent(30) {
                 true => RemoveRaftVoterRequest { voter_id, ..Default::default() }.into(),
                 false => AddRaftVoterRequest { voter_id, ..Default::default() }.into(),
@@ -100,11 +106,12 @@ impl ConfigOperator {
         }
     }
 
-    /// Gives the idle config a value that it never had, or removes its value. Each topic has one alteration in
-    /// progress at a time, so that their order is known.
+    /// Gives the idle config a value that it never had, or removes its value. Each topic has one
+    /// alteration in progress at a time, so that their order is known.
     fn alter(&mut self, env: &mut Env<'_>, topic: String) {
         let changes = &env.history.alterations;
-        let under_way = |deed: &Deed| matches!(deed, Deed::Alter(place) if changes[*place].topic == topic);
+        let under_way =
+            |deed: &Deed| matches!(deed, Deed::Alter(place) if changes[*place].topic == topic);
         if self.asked.open().any(under_way) {
             return;
         }
@@ -130,8 +137,11 @@ impl ConfigOperator {
 
     fn ask_latest_time(&mut self, env: &mut Env<'_>, topic: &TopicPlan) {
         let partition_index = env.rng.below(topic.partitions as u64) as i32;
-        let asked =
-            ListOffsetsPartition { partition_index, current_leader_epoch: -1, timestamp: LATEST_TIME };
+        let asked = ListOffsetsPartition {
+            partition_index,
+            current_leader_epoch: -1,
+            timestamp: LATEST_TIME,
+        };
         let topics = vec![ListOffsetsTopic { name: topic.name.clone(), partitions: vec![asked] }];
         let request = ListOffsetsRequest { replica_id: -1, topics, ..Default::default() };
         let partition = TopicPartition::new(topic.name.as_str(), partition_index);
@@ -144,7 +154,8 @@ impl ConfigOperator {
 fn alteration(topic: &str, config: &str, value: Option<String>) -> Request {
     let config_operation = i8::from(value.is_none());
     let configs = vec![alter::AlterableConfig { name: config.into(), config_operation, value }];
-    let resource = alter::AlterConfigsResource { resource_type: TOPIC, resource_name: topic.into(), configs };
+    let resource =
+        alter::AlterConfigsResource { resource_type: TOPIC, resource_name: topic.into(), configs };
     alter::IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false }.into()
 }
 
@@ -155,22 +166,29 @@ pub(super) fn description(topic: &str) -> Request {
         resource_name: topic.into(),
         configuration_keys: Some(vec![IDLE_CONFIG.into()]),
     };
-    DescribeConfigsRequest { resources: vec![resource], include_synonyms: true, include_documentation: true }
-        .into()
+    DescribeConfigsRequest {
+        resources: vec![resource],
+        include_synonyms: true,
+        include_documentation: true,
+    }
+    .into()
 }
 
-/// Returns the idle config of a topic from a response. The inner `None` means that the topic has no value of its own.
+/// Returns the idle config of a topic from a response. The inner `None` means that the topic has no
+/// value of its own.
 pub(super) fn described(response: &Response) -> Option<Option<String>> {
     let Response::DescribeConfigs(response) = response else { return None };
     let result = response.results.first().filter(|result| result.error_code.is_none())?;
     let config = result.configs.first()?;
-    let own = config.synonyms.iter().any(|synonym| synonym.name == IDLE_CONFIG && synonym.source == 1);
+    let own =
+        config.synonyms.iter().any(|synonym| synonym.name == IDLE_CONFIG && synonym.source == 1);
     Some(config.value.clone().filter(|_| own))
 }
 
 fn altered(result: &Result<Response, CallError>) -> Fate {
     match result {
-        Ok(Response::IncrementalAlterConfigs(r)) => match r.responses.first().map(|r| r.error_code) {
+        Ok(Response::IncrementalAlterConfigs(r)) => match r.responses.first().map(|r| r.error_code)
+        {
             Some(ErrorCode::NONE) => Fate::Done(None),
             Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => Fate::Failed,
             _ => Fate::Unknown,
@@ -218,7 +236,13 @@ impl Workload for ConfigOperator {
                 let told = r.topics.first().and_then(|t| t.partitions.first());
                 if let Some(told) = told.filter(|told| told.error_code.is_none()) {
                     let (what, found) = (LATEST_TIME, (told.offset, told.timestamp));
-                    env.history.lookups.push(OffsetLookup { partition, what, found, asked_at, at: env.now });
+                    env.history.lookups.push(OffsetLookup {
+                        partition,
+                        what,
+                        found,
+                        asked_at,
+                        at: env.now,
+                    });
                 }
             }
             (Deed::Look, Ok(response)) => {

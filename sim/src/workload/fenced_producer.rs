@@ -1,7 +1,8 @@
-//! A producer that was replaced and does not know it. A newer producer epoch has written, so its own batches must be
-//! refused.
+//! A producer that was replaced and does not know it. A newer producer epoch has written, so its
+//! own batches must be refused.
 //!
-//! Both epochs of the producer send single requests, one after the other, since our client would never do this.
+//! Both epochs of the producer send single requests, one after the other, since our client would
+//! never do this.
 
 use std::collections::BTreeMap;
 
@@ -73,8 +74,8 @@ impl FencedProducer {
         env.commands.push(Command::Call { tag: self.tags, target, request, timeout_ms: 10_000 });
     }
 
-    /// Writes one record. If the outcome of the last one is unknown, writes that one again. Otherwise writes a new
-    /// one with the previous epoch, the newest one, or a new one.
+    /// Writes one record. If the outcome of the last one is unknown, writes that one again.
+    /// Otherwise writes a new one with the previous epoch, the newest one, or a new one.
     fn write(&mut self, env: &mut Env<'_>, id: ProducerId) {
         let attempt = self.attempt.unwrap_or_else(|| {
             let ((epoch, sequence), fenced) = match () {
@@ -111,12 +112,16 @@ impl FencedProducer {
                         words,
                     });
                 }
-                // A broker whose disk has lost the newer epoch accepts the older one again. That does not guarantee
-                // that the record is kept.
-                self.settle(env, if attempt.fenced { Fate::Unknown } else { Fate::Done(Some(base)) });
+                // A broker whose disk has lost the newer epoch accepts the older one again. That
+                // does not guarantee that the record is kept.
+                self.settle(
+                    env,
+                    if attempt.fenced { Fate::Unknown } else { Fate::Done(Some(base)) },
+                );
                 if !attempt.fenced {
                     self.written.insert((attempt.epoch, attempt.sequence), base);
-                    self.haunts = attempt.epoch > self.newest.0 || self.newest.0 > 0 && env.rng.percent(30);
+                    self.haunts =
+                        attempt.epoch > self.newest.0 || self.newest.0 > 0 && env.rng.percent(30);
                     self.newest = (attempt.epoch, attempt.sequence + 1);
                 }
             }
@@ -134,8 +139,9 @@ impl FencedProducer {
         }
     }
 
-    /// Returns whether the record of this epoch and sequence was acknowledged at this offset before. A deposed leader
-    /// that does not know it yet does not know the newer epoch either. It recognises a duplicate and writes nothing.
+    /// Returns whether the record of this epoch and sequence was acknowledged at this offset
+    /// before. A deposed leader that does not know it yet does not know the newer epoch either. It
+    /// recognises a duplicate and writes nothing.
     fn is_known(&self, env: &Env<'_>, attempt: Attempt, base: i64) -> bool {
         env.history.several && self.written.get(&(attempt.epoch, attempt.sequence)) == Some(&base)
     }
@@ -157,7 +163,8 @@ impl FencedProducer {
                 Err(why) => env.say(|| why),
             },
             Ok(Response::Produce(r)) => {
-                if let Some(told) = r.responses.first().and_then(|t| t.partition_responses.first()) {
+                if let Some(told) = r.responses.first().and_then(|t| t.partition_responses.first())
+                {
                     self.produced(env, told.error_code, told.base_offset);
                 }
             }

@@ -1,4 +1,5 @@
-//! Reads every partition from start to end, and all topic configs, once the load is over and all faults are healed.
+//! Reads every partition from start to end, and all topic configs, once the load is over and all
+//! faults are healed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -65,11 +66,14 @@ impl Workload for FinalReader {
 
     fn started(&mut self, env: &mut Env<'_>) {
         self.began_at = env.now;
-        env.commands
-            .push(Command::Consumer(ConsumerSettings { reset: Reset::Fail, ..ConsumerSettings::default() }));
+        env.commands.push(Command::Consumer(ConsumerSettings {
+            reset: Reset::Fail,
+            ..ConsumerSettings::default()
+        }));
         let all = self.partitions.iter().map(|p| (p.clone(), Start::Beginning));
         env.commands.push(Command::Assign(all.collect()));
-        let altered: BTreeSet<String> = env.history.alterations.iter().map(|a| a.topic.clone()).collect();
+        let altered: BTreeSet<String> =
+            env.history.alterations.iter().map(|a| a.topic.clone()).collect();
         (0..).zip(altered).for_each(|(tag, topic)| self.ask_for_config(env, tag, topic));
         self.tick(env);
     }
@@ -106,7 +110,8 @@ impl Workload for FinalReader {
                 log.records.extend(known);
                 log.took_us = env.now - self.began_at;
                 *at = Some(next.0);
-                // A new leader may not know the end yet, and a fetch session does not repeat an end that it has told.
+                // A new leader may not know the end yet, and a fetch session does not repeat an end
+                // that it has told.
                 *upto = end.map(|end| end.0).or(*upto);
                 env.trace.mark(&[env.now, next.0 as u64]);
                 env.commands.push(Command::Poll);
@@ -121,7 +126,13 @@ impl Workload for FinalReader {
                 let Some((topic, asked_at)) = self.asked.remove(&tag) else { return };
                 match result.as_ref().map(described) {
                     Ok(Some(value)) => {
-                        env.history.shown.push(Shown { topic, by: None, value, asked_at, at: env.now });
+                        env.history.shown.push(Shown {
+                            topic,
+                            by: None,
+                            value,
+                            asked_at,
+                            at: env.now,
+                        });
                     }
                     _ => self.ask_for_config(env, tag, topic),
                 }
@@ -133,7 +144,8 @@ impl Workload for FinalReader {
     fn hand_in(&mut self, history: &mut History) {
         for (of, (mut log, at, end)) in std::mem::take(&mut self.logs) {
             if !has_all(at, end) {
-                log.unreadable.get_or_insert_with(|| format!("it was read up to {at:?}, of {end:?}"));
+                log.unreadable
+                    .get_or_insert_with(|| format!("it was read up to {at:?}, of {end:?}"));
             }
             history.logs.insert(of, log);
         }
@@ -145,13 +157,16 @@ impl Workload for FinalReader {
     }
 
     fn is_at_rest(&self) -> bool {
-        let is_read = |of: &TopicPartition| self.logs.get(of).is_some_and(|(_, at, end)| has_all(*at, *end));
+        let is_read =
+            |of: &TopicPartition| self.logs.get(of).is_some_and(|(_, at, end)| has_all(*at, *end));
 
-        self.asked.is_empty() && self.partitions.iter().all(|of| is_read(of) || self.given_up.contains(of))
+        self.asked.is_empty()
+            && self.partitions.iter().all(|of| is_read(of) || self.given_up.contains(of))
     }
 
     fn waits_for(&self) -> String {
-        let at: Vec<_> = self.logs.iter().map(|(of, (_, at, end))| (of.to_string(), at, end)).collect();
+        let at: Vec<_> =
+            self.logs.iter().map(|(of, (_, at, end))| (of.to_string(), at, end)).collect();
         let (all, asked) = (self.partitions.len(), self.asked.len());
         format!("the ends of {all} partitions; it is at {at:?}; configs of {asked} topics")
     }

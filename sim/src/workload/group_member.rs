@@ -1,5 +1,5 @@
-//! A member of a consumer group. It reads its assigned partitions, commits what it has processed, and leaves and
-//! joins again.
+//! A member of a consumer group. It reads its assigned partitions, commits what it has processed,
+//! and leaves and joins again.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -88,9 +88,11 @@ impl GroupMember {
         }));
     }
 
-    /// Records a commit of everything processed in the history. The client may also send such a commit by itself.
+    /// Records a commit of everything processed in the history. The client may also send such a
+    /// commit by itself.
     fn offer(&mut self, env: &mut Env<'_>) -> Vec<usize> {
-        let processed = self.has.iter().filter_map(|(of, (done, _))| done.map(|offset| (of.clone(), offset)));
+        let processed =
+            self.has.iter().filter_map(|(of, (done, _))| done.map(|offset| (of.clone(), offset)));
         let mut places = Vec::new();
         for (partition, offset) in processed {
             places.push(env.history.commits.len());
@@ -119,15 +121,23 @@ impl GroupMember {
         }
     }
 
-    fn committed(&mut self, env: &mut Env<'_>, tag: u64, outcome: &Outcome<Vec<(TopicPartition, Offset)>>) {
+    fn committed(
+        &mut self,
+        env: &mut Env<'_>,
+        tag: u64,
+        outcome: &Outcome<Vec<(TopicPartition, Offset)>>,
+    ) {
         let places = self.pending.remove(&tag).unwrap_or_default();
         let mut done = if let Outcome::Done(list) = outcome { list.clone() } else { Vec::new() };
         for place in &places {
             let commit = &mut env.history.commits[*place];
             commit.done_at = env.now;
-            let mine = |(p, o): &(TopicPartition, Offset)| (p, o.0) == (&commit.partition, commit.offset);
+            let mine =
+                |(p, o): &(TopicPartition, Offset)| (p, o.0) == (&commit.partition, commit.offset);
             commit.fate = match outcome {
-                Outcome::Done(_) if done.extract_if(.., |d| mine(d)).next().is_some() => Fate::Done(None),
+                Outcome::Done(_) if done.extract_if(.., |d| mine(d)).next().is_some() => {
+                    Fate::Done(None)
+                }
                 Outcome::Done(_) | Outcome::Unknown(_) => Fate::Unknown,
                 Outcome::Failed(_) => Fate::Failed,
             };
@@ -140,7 +150,9 @@ impl GroupMember {
             env.history.commits.push(Commit { group, by, partition, offset, at, done_at, fate });
         }
         match outcome {
-            Outcome::Done(list) => env.say(|| format!("commit {tag} is done, {} partitions", list.len())),
+            Outcome::Done(list) => {
+                env.say(|| format!("commit {tag} is done, {} partitions", list.len()))
+            }
             Outcome::Failed(why) | Outcome::Unknown(why) => {
                 self.unsaved = true;
                 env.say(|| format!("commit {tag} in {}: {why}", self.plan.group));
@@ -148,7 +160,8 @@ impl GroupMember {
         }
     }
 
-    /// Records the committed offset of a partition, which is its first position in this generation; -1: none.
+    /// Records the committed offset of a partition, which is its first position in this generation;
+    /// -1: none.
     fn sight(&mut self, env: &mut Env<'_>, partition: &TopicPartition, offset: i64) {
         if self.placed.insert(partition.clone()) {
             let (group, asked_at, at) = (self.plan.group.clone(), self.assigned_at, env.now);
@@ -157,7 +170,12 @@ impl GroupMember {
         }
     }
 
-    fn positioned(&mut self, env: &mut Env<'_>, partition: &TopicPartition, instead_of: Option<i64>) {
+    fn positioned(
+        &mut self,
+        env: &mut Env<'_>,
+        partition: &TopicPartition,
+        instead_of: Option<i64>,
+    ) {
         if let Some(has) = self.has.get_mut(partition) {
             *has = (None, i64::MAX);
             self.run += 1;
@@ -196,7 +214,8 @@ impl GroupMember {
         self.run += 1;
         self.placed.clear();
         let before = std::mem::take(&mut self.has);
-        // The member continues with the partitions that it keeps. The client gives it a new position for the others.
+        // The member continues with the partitions that it keeps. The client gives it a new
+        // position for the others.
         self.has = partitions
             .into_iter()
             .map(|of| {
@@ -267,10 +286,12 @@ impl Workload for GroupMember {
                 self.has.clear();
                 self.joined = false;
             }
-            // A broker was away for too long, and the client has given up the partition. A member that joins again
-            // gets it back.
+            // A broker was away for too long, and the client has given up the partition. A member
+            // that joins again gets it back.
             Event::Unreadable { partition, failure } => {
-                env.say(|| format!("{partition} cannot be read: {failure}; it leaves and joins again"));
+                env.say(|| {
+                    format!("{partition} cannot be read: {failure}; it leaves and joins again")
+                });
                 self.offer(env);
                 env.commands.push(Command::Leave);
             }

@@ -1,5 +1,6 @@
-//! Guests, whose requests ACLs allow or deny, and the operator who keeps changing these ACLs. All other clients are super
-//! users. A guest's requests change nothing even if they are allowed, so that all other claims hold as without guests.
+//! Guests, whose requests ACLs allow or deny, and the operator who keeps changing these ACLs. All
+//! other clients are super users. A guest's requests change nothing even if they are allowed, so
+//! that all other claims hold as without guests.
 
 use quipu_client::{ClientSettings, Event, Target};
 use quipu_core::ids::BrokerId;
@@ -46,8 +47,12 @@ impl Guest {
 }
 
 fn draw_acl(rng: &mut Rng) -> m::create_acls::AclCreation {
-    let resource =
-        rng.pick(&[ResourceType::Topic, ResourceType::Topic, ResourceType::Group, ResourceType::Cluster]);
+    let resource = rng.pick(&[
+        ResourceType::Topic,
+        ResourceType::Topic,
+        ResourceType::Group,
+        ResourceType::Cluster,
+    ]);
     let name = if rng.percent(15) { "*" } else { rng.pick(&NAMES) };
     m::create_acls::AclCreation {
         resource_type: resource as i8,
@@ -55,7 +60,16 @@ fn draw_acl(rng: &mut Rng) -> m::create_acls::AclCreation {
         resource_pattern_type: rng.pick(PatternType::VALUES) as i8,
         principal: rng.pick(&["User:guest", "User:guest2", "User:*"]).into(),
         host: rng.pick(&["*", "*", OWN_NETWORK, "11.0.0.0/8"]).into(),
-        operation: rng.pick(&[All, All, Read, Write, Alter, Describe, DescribeConfigs, AlterConfigs]) as i8,
+        operation: rng.pick(&[
+            All,
+            All,
+            Read,
+            Write,
+            Alter,
+            Describe,
+            DescribeConfigs,
+            AlterConfigs,
+        ]) as i8,
         permission_type: if rng.percent(25) { Permission::Deny } else { Permission::Allow } as i8,
     }
 }
@@ -90,17 +104,26 @@ fn draw_request(rng: &mut Rng) -> Request {
                 partitions: vec![Default::default()],
                 ..Default::default()
             }];
-            m::fetch::FetchRequest { topics, min_bytes: i32::MAX, max_wait_ms: 300, ..Default::default() }
-                .into()
+            m::fetch::FetchRequest {
+                topics,
+                min_bytes: i32::MAX,
+                max_wait_ms: 300,
+                ..Default::default()
+            }
+            .into()
         }
         1 => {
-            let topics = vec![m::describe_producers::TopicRequest { name, partition_indexes: vec![0] }];
+            let topics =
+                vec![m::describe_producers::TopicRequest { name, partition_indexes: vec![0] }];
             m::describe_producers::DescribeProducersRequest { topics }.into()
         }
         2 => {
             let topics = vec![m::describe_topic_partitions::TopicRequest { name }];
-            m::describe_topic_partitions::DescribeTopicPartitionsRequest { topics, ..Default::default() }
-                .into()
+            m::describe_topic_partitions::DescribeTopicPartitionsRequest {
+                topics,
+                ..Default::default()
+            }
+            .into()
         }
         3 => {
             let of = m::describe_configs::DescribeConfigsResource {
@@ -108,13 +131,24 @@ fn draw_request(rng: &mut Rng) -> Request {
                 resource_name: name,
                 configuration_keys: None,
             };
-            m::describe_configs::DescribeConfigsRequest { resources: vec![of], ..Default::default() }.into()
+            m::describe_configs::DescribeConfigsRequest {
+                resources: vec![of],
+                ..Default::default()
+            }
+            .into()
         }
         4 => {
-            let topics =
-                vec![m::create_partitions::CreatePartitionsTopic { name, count: 9, assignments: None }];
-            m::create_partitions::CreatePartitionsRequest { topics, timeout_ms: 1_000, validate_only: true }
-                .into()
+            let topics = vec![m::create_partitions::CreatePartitionsTopic {
+                name,
+                count: 9,
+                assignments: None,
+            }];
+            m::create_partitions::CreatePartitionsRequest {
+                topics,
+                timeout_ms: 1_000,
+                validate_only: true,
+            }
+            .into()
         }
         5 => m::heartbeat::HeartbeatRequest { group_id: name, ..Default::default() }.into(),
         _ => m::list_partition_reassignments::ListPartitionReassignmentsRequest::default().into(),
@@ -141,7 +175,8 @@ impl Workload for Guest {
             return;
         }
         if self.asked.open().len() < 50 {
-            let request = if self.plan.user.is_some() { draw_request(env.rng) } else { draw_change(env.rng) };
+            let request =
+                if self.plan.user.is_some() { draw_request(env.rng) } else { draw_change(env.rng) };
             let broker = BrokerId(1 + env.rng.below(self.plan.brokers) as i32);
             self.asked.ask(env, (), Target::Broker(broker), request);
         }

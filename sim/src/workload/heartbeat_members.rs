@@ -1,5 +1,6 @@
-//! The members of a group with the consumer or streams protocol. They join, leave, die, revoke slowly, share instance ids and commit with
-//! old epochs. After the load they rest only once each partition has exactly one of them as its owner.
+//! The members of a group with the consumer or streams protocol. They join, leave, die, revoke
+//! slowly, share instance ids and commit with old epochs. After the load they rest only once each
+//! partition has exactly one of them as its owner.
 
 use std::collections::BTreeSet;
 
@@ -32,7 +33,8 @@ pub struct HeartbeatMembersPlan {
     /// The number of processes that they are threads of, in a streams group. 0 for consumers.
     #[serde(default)]
     pub processes: usize,
-    /// A classic group that they visit now and then, so that it changes its protocol both ways. They commit nothing there.
+    /// A classic group that they visit now and then, so that it changes its protocol both ways.
+    /// They commit nothing there.
     #[serde(default)]
     pub visits: Option<String>,
 }
@@ -68,12 +70,15 @@ impl HeartbeatMembers {
             instance_id: env.rng.percent(40).then(|| format!("i{}", env.rng.below(3))),
             server_assignor: env.rng.percent(20).then(|| "range".into()),
             rebalance_timeout_ms: 500 + env.rng.below(3_000) as i32,
-            subscribed_topic_names: Some(self.plan.topics.iter().map(|(name, _)| name.clone()).collect()),
+            subscribed_topic_names: Some(
+                self.plan.topics.iter().map(|(name, _)| name.clone()).collect(),
+            ),
             // The operator creates, grows and deletes these topics.
             subscribed_topic_regex: env.rng.percent(40).then(|| "other-.*".into()),
             ..Default::default()
         };
-        let old = std::mem::replace(&mut self.members[at], Member { beat, ..Member::default() }).beat;
+        let old =
+            std::mem::replace(&mut self.members[at], Member { beat, ..Member::default() }).beat;
         if old.member_epoch > 0 && env.rng.percent(80) {
             let leave = ConsumerGroupHeartbeatRequest {
                 member_epoch: if old.instance_id.is_some() { -2 } else { -1 },
@@ -83,7 +88,12 @@ impl HeartbeatMembers {
         }
     }
 
-    fn send(&mut self, env: &mut Env<'_>, member: Option<usize>, beat: ConsumerGroupHeartbeatRequest) {
+    fn send(
+        &mut self,
+        env: &mut Env<'_>,
+        member: Option<usize>,
+        beat: ConsumerGroupHeartbeatRequest,
+    ) {
         let target = Target::Group(beat.group_id.clone());
         let request = match member.unwrap_or(0).checked_rem(self.plan.processes) {
             Some(process) => streams_requests::request(beat, format!("p{process}")).into(),
@@ -94,14 +104,18 @@ impl HeartbeatMembers {
 
     fn beat(&mut self, env: &mut Env<'_>, at: usize) {
         let Member { beat, owned, assigned } = &mut self.members[at];
-        owned.retain(|partition| assigned.contains(partition) || env.loading && env.rng.percent(50));
+        owned
+            .retain(|partition| assigned.contains(partition) || env.loading && env.rng.percent(50));
         if !env.loading {
             beat.subscribed_topic_regex = Some(String::new());
         }
-        let owned =
-            owned.iter().map(|&(topic_id, index)| TopicPartitions { topic_id, partitions: vec![index] });
-        let request =
-            ConsumerGroupHeartbeatRequest { topic_partitions: Some(owned.collect()), ..beat.clone() };
+        let owned = owned
+            .iter()
+            .map(|&(topic_id, index)| TopicPartitions { topic_id, partitions: vec![index] });
+        let request = ConsumerGroupHeartbeatRequest {
+            topic_partitions: Some(owned.collect()),
+            ..beat.clone()
+        };
         self.send(env, Some(at), request);
         let beat = &self.members[at].beat;
         if env.loading && self.plan.visits.is_none() && env.rng.percent(20) {
@@ -113,7 +127,8 @@ impl HeartbeatMembers {
             let commit = oc::OffsetCommitRequest {
                 group_id: GROUP.into(),
                 member_id: beat.member_id.clone(),
-                generation_id_or_member_epoch: (beat.member_epoch + 1 - env.rng.below(3) as i32).max(0),
+                generation_id_or_member_epoch: (beat.member_epoch + 1 - env.rng.below(3) as i32)
+                    .max(0),
                 topics: vec![topic],
                 ..Default::default()
             };
@@ -191,7 +206,9 @@ impl Workload for HeartbeatMembers {
     fn told(&mut self, env: &mut Env<'_>, event: Event) {
         let Event::Answered { tag, result } = event else { return };
         let result = result.map(|response| match response {
-            Response::StreamsGroupHeartbeat(r) => streams_requests::response(r, &self.plan.topics).into(),
+            Response::StreamsGroupHeartbeat(r) => {
+                streams_requests::response(r, &self.plan.topics).into()
+            }
             other => other,
         });
         if let (Some(Some(at)), Ok(Response::ConsumerGroupHeartbeat(answer)), false) =
@@ -199,7 +216,10 @@ impl Workload for HeartbeatMembers {
         {
             if answer.error_code != ErrorCode::NONE {
                 env.say(|| {
-                    format!("member {at} is refused: {}: {:?}", answer.error_code, answer.error_message)
+                    format!(
+                        "member {at} is refused: {}: {:?}",
+                        answer.error_code, answer.error_message
+                    )
                 });
             }
 

@@ -1,5 +1,5 @@
-//! A hostile client. It commits offsets for others, floods brokers, creates and deletes groups, deletes records, and
-//! sends malformed frames.
+//! A hostile client. It commits offsets for others, floods brokers, creates and deletes groups,
+//! deletes records, and sends malformed frames.
 
 use quipu_client::{CallError, Event, Target, TopicPartition};
 use quipu_core::wire::messages as m;
@@ -41,8 +41,8 @@ pub struct HostileClient {
     asked: PendingRequests<Deed>,
 }
 
-/// An offset that no log ever reaches. If a broker returns it or a higher one, it accepted a commit that it had to
-/// refuse.
+/// An offset that no log ever reaches. If a broker returns it or a higher one, it accepted a commit
+/// that it had to refuse.
 const NO_LOG_REACHES: i64 = 1 << 40;
 
 impl HostileClient {
@@ -58,7 +58,8 @@ impl HostileClient {
     fn do_something(&mut self, env: &mut Env<'_>) {
         match env.rng.below(10) {
             0..3 if !self.plan.groups.is_empty() => {
-                let group = self.plan.groups[env.rng.below(self.plan.groups.len() as u64) as usize].clone();
+                let group =
+                    self.plan.groups[env.rng.below(self.plan.groups.len() as u64) as usize].clone();
                 self.trespass(env, group);
             }
             3 => self.flood(env),
@@ -68,7 +69,8 @@ impl HostileClient {
         }
     }
 
-    /// Sends a request in the name of another member: one of an older generation, or one that never existed.
+    /// Sends a request in the name of another member: one of an older generation, or one that never
+    /// existed.
     fn trespass(&mut self, env: &mut Env<'_>, group: String) {
         let old = env.history.old_members(&group);
         let (member, generation) = match old.len() {
@@ -139,8 +141,12 @@ impl HostileClient {
                     current_leader_epoch: -1,
                     timestamp: env.wall.0 - env.rng.below(20_000) as i64,
                 };
-                let topics = vec![m::list_offsets::ListOffsetsTopic { name: topic, partitions: vec![asked] }];
-                m::list_offsets::ListOffsetsRequest { replica_id: -1, topics, ..Default::default() }.into()
+                let topics = vec![m::list_offsets::ListOffsetsTopic {
+                    name: topic,
+                    partitions: vec![asked],
+                }];
+                m::list_offsets::ListOffsetsRequest { replica_id: -1, topics, ..Default::default() }
+                    .into()
             };
             self.asked.ask(env, Deed::Other, Target::Any, request);
         }
@@ -149,7 +155,8 @@ impl HostileClient {
     fn trim(&mut self, env: &mut Env<'_>) {
         let (topic, index) = self.a_partition(env);
         let partition = TopicPartition::new(topic.as_str(), index);
-        let seen = env.history.polls.iter().rev().find(|p| p.partition == partition).map_or(0, |p| p.next);
+        let seen =
+            env.history.polls.iter().rev().find(|p| p.partition == partition).map_or(0, |p| p.next);
         let offset = env.rng.below(seen.max(0) as u64 + 1) as i64;
         let place = env.history.trims.len();
         let (of, at) = (partition.clone(), env.now);
@@ -169,7 +176,8 @@ impl HostileClient {
         );
     }
 
-    /// Creates, empties and deletes groups of its own, and joins groups of others without taking part in them.
+    /// Creates, empties and deletes groups of its own, and joins groups of others without taking
+    /// part in them.
     fn churn(&mut self, env: &mut Env<'_>) {
         let group_id = format!("{}-{}", malformed_frames::NAME, env.rng.below(3));
         let target = Target::Group(group_id.clone());
@@ -193,8 +201,8 @@ impl HostileClient {
     }
 
     fn join(&mut self, env: &mut Env<'_>, own: String, member_id: String) {
-        let others =
-            (member_id.is_empty() && !self.plan.groups.is_empty() && env.rng.percent(15)).then(|| {
+        let others = (member_id.is_empty() && !self.plan.groups.is_empty() && env.rng.percent(15))
+            .then(|| {
                 let which = env.rng.below(self.plan.groups.len() as u64) as usize;
                 self.plan.groups[which].clone()
             });
@@ -215,14 +223,15 @@ impl HostileClient {
         self.asked.ask(env, deed, Target::Group(group_id), request.into());
     }
 
-    /// Joins again with the member id that it was given. Once it is a member, it commits offsets before it has an
-    /// assignment.
+    /// Joins again with the member id that it was given. Once it is a member, it commits offsets
+    /// before it has an assignment.
     fn joined(&mut self, env: &mut Env<'_>, group: String, result: &Result<Response, CallError>) {
         let Ok(Response::JoinGroup(r)) = result else { return };
         match r.error_code {
             ErrorCode::MEMBER_ID_REQUIRED => self.join(env, group, r.member_id.clone()),
             ErrorCode::NONE => {
-                let commit = self.foreign_commit(env, group.clone(), (r.member_id.clone(), r.generation_id));
+                let commit =
+                    self.foreign_commit(env, group.clone(), (r.member_id.clone(), r.generation_id));
                 self.asked.ask(env, Deed::Other, Target::Group(group), commit);
             }
             _ => {}

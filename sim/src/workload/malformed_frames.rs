@@ -1,4 +1,5 @@
-//! Malformed frames: output of the real codec with bytes changed, truncated or doubled, and random bytes.
+//! Malformed frames: output of the real codec with bytes changed, truncated or doubled, and random
+//! bytes.
 
 use bytes::Bytes;
 use quipu_core::record::BatchBuilder;
@@ -8,8 +9,8 @@ use quipu_core::wire::{Out, Request, RequestHeader, encode_request};
 
 use crate::rng::Rng;
 
-/// The prefix of all names in such a frame. However the frame is changed, it never names anything that well-behaved
-/// clients use.
+/// The prefix of all names in such a frame. However the frame is changed, it never names anything
+/// that well-behaved clients use.
 pub const NAME: &str = "hostile-name";
 
 /// Returns the frames to send over one connection.
@@ -36,7 +37,11 @@ fn mutate(rng: &mut Rng, bytes: &mut Vec<u8>) {
         0 => bytes.truncate(upto),
         // Impossible lengths: -1 and the largest.
         1 => bytes[at..].iter_mut().take(4).for_each(|b| *b = 0xff),
-        2 => bytes[at..].iter_mut().take(4).zip([0x7f, 0xff, 0xff, 0xff]).for_each(|(b, new)| *b = new),
+        2 => bytes[at..]
+            .iter_mut()
+            .take(4)
+            .zip([0x7f, 0xff, 0xff, 0xff])
+            .for_each(|(b, new)| *b = new),
         3 => bytes.extend_from_within(at.min(upto)..at.max(upto)),
         _ if bytes.is_empty() => {}
         4 => bytes[at] ^= 1 << rng.below(8),
@@ -105,8 +110,10 @@ fn request(rng: &mut Rng) -> Request {
 }
 
 fn commit() -> Request {
-    let partition =
-        m::offset_commit::OffsetCommitRequestPartition { committed_offset: 7, ..Default::default() };
+    let partition = m::offset_commit::OffsetCommitRequestPartition {
+        committed_offset: 7,
+        ..Default::default()
+    };
     m::offset_commit::OffsetCommitRequest {
         group_id: NAME.into(),
         topics: vec![m::offset_commit::OffsetCommitRequestTopic {
@@ -135,7 +142,8 @@ fn fetch(rng: &mut Rng) -> Request {
     .into()
 }
 
-/// Returns a produce request with a batch whose checksum is correct, or was before the batch was changed.
+/// Returns a produce request with a batch whose checksum is correct, or was before the batch was
+/// changed.
 fn produce(rng: &mut Rng) -> Request {
     let records = [(Some(Bytes::from_static(b"k")), Some(Bytes::from_static(b"hostile")))];
     let batch = BatchBuilder::plain(Timestamp(1_790_000_000_000), &records);
@@ -148,7 +156,10 @@ fn produce(rng: &mut Rng) -> Request {
         timeout_ms: 1_000,
         topic_data: vec![m::produce::TopicProduceData {
             name: NAME.into(),
-            partition_data: vec![m::produce::PartitionProduceData { index: 0, records: Some(bytes.into()) }],
+            partition_data: vec![m::produce::PartitionProduceData {
+                index: 0,
+                records: Some(bytes.into()),
+            }],
             ..Default::default()
         }],
         ..Default::default()

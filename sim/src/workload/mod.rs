@@ -1,4 +1,5 @@
-//! Workloads: each client does one kind of work during a run, and records what it saw in the history.
+//! Workloads: each client does one kind of work during a run, and records what it saw in the
+//! history.
 
 pub mod admin_queries;
 pub mod assigned_consumer;
@@ -59,20 +60,23 @@ pub struct Env<'a> {
     pub trace: &'a mut Trace,
     /// The next commands for the client.
     pub commands: Vec<Command>,
-    /// Frames to send past the client, each list over a connection of its own. Brokers may be unable to decode them.
+    /// Frames to send past the client, each list over a connection of its own. Brokers may be
+    /// unable to decode them.
     pub frames: Vec<Vec<Bytes>>,
     /// The time until the next tick, in microseconds.
     pub tick_in: Option<u64>,
 }
 
 impl Env<'_> {
-    /// Requests the next tick after about `ms` milliseconds, or many times as long in a quiet stretch.
+    /// Requests the next tick after about `ms` milliseconds, or many times as long in a quiet
+    /// stretch.
     pub fn tick_about_ms(&mut self, ms: u64) {
         let ms = ms * self.ease;
         self.tick_in = Some(ms * 500 + self.rng.below(ms * 1000 + 1));
     }
 
-    /// Returns a record that this client sends now, as an idempotent producer with one batch in flight.
+    /// Returns a record that this client sends now, as an idempotent producer with one batch in
+    /// flight.
     pub(crate) fn sent(&self, partition: TopicPartition) -> Sent {
         Sent {
             by: (self.user, self.life),
@@ -95,7 +99,8 @@ impl Env<'_> {
     }
 }
 
-/// Extends the request timeout so that a broker that may wait `wait_ms` for records can answer in time by any clock.
+/// Extends the request timeout so that a broker that may wait `wait_ms` for records can answer in
+/// time by any clock.
 fn be_patient(settings: &mut ClientSettings, wait_ms: i32) {
     settings.request_timeout_ms = settings.request_timeout_ms.max(i64::from(wait_ms) / 5);
 }

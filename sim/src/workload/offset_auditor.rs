@@ -1,7 +1,10 @@
-//! Sends ListOffsets and OffsetFetch requests again and again, and records the responses for the claims.
+//! Sends ListOffsets and OffsetFetch requests again and again, and records the responses for the
+//! claims.
 
 use quipu_client::{Event, Target, TopicPartition};
-use quipu_core::wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
+use quipu_core::wire::messages::list_offsets::{
+    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
+};
 use quipu_core::wire::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics,
 };
@@ -48,8 +51,11 @@ impl OffsetAuditor {
             1 => -2,
             _ => env.wall.0 - env.rng.below(20_000) as i64,
         };
-        let partitions =
-            vec![ListOffsetsPartition { partition_index: index, current_leader_epoch: -1, timestamp: what }];
+        let partitions = vec![ListOffsetsPartition {
+            partition_index: index,
+            current_leader_epoch: -1,
+            timestamp: what,
+        }];
         let topics = vec![ListOffsetsTopic { name: topic.clone(), partitions }];
         let request = ListOffsetsRequest { replica_id: -1, topics, ..Default::default() };
         let partition = TopicPartition::new(topic, index);
@@ -70,8 +76,11 @@ impl OffsetAuditor {
                 }),
             }
         }
-        let asked =
-            OffsetFetchRequestGroup { group_id: group.clone(), topics: Some(topics), ..Default::default() };
+        let asked = OffsetFetchRequestGroup {
+            group_id: group.clone(),
+            topics: Some(topics),
+            ..Default::default()
+        };
         let request = OffsetFetchRequest { groups: vec![asked], ..Default::default() };
         let question = Question::Group { group: group.clone(), asked_at: env.now };
         self.asked.ask(env, question, Target::Group(group), request.into());
@@ -84,13 +93,24 @@ impl OffsetAuditor {
                 if let Some(told) = told.filter(|t| t.error_code == ErrorCode::NONE) {
                     let found = (told.offset, told.timestamp);
                     env.trace.mark(&[env.now, told.offset as u64]);
-                    env.history.lookups.push(OffsetLookup { partition, what, found, asked_at, at: env.now });
+                    env.history.lookups.push(OffsetLookup {
+                        partition,
+                        what,
+                        found,
+                        asked_at,
+                        at: env.now,
+                    });
                 }
             }
             (Question::Group { group, asked_at }, Response::OffsetFetch(r)) => {
-                let topics =
-                    r.groups.iter().filter(|g| g.error_code == ErrorCode::NONE).flat_map(|g| &g.topics);
-                for (topic, told) in topics.flat_map(|t| t.partitions.iter().map(move |p| (&t.name, p))) {
+                let topics = r
+                    .groups
+                    .iter()
+                    .filter(|g| g.error_code == ErrorCode::NONE)
+                    .flat_map(|g| &g.topics);
+                for (topic, told) in
+                    topics.flat_map(|t| t.partitions.iter().map(move |p| (&t.name, p)))
+                {
                     env.trace.mark(&[env.now, told.committed_offset as u64]);
                     env.history.sightings.push(Sighting {
                         group: group.clone(),

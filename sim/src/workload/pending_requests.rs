@@ -20,7 +20,13 @@ impl<For> PendingRequests<For> {
     }
 
     /// Sends a request.
-    pub(super) fn ask(&mut self, env: &mut Env<'_>, what_for: For, target: Target, request: Request) {
+    pub(super) fn ask(
+        &mut self,
+        env: &mut Env<'_>,
+        what_for: For,
+        target: Target,
+        request: Request,
+    ) {
         self.tags += 1;
         self.open.insert(self.tags, what_for);
         env.commands.push(Command::Call { tag: self.tags, target, request, timeout_ms: 10_000 });

@@ -1,4 +1,5 @@
-//! Builds produce and InitProducerId requests by hand, for workloads that send what the real client never would.
+//! Builds produce and InitProducerId requests by hand, for workloads that send what the real client
+//! never would.
 
 use bytes::Bytes;
 use quipu_client::{NewRecord, TopicPartition};
@@ -12,15 +13,22 @@ use quipu_core::wire::{ErrorCode, Request};
 pub fn identity() -> Request {
     // The default is an empty string, not null.
     let transactional_id = None;
-    InitProducerIdRequest { transactional_id, transaction_timeout_ms: i32::MAX, ..Default::default() }.into()
+    InitProducerIdRequest {
+        transactional_id,
+        transaction_timeout_ms: i32::MAX,
+        ..Default::default()
+    }
+    .into()
 }
 
-/// Returns the producer id and epoch from a response, or the broker's error. Panics if the broker calls the request
-/// invalid, because that is a mistake in this file.
+/// Returns the producer id and epoch from a response, or the broker's error. Panics if the broker
+/// calls the request invalid, because that is a mistake in this file.
 pub fn identified(response: &InitProducerIdResponse) -> Result<(ProducerId, i16), String> {
     match response.error_code {
         ErrorCode::NONE => Ok((ProducerId(response.producer_id), response.producer_epoch)),
-        ErrorCode::INVALID_REQUEST => panic!("a question for a producer id that no broker understands"),
+        ErrorCode::INVALID_REQUEST => {
+            panic!("a question for a producer id that no broker understands")
+        }
         other => Err(format!("no producer id: {other}")),
     }
 }
@@ -35,9 +43,13 @@ pub fn push(batch: &mut BatchBuilder, record: &NewRecord) {
 
 /// Returns a produce request for one partition with acks=all.
 pub fn produce(partition: &TopicPartition, records: Bytes) -> Request {
-    let partition_data = vec![PartitionProduceData { index: partition.partition, records: Some(records) }];
-    let topic_data =
-        vec![TopicProduceData { name: partition.topic.to_string(), partition_data, ..Default::default() }];
+    let partition_data =
+        vec![PartitionProduceData { index: partition.partition, records: Some(records) }];
+    let topic_data = vec![TopicProduceData {
+        name: partition.topic.to_string(),
+        partition_data,
+        ..Default::default()
+    }];
     ProduceRequest { acks: -1, timeout_ms: 5_000, topic_data, ..Default::default() }.into()
 }
 

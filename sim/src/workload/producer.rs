@@ -1,4 +1,5 @@
-//! A producer that writes numbered records to some partitions, with any combination of acks, codec and idempotence.
+//! A producer that writes numbered records to some partitions, with any combination of acks, codec
+//! and idempotence.
 
 use std::collections::BTreeSet;
 
@@ -43,12 +44,14 @@ pub struct Producer {
 impl Producer {
     /// Creates a producer that follows the plan.
     pub fn new(plan: ProducerPlan) -> Producer {
-        let partitions = plan.partitions.iter().map(|(t, p)| TopicPartition::new(t.as_str(), *p)).collect();
+        let partitions =
+            plan.partitions.iter().map(|(t, p)| TopicPartition::new(t.as_str(), *p)).collect();
         Producer { plan, partitions, open: BTreeSet::new() }
     }
 
     fn write(&mut self, env: &mut Env<'_>) {
-        let partition = self.partitions[env.rng.below(self.partitions.len() as u64) as usize].clone();
+        let partition =
+            self.partitions[env.rng.below(self.partitions.len() as u64) as usize].clone();
         // Now and then a record is older than those before it.
         let age = if env.rng.percent(10) { env.rng.below(2_000) as i64 } else { 0 };
         let (tag, record) = env.history.send(Sent {
@@ -134,6 +137,10 @@ impl Workload for Producer {
     }
 
     fn waits_for(&self) -> String {
-        format!("the fate of {} records, the first is number {:?}", self.open.len(), self.open.first())
+        format!(
+            "the fate of {} records, the first is number {:?}",
+            self.open.len(),
+            self.open.first()
+        )
     }
 }

@@ -1,5 +1,5 @@
-//! Writes a record to each partition, reads the partition, and commits an offset of it, until all of that has
-//! succeeded. The world judges what is left at its deadline.
+//! Writes a record to each partition, reads the partition, and commits an offset of it, until all
+//! of that has succeeded. The world judges what is left at its deadline.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -16,9 +16,11 @@ use super::pending_requests::PendingRequests;
 use super::{Env, Workload, produce_by_hand};
 use crate::history::{Fate, Sent};
 
-/// The groups that commit. Their hashes are consecutive, so they fall into all shards of a topic with up to three.
+/// The groups that commit. Their hashes are consecutive, so they fall into all shards of a topic
+/// with up to three.
 const GROUPS: [&str; 3] = ["probe-0", "probe-1", "probe-2"];
-/// How long a broker may wait for a write to be committed, in milliseconds. Other requests wait behind it.
+/// How long a broker may wait for a write to be committed, in milliseconds. Other requests wait
+/// behind it.
 const COMMIT_WAIT_MS: i32 = 2_000;
 
 /// Something that has to succeed.
@@ -46,7 +48,8 @@ pub enum Step {
     Commit(&'static str),
 }
 
-/// The tasks that have not succeeded yet, each with its last error. The probe and the world share them.
+/// The tasks that have not succeeded yet, each with its last error. The probe and the world share
+/// them.
 #[derive(Clone, Debug, Default)]
 pub struct Tasks(Arc<Mutex<BTreeMap<Task, String>>>);
 
@@ -66,7 +69,8 @@ impl Tasks {
 pub struct ProgressProbe {
     tasks: Tasks,
     asked: PendingRequests<Task>,
-    /// The number of the record that is being written to each partition. It is sent again until it is acknowledged.
+    /// The number of the record that is being written to each partition. It is sent again until it
+    /// is acknowledged.
     records: BTreeMap<TopicPartition, u64>,
 }
 
@@ -88,8 +92,12 @@ impl ProgressProbe {
 
     fn produce(&mut self, env: &mut Env<'_>, partition: &TopicPartition) -> Request {
         let number = *self.records.entry(partition.clone()).or_insert_with(|| {
-            let sent =
-                Sent { idempotent: false, repeats: true, fate: Fate::Unknown, ..env.sent(partition.clone()) };
+            let sent = Sent {
+                idempotent: false,
+                repeats: true,
+                fate: Fate::Unknown,
+                ..env.sent(partition.clone())
+            };
             env.history.send(sent).0
         });
 
@@ -115,7 +123,8 @@ impl ProgressProbe {
                 let read = Step::Read { start: told.log_start_offset, written: told.base_offset };
                 let (fate, next) = match told.error_code {
                     ErrorCode::NONE => (Fate::Done(Some(told.base_offset)), vec![read]),
-                    // The leader's clock is hours behind, and it rightly refuses every record of today.
+                    // The leader's clock is hours behind, and it rightly refuses every record of
+                    // today.
                     ErrorCode::INVALID_TIMESTAMP => (Fate::Unknown, Vec::new()),
                     other => return Err(other.to_string()),
                 };
@@ -128,16 +137,20 @@ impl ProgressProbe {
                 let told = response.responses.first().and_then(|topic| topic.partitions.first());
                 let told = told.ok_or_else(|| response.error_code.to_string())?;
                 match told.error_code {
-                    ErrorCode::NONE if told.high_watermark > written => Ok(GROUPS.map(Step::Commit).into()),
+                    ErrorCode::NONE if told.high_watermark > written => {
+                        Ok(GROUPS.map(Step::Commit).into())
+                    }
                     // The oldest records were deleted meanwhile.
                     ErrorCode::OFFSET_OUT_OF_RANGE => Ok(vec![Step::Write]),
                     other => Err(format!("{other}, with high watermark {}", told.high_watermark)),
                 }
             }
-            (Response::OffsetCommit(response), _) => match response.topics[0].partitions[0].error_code {
-                ErrorCode::NONE => Ok(Vec::new()),
-                other => Err(other.to_string()),
-            },
+            (Response::OffsetCommit(response), _) => {
+                match response.topics[0].partitions[0].error_code {
+                    ErrorCode::NONE => Ok(Vec::new()),
+                    other => Err(other.to_string()),
+                }
+            }
             (other, _) => panic!("a {} response to {task:?}", other.key()),
         }
     }
@@ -202,12 +215,17 @@ fn fetch(of: &TopicPartition, fetch_offset: i64) -> Request {
         partition_max_bytes: 1,
         ..Default::default()
     };
-    let topic = FetchTopic { topic: of.topic.to_string(), partitions: vec![partition], ..Default::default() };
+    let topic = FetchTopic {
+        topic: of.topic.to_string(),
+        partitions: vec![partition],
+        ..Default::default()
+    };
     FetchRequest { max_bytes: 1, topics: vec![topic], ..Default::default() }.into()
 }
 
 fn commit(of: &TopicPartition, group: &str) -> Request {
-    let partition = OffsetCommitRequestPartition { partition_index: of.partition, ..Default::default() };
+    let partition =
+        OffsetCommitRequestPartition { partition_index: of.partition, ..Default::default() };
     let topic = OffsetCommitRequestTopic {
         name: of.topic.to_string(),
         partitions: vec![partition],

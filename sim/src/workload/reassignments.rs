@@ -27,15 +27,22 @@ impl ReassignmentsPlan {
         let topic = &topics[rng.below(topics.len() as u64) as usize];
         let (name, partition) = (topic.name.clone(), rng.below(topic.partitions as u64) as i32);
         let groups = rng.percent(self.others_percent);
-        let (name, factor) =
-            if groups { ("__consumer_offsets".into(), 3) } else { (name, topic.replicas.unwrap_or(1)) };
+        let (name, factor) = if groups {
+            ("__consumer_offsets".into(), 3)
+        } else {
+            (name, topic.replicas.unwrap_or(1))
+        };
         match rng.below(10) {
             0 => elect(None),
             1..=3 => elect(Some(TopicPartitions { topic: name, partitions: vec![partition] })),
             4 => reassign(name, partition, None),
             _ => {
                 let same = rng.percent(30);
-                let count = if same { factor as usize } else { 1 + rng.below(self.brokers as u64) as usize };
+                let count = if same {
+                    factor as usize
+                } else {
+                    1 + rng.below(self.brokers as u64) as usize
+                };
                 reassign(name, partition, Some(self.some(rng, count)))
             }
         }
@@ -67,7 +74,8 @@ mod tests {
 
     #[test]
     fn reassignments_name_existing_brokers_once() {
-        let topic = TopicPlan { name: "t".into(), partitions: 2, configs: Vec::new(), replicas: Some(2) };
+        let topic =
+            TopicPlan { name: "t".into(), partitions: 2, configs: Vec::new(), replicas: Some(2) };
         let plan = ReassignmentsPlan { brokers: 3, percent: 100, others_percent: 20 };
         let mut rng = Rng::new(7);
         let (mut moved, mut called_off) = (0, 0);
@@ -79,7 +87,10 @@ mod tests {
                 Some(list) => {
                     moved += 1;
                     let ids: std::collections::BTreeSet<i32> = list.iter().copied().collect();
-                    assert!(ids.len() == list.len() && ids.iter().all(|id| (1..=3).contains(id)), "{list:?}");
+                    assert!(
+                        ids.len() == list.len() && ids.iter().all(|id| (1..=3).contains(id)),
+                        "{list:?}"
+                    );
                 }
             }
         }

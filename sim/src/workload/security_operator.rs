@@ -1,10 +1,13 @@
-//! An operator who sets, changes and removes SCRAM passwords and byte-rate quotas. After the load, the operator removes
-//! every quota that a broker still lists: a client whose requests time out before its quota admits them would never finish.
+//! An operator who sets, changes and removes SCRAM passwords and byte-rate quotas. After the load,
+//! the operator removes every quota that a broker still lists: a client whose requests time out
+//! before its quota admits them would never finish.
 
 use quipu_client::{Event, Target};
 use quipu_core::ids::BrokerId;
 use quipu_core::security::scram::{ITERATIONS, Scram};
-use quipu_core::wire::messages::alter_client_quotas::{AlterClientQuotasRequest, QuotaChange, QuotaOp};
+use quipu_core::wire::messages::alter_client_quotas::{
+    AlterClientQuotasRequest, QuotaChange, QuotaOp,
+};
 use quipu_core::wire::messages::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, ScramCredentialDeletion, ScramCredentialUpsertion,
 };
@@ -62,7 +65,9 @@ impl SecurityOperator {
     fn draw_quota_change(&mut self, rng: &mut Rng) -> Request {
         let is_new = rng.below(6) >= self.quotas.len() as u64;
         let (entity, key) = match is_new {
-            true => (self.draw_entity(rng), rng.pick(&["producer_byte_rate", "consumer_byte_rate"])),
+            true => {
+                (self.draw_entity(rng), rng.pick(&["producer_byte_rate", "consumer_byte_rate"]))
+            }
             false => self.quotas.swap_remove(rng.below(self.quotas.len() as u64) as usize),
         };
 
@@ -103,7 +108,9 @@ fn draw_password_changes(rng: &mut Rng) -> Request {
         let scram = rng.pick(&Scram::ALL);
         let password = match rng.below(8) {
             0 => {
-                request.deletions.push(ScramCredentialDeletion { name: user.into(), mechanism: scram as i8 });
+                request
+                    .deletions
+                    .push(ScramCredentialDeletion { name: user.into(), mechanism: scram as i8 });
                 continue;
             }
             1 => accounts::other_password(user),
@@ -122,7 +129,8 @@ fn draw_password_changes(rng: &mut Rng) -> Request {
 }
 
 fn removal(listed: EntryData) -> QuotaChange {
-    let ops = listed.values.into_iter().map(|quota| QuotaOp { key: quota.key, value: 0.0, remove: true });
+    let ops =
+        listed.values.into_iter().map(|quota| QuotaOp { key: quota.key, value: 0.0, remove: true });
 
     QuotaChange { entity: listed.entity, ops: ops.collect() }
 }
@@ -156,7 +164,8 @@ impl Workload for SecurityOperator {
         self.asked.answered(tag);
 
         if let Ok(Response::DescribeClientQuotas(listed)) = result {
-            let entries: Vec<QuotaChange> = listed.entries.into_iter().flatten().map(removal).collect();
+            let entries: Vec<QuotaChange> =
+                listed.entries.into_iter().flatten().map(removal).collect();
             if !entries.is_empty() {
                 self.ask(env, AlterClientQuotasRequest { entries, validate_only: false }.into());
             }

@@ -1,5 +1,5 @@
-//! A member of a share group. It accepts, releases, rejects, renews, delays and forgets records, and leaves or dies. After the
-//! load it rests only once the group has finished all records.
+//! A member of a share group. It accepts, releases, rejects, renews, delays and forgets records,
+//! and leaves or dies. After the load it rests only once the group has finished all records.
 
 use quipu_client::share::{Acknowledgement, Delivery, ShareConsumer, has_finished, offsets_of};
 use quipu_client::{Command, Event, Target};
@@ -71,7 +71,8 @@ pub(crate) fn configure(group: &str, configs: Vec<(String, String)>) -> Request 
     IncrementalAlterConfigsRequest { resources, validate_only: false }.into()
 }
 
-/// Returns the request that sets the start offset of a share group in the first partition of a topic.
+/// Returns the request that sets the start offset of a share group in the first partition of a
+/// topic.
 pub(crate) fn reset(group: &str, topic: &str, start_offset: i64) -> Request {
     let topics = vec![AskedTopic {
         topic_name: topic.into(),
@@ -98,8 +99,11 @@ impl ShareWorker {
 
     fn process(&mut self, env: &mut Env<'_>) {
         for one in std::mem::take(&mut self.held) {
-            match if env.loading && env.rng.percent(self.plan.fails_percent) { env.rng.below(20) } else { 20 }
-            {
+            match if env.loading && env.rng.percent(self.plan.fails_percent) {
+                env.rng.below(20)
+            } else {
+                20
+            } {
                 0 => self.member.acknowledge(&one, Acknowledgement::Renew),
                 1 => self.member.acknowledge(&one, Acknowledgement::Reject),
                 2..4 => {}
@@ -121,8 +125,11 @@ impl ShareWorker {
                 return self.member.next_farewell().or_else(|| {
                     self.join(env);
                     let delete = DeleteGroupsRequest { groups_names: vec![GROUP.into()] }.into();
-                    let change =
-                        if draw < 30 { delete } else { reset(GROUP, &self.plan.topics[0], draw as i64) };
+                    let change = if draw < 30 {
+                        delete
+                    } else {
+                        reset(GROUP, &self.plan.topics[0], draw as i64)
+                    };
                     (self.plan.resets && env.loading).then_some((coordinator, change))
                 });
             }
@@ -131,9 +138,10 @@ impl ShareWorker {
             (Stage::Works, 90..) => return Some((coordinator, offsets_of(GROUP).into())),
             (Stage::Works, _) => self.process(env),
         }
-        let mut next = self
-            .member
-            .next_request(Instant(env.now), if env.loading { 1 + env.rng.below(30) as i32 } else { 500 })?;
+        let mut next = self.member.next_request(
+            Instant(env.now),
+            if env.loading { 1 + env.rng.below(30) as i32 } else { 500 },
+        )?;
         if let Request::ShareFetch(fetch) = &mut next.1 {
             fetch.share_acquire_mode = env.rng.below(2) as i8;
             fetch.max_bytes >>= env.rng.below(if env.loading { 12 } else { 1 });
@@ -173,15 +181,21 @@ impl Workload for ShareWorker {
             5
         });
         match result {
-            Ok(Response::IncrementalAlterConfigs(r)) if r.responses[0].error_code.is_none() => self.join(env),
+            Ok(Response::IncrementalAlterConfigs(r)) if r.responses[0].error_code.is_none() => {
+                self.join(env)
+            }
             Ok(Response::DescribeShareGroupOffsets(r)) => {
                 let topics = &r.groups[0].topics;
-                let lags = topics
-                    .iter()
-                    .flat_map(|t| t.partitions.iter().map(|p| (&t.topic_name, p.start_offset, p.lag)));
-                self.news =
-                    format!("{}, starts and lags {:?}", r.groups[0].error_code, lags.collect::<Vec<_>>());
-                if !env.loading && self.plan.topics.iter().all(|topic| has_finished(topics, topic)) {
+                let lags = topics.iter().flat_map(|t| {
+                    t.partitions.iter().map(|p| (&t.topic_name, p.start_offset, p.lag))
+                });
+                self.news = format!(
+                    "{}, starts and lags {:?}",
+                    r.groups[0].error_code,
+                    lags.collect::<Vec<_>>()
+                );
+                if !env.loading && self.plan.topics.iter().all(|topic| has_finished(topics, topic))
+                {
                     self.stage = Stage::Rests;
                 }
             }

@@ -1,13 +1,13 @@
-//! The heartbeats of a simulated streams application. It has a subtopology for each source topic, with that topic's name.
-//! The first has state.
+//! The heartbeats of a simulated streams application. It has a subtopology for each source topic,
+//! with that topic's name. The first has state.
 
 use quipu_core::ids::TopicId;
 use quipu_core::wire::messages::consumer_group_heartbeat::{
     Assignment, ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, TopicPartitions,
 };
 use quipu_core::wire::messages::streams_group_heartbeat::{
-    Endpoint, StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse, Subtopology, TaskIds, TopicInfo,
-    Topology,
+    Endpoint, StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse, Subtopology, TaskIds,
+    TopicInfo, Topology,
 };
 
 /// The id that stands for the standby tasks of the first subtopology.
@@ -19,8 +19,12 @@ pub(crate) fn active(at: usize) -> TopicId {
 }
 
 /// Returns the heartbeat of a thread of a process that says the same as a consumer's.
-pub(crate) fn request(r: ConsumerGroupHeartbeatRequest, process: String) -> StreamsGroupHeartbeatRequest {
-    let (topics, mut tasks) = (r.subscribed_topic_names.unwrap_or_default(), [Vec::new(), Vec::new()]);
+pub(crate) fn request(
+    r: ConsumerGroupHeartbeatRequest,
+    process: String,
+) -> StreamsGroupHeartbeatRequest {
+    let (topics, mut tasks) =
+        (r.subscribed_topic_names.unwrap_or_default(), [Vec::new(), Vec::new()]);
     for TopicPartitions { topic_id, partitions } in r.topic_partitions.into_iter().flatten() {
         let subtopology_id = topics.get(usize::from(topic_id.0[0])).unwrap_or(&topics[0]).clone();
         tasks[usize::from(topic_id == STANDBY)].push(TaskIds { subtopology_id, partitions });
@@ -57,7 +61,12 @@ pub(super) fn response(
     topics: &[(String, i32)],
 ) -> ConsumerGroupHeartbeatResponse {
     let id = |tasks: &TaskIds| {
-        active(topics.iter().position(|(name, _)| *name == tasks.subtopology_id).expect("a subtopology"))
+        active(
+            topics
+                .iter()
+                .position(|(name, _)| *name == tasks.subtopology_id)
+                .expect("a subtopology"),
+        )
     };
     let all = r
         .active_tasks
@@ -65,8 +74,9 @@ pub(super) fn response(
         .flatten()
         .map(|t| (id(&t), t))
         .chain(r.standby_tasks.into_iter().flatten().map(|t| (STANDBY, t)));
-    let topic_partitions =
-        all.map(|(topic_id, tasks)| TopicPartitions { topic_id, partitions: tasks.partitions }).collect();
+    let topic_partitions = all
+        .map(|(topic_id, tasks)| TopicPartitions { topic_id, partitions: tasks.partitions })
+        .collect();
     ConsumerGroupHeartbeatResponse {
         error_code: r.error_code,
         member_epoch: r.member_epoch,

@@ -1,12 +1,14 @@
-//! An operator who creates the topics of the load. It then creates and deletes other topics, moves replicas, and
-//! deletes records.
+//! An operator who creates the topics of the load. It then creates and deletes other topics, moves
+//! replicas, and deletes records.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use quipu_client::{CallError, Command, Event, Target, TopicPartition};
 use quipu_core::record::BatchBuilder;
-use quipu_core::wire::messages::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
+use quipu_core::wire::messages::create_topics::{
+    CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
+};
 use quipu_core::wire::messages::delete_records::{
     DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic,
 };
@@ -41,7 +43,8 @@ pub struct TopicOperatorPlan {
     pub every_ms: u64,
     /// The percentage of actions that delete records from the topics of the load.
     pub trims_percent: u64,
-    /// With this, records are deleted only from this topic, and each time beyond the earlier deletions.
+    /// With this, records are deleted only from this topic, and each time beyond the earlier
+    /// deletions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trimmed_topic: Option<String>,
     /// The plan for moving leaders and replicas, if there are several brokers.
@@ -72,7 +75,14 @@ impl TopicOperator {
     /// Creates an operator that follows the plan.
     pub fn new(plan: TopicOperatorPlan) -> TopicOperator {
         let made = vec![false; plan.topics.len()];
-        TopicOperator { plan, made, asked: BTreeMap::new(), refused: Vec::new(), tags: 0, others: 0 }
+        TopicOperator {
+            plan,
+            made,
+            asked: BTreeMap::new(),
+            refused: Vec::new(),
+            tags: 0,
+            others: 0,
+        }
     }
 
     fn ask(&mut self, env: &mut Env<'_>, deed: Deed, target: Target, request: Request) {
@@ -87,7 +97,8 @@ impl TopicOperator {
     }
 
     fn do_something(&mut self, env: &mut Env<'_>) {
-        if let Some(moves) = self.plan.moves.clone().filter(|moves| env.rng.percent(moves.percent)) {
+        if let Some(moves) = self.plan.moves.clone().filter(|moves| env.rng.percent(moves.percent))
+        {
             let request = moves.draw(env.rng, &self.plan.topics);
             return self.ask(env, Deed::Other, Target::Controller, request);
         }
@@ -112,9 +123,11 @@ impl TopicOperator {
         self.ask(env, Deed::Other, Target::Controller, request);
     }
 
-    /// Writes a record to a topic that comes and goes, if it exists. Deleted topics then contain something.
+    /// Writes a record to a topic that comes and goes, if it exists. Deleted topics then contain
+    /// something.
     fn write(&mut self, env: &mut Env<'_>, name: String) {
-        let batch = BatchBuilder::plain(env.wall, &[(None, Some(Bytes::from_static(b"soon forgotten")))]);
+        let batch =
+            BatchBuilder::plain(env.wall, &[(None, Some(Bytes::from_static(b"soon forgotten")))]);
         let partition = TopicPartition::new(name, 0);
         let request = produce_by_hand::produce(&partition, batch.to_bytes());
         self.ask(env, Deed::Other, Target::Leader(partition), request);
@@ -122,13 +135,17 @@ impl TopicOperator {
 
     fn trim(&mut self, env: &mut Env<'_>) {
         let drawn = &self.plan.topics[env.rng.below(self.plan.topics.len() as u64) as usize];
-        let named =
-            self.plan.topics.iter().find(|topic| Some(&topic.name) == self.plan.trimmed_topic.as_ref());
+        let named = self
+            .plan
+            .topics
+            .iter()
+            .find(|topic| Some(&topic.name) == self.plan.trimmed_topic.as_ref());
         let topic = named.unwrap_or(drawn);
         let (name, index) = (topic.name.clone(), env.rng.below(topic.partitions as u64) as i32);
         let partition = TopicPartition::new(name.as_str(), index);
 
-        let seen = env.history.polls.iter().rev().find(|p| p.partition == partition).map_or(0, |p| p.next);
+        let seen =
+            env.history.polls.iter().rev().find(|p| p.partition == partition).map_or(0, |p| p.next);
         let offset = if named.is_some() {
             // Half of what was read stays, so that the cleaner has segments to merge.
             let earlier = env.history.trims.iter().filter(|trim| trim.partition == partition);
@@ -150,7 +167,12 @@ impl TopicOperator {
         self.ask(env, Deed::Trim(place), Target::Leader(partition), deletion(&name, index, offset));
     }
 
-    fn make_again(&mut self, env: &mut Env<'_>, which: usize, result: &Result<Response, CallError>) {
+    fn make_again(
+        &mut self,
+        env: &mut Env<'_>,
+        which: usize,
+        result: &Result<Response, CallError>,
+    ) {
         let code = match result {
             Ok(Response::CreateTopics(r)) => r.topics.first().map(|t| t.error_code),
             _ => None,
@@ -182,7 +204,8 @@ pub(super) fn deletion(topic: &str, index: i32, offset: i64) -> Request {
 /// Returns the outcome of a DeleteRecords request for one partition.
 pub(super) fn trimmed(result: &Result<Response, CallError>) -> Fate {
     match result {
-        Ok(Response::DeleteRecords(r)) => match r.topics.first().and_then(|t| t.partitions.first()) {
+        Ok(Response::DeleteRecords(r)) => match r.topics.first().and_then(|t| t.partitions.first())
+        {
             Some(told) if told.error_code.is_none() => Fate::Done(Some(told.low_watermark)),
             _ => Fate::Unknown,
         },
@@ -192,10 +215,10 @@ pub(super) fn trimmed(result: &Result<Response, CallError>) -> Fate {
 }
 
 fn creation(topic: &TopicPlan) -> Request {
-    let configs = topic
-        .configs
-        .iter()
-        .map(|(name, value)| CreatableTopicConfig { name: name.clone(), value: Some(value.clone()) });
+    let configs = topic.configs.iter().map(|(name, value)| CreatableTopicConfig {
+        name: name.clone(),
+        value: Some(value.clone()),
+    });
     let topic = CreatableTopic {
         name: topic.name.clone(),
         num_partitions: topic.partitions,

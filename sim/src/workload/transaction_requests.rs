@@ -25,28 +25,42 @@ type Identity = (ProducerId, i16);
 
 /// Returns a request for the coordinator of a transactional id.
 pub(crate) fn find_coordinator(id: &str) -> Request {
-    FindCoordinatorRequest { key_type: 1, coordinator_keys: vec![id.into()], ..Default::default() }.into()
+    FindCoordinatorRequest { key_type: 1, coordinator_keys: vec![id.into()], ..Default::default() }
+        .into()
 }
 
 /// Returns a request for the producer id and epoch of a transactional id.
 pub(crate) fn identify(id: &str, timeout_ms: i32) -> Request {
     let transactional_id = Some(id.to_owned());
-    let nobody = InitProducerIdRequest { producer_id: -1, producer_epoch: -1, ..Default::default() };
+    let nobody =
+        InitProducerIdRequest { producer_id: -1, producer_epoch: -1, ..Default::default() };
     InitProducerIdRequest { transactional_id, transaction_timeout_ms: timeout_ms, ..nobody }.into()
 }
 
-/// Returns a request for the committed offset of a group in partition 0. It waits for pending transactions.
+/// Returns a request for the committed offset of a group in partition 0. It waits for pending
+/// transactions.
 pub(crate) fn position(group: &str, topic: &str) -> Request {
     let partition_indexes = vec![0];
-    let topics =
-        vec![OffsetFetchRequestTopics { name: topic.into(), partition_indexes, ..Default::default() }];
-    let group =
-        OffsetFetchRequestGroup { group_id: group.into(), topics: Some(topics), ..Default::default() };
+    let topics = vec![OffsetFetchRequestTopics {
+        name: topic.into(),
+        partition_indexes,
+        ..Default::default()
+    }];
+    let group = OffsetFetchRequestGroup {
+        group_id: group.into(),
+        topics: Some(topics),
+        ..Default::default()
+    };
     OffsetFetchRequest { groups: vec![group], require_stable: true, ..Default::default() }.into()
 }
 
 /// Returns a request that adds partitions of a topic to a transaction.
-pub(crate) fn add_partitions(id: &str, identity: Identity, topic: &str, partitions: Vec<i32>) -> Request {
+pub(crate) fn add_partitions(
+    id: &str,
+    identity: Identity,
+    topic: &str,
+    partitions: Vec<i32>,
+) -> Request {
     let transaction = AddPartitionsToTxnTransaction {
         transactional_id: id.into(),
         producer_id: identity.0.0,
@@ -66,7 +80,8 @@ pub(crate) fn produce(id: &str, partition: &TopicPartition, records: Bytes) -> R
     request
 }
 
-/// Returns a request that adds a group to a transaction. The group has the name of the transactional id.
+/// Returns a request that adds a group to a transaction. The group has the name of the
+/// transactional id.
 pub(crate) fn add_group(id: &str, identity: Identity) -> Request {
     AddOffsetsToTxnRequest {
         transactional_id: id.into(),
@@ -77,15 +92,24 @@ pub(crate) fn add_group(id: &str, identity: Identity) -> Request {
     .into()
 }
 
-/// Returns a request that commits the offset of that group in partition 0, as a part of the transaction.
-pub(crate) fn commit_offset(id: &str, identity: Identity, topic: &str, committed_offset: i64) -> Request {
+/// Returns a request that commits the offset of that group in partition 0, as a part of the
+/// transaction.
+pub(crate) fn commit_offset(
+    id: &str,
+    identity: Identity,
+    topic: &str,
+    committed_offset: i64,
+) -> Request {
     let partition = TxnOffsetCommitRequestPartition { committed_offset, ..Default::default() };
     TxnOffsetCommitRequest {
         transactional_id: id.into(),
         group_id: id.into(),
         producer_id: identity.0.0,
         producer_epoch: identity.1,
-        topics: vec![TxnOffsetCommitRequestTopic { name: topic.into(), partitions: vec![partition] }],
+        topics: vec![TxnOffsetCommitRequestTopic {
+            name: topic.into(),
+            partitions: vec![partition],
+        }],
         ..Default::default()
     }
     .into()
@@ -94,8 +118,13 @@ pub(crate) fn commit_offset(id: &str, identity: Identity, topic: &str, committed
 /// Returns a request that commits or aborts a transaction.
 pub(crate) fn end(id: &str, identity: Identity, committed: bool) -> Request {
     let transactional_id = id.to_owned();
-    EndTxnRequest { transactional_id, producer_id: identity.0.0, producer_epoch: identity.1, committed }
-        .into()
+    EndTxnRequest {
+        transactional_id,
+        producer_id: identity.0.0,
+        producer_epoch: identity.1,
+        committed,
+    }
+    .into()
 }
 
 /// Returns the first error in a response to one of these requests.
@@ -108,7 +137,8 @@ pub(crate) fn code(response: &Response) -> ErrorCode {
         }
         Response::AddPartitionsToTxn(r) => {
             let topics = r.results_by_transaction.iter().flat_map(|t| &t.topic_results);
-            let partitions = topics.flat_map(|t| &t.results_by_partition).map(|p| p.partition_error_code);
+            let partitions =
+                topics.flat_map(|t| &t.results_by_partition).map(|p| p.partition_error_code);
             [r.error_code].into_iter().chain(partitions).collect()
         }
         Response::Produce(r) => {
@@ -130,9 +160,12 @@ pub(crate) fn identity(response: &Response) -> Identity {
     (ProducerId(r.producer_id), r.producer_epoch)
 }
 
-/// Returns the producer id and epoch for the next transaction, if the response to the end of one names them (KIP-890).
+/// Returns the producer id and epoch for the next transaction, if the response to the end of one
+/// names them (KIP-890).
 pub(crate) fn next_identity(response: &Response) -> Option<Identity> {
-    let Response::EndTxn(r) = response else { panic!("not the end of a transaction: {response:?}") };
+    let Response::EndTxn(r) = response else {
+        panic!("not the end of a transaction: {response:?}")
+    };
     (r.producer_id >= 0).then_some((ProducerId(r.producer_id), r.producer_epoch))
 }
 

@@ -1,9 +1,10 @@
-//! A processor with exactly-once semantics: in one transaction, it writes records to several partitions and commits the
-//! offset of the input from which it made them.
+//! A processor with exactly-once semantics: in one transaction, it writes records to several
+//! partitions and commits the offset of the input from which it made them.
 //!
-//! Its input is imaginary: one input for each record, numbered like offsets. Only the committed offset of its group says
-//! which of them are processed. Two processors may share a transactional id. Each then fences the other one again and
-//! again, as after a process that was paused and replaced.
+//! Its input is imaginary: one input for each record, numbered like offsets. Only the committed
+//! offset of its group says which of them are processed. Two processors may share a transactional
+//! id. Each then fences the other one again and again, as after a process that was paused and
+//! replaced.
 
 use std::collections::BTreeMap;
 
@@ -17,8 +18,8 @@ use serde::{Deserialize, Serialize};
 use super::{Env, Workload, produce_by_hand, transaction_requests as requests};
 use crate::history::{Fate, Transaction};
 
-/// The name of the processors' topic if it is compacted. Each record has a key of its own, so compaction removes only
-/// aborted records, and their markers.
+/// The name of the processors' topic if it is compacted. Each record has a key of its own, so
+/// compaction removes only aborted records, and their markers.
 pub const COMPACTED_LEDGER: &str = "compacted-ledger";
 
 /// The plan of such a processor.
@@ -26,7 +27,8 @@ pub const COMPACTED_LEDGER: &str = "compacted-ledger";
 pub struct TransactionalProcessorPlan {
     /// The transactional id. The name of the group is the same.
     pub id: String,
-    /// The topic for the records, and its number of partitions. No other client writes to it without a transaction.
+    /// The topic for the records, and its number of partitions. No other client writes to it
+    /// without a transaction.
     pub topic: (String, i32),
     /// The approximate time between transactions, in milliseconds.
     pub every_ms: u64,
@@ -36,13 +38,13 @@ pub struct TransactionalProcessorPlan {
     pub aborts_percent: u64,
     /// The percentage of transactions after which it stays silent for longer than the timeout.
     pub stalls_percent: u64,
-    /// Whether it is an older client, without KIP-890: it keeps its producer epoch after a transaction, and adds partitions
-    /// to transactions itself.
+    /// Whether it is an older client, without KIP-890: it keeps its producer epoch after a
+    /// transaction, and adds partitions to transactions itself.
     pub is_old: bool,
 }
 
-/// How long it is at rest after its last transaction before it says so, in microseconds. Consumers look for new records
-/// meanwhile.
+/// How long it is at rest after its last transaction before it says so, in microseconds. Consumers
+/// look for new records meanwhile.
 const REST_US: u64 = 3_000_000;
 
 /// What the processor does next, or is doing.
@@ -94,7 +96,8 @@ pub struct TransactionalProcessor {
     /// The tag of the request in flight.
     asked: Option<u64>,
     tags: u64,
-    /// Whether a request got no response. It may still arrive, in a later transaction of the same producer epoch.
+    /// Whether a request got no response. It may still arrive, in a later transaction of the same
+    /// producer epoch.
     is_astray: bool,
     /// Since when the load is over and no transaction is open.
     rests_since: Option<u64>,
@@ -171,7 +174,8 @@ impl TransactionalProcessor {
                 batches.push(self.fill(env, partition));
             }
         }
-        let records: Vec<u64> = batches.iter().flat_map(|batch| batch.numbers.iter().copied()).collect();
+        let records: Vec<u64> =
+            batches.iter().flat_map(|batch| batch.numbers.iter().copied()).collect();
         let inputs = (self.position, self.position + records.len() as i64);
         env.history.transactions.push(Transaction {
             id: self.plan.id.clone(),
@@ -184,9 +188,13 @@ impl TransactionalProcessor {
         env.say(|| {
             let (id, epoch) = self.identity;
             let records = batches.iter().map(|batch| (batch.partition, &batch.numbers));
-            format!("transaction {nth} of producer {id} epoch {epoch}: {:?}", records.collect::<Vec<_>>())
+            format!(
+                "transaction {nth} of producer {id} epoch {epoch}: {:?}",
+                records.collect::<Vec<_>>()
+            )
         });
-        self.open = Some(Open { nth, batches, commits: !env.rng.percent(self.plan.aborts_percent) });
+        self.open =
+            Some(Open { nth, batches, commits: !env.rng.percent(self.plan.aborts_percent) });
         self.step = if self.plan.is_old { Step::AddPartitions } else { Step::Write(0) };
     }
 
@@ -273,9 +281,14 @@ impl TransactionalProcessor {
         let records = self.records();
         let Some(open) = self.open.take() else { return };
         env.say(|| {
-            format!("transaction {} is {}", open.nth, if open.commits { "committed" } else { "aborted" })
+            format!(
+                "transaction {} is {}",
+                open.nth,
+                if open.commits { "committed" } else { "aborted" }
+            )
         });
-        env.history.transactions[open.nth].fate = if open.commits { Fate::Done(None) } else { Fate::Failed };
+        env.history.transactions[open.nth].fate =
+            if open.commits { Fate::Done(None) } else { Fate::Failed };
         self.position += if open.commits { records as i64 } else { 0 };
         self.step = match () {
             () if self.is_astray => Step::Identify,
@@ -287,7 +300,8 @@ impl TransactionalProcessor {
         }
     }
 
-    /// Begins again with a new producer epoch. If the transaction was to be committed, its outcome is unknown.
+    /// Begins again with a new producer epoch. If the transaction was to be committed, its outcome
+    /// is unknown.
     fn give_up(&mut self, env: &mut Env<'_>) {
         if let Some(open) = self.open.take() {
             let transaction = &mut env.history.transactions[open.nth];
@@ -310,7 +324,8 @@ impl Workload for TransactionalProcessor {
 
     fn settings(&mut self, settings: &mut ClientSettings) {
         if self.plan.is_old {
-            let versions = [(ApiKey::Produce, 11), (ApiKey::TxnOffsetCommit, 4), (ApiKey::EndTxn, 4)];
+            let versions =
+                [(ApiKey::Produce, 11), (ApiKey::TxnOffsetCommit, 4), (ApiKey::EndTxn, 4)];
             settings.newest_versions.extend(versions);
         }
     }

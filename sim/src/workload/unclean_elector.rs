@@ -1,4 +1,5 @@
-//! An operator who follows the advice of the health check, and asks for an unclean election in one partition.
+//! An operator who follows the advice of the health check, and asks for an unclean election in one
+//! partition.
 
 use quipu_client::{Event, Target, TopicPartition};
 use quipu_core::wire::messages::elect_leaders::{ElectLeadersRequest, TopicPartitions};
@@ -7,7 +8,8 @@ use quipu_core::wire::{ErrorCode, Response};
 use super::pending_requests::PendingRequests;
 use super::{Env, Workload};
 
-/// The time before each attempt, in milliseconds. All replicas have reported their logs by the first one.
+/// The time before each attempt, in milliseconds. All replicas have reported their logs by the
+/// first one.
 const PAUSE_MS: u64 = 10_000;
 /// The election type of ElectLeaders.
 const UNCLEAN: i8 = 1;
@@ -54,8 +56,9 @@ impl Workload for UncleanElector {
         if let Ok(Response::ElectLeaders(response)) = result {
             let mut results =
                 response.replica_election_results.iter().flat_map(|topic| &topic.partition_result);
-            self.has_leader = results
-                .any(|result| matches!(result.error_code, ErrorCode::NONE | ErrorCode::ELECTION_NOT_NEEDED));
+            self.has_leader = results.any(|result| {
+                matches!(result.error_code, ErrorCode::NONE | ErrorCode::ELECTION_NOT_NEEDED)
+            });
         }
         if !self.has_leader {
             env.tick_about_ms(PAUSE_MS);

@@ -1,7 +1,9 @@
-//! An idempotent producer whose sequence numbers are about to wrap around to 0, which happens after 2^31 records.
+//! An idempotent producer whose sequence numbers are about to wrap around to 0, which happens after
+//! 2^31 records.
 //!
-//! It sends single requests, since our client always begins with sequence 0. It is also less careful than the client:
-//! it repeats unanswered requests again and again, and relies on the broker to recognise duplicates.
+//! It sends single requests, since our client always begins with sequence 0. It is also less
+//! careful than the client: it repeats unanswered requests again and again, and relies on the
+//! broker to recognise duplicates.
 
 use std::collections::VecDeque;
 
@@ -57,7 +59,8 @@ pub struct WraparoundProducer {
     batches: VecDeque<Batch>,
     filled: usize,
     tags: u64,
-    /// Whether a batch of this life is acknowledged. If so, the broker knows the next sequence number.
+    /// Whether a batch of this life is acknowledged. If so, the broker knows the next sequence
+    /// number.
     known: bool,
     /// Whether it has stopped writing for the rest of this life.
     retired: bool,
@@ -91,21 +94,30 @@ impl WraparoundProducer {
     }
 
     fn fill(&mut self, env: &mut Env<'_>, (id, epoch): (ProducerId, i16)) {
-        let (mut numbers, mut batch) = (Vec::new(), BatchBuilder::new().producer(id, epoch, self.next));
+        let (mut numbers, mut batch) =
+            (Vec::new(), BatchBuilder::new().producer(id, epoch, self.next));
         for _ in 0..=env.rng.below(self.plan.batch) {
-            let (number, record) =
-                env.history.send(Sent { in_flight: self.plan.in_flight, ..env.sent(self.partition()) });
+            let (number, record) = env
+                .history
+                .send(Sent { in_flight: self.plan.in_flight, ..env.sent(self.partition()) });
             produce_by_hand::push(&mut batch, &record);
             numbers.push(number);
         }
         self.next = sequence_after(self.next, numbers.len());
         let bytes = batch.build().to_bytes();
-        self.batches.push_back(Batch { numbers, bytes, nth: self.filled, attempts: 0, asked: None });
+        self.batches.push_back(Batch {
+            numbers,
+            bytes,
+            nth: self.filled,
+            attempts: 0,
+            asked: None,
+        });
         self.filled += 1;
     }
 
-    /// Sends all batches that are not in flight, in order. A broker accepts any sequence number from a producer of
-    /// which it has no records. If it may lack a batch, the later ones therefore wait for that batch.
+    /// Sends all batches that are not in flight, in order. A broker accepts any sequence number
+    /// from a producer of which it has no records. If it may lack a batch, the later ones therefore
+    /// wait for that batch.
     fn send(&mut self, env: &mut Env<'_>) {
         for at in 0..self.batches.len() {
             let batch = &self.batches[at];
@@ -146,8 +158,9 @@ impl WraparoundProducer {
         }
     }
 
-    /// Gives up all batches, because the clocks are too far apart for one of them. It is unknown whether an earlier
-    /// attempt wrote that batch, and whether the later ones will be written. The producer therefore stops writing.
+    /// Gives up all batches, because the clocks are too far apart for one of them. It is unknown
+    /// whether an earlier attempt wrote that batch, and whether the later ones will be written. The
+    /// producer therefore stops writing.
     fn give_up(&mut self, env: &mut Env<'_>, at: usize) {
         for (place, batch) in std::mem::take(&mut self.batches).into_iter().enumerate() {
             let never = place == at && batch.attempts == 1;
@@ -165,7 +178,9 @@ impl WraparoundProducer {
             Err(why) => Err(format!("no answer: {why}")),
         };
         match identity {
-            Ok(identity) => (self.identity, self.next) = (Some(identity), i32::MAX - self.plan.left),
+            Ok(identity) => {
+                (self.identity, self.next) = (Some(identity), i32::MAX - self.plan.left)
+            }
             Err(why) => env.say(|| why),
         }
     }
@@ -192,8 +207,8 @@ impl Workload for WraparoundProducer {
                 self.asked = self.ask(env, Target::Any, produce_by_hand::identity());
             }
             Some(identity) if env.loading && !self.retired => {
-                // A broker remembers only as many batches as may be in flight, and the oldest unacknowledged one must
-                // be among them.
+                // A broker remembers only as many batches as may be in flight, and the oldest
+                // unacknowledged one must be among them.
                 let oldest = self.batches.front().map_or(self.filled, |b| b.nth);
                 if self.filled - oldest < self.plan.in_flight {
                     self.fill(env, identity);
@@ -224,7 +239,10 @@ impl Workload for WraparoundProducer {
 
     fn waits_for(&self) -> String {
         let numbers: Vec<&Vec<u64>> = self.batches.iter().map(|b| &b.numbers).collect();
-        format!("records {numbers:?} to be written; {} is the sequence number after them", self.next)
+        format!(
+            "records {numbers:?} to be written; {} is the sequence number after them",
+            self.next
+        )
     }
 }
 

@@ -12,7 +12,8 @@ use super::{Phase, World};
 const MOST_DEATHS: u32 = 10;
 
 impl World {
-    /// Ends a broker's process if its machine has crashed, its disk has failed, or it has stopped in order.
+    /// Ends a broker's process if its machine has crashed, its disk has failed, or it has stopped
+    /// in order.
     pub(super) fn after(&mut self, id: usize) {
         let server = &self.servers[id];
         if server.disk.is_down() || server.crash_in_load == CrashInLoad::Due {
@@ -30,7 +31,8 @@ impl World {
                 return self.give_up(id);
             }
             let down_ms = self.crashes[id].take().map_or(500, |(_, down_ms)| down_ms);
-            // A disk that has failed is not trusted until it was checked, so the machine is switched off.
+            // A disk that has failed is not trusted until it was checked, so the machine is
+            // switched off.
             self.end_server(id, true, down_ms);
         }
     }
@@ -60,7 +62,11 @@ impl World {
         }
         let now = self.queue.now();
         self.watch.trace.say(now, || {
-            format!("broker {} is down{}", id + 1, if power { ": its machine lost power" } else { "" })
+            format!(
+                "broker {} is down{}",
+                id + 1,
+                if power { ": its machine lost power" } else { "" }
+            )
         });
         let after = self.servers[id].life;
         self.queue.plan_in(down_ms * 1000, Event::ServerStarts { server: id, after });
@@ -91,8 +97,8 @@ impl World {
         }
     }
 
-    /// Handles a broker that refuses to start. This is allowed if its disk was damaged, or if a disk operation failed
-    /// during the start. Otherwise it is a bug.
+    /// Handles a broker that refuses to start. This is allowed if its disk was damaged, or if a
+    /// disk operation failed during the start. Otherwise it is a bug.
     fn refused(&mut self, id: usize, why: &str) {
         self.look_for_betrayal(id);
         let failing = self.crashes[id].take().is_some();
@@ -108,8 +114,8 @@ impl World {
         }
     }
 
-    /// Gives up a broker whose disk is damaged. A single broker ends the run. In a cluster, the broker gets an empty
-    /// disk and joins as a new one.
+    /// Gives up a broker whose disk is damaged. A single broker ends the run. In a cluster, the
+    /// broker gets an empty disk and joins as a new one.
     fn give_up(&mut self, id: usize) {
         if self.servers.len() == 1 {
             self.history.lost_metadata = true;

@@ -1,4 +1,5 @@
-//! The clocks of one machine. Both run slightly too fast or too slow. The wall clock is also wrong, and may jump.
+//! The clocks of one machine. Both run slightly too fast or too slow. The wall clock is also wrong,
+//! and may jump.
 
 use quipu_core::time::{Instant, Now, Timestamp};
 
@@ -38,8 +39,8 @@ impl Clock {
     pub fn when(&self, deadline: Instant) -> Moment {
         let elapsed = deadline.0.saturating_sub(self.started_at);
         let rate = (MILLION as i64 + self.drift_ppm) as u128;
-        let mut at =
-            (u128::from(elapsed) * u128::from(MILLION) / rate).min(u128::from(u64::MAX / 4)) as Moment;
+        let mut at = (u128::from(elapsed) * u128::from(MILLION) / rate)
+            .min(u128::from(u64::MAX / 4)) as Moment;
         while self.elapsed(at) < elapsed.min(u64::MAX / 8) {
             at += 1;
         }

@@ -1,5 +1,5 @@
-//! Faults between brokers: lasting and flapping network partitions, broken streams, slow paths, and faults that
-//! strike the current leader.
+//! Faults between brokers: lasting and flapping network partitions, broken streams, slow paths, and
+//! faults that strike the current leader.
 
 use std::collections::BTreeSet;
 
@@ -10,8 +10,8 @@ use super::{Phase, World};
 use crate::coverage::sometimes;
 use crate::plan::fault::{Blow, Fault};
 
-/// The percentage of streams that have broken by the end of a partition. On the others, the delayed messages still
-/// arrive.
+/// The percentage of streams that have broken by the end of a partition. On the others, the delayed
+/// messages still arrive.
 const BREAKS: u64 = 50;
 
 impl World {
@@ -56,7 +56,8 @@ impl World {
 
     /// Strikes the leader of the metadata quorum, if there is one.
     fn strike_leader(&mut self, index: usize, blow: Blow, ms: u64) {
-        let leads = |s: &super::Server| s.broker().and_then(|b| b.quorum()).is_some_and(|q| q.leads);
+        let leads =
+            |s: &super::Server| s.broker().and_then(|b| b.quorum()).is_some_and(|q| q.leads);
         let Some(leader) = self.servers.iter().position(leads) else { return };
         let others = (0..self.servers.len()).filter(|other| *other != leader).map(Place::Server);
         let leader_place = Place::Server(leader);
@@ -77,7 +78,8 @@ impl World {
 
     pub(super) fn part(&mut self, index: usize) {
         let Fault::Part { ways, .. } = &self.plan.faults[index].what else { return };
-        let wall = ways.iter().map(|(from, to)| (Place::Server(*from), Place::Server(*to))).collect();
+        let wall =
+            ways.iter().map(|(from, to)| (Place::Server(*from), Place::Server(*to))).collect();
         self.network.wall_off(index, wall);
     }
 

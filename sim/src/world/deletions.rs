@@ -19,8 +19,8 @@ impl World {
         self.servers.iter().any(|server| server.compacted_at > 0 && !self.watch.damaged[server.id])
     }
 
-    /// Records the partitions of the compacted topic in which deleted keys must stay deleted, and how long they keep
-    /// their tombstones. The final reader is done.
+    /// Records the partitions of the compacted topic in which deleted keys must stay deleted, and
+    /// how long they keep their tombstones. The final reader is done.
     pub(super) fn judge_deletions(&mut self) {
         if self.history.is_topic_impaired(COMPACTED) {
             return;
@@ -33,7 +33,9 @@ impl World {
         }
 
         let kept_us = self.deletions_kept_ms().unwrap_or(0) as Moment * 1000;
-        for (topic, partition) in self.plan.partitions().into_iter().filter(|(topic, _)| topic == COMPACTED) {
+        for (topic, partition) in
+            self.plan.partitions().into_iter().filter(|(topic, _)| topic == COMPACTED)
+        {
             let of = TopicPartition::new(topic, partition);
             if !self.history.excused.contains_key(&of) {
                 self.history.deletions_kept_us.insert(of, kept_us);
@@ -41,8 +43,8 @@ impl World {
         }
     }
 
-    /// Returns the time in milliseconds for which a tombstone stays at least, by the clocks of all brokers together. There
-    /// is no such time if a clock has jumped.
+    /// Returns the time in milliseconds for which a tombstone stays at least, by the clocks of all
+    /// brokers together. There is no such time if a clock has jumped.
     fn deletions_kept_ms(&self) -> Option<i64> {
         let jumps = self.plan.faults.iter().any(|fault| matches!(fault.what, Fault::Jump { .. }));
         if jumps || self.history.has_wrong_clock {
@@ -56,8 +58,8 @@ impl World {
         let (_, ms) = compacted.configs.iter().find(|(name, _)| name == "delete.retention.ms")?;
         let walls = || self.servers.iter().map(|server| server.clock.at(self.queue.now()).wall.0);
         let apart = walls().max()? - walls().min()?;
-        // A clock may be too fast by 5 %. The delete horizon comes from the clock of one broker, and may be compared with
-        // that of another.
+        // A clock may be too fast by 5 %. The delete horizon comes from the clock of one broker,
+        // and may be compared with that of another.
         let kept_ms = ms.parse::<i64>().ok()? * 94 / 100 - 2 * apart;
         (kept_ms > 0).then_some(kept_ms)
     }

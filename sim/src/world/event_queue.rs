@@ -1,5 +1,5 @@
-//! The queue of planned events, in order of time. Events of the same moment happen in the order in which they were
-//! planned.
+//! The queue of planned events, in order of time. Events of the same moment happen in the order in
+//! which they were planned.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -80,7 +80,9 @@ mod tests {
     #[test]
     fn events_are_ordered_by_time() {
         let mut queue = EventQueue::default();
-        [(5, 'c'), (1, 'a'), (5, 'd'), (2, 'b')].into_iter().for_each(|(at, what)| queue.plan(at, what));
+        [(5, 'c'), (1, 'a'), (5, 'd'), (2, 'b')]
+            .into_iter()
+            .for_each(|(at, what)| queue.plan(at, what));
         let order: String = std::iter::from_fn(|| queue.pop()).collect();
         assert_eq!((order.as_str(), queue.now()), ("abcd", 5));
         queue.plan(1, 'e');

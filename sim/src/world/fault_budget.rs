@@ -1,5 +1,6 @@
-//! The fault budget: which logs a fault has damaged, and which records may therefore be lost. In a cluster, damage
-//! excuses a replica. Its partition is excused only if no intact replica is left ([`crate::intact_replicas`]).
+//! The fault budget: which logs a fault has damaged, and which records may therefore be lost. In a
+//! cluster, damage excuses a replica. Its partition is excused only if no intact replica is left
+//! ([`crate::intact_replicas`]).
 
 use std::ops::Range;
 
@@ -16,11 +17,12 @@ use crate::log_model::LogModel;
 use crate::plan::fault::{Fault, FaultPlan};
 use crate::rng::Rng;
 
-/// The number of bytes at the start of a batch, from its offset to its checksum, by which a recovery point recognises
-/// it.
+/// The number of bytes at the start of a batch, from its offset to its checksum, by which a
+/// recovery point recognises it.
 const KNOWN_BY_BYTES: u64 = 21;
 
-/// The endings of the files that a broker rebuilds, or can do without. Damage to them excuses nothing.
+/// The endings of the files that a broker rebuilds, or can do without. Damage to them excuses
+/// nothing.
 const REBUILT: [&str; 12] = [
     ".index",
     ".timeindex",
@@ -44,7 +46,8 @@ impl World {
         self.flip_within(server, &path, from..to, &mut rng);
     }
 
-    /// Flips a bit in a committed batch of a partition that a broker leads, if another replica is in sync.
+    /// Flips a bit in a committed batch of a partition that a broker leads, if another replica is
+    /// in sync.
     pub(super) fn flip_record(&mut self, server: usize, draw: u64, is_recent: bool) {
         let mut rng = Rng::new(draw);
         let mut batches = self.batches_to_read(server, is_recent);
@@ -55,14 +58,24 @@ impl World {
         }
     }
 
-    /// Returns the files and positions of the batches that consumers can read from a broker, and from another one.
-    pub(super) fn batches_to_read(&self, server: usize, are_recent: bool) -> Vec<(String, Range<u64>)> {
+    /// Returns the files and positions of the batches that consumers can read from a broker, and
+    /// from another one.
+    pub(super) fn batches_to_read(
+        &self,
+        server: usize,
+        are_recent: bool,
+    ) -> Vec<(String, Range<u64>)> {
         let Some(broker) = self.servers[server].broker() else { return Vec::new() };
         let disk = &self.servers[server].disk;
         let mut batches = Vec::new();
 
-        for path in disk.paths().keys().filter(|path| path.ends_with(".log") && !path.starts_with("__")) {
-            let id = path.split_once('/').and_then(|(dir, _)| log_of(dir)).filter(|id| broker.leads(*id));
+        for path in
+            disk.paths().keys().filter(|path| path.ends_with(".log") && !path.starts_with("__"))
+        {
+            let id = path
+                .split_once('/')
+                .and_then(|(dir, _)| log_of(dir))
+                .filter(|id| broker.leads(*id));
             let is_shared =
                 |id: &LogId| broker.image().partition(*id).is_some_and(|state| state.isr.len() > 1);
             let Some(log) = id.filter(is_shared).and_then(|id| broker.log(id)) else { continue };
@@ -91,13 +104,16 @@ impl World {
         self.servers[server].disk.flip(path, at, bit);
     }
 
-    /// Draws a file and a range in it. If the broker is down, this is mostly data that its start checks: in the last
-    /// batch of a log that the recovery point guarantees, the bytes by which it is recognised.
+    /// Draws a file and a range in it. If the broker is down, this is mostly data that its start
+    /// checks: in the last batch of a log that the recovery point guarantees, the bytes by which it
+    /// is recognised.
     fn place_to_flip(&self, server: usize, rng: &mut Rng) -> Option<(String, u64, u64)> {
         let paths = self.servers[server].disk.paths();
         if !self.servers[server].is_up() && rng.percent(75) {
-            let known: Vec<(&String, u64)> =
-                paths.keys().filter_map(|path| Some((path, self.last_vouched(server, path)?))).collect();
+            let known: Vec<(&String, u64)> = paths
+                .keys()
+                .filter_map(|path| Some((path, self.last_vouched(server, path)?)))
+                .collect();
             if !known.is_empty() {
                 let (path, at) = known[rng.below(known.len() as u64) as usize];
                 return Some((path.clone(), at, at + KNOWN_BY_BYTES));
@@ -105,10 +121,14 @@ impl World {
         }
         let logs_only = rng.percent(50);
         let wanted = |path: &str, len: u64| len > 0 && (!logs_only || path.ends_with(".log"));
-        let files: Vec<(&String, u64)> =
-            paths.iter().map(|(path, len)| (path, *len)).filter(|(path, len)| wanted(path, *len)).collect();
+        let files: Vec<(&String, u64)> = paths
+            .iter()
+            .map(|(path, len)| (path, *len))
+            .filter(|(path, len)| wanted(path, *len))
+            .collect();
         let (path, len) = *files.get(rng.below(files.len().max(1) as u64) as usize)?;
-        // Often the range is near the end of the file, where the data that the recovery point guarantees ends.
+        // Often the range is near the end of the file, where the data that the recovery point
+        // guarantees ends.
         let from = if rng.percent(40) { len.saturating_sub(300) } else { 0 };
         Some((path.clone(), from, len))
     }
@@ -134,13 +154,15 @@ impl World {
     pub(super) fn look_for_betrayal(&mut self, server: usize) {
         for (path, at) in self.servers[server].disk.betrayed() {
             let now = self.queue.now();
-            self.watch.trace.say(now, || format!("byte {at} on of {path} is not what it should be"));
+            self.watch
+                .trace
+                .say(now, || format!("byte {at} on of {path} is not what it should be"));
             self.damage_file(server, &path, at);
         }
     }
 
-    /// Saves an image of a disk's durable contents. Everything committed so far is in it, so only later records may
-    /// be lost.
+    /// Saves an image of a disk's durable contents. Everything committed so far is in it, so only
+    /// later records may be lost.
     pub(super) fn keep_image(&mut self, server: usize) {
         let disk = &self.servers[server].disk;
         disk.keep_image();
@@ -159,12 +181,16 @@ impl World {
         if self.servers.len() == 1 {
             for (topic, partition) in self.plan.partitions() {
                 let of = TopicPartition::new(topic, partition);
-                let from = kept.iter().find(|(kept, _)| *kept == of).map_or(0, |(_, committed)| *committed);
+                let from = kept
+                    .iter()
+                    .find(|(kept, _)| *kept == of)
+                    .map_or(0, |(_, committed)| *committed);
                 self.history.excuse_from(of, from);
             }
             self.damage_metadata();
 
-            // On an empty disk, the broker begins a new cluster. Its clients still have the producer ids of the old one.
+            // On an empty disk, the broker begins a new cluster. Its clients still have the
+            // producer ids of the old one.
             if kept.is_empty() {
                 self.history.reissued_at.get_or_insert(self.queue.now());
             }
@@ -201,7 +227,8 @@ impl World {
         match path.split_once('/') {
             Some((dir, _)) if dir.starts_with(CLUSTER_METADATA) => self.damage_metadata(),
             Some((dir, _)) => self.damage_log(server, dir),
-            // The journal, the recovery point and the identity of the directory concern all of its logs.
+            // The journal, the recovery point and the identity of the directory concern all of its
+            // logs.
             None => self.damage_all_logs(server),
         }
         if self.servers.len() == 1 {
@@ -228,7 +255,8 @@ impl World {
         }
     }
 
-    /// Records that a broker may have forgotten metadata. Whether a cluster has is seen when it commits again.
+    /// Records that a broker may have forgotten metadata. Whether a cluster has is seen when it
+    /// commits again.
     fn damage_metadata(&mut self) {
         if self.servers.len() == 1 {
             self.watch.impair(CLUSTER_METADATA, LogId::METADATA);
@@ -281,16 +309,17 @@ impl World {
         self.history.lost_coordinators.extend(ids.filter(is_lost).cloned());
     }
 
-    /// Excuses the loss of a single broker's records at and beyond a damaged byte of a log, if it is above the recovery
-    /// point. Below the recovery point no record may be lost, though records may become unreadable.
+    /// Excuses the loss of a single broker's records at and beyond a damaged byte of a log, if it
+    /// is above the recovery point. Below the recovery point no record may be lost, though records
+    /// may become unreadable.
     fn excuse(&mut self, server: usize, path: &str, at: u64) {
         if path.starts_with("append-journal") {
             return self.excuse_journal(server);
         }
         let Some((dir, file)) = path.split_once('/') else { return };
         let Some(partition) = partition_of(dir).filter(|_| file.ends_with(".log")) else { return };
-        // The position and the offset at which the batches before the damage end. Nothing can be read from a damaged
-        // batch.
+        // The position and the offset at which the batches before the damage end. Nothing can be
+        // read from a damaged batch.
         let mut end = 0;
         let mut from = file.trim_end_matches(".log").parse().unwrap_or(0);
         let bytes = self.servers[server].disk.contents(path).unwrap_or_default();
@@ -305,7 +334,8 @@ impl World {
         }
     }
 
-    /// Excuses the records above the recovery point: the damaged journal may have had their only durable copy.
+    /// Excuses the records above the recovery point: the damaged journal may have had their only
+    /// durable copy.
     fn excuse_journal(&mut self, server: usize) {
         for path in self.servers[server].disk.paths().keys() {
             let Some((dir, _)) = path.split_once('/') else { continue };
@@ -315,11 +345,12 @@ impl World {
         }
     }
 
-    /// Returns the offset up to which the recovery point guarantees the log in a directory. A disk that loses writes
-    /// may have lost the recovery point.
+    /// Returns the offset up to which the recovery point guarantees the log in a directory. A disk
+    /// that loses writes may have lost the recovery point.
     fn vouched(&self, server: usize, dir: &str) -> i64 {
         let now_ms = self.queue.now() / 1000;
-        let betrays = |f: &FaultPlan| matches!(f.what, Fault::BetrayWrite { .. }) && f.at_ms <= now_ms;
+        let betrays =
+            |f: &FaultPlan| matches!(f.what, Fault::BetrayWrite { .. }) && f.at_ms <= now_ms;
         if self.plan.faults.iter().any(betrays) {
             return 0;
         }

@@ -34,7 +34,9 @@ impl World {
         }
 
         if self.must_wait(&fault) {
-            return self.queue.plan_in((self.plan.load_ms * 1000 / ATTEMPTS).max(1), Event::Fault(index));
+            return self
+                .queue
+                .plan_in((self.plan.load_ms * 1000 / ATTEMPTS).max(1), Event::Fault(index));
         }
 
         let now = self.queue.now();
@@ -72,8 +74,8 @@ impl World {
         }
     }
 
-    /// Returns whether damage has to wait for a recent record, or for the end of an upgrade. Before that, logs are not
-    /// compared, and damage with a crash does lose records.
+    /// Returns whether damage has to wait for a recent record, or for the end of an upgrade. Before
+    /// that, logs are not compared, and damage with a crash does lose records.
     fn must_wait(&self, fault: &Fault) -> bool {
         if let Fault::LoseTails { .. } = fault {
             return self.committed_tails().is_empty();
@@ -82,7 +84,8 @@ impl World {
 
         let is_upgraded = self.plan.servers.iter().any(|server| server.upgraded_at_ms > 0);
         let level = self.servers[server].broker().map(|broker| broker.image().level());
-        let is_upgrading = is_upgraded && level.is_none_or(|level| level < FeatureLevel::COMPARED_LOGS);
+        let is_upgrading =
+            is_upgraded && level.is_none_or(|level| level < FeatureLevel::COMPARED_LOGS);
 
         is_upgrading || (all_down_ms.is_some() && self.batches_to_read(server, true).is_empty())
     }
@@ -200,7 +203,9 @@ impl World {
             Fault::RollBack { server, down_ms, .. } if self.phase == Phase::Load => {
                 self.roll_back(server, false, down_ms);
             }
-            Fault::Mistake(Mistake::OlderCopy { server, down_ms, .. }) if self.phase == Phase::Load => {
+            Fault::Mistake(Mistake::OlderCopy { server, down_ms, .. })
+                if self.phase == Phase::Load =>
+            {
                 self.start_on_copy(server, down_ms);
             }
             Fault::SlowDisk { server, .. } => self.servers[server].disk_speed = DiskSpeed::FAIR,
@@ -216,7 +221,9 @@ impl World {
             Fault::Storm { .. } if self.phase == Phase::Load => {
                 self.network.set_weather(self.plan.weather.clone());
             }
-            Fault::KillUser { user, .. } if self.is_resting_or_loading() && !self.users[user].is_up() => {
+            Fault::KillUser { user, .. }
+                if self.is_resting_or_loading() && !self.users[user].is_up() =>
+            {
                 self.with_user(user, |user, outside| user.start(outside));
             }
             _ => {}

@@ -1,7 +1,7 @@
 //! Whether `quipu cluster health` reports a problem, by the facts that it asks the brokers for.
 //!
-//! Its findings about clocks are left out, and those about voters unless the metadata cannot be committed without them.
-//! Clients can work despite the others, so they explain no outage.
+//! Its findings about clocks are left out, and those about voters unless the metadata cannot be
+//! committed without them. Clients can work despite the others, so they explain no outage.
 
 use quipu_core::broker::Broker;
 use quipu_core::config::BrokerConfig;
@@ -24,9 +24,13 @@ pub(super) struct Uncommitted {
 }
 
 impl World {
-    /// Returns the metadata that is not committed now. It keeps the moment of `before` if nothing was committed since.
+    /// Returns the metadata that is not committed now. It keeps the moment of `before` if nothing
+    /// was committed since.
     pub(super) fn uncommitted(&self, before: Option<Uncommitted>) -> Option<Uncommitted> {
-        let log = self.active_controller()?.log(LogId::METADATA).filter(|log| log.high() < log.flushed())?;
+        let log = self
+            .active_controller()?
+            .log(LogId::METADATA)
+            .filter(|log| log.high() < log.flushed())?;
         let now = Uncommitted { from: log.high(), since: self.queue.now() };
 
         Some(before.filter(|before| before.from == now.from).unwrap_or(now))
@@ -43,14 +47,21 @@ impl World {
         let Some(controller) = self.active_controller() else {
             return Some("the metadata quorum has no leader".into());
         };
-        if self.progress.uncommitted.is_some_and(|it| self.queue.now() > it.since + VOTER_LAGS_AFTER) {
+        if self
+            .progress
+            .uncommitted
+            .is_some_and(|it| self.queue.now() > it.since + VOTER_LAGS_AFTER)
+        {
             return Some("a voter has not caught up".into());
         }
 
         let image = controller.image();
         for (topic, index, state) in image.partitions() {
             if state.leader.is_none() || state.isr.len() < state.replicas.len() {
-                return Some(format!("{}-{index} has no leader, or is under-replicated", topic.name));
+                return Some(format!(
+                    "{}-{index} has no leader, or is under-replicated",
+                    topic.name
+                ));
             }
         }
 

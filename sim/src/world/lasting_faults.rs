@@ -1,5 +1,6 @@
-//! Faults that outlast the load. A hanging disk, a full disk, failing opens or a one-way link that is planned to last
-//! until the load ends stays in place when the rest is healed, until clients have shown that the cluster works with it.
+//! Faults that outlast the load. A hanging disk, a full disk, failing opens or a one-way link that
+//! is planned to last until the load ends stays in place when the rest is healed, until clients
+//! have shown that the cluster works with it.
 
 use std::collections::BTreeSet;
 
@@ -10,11 +11,12 @@ use super::event_queue::Moment;
 use crate::plan::fault::Fault;
 
 impl World {
-    /// Returns the indexes of the faults that outlast the load: one link, or the disks of a minority of the brokers. A
-    /// single broker may keep one fault.
+    /// Returns the indexes of the faults that outlast the load: one link, or the disks of a
+    /// minority of the brokers. A single broker may keep one fault.
     pub(super) fn choose_lasting_faults(&self) -> Vec<usize> {
         // A controller of the previous release leaves partitions with a leader whose disk is full.
-        let is_upgraded = self.newest().is_some_and(|broker| broker.image().level() == FeatureLevel::NEWEST);
+        let is_upgraded =
+            self.newest().is_some_and(|broker| broker.image().level() == FeatureLevel::NEWEST);
         if self.servers.len() > 1 && !is_upgraded {
             return Vec::new();
         }
@@ -40,25 +42,34 @@ impl World {
         latest_first.into_iter().filter(|index| !is_link(index)).take(minority).collect()
     }
 
-    /// Returns the broker that a fault takes out of service. For a single link these are its two ends, and the cluster
-    /// may do without either. Returns none for a fault that cannot outlast the load.
+    /// Returns the broker that a fault takes out of service. For a single link these are its two
+    /// ends, and the cluster may do without either. Returns none for a fault that cannot outlast
+    /// the load.
     pub(super) fn victims(&self, index: usize) -> Vec<usize> {
         match &self.plan.faults[index].what {
-            Fault::Stall { server, .. } | Fault::Full { server, .. } | Fault::FailOpens { server, .. } => {
+            Fault::Stall { server, .. }
+            | Fault::Full { server, .. }
+            | Fault::FailOpens { server, .. } => {
                 vec![*server]
             }
             Fault::Part { ways, flaps_ms: 0, .. } => match ways[..] {
                 [(from, to)] => vec![from, to],
-                _ => (0..self.servers.len()).find(|at| self.is_cut_off(*at, ways)).into_iter().collect(),
+                _ => (0..self.servers.len())
+                    .find(|at| self.is_cut_off(*at, ways))
+                    .into_iter()
+                    .collect(),
             },
             _ => Vec::new(),
         }
     }
 
-    /// Returns whether these cuts leave a broker deaf or mute towards all others, and concern no other link.
+    /// Returns whether these cuts leave a broker deaf or mute towards all others, and concern no
+    /// other link.
     fn is_cut_off(&self, server: usize, ways: &[(usize, usize)]) -> bool {
-        let unheard: BTreeSet<usize> = ways.iter().filter(|way| way.1 == server).map(|way| way.0).collect();
-        let unreached: BTreeSet<usize> = ways.iter().filter(|way| way.0 == server).map(|way| way.1).collect();
+        let unheard: BTreeSet<usize> =
+            ways.iter().filter(|way| way.1 == server).map(|way| way.0).collect();
+        let unreached: BTreeSet<usize> =
+            ways.iter().filter(|way| way.0 == server).map(|way| way.1).collect();
         ways.iter().all(|(from, to)| *from == server || *to == server)
             && unheard.len().max(unreached.len()) == self.servers.len() - 1
     }

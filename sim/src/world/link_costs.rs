@@ -6,8 +6,8 @@ use super::event_queue::Moment;
 use super::network::Place;
 use crate::plan::costs::{Costs, transfer_us};
 
-/// The connections of a path share its bandwidth fairly, so a packet up to this size does not wait for the large ones
-/// of another connection.
+/// The connections of a path share its bandwidth fairly, so a packet up to this size does not wait
+/// for the large ones of another connection.
 const SMALL_BYTES: u64 = 4 << 10;
 
 /// The paths between brokers, each with the moment until which it is busy.

@@ -1,5 +1,5 @@
-//! Samples a cluster under heavy load, and checks its queues (B1), its catching up (B2), its stability (B3) and its
-//! throughput (B4).
+//! Samples a cluster under heavy load, and checks its queues (B1), its catching up (B2), its
+//! stability (B3) and its throughput (B4).
 
 use std::collections::BTreeSet;
 
@@ -11,8 +11,10 @@ use crate::claims::load::{Named, bounded_backlog};
 use crate::history::Fate;
 use crate::plan::heavy_load::{STARTS_AT_MS, TOPIC};
 
-const CATCHES_UP: Named = ("B2", "a broker that returns is in sync in the time that its missing bytes take");
-const STAYS_STABLE: Named = ("B3", "without a fault, no leader changes and no replica leaves the ISR");
+const CATCHES_UP: Named =
+    ("B2", "a broker that returns is in sync in the time that its missing bytes take");
+const STAYS_STABLE: Named =
+    ("B3", "without a fault, no leader changes and no replica leaves the ISR");
 const GIVES_THROUGHPUT: Named = ("B4", "overload gives a good part of what disks and links allow");
 
 /// The interval between samples, in microseconds.
@@ -36,7 +38,8 @@ pub(super) struct LoadSamples {
 impl World {
     /// Adds the claims about single brokers, if the plan has a heavy load.
     pub(super) fn begin_load_checks(&mut self) {
-        let Some(costs) = self.plan.costs.as_ref().filter(|_| self.plan.expectations.is_some()) else {
+        let Some(costs) = self.plan.costs.as_ref().filter(|_| self.plan.expectations.is_some())
+        else {
             return;
         };
         let partitions = self.plan.partitions().len() as u64;
@@ -55,8 +58,10 @@ impl World {
         }
         self.samples.next_at = now + SAMPLE_US;
 
-        let backlog =
-            bounded_backlog::check(&self.plan.servers[0].limits.bounds, self.largest_backlog_bytes());
+        let backlog = bounded_backlog::check(
+            &self.plan.servers[0].limits.bounds,
+            self.largest_backlog_bytes(),
+        );
         self.watch.check(bounded_backlog::CLAIM, backlog);
 
         let sums = self.replica_sums();
@@ -70,10 +75,13 @@ impl World {
         match self.samples.first {
             Some(first) => self.expect(STAYS_STABLE, sample == first, || {
                 format!(
-                    "the partitions and the number of controller elections were {first:?}, and are {sample:?}"
+                    "the partitions and the number of controller elections were {first:?}, and \
+                     are {sample:?}"
                 )
             }),
-            None if expected.is_stable && sums.outside_isr == 0 => self.samples.first = Some(sample),
+            None if expected.is_stable && sums.outside_isr == 0 => {
+                self.samples.first = Some(sample)
+            }
             None => {}
         }
     }
@@ -87,25 +95,29 @@ impl World {
 
         if let Some(least) = expected.least_records.map(|least| self.for_actual_leaders(least)) {
             let done =
-                self.history.sends.iter().filter(|sent| matches!(sent.fate, Fate::Done(_))).count() as u64;
+                self.history.sends.iter().filter(|sent| matches!(sent.fate, Fate::Done(_))).count()
+                    as u64;
             self.expect(GIVES_THROUGHPUT, done >= least, || {
                 format!("{done} records were acknowledged, and {least} had to be")
             });
         }
     }
 
-    /// Returns the records that can be expected of the links that are used. Plans count on a leader at each broker, but a
-    /// topic that is created while brokers are still fenced has none there, as in Kafka.
+    /// Returns the records that can be expected of the links that are used. Plans count on a leader
+    /// at each broker, but a topic that is created while brokers are still fenced has none there,
+    /// as in Kafka.
     fn for_actual_leaders(&self, records: u64) -> u64 {
         let brokers = self.servers.len() as u64;
         let is_link_bound = self.plan.costs.as_ref().is_some_and(|costs| {
             costs.disk_bytes_per_s.iter().all(|disk| brokers * costs.link_bytes_per_s < *disk)
         });
 
-        let topic = self.newest().and_then(|broker| broker.image().topic(TOPIC)).filter(|_| is_link_bound);
+        let topic =
+            self.newest().and_then(|broker| broker.image().topic(TOPIC)).filter(|_| is_link_bound);
         let Some(topic) = topic else { return records };
 
-        let preferred: BTreeSet<_> = topic.partitions.iter().map(|partition| partition.replicas[0]).collect();
+        let preferred: BTreeSet<_> =
+            topic.partitions.iter().map(|partition| partition.replicas[0]).collect();
         records * preferred.len() as u64 / brokers
     }
 

@@ -1,8 +1,9 @@
-//! The client's side of SASL, between a client and the network. It logs in before the first request of a connection,
-//! and again before the session expires (KIP-368). Requests wait meanwhile.
+//! The client's side of SASL, between a client and the network. It logs in before the first request
+//! of a connection, and again before the session expires (KIP-368). Requests wait meanwhile.
 //!
-//! The fault model: a login has a wrong password or another user's name, is left out, or is overtaken by a request.
-//! The broker then closes the connection. The next login uses PLAIN without a mistake, and so do all after the load.
+//! The fault model: a login has a wrong password or another user's name, is left out, or is
+//! overtaken by a request. The broker then closes the connection. The next login uses PLAIN without
+//! a mistake, and so do all after the load.
 
 use std::collections::BTreeMap;
 
@@ -23,9 +24,11 @@ use crate::rng::Rng;
 
 /// The correlation id of all requests of a login. The client's own are never negative.
 const CORRELATION_ID: i32 = -1;
-/// The version of SaslHandshake and SaslAuthenticate: the first with headers and with the lifetime of a session.
+/// The version of SaslHandshake and SaslAuthenticate: the first with headers and with the lifetime
+/// of a session.
 const VERSION: i16 = 1;
-/// The part of a session's lifetime after which the client logs in again, in percent, as Kafka's does.
+/// The part of a session's lifetime after which the client logs in again, in percent, as Kafka's
+/// does.
 const RENEWAL_PERCENT: u64 = 85;
 
 /// The logins of one client.
@@ -75,7 +78,12 @@ impl Logins {
     }
 
     /// Takes a request of the client, and returns the frames to send now.
-    pub(super) fn request(&mut self, outside: &Outside<'_>, conn: ConnId, frame: Bytes) -> Vec<Bytes> {
+    pub(super) fn request(
+        &mut self,
+        outside: &Outside<'_>,
+        conn: ConnId,
+        frame: Bytes,
+    ) -> Vec<Bytes> {
         let connection = self.connections.entry(conn).or_default();
         let is_negotiation = frame.starts_with(&(ApiKey::ApiVersions as i16).to_be_bytes());
 
@@ -124,20 +132,25 @@ impl Logins {
     }
 
     fn draw_mistake(&mut self) -> Option<Mistake> {
-        let all = [Mistake::OtherPassword, Mistake::OtherUser, Mistake::NoLogin, Mistake::EarlyRequest];
+        let all =
+            [Mistake::OtherPassword, Mistake::OtherUser, Mistake::NoLogin, Mistake::EarlyRequest];
 
         self.rng.percent(self.plan.mistakes_percent).then(|| self.rng.pick(&all))
     }
 
     /// Takes a response that belongs to a login, and returns the frames to send now.
     pub(super) fn response(&mut self, conn: ConnId, frame: &Bytes) -> Vec<Bytes> {
-        let connection = self.connections.get_mut(&conn).expect("the connection has sent a request");
+        let connection =
+            self.connections.get_mut(&conn).expect("the connection has sent a request");
         let attempt = connection.attempt.as_mut().expect("a login is under way");
         let asked = std::mem::replace(&mut attempt.asked, ApiKey::SaslAuthenticate);
-        let (_, response) = wire::decode_response(asked, VERSION, frame).expect("a response can be read");
+        let (_, response) =
+            wire::decode_response(asked, VERSION, frame).expect("a response can be read");
 
         let message = match response {
-            Response::SaslAuthenticate(refusal) if !refusal.error_code.is_none() => return Vec::new(),
+            Response::SaslAuthenticate(refusal) if !refusal.error_code.is_none() => {
+                return Vec::new();
+            }
             Response::SaslAuthenticate(challenge) if challenge.auth_bytes.starts_with(b"r=") => {
                 attempt.proof(&String::from_utf8_lossy(&challenge.auth_bytes))
             }

@@ -1,7 +1,9 @@
-//! All replicas of a partition but one lose its last committed records, so that their logs look complete or torn.
+//! All replicas of a partition but one lose its last committed records, so that their logs look
+//! complete or torn.
 //!
-//! All brokers are killed, and the intact one returns last. Only the segments lose anything: if two disks also forget
-//! how far they were synced, no broker can tell that from a cluster that has lost one broker for good.
+//! All brokers are killed, and the intact one returns last. Only the segments lose anything: if two
+//! disks also forget how far they were synced, no broker can tell that from a cluster that has lost
+//! one broker for good.
 
 use quipu_core::cluster::features::FeatureLevel;
 use quipu_core::ids::LogId;
@@ -25,7 +27,8 @@ pub(super) struct CommittedTail {
 }
 
 impl World {
-    /// Returns the partitions whose last committed record is above its leader's recovery point, and on three replicas.
+    /// Returns the partitions whose last committed record is above its leader's recovery point, and
+    /// on three replicas.
     pub(super) fn committed_tails(&self) -> Vec<CommittedTail> {
         let mut tails = Vec::new();
         if self.servers.iter().any(|server| !server.is_up()) {
@@ -33,14 +36,16 @@ impl World {
         }
 
         for (server, model) in self.servers.iter().zip(&self.watch.models) {
-            let broker =
-                server.broker().filter(|broker| broker.image().level() >= FeatureLevel::DAMAGED_TAILS);
+            let broker = server
+                .broker()
+                .filter(|broker| broker.image().level() >= FeatureLevel::DAMAGED_TAILS);
             let Some(broker) = broker else { return Vec::new() };
 
             for (log, ..) in broker.logs().filter(|(log, ..)| broker.leads(log.id())) {
                 let Some(state) = broker.image().partition(log.id()) else { continue };
                 let offset = log.high().0 - 1;
-                let is_recent = model.logs.get(&log.id()).is_some_and(|model| offset >= model.vouched);
+                let is_recent =
+                    model.logs.get(&log.id()).is_some_and(|model| offset >= model.vouched);
 
                 if is_recent && state.isr.len() >= 3 {
                     let in_sync = state.isr.iter().copied().map(place).collect();
@@ -74,7 +79,9 @@ impl World {
         disk.lose_from(&path, from, rng.percent(50));
 
         let now = self.queue.now();
-        self.watch.trace.say(now, || format!("broker {} loses byte {from} on of {path}", server + 1));
+        self.watch
+            .trace
+            .say(now, || format!("broker {} loses byte {from} on of {path}", server + 1));
         self.watch.shorten_log(server, tail.log);
     }
 }

@@ -50,7 +50,8 @@ use user::{Outside, User};
 /// The interval at which the world checks whether the cluster has settled.
 const LOOK: Moment = 250_000;
 
-/// The number of events after which a load ends, unless it is a heavy one. A seed thus takes seconds, not minutes.
+/// The number of events after which a load ends, unless it is a heavy one. A seed thus takes
+/// seconds, not minutes.
 const PLENTY: u64 = 60_000;
 
 /// The phase of a run.
@@ -86,7 +87,8 @@ pub struct World {
     samples: load_checks::LoadSamples,
     phase: Phase,
     since: Moment,
-    /// If a machine stops during an operation: whether it loses power, and how many milliseconds it is down.
+    /// If a machine stops during an operation: whether it loses power, and how many milliseconds it
+    /// is down.
     crashes: Vec<Option<(bool, u64)>>,
     /// How often each broker's disk has failed without a fault that planned it.
     deaths: Vec<u32>,
@@ -110,7 +112,8 @@ impl World {
     /// Creates the world of a plan.
     pub fn new(plan: Plan, aloud: bool) -> World {
         let mut rng = Rng::new(plan.seed);
-        let mut clock = |drift_ppm, off_ms| Clock { started_at: rng.below(1 << 40), drift_ppm, off_ms };
+        let mut clock =
+            |drift_ppm, off_ms| Clock { started_at: rng.below(1 << 40), drift_ppm, off_ms };
         let clocks: (Vec<Clock>, Vec<Clock>) = (
             plan.servers.iter().map(|p| clock(p.drift_ppm, p.off_ms)).collect(),
             plan.users.iter().map(|p| clock(p.drift_ppm, p.off_ms)).collect(),
@@ -161,20 +164,25 @@ impl World {
         self.watch.broken.clone()
     }
 
-    /// Runs the plan up to the first event at or after a moment, unless it ends or a claim breaks before.
+    /// Runs the plan up to the first event at or after a moment, unless it ends or a claim breaks
+    /// before.
     pub fn run_until(&mut self, moment: Moment) {
         if self.events == 0 {
             self.begin();
         }
 
-        while self.phase != Phase::Over && self.watch.broken.is_none() && self.queue.now() < moment {
+        while self.phase != Phase::Over && self.watch.broken.is_none() && self.queue.now() < moment
+        {
             let event = self.queue.pop().expect("somebody always looks again");
             self.events += 1;
             self.happen(event);
             if self.phase == Phase::Load {
                 self.sample_load();
             }
-            if self.events == PLENTY && self.phase == Phase::Load && self.plan.expectations.is_none() {
+            if self.events == PLENTY
+                && self.phase == Phase::Load
+                && self.plan.expectations.is_none()
+            {
                 self.heal();
             }
         }
@@ -258,7 +266,9 @@ impl World {
             Event::Fault(index) if self.phase == Phase::Load => self.strike(index),
             Event::FaultEnds(index) if self.is_kept(index) => {}
             Event::FaultEnds(index) => self.relieve(index),
-            Event::Tide(index) if self.phase == Phase::Load => self.flow(self.plan.tides[index].ease),
+            Event::Tide(index) if self.phase == Phase::Load => {
+                self.flow(self.plan.tides[index].ease)
+            }
             Event::Fault(_) | Event::Tide(_) => {}
             Event::Heal if self.phase == Phase::Load => self.heal(),
             Event::Heal => {}
@@ -285,7 +295,8 @@ impl World {
         self.with_server(server, |server, around| server.happen(around, what));
     }
 
-    /// Changes the density of the load. If it gets denser, clients that were to wait for a long time act soon.
+    /// Changes the density of the load. If it gets denser, clients that were to wait for a long
+    /// time act soon.
     fn flow(&mut self, ease: u64) {
         let rouses = ease < self.ease;
         self.ease = ease;
@@ -306,19 +317,25 @@ impl World {
             Place::Server(server) => match from {
                 Place::User(user) if matches!(packet, Packet::Open) => {
                     let listener = self.users[user].listener();
-                    self.with_server(server, |server, around| server.accept(around, link, listener));
+                    self.with_server(server, |server, around| {
+                        server.accept(around, link, listener)
+                    });
                 }
-                Place::User(_) => {
-                    self.with_server(server, |server, around| server.receive(around, link, conn, packet))
-                }
-                Place::Server(from) => {
-                    self.with_server(server, |server, around| server.hear(around, (link, from), packet))
-                }
+                Place::User(_) => self.with_server(server, |server, around| {
+                    server.receive(around, link, conn, packet)
+                }),
+                Place::Server(from) => self.with_server(server, |server, around| {
+                    server.hear(around, (link, from), packet)
+                }),
             },
         }
     }
 
-    fn with_user<R>(&mut self, user: usize, deed: impl FnOnce(&mut User, &mut Outside<'_>) -> R) -> R {
+    fn with_user<R>(
+        &mut self,
+        user: usize,
+        deed: impl FnOnce(&mut User, &mut Outside<'_>) -> R,
+    ) -> R {
         let mut outside = Outside {
             queue: &mut self.queue,
             network: &mut self.network,
@@ -331,14 +348,25 @@ impl World {
         deed(&mut self.users[user], &mut outside)
     }
 
-    fn with_server<R>(&mut self, server: usize, deed: impl FnOnce(&mut Server, &mut Around<'_>) -> R) -> R {
+    fn with_server<R>(
+        &mut self,
+        server: usize,
+        deed: impl FnOnce(&mut Server, &mut Around<'_>) -> R,
+    ) -> R {
         let mut around =
             Around { queue: &mut self.queue, network: &mut self.network, watch: &mut self.watch };
         let done = deed(&mut self.servers[server], &mut around);
         let at = self.queue.now();
         for (partition, offset) in self.watch.removed.drain(..) {
             let fate = Fate::Unknown;
-            self.history.trims.push(Trim { partition, offset, at, done_at: at, fate, is_asked: false });
+            self.history.trims.push(Trim {
+                partition,
+                offset,
+                at,
+                done_at: at,
+                fate,
+                is_asked: false,
+            });
         }
         if std::mem::take(&mut self.watch.deposed_told) {
             self.history.deposed_told.push(at);
@@ -355,7 +383,8 @@ impl World {
         done
     }
 
-    /// Heals everything that can be repaired. From now on, clients only finish what they have begun.
+    /// Heals everything that can be repaired. From now on, clients only finish what they have
+    /// begun.
     fn heal(&mut self) {
         let now = self.queue.now();
         self.watch.trace.say(now, || "all faults are healed".to_string());
@@ -382,7 +411,8 @@ impl World {
 /// Creates the history of a run, with what is known from the plan.
 fn history_of(plan: &Plan) -> History {
     let several = plan.servers.len() > 1;
-    let keeps = |topic: &&TopicPlan| topic.configs.iter().all(|(name, _)| !name.starts_with("retention."));
+    let keeps =
+        |topic: &&TopicPlan| topic.configs.iter().all(|(name, _)| !name.starts_with("retention."));
     let topics = plan.users.iter().filter_map(|user| match &user.does {
         Deeds::Operate(plan) => Some(&plan.topics),
         _ => None,
@@ -391,7 +421,8 @@ fn history_of(plan: &Plan) -> History {
     History { offsets_kept_us: offsets_kept(plan), several, keeps, ..History::default() }
 }
 
-/// Returns after how many microseconds of true time offsets of an empty group may expire at the earliest, by the fastest clock.
+/// Returns after how many microseconds of true time offsets of an empty group may expire at the
+/// earliest, by the fastest clock.
 fn offsets_kept(plan: &Plan) -> u64 {
     plan.config("offsets.retention.minutes", 10_080) as u64 * 60_000_000 / 100 * 94
 }

@@ -1,10 +1,14 @@
 //! The network between processes. Its connections deliver packets in order, late, or not at all.
 //!
 //! The fault model:
-//! - Every packet takes a drawn time. Some packets are lost and sent again by TCP, which only takes longer.
-//! - A direction between two machines can be cut. Packets then wait in the connection until the direction is healed.
-//! - A connection can be reset. Packets in flight are lost. Both ends learn of it, or only one (half-open).
-//! - A wall is a set of directions between brokers that are cut together. Several walls may exist at once.
+//! - Every packet takes a drawn time. Some packets are lost and sent again by TCP, which only takes
+//!   longer.
+//! - A direction between two machines can be cut. Packets then wait in the connection until the
+//!   direction is healed.
+//! - A connection can be reset. Packets in flight are lost. Both ends learn of it, or only one
+//!   (half-open).
+//! - A wall is a set of directions between brokers that are cut together. Several walls may exist
+//!   at once.
 //! - A path can be slow. All packets in that direction then take longer by a fixed time.
 //! - In a plan with costs, the paths between brokers have a round trip and a bandwidth.
 
@@ -108,7 +112,8 @@ pub struct Arrival {
     pub from: Place,
     /// The machine that receives it.
     pub to: Place,
-    /// The connection's id at the receiver, or `None` if the receiver has not accepted the connection.
+    /// The connection's id at the receiver, or `None` if the receiver has not accepted the
+    /// connection.
     pub conn: Option<ConnId>,
     /// The connection.
     pub link: LinkId,
@@ -142,9 +147,20 @@ impl Network {
     }
 
     /// Requests a connection.
-    pub fn connect(&mut self, queue: &mut EventQueue<Event>, from: Place, to: Place, name: ConnId) -> LinkId {
+    pub fn connect(
+        &mut self,
+        queue: &mut EventQueue<Event>,
+        from: Place,
+        to: Place,
+        name: ConnId,
+    ) -> LinkId {
         self.opened += 1;
-        let link = Link { ends: (from, to), names: (name, None), up: Lane::default(), down: Lane::default() };
+        let link = Link {
+            ends: (from, to),
+            names: (name, None),
+            up: Lane::default(),
+            down: Lane::default(),
+        };
         self.links.insert(self.opened, link);
         self.send(queue, self.opened, Way::Up, Packet::Open);
         self.opened
@@ -187,7 +203,8 @@ impl Network {
         takes
     }
 
-    /// Returns the packet that is due on a connection, unless its direction is cut or the connection is gone.
+    /// Returns the packet that is due on a connection, unless its direction is cut or the
+    /// connection is gone.
     pub fn arrive(&mut self, link: LinkId, way: Way) -> Option<Arrival> {
         let (from, to) = self.links.get(&link)?.ends_of(way);
         if self.is_cut((from, to)) {
@@ -217,8 +234,8 @@ impl Network {
         self.walls.insert(name, wall);
     }
 
-    /// Heals a wall. `breaks` percent of the connections across it are reset with all waiting packets, and both ends
-    /// learn of it. On the others, the waiting packets arrive now.
+    /// Heals a wall. `breaks` percent of the connections across it are reset with all waiting
+    /// packets, and both ends learn of it. On the others, the waiting packets arrive now.
     pub fn take_down(&mut self, queue: &mut EventQueue<Event>, name: usize, breaks: u64) {
         let Some(wall) = self.walls.remove(&name) else { return };
         let across: Vec<LinkId> = self
@@ -267,8 +284,8 @@ impl Network {
         for (id, link) in &mut self.links {
             for way in [Way::Up, Way::Down] {
                 if link.ends_of(way) == (from, to) {
-                    // This plans one event for each packet. Events that were planned before find no packets left,
-                    // which is harmless.
+                    // This plans one event for each packet. Events that were planned before find no
+                    // packets left, which is harmless.
                     link.lane(way).packets.iter().for_each(|_| {
                         queue.plan_in(1, Event::Packet { link: *id, way });
                     });
@@ -277,7 +294,8 @@ impl Network {
         }
     }
 
-    /// Closes a connection in order. The other end learns of it after everything that was sent before.
+    /// Closes a connection in order. The other end learns of it after everything that was sent
+    /// before.
     pub fn close(&mut self, queue: &mut EventQueue<Event>, link: LinkId, by: Place) {
         let Some(found) = self.links.get_mut(&link) else { return };
         let way = if found.ends.0 == by { Way::Up } else { Way::Down };
@@ -294,11 +312,15 @@ impl Network {
 
     /// Returns the connections that one machine has opened to another.
     pub fn links_between(&self, user: Place, server: Place) -> Vec<LinkId> {
-        self.links.iter().filter(|(_, link)| link.ends == (user, server)).map(|(id, _)| *id).collect()
+        self.links
+            .iter()
+            .filter(|(_, link)| link.ends == (user, server))
+            .map(|(id, _)| *id)
+            .collect()
     }
 
-    /// Resets a connection. Packets in flight are lost. `tell` says whether the side that connected and the other
-    /// side learn of it.
+    /// Resets a connection. Packets in flight are lost. `tell` says whether the side that connected
+    /// and the other side learn of it.
     pub fn reset(&mut self, queue: &mut EventQueue<Event>, link: LinkId, tell: (bool, bool)) {
         let Some(found) = self.links.remove(&link) else { return };
         let why = "the connection was reset";

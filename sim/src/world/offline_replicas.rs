@@ -1,5 +1,6 @@
-//! Partitions whose only eligible replica is offline, and has records that no other one has. No broker can know that
-//! these were never acknowledged, so an operator holds an unclean election. It must lose no acknowledged record.
+//! Partitions whose only eligible replica is offline, and has records that no other one has. No
+//! broker can know that these were never acknowledged, so an operator holds an unclean election. It
+//! must lose no acknowledged record.
 
 use quipu_client::TopicPartition;
 use quipu_core::broker::Broker;
@@ -22,7 +23,11 @@ impl World {
             let log = LogId { topic: topic.id, partition: index };
 
             if self.waits_for_offline_replica(log, state) {
-                waiting.push((log, TopicPartition::new(topic.name.as_str(), index), state.replicas.len()));
+                waiting.push((
+                    log,
+                    TopicPartition::new(topic.name.as_str(), index),
+                    state.replicas.len(),
+                ));
             }
         }
 
@@ -30,8 +35,12 @@ impl World {
         for (log, partition, replicas) in waiting {
             if replicas == 1 {
                 self.history.impaired.insert(partition);
-            } else if is_healed && !self.history.is_impaired(&partition) && !self.watch.is_let_go(log) {
-                // This concerns only the claims about steps: followers discard their logs after such an election.
+            } else if is_healed
+                && !self.history.is_impaired(&partition)
+                && !self.watch.is_let_go(log)
+            {
+                // This concerns only the claims about steps: followers discard their logs after
+                // such an election.
                 self.watch.let_go(log);
                 self.start_elector(partition);
             }
@@ -56,7 +65,13 @@ impl World {
         let clock = Clock { started_at: 0, drift_ppm: 0, off_ms: 0 };
         let elector = Box::new(UncleanElector::new(partition));
 
-        self.users.push(User::new(user, self.rng.bits(), clock, elector, self.plan.metadata_max_age_ms));
+        self.users.push(User::new(
+            user,
+            self.rng.bits(),
+            clock,
+            elector,
+            self.plan.metadata_max_age_ms,
+        ));
         self.with_user(user, |user, outside| user.start(outside));
     }
 }

@@ -1,4 +1,5 @@
-//! Carries out the mistakes of operators. All claims still hold: only records that were on a single disk may be lost.
+//! Carries out the mistakes of operators. All claims still hold: only records that were on a single
+//! disk may be lost.
 
 use quipu_client::TopicPartition;
 use quipu_core::broker::Broker;
@@ -13,7 +14,8 @@ use crate::plan::mistake::Mistake;
 /// The interval at which an operator checks whether the cluster is healthy, in microseconds.
 const LOOKS_EVERY: u64 = 500_000;
 
-/// How long a healed cluster may still be moving replicas away from a removed broker, in microseconds.
+/// How long a healed cluster may still be moving replicas away from a removed broker, in
+/// microseconds.
 const REPLACED_IN: u64 = 30_000_000;
 
 impl World {
@@ -29,9 +31,11 @@ impl World {
                 self.servers[server].disk.keep_image();
                 self.end_fault_in(index, ms);
             }
-            Mistake::ShorterList { server, lacks, down_ms } => self.start_with_less(server, lacks, down_ms),
-            // Before the feature level is raised, there may be brokers of two releases, which do not compare their
-            // clocks.
+            Mistake::ShorterList { server, lacks, down_ms } => {
+                self.start_with_less(server, lacks, down_ms)
+            }
+            // Before the feature level is raised, there may be brokers of two releases, which do
+            // not compare their clocks.
             Mistake::WrongClock { server, by_ms } if self.is_raised() => {
                 self.servers[server].clock.off_ms += by_ms;
                 self.history.has_wrong_clock = true;
@@ -42,16 +46,18 @@ impl World {
         }
     }
 
-    /// Starts a broker on a copy of its directory, if enough of the others know that it has run since the copy was
-    /// made.
+    /// Starts a broker on a copy of its directory, if enough of the others know that it has run
+    /// since the copy was made.
     pub(super) fn start_on_copy(&mut self, server: usize, down_ms: u64) {
         let copied = std::mem::take(&mut self.servers[server].copied_marks);
-        let voters = self.newest().map(|broker| broker.image().voters().clone()).unwrap_or_default();
+        let voters =
+            self.newest().map(|broker| broker.image().voters().clone()).unwrap_or_default();
         let knows = |at: usize| {
             let newest = self.servers[at].broker().and_then(|b| b.image().newest_mark(id(server)));
             newest.is_some_and(|newest| !copied.contains(&newest))
         };
-        let ignorant = voters.keys().filter(|voter| **voter == id(server) || !knows(place(**voter)));
+        let ignorant =
+            voters.keys().filter(|voter| **voter == id(server) || !knows(place(**voter)));
         // Before the feature level is raised, brokers do not report their runs.
         if !self.is_raised() || ignorant.count() > voters.len() / 2 {
             return;
@@ -70,8 +76,8 @@ impl World {
         }
     }
 
-    /// Replaces the disk of a broker with an empty one, once the cluster is healthy, and then continues with the next
-    /// broker.
+    /// Replaces the disk of a broker with an empty one, once the cluster is healthy, and then
+    /// continues with the next broker.
     pub(super) fn replace_disk(&mut self, server: usize, down_ms: u64) {
         if self.phase != Phase::Load || server == self.servers.len() {
             return;
@@ -102,19 +108,21 @@ impl World {
         self.history.retired = Some(id(server).0);
     }
 
-    /// Records that a disk has lost data, and that the cluster knows it. Records that were only on this disk may be
-    /// lost.
+    /// Records that a disk has lost data, and that the cluster knows it. Records that were only on
+    /// this disk may be lost.
     pub(super) fn has_less(&mut self, server: usize) {
         let now = self.queue.now();
         self.watch.trace.say(now, || format!("the disk of broker {} has lost records", server + 1));
         self.watch.aged(server);
     }
 
-    /// Marks the partitions that wait for a broker which was removed permanently: they have too few replicas to commit, or
-    /// their election needs it. Only an operator can end that. None of their records is excused.
+    /// Marks the partitions that wait for a broker which was removed permanently: they have too few
+    /// replicas to commit, or their election needs it. Only an operator can end that. None of their
+    /// records is excused.
     pub(super) fn give_up_on_retired_replicas(&mut self) {
         let Some(retired) = self.history.retired.map(BrokerId) else { return };
-        let Some(newest) = self.newest().filter(|_| self.queue.now() > self.since + REPLACED_IN) else {
+        let Some(newest) = self.newest().filter(|_| self.queue.now() > self.since + REPLACED_IN)
+        else {
             return;
         };
 
@@ -129,10 +137,10 @@ impl World {
                 continue;
             }
 
-            // A replica stays eligible only as long as nothing can be committed without it. `min.insync.replicas` may
-            // also have been raised after it left.
-            let is_needed =
-                state.elr.contains(&retired) || self.min_in_sync(&topic.name) >= state.replicas.len().max(2);
+            // A replica stays eligible only as long as nothing can be committed without it.
+            // `min.insync.replicas` may also have been raised after it left.
+            let is_needed = state.elr.contains(&retired)
+                || self.min_in_sync(&topic.name) >= state.replicas.len().max(2);
 
             if is_needed || !state.leader.is_some_and(|id| knows_end(log, id)) {
                 waiting.push(TopicPartition::new(topic.name.as_str(), index));
@@ -142,15 +150,18 @@ impl World {
         self.history.impaired.extend(waiting);
     }
 
-    /// Returns whether `quipu cluster health` would find nothing: every voter's vote is for its current disk, and all
-    /// replicas are in sync.
+    /// Returns whether `quipu cluster health` would find nothing: every voter's vote is for its
+    /// current disk, and all replicas are in sync.
     fn is_well(&self) -> bool {
         let Some(newest) = self.newest() else { return false };
         let image = newest.image();
         self.staying().all(|server| {
-            let Some(broker) = server.broker().filter(|broker| broker.is_ready()) else { return false };
+            let Some(broker) = server.broker().filter(|broker| broker.is_ready()) else {
+                return false;
+            };
             let vote = image.voters().get(&id(server.id));
-            image.is_active(id(server.id)) && (!server.is_listed() || vote == Some(&broker.me().directory))
+            image.is_active(id(server.id))
+                && (!server.is_listed() || vote == Some(&broker.me().directory))
         }) && self.out_of_sync().is_none()
     }
 

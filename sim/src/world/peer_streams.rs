@@ -1,5 +1,5 @@
-//! A broker's streams to the other brokers. Each is dialled by its sender. Messages wait for a short time while a
-//! stream is down.
+//! A broker's streams to the other brokers. Each is dialled by its sender. Messages wait for a
+//! short time while a stream is down.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -15,7 +15,8 @@ use super::network::{LinkId, Network, Packet, Place, Way};
 
 /// How long a message waits for its stream, as in the shell (`PeerLimits::queue_wait`).
 const WAIT: Moment = 2_000_000;
-/// The maximum number of messages that wait for one stream. If there are more, the oldest are dropped.
+/// The maximum number of messages that wait for one stream. If there are more, the oldest are
+/// dropped.
 const WAITING: usize = 1024;
 
 /// All streams of a process.
@@ -60,9 +61,15 @@ pub(super) struct Road<'a> {
 }
 
 impl PeerStreams {
-    /// Sends a message to another broker, now or once the stream is open. If there is no stream, dials one with
-    /// `name` as its connection id.
-    pub(super) fn say(&mut self, road: &mut Road<'_>, channel: Channel, frame: Bytes, name: ConnId) {
+    /// Sends a message to another broker, now or once the stream is open. If there is no stream,
+    /// dials one with `name` as its connection id.
+    pub(super) fn say(
+        &mut self,
+        road: &mut Road<'_>,
+        channel: Channel,
+        frame: Bytes,
+        name: ConnId,
+    ) {
         let stream = self.own.entry((road.to, channel)).or_default();
         stream.waiting.push_back((road.queue.now(), frame));
         if stream.waiting.len() > WAITING {
@@ -101,12 +108,14 @@ impl PeerStreams {
         self.heard.insert(link, from);
     }
 
-    /// Records the greeting on an accepted stream. If it comes late, from a run that has ended, this returns the streams
-    /// of the broker's later run. The shell closes those, so that the later run connects and greets again.
+    /// Records the greeting on an accepted stream. If it comes late, from a run that has ended,
+    /// this returns the streams of the broker's later run. The shell closes those, so that the
+    /// later run connects and greets again.
     pub(super) fn greeted(&mut self, link: LinkId, run: u64) -> Vec<LinkId> {
         self.runs.insert(link, run);
 
-        let later = self.runs.range(link..).filter(|(_, other)| **other != run).map(|(other, _)| *other);
+        let later =
+            self.runs.range(link..).filter(|(_, other)| **other != run).map(|(other, _)| *other);
         later.filter(|other| self.speaker(*other) == self.speaker(link)).collect()
     }
 
@@ -130,7 +139,8 @@ impl PeerStreams {
         self.heard.remove(&link);
         self.runs.remove(&link);
 
-        let ours = |(_, s): &(&(usize, Channel), &mut Stream)| s.link.is_some_and(|(own, _)| own == link);
+        let ours =
+            |(_, s): &(&(usize, Channel), &mut Stream)| s.link.is_some_and(|(own, _)| own == link);
         let ((to, channel), stream) = self.own.iter_mut().find(ours)?;
         let refused = !stream.open;
         (stream.link, stream.open, stream.pauses) = (None, false, true);

@@ -1,5 +1,5 @@
-//! The contents of a broker's process: the state machine, its storage, its connections, and the operations in
-//! progress between them.
+//! The contents of a broker's process: the state machine, its storage, its connections, and the
+//! operations in progress between them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -140,7 +140,8 @@ impl Process {
         }
     }
 
-    /// Returns whether it can send to another broker: it knows the right address, or that broker has a stream to it.
+    /// Returns whether it can send to another broker: it knows the right address, or that broker
+    /// has a stream to it.
     pub(super) fn reaches(&self, to: usize) -> bool {
         let id = to + 1;
         let known = self.addresses.get(&BrokerId(id as i32));
@@ -159,7 +160,12 @@ impl Process {
     }
 
     /// Accepts a client's connection, and returns its id.
-    pub(super) fn accept(&mut self, server: usize, link: LinkId, sasl: Option<sasl::Session>) -> ConnId {
+    pub(super) fn accept(
+        &mut self,
+        server: usize,
+        link: LinkId,
+        sasl: Option<sasl::Session>,
+    ) -> ConnId {
         let conn = self.next_conn();
         let from = Client {
             client_id: String::new(),
@@ -182,9 +188,19 @@ impl Process {
     }
 
     /// Checks the claims against the traffic on a connection.
-    pub(super) fn observe(&mut self, watch: &mut Watch, now: Instant, conn: ConnId, traffic: &Traffic<'_>) {
-        let spot =
-            Spot { conn, now, security: self.broker.image().security(), is_ready: self.broker.is_ready() };
+    pub(super) fn observe(
+        &mut self,
+        watch: &mut Watch,
+        now: Instant,
+        conn: ConnId,
+        traffic: &Traffic<'_>,
+    ) {
+        let spot = Spot {
+            conn,
+            now,
+            security: self.broker.image().security(),
+            is_ready: self.broker.is_ready(),
+        };
 
         for claim in &mut self.claims {
             match claim.check(&spot, traffic) {

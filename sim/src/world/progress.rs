@@ -1,8 +1,8 @@
 //! L6 to L8: clients can write, read and commit within a deadline, or health says why not.
 //!
-//! After the load, a probe works on every partition: once while the lasting faults are in place (L6), and once after
-//! they are healed too (L7). It must succeed wherever enough replicas are healthy. Wherever it fails, whatever the
-//! reason, health must report a problem (L8).
+//! After the load, a probe works on every partition: once while the lasting faults are in place
+//! (L6), and once after they are healed too (L7). It must succeed wherever enough replicas are
+//! healthy. Wherever it fails, whatever the reason, health must report a problem (L8).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,13 +26,14 @@ use crate::committed_partitions::place;
 use crate::plan::fault::Fault;
 use crate::workload::progress_probe::{ProgressProbe, Step, Task, Tasks};
 
-/// The deadline. It allows for a stalled controller, an election and a lagging follower in turn, each with the longest
-/// timeout that is drawn, and for a client's call that times out after each.
+/// The deadline. It allows for a stalled controller, an election and a lagging follower in turn,
+/// each with the longest timeout that is drawn, and for a client's call that times out after each.
 const WORKS_IN: Moment = 45_000_000;
-/// How long health may find nothing while a task fails: the probe's last call may have begun before the recovery.
+/// How long health may find nothing while a task fails: the probe's last call may have begun before
+/// the recovery.
 const RETRIES_IN: Moment = 12_000_000;
-/// How often the probe starts afresh while a link is cut. The broker that it asks for metadata may have none that is
-/// current, and cannot know it.
+/// How often the probe starts afresh while a link is cut. The broker that it asks for metadata may
+/// have none that is current, and cannot know it.
 const RESTARTS_EVERY: Moment = 6_000_000;
 
 /// The state of the claims.
@@ -118,8 +119,9 @@ impl World {
         }
     }
 
-    /// Drops the tasks that need not succeed while one that must is still open, and returns whether there were any. A
-    /// broker answers in order, so a request that waits in vain holds up all later ones on its connection.
+    /// Drops the tasks that need not succeed while one that must is still open, and returns whether
+    /// there were any. A broker answers in order, so a request that waits in vain holds up all
+    /// later ones on its connection.
     fn drop_tasks_in_the_way(&mut self) -> bool {
         let open: Vec<Task> = self.progress.tasks.open().keys().cloned().collect();
         let (demanded, others): (Vec<Task>, Vec<Task>) =
@@ -136,13 +138,17 @@ impl World {
         let victims: Vec<usize> =
             self.progress.lasting.iter().flat_map(|index| self.victims(*index)).collect();
         let is_excused = |server: &Server| {
-            self.watch.damaged[server.id] || victims.contains(&server.id) && !self.has_lasting_link()
+            self.watch.damaged[server.id]
+                || victims.contains(&server.id) && !self.has_lasting_link()
         };
         self.staying().all(|server| is_excused(server) || server.is_up() && !server.is_stopping())
     }
 
     fn has_lasting_link(&self) -> bool {
-        self.progress.lasting.iter().any(|index| matches!(self.plan.faults[*index].what, Fault::Part { .. }))
+        self.progress
+            .lasting
+            .iter()
+            .any(|index| matches!(self.plan.faults[*index].what, Fault::Part { .. }))
     }
 
     fn start_trial(&mut self) {
@@ -152,7 +158,8 @@ impl World {
         self.restart_probe();
 
         let now = self.queue.now();
-        self.progress.trial = Some(Trial::Running { since: now, probe_started: now, problem_seen: now });
+        self.progress.trial =
+            Some(Trial::Running { since: now, probe_started: now, problem_seen: now });
     }
 
     fn restart_probe(&mut self) {
@@ -173,11 +180,18 @@ impl World {
         let open = self.progress.tasks.open().clone();
         let describe = |(task, why): (&Task, &String)| {
             let state = self.partition_state(&task.partition);
-            format!("after {} s, {} {:?} fails: {why}; {state:?}", age / 1_000_000, task.partition, task.step)
+            format!(
+                "after {} s, {} {:?} fails: {why}; {state:?}",
+                age / 1_000_000,
+                task.partition,
+                task.step
+            )
         };
         let demanded = open.iter().find(|(task, _)| self.must_succeed(task)).map(describe);
-        let failing =
-            open.iter().find(|(task, _)| self.partition_state(&task.partition).is_some()).map(describe);
+        let failing = open
+            .iter()
+            .find(|(task, _)| self.partition_state(&task.partition).is_some())
+            .map(describe);
         let Some(failing) = failing else { return true };
 
         self.progress.applied.insert("L8");
@@ -195,14 +209,19 @@ impl World {
 
     fn progress_claim(&self) -> (&'static str, &'static str) {
         match self.faults_last() {
-            true => ("L6", "while a minority is faulty, partitions with enough healthy replicas work"),
+            true => {
+                ("L6", "while a minority is faulty, partitions with enough healthy replicas work")
+            }
             false => ("L7", "after all faults are healed, partitions work without a restart"),
         }
     }
 
     /// Ends a trial. After the first one, the lasting faults are healed and the second one begins.
     fn end_trial(&mut self, trial: Trial) {
-        let write = |(topic, index)| Task { partition: TopicPartition::new(topic, index), step: Step::Write };
+        let write = |(topic, index)| Task {
+            partition: TopicPartition::new(topic, index),
+            step: Step::Write,
+        };
         let demands = self.plan.partitions().into_iter().any(|of| self.must_succeed(&write(of)));
         if demands && matches!(trial, Trial::Running { .. }) && self.phase == Phase::Rest {
             self.progress.applied.insert(self.progress_claim().0);
@@ -239,23 +258,29 @@ impl World {
         let Some(image) = self.newest().map(Broker::image) else { return false };
         let is_healthy = |id: &BrokerId| {
             let server = self.servers.get(place(*id));
-            server.is_some_and(|it| !it.is_retired && !self.watch.damaged[it.id] && !victims.contains(&it.id))
+            server.is_some_and(|it| {
+                !it.is_retired && !self.watch.damaged[it.id] && !victims.contains(&it.id)
+            })
         };
 
         // A voter with another disk has no vote until a majority gives it back.
         let has_majority = |voters: &BTreeMap<BrokerId, DirectoryId>| {
             let votes = voters.iter().filter(|(id, directory)| {
                 is_healthy(id)
-                    && self.servers[place(**id)].broker().is_some_and(|it| it.me().directory == **directory)
+                    && self.servers[place(**id)]
+                        .broker()
+                        .is_some_and(|it| it.me().directory == **directory)
             });
             votes.count() * 2 > voters.len()
         };
-        let has_quorum = has_majority(image.voters()) && self.newer_voters().iter().all(has_majority);
+        let has_quorum =
+            has_majority(image.voters()) && self.newer_voters().iter().all(has_majority);
         if self.servers.len() > 1 && !has_quorum {
             return false;
         }
 
-        // A commit begins only after the write and the read, which may take all the time if they are not promised.
+        // A commit begins only after the write and the read, which may take all the time if they
+        // are not promised.
         if !self.has_enough_replicas(&task.partition, is_healthy) {
             return false;
         }
@@ -263,7 +288,8 @@ impl World {
         let Step::Commit(group) = task.step else { return true };
         match image.topic(GROUP_OFFSETS) {
             Some(offsets) => {
-                let shard = TopicPartition::new(GROUP_OFFSETS, shard_of(group, offsets.partitions.len()));
+                let shard =
+                    TopicPartition::new(GROUP_OFFSETS, shard_of(group, offsets.partitions.len()));
                 self.has_enough_replicas(&shard, is_healthy)
             }
             // Creating it may need all brokers.
@@ -271,10 +297,12 @@ impl World {
         }
     }
 
-    /// Returns the voters in records that no broker has applied yet. They count already. Without an active controller,
-    /// any log may have them, even committed ones that its broker has not applied since its start.
+    /// Returns the voters in records that no broker has applied yet. They count already. Without an
+    /// active controller, any log may have them, even committed ones that its broker has not
+    /// applied since its start.
     fn newer_voters(&self) -> Vec<BTreeMap<BrokerId, DirectoryId>> {
-        let leads = |server: &Server| server.broker().and_then(Broker::quorum).is_some_and(|it| it.leads);
+        let leads =
+            |server: &Server| server.broker().and_then(Broker::quorum).is_some_and(|it| it.leads);
         let has_leader = self.servers.iter().any(leads);
         let counts = |server: &&Server| self.servers.len() > 1 && (leads(server) || !has_leader);
         let logs = self
@@ -299,14 +327,19 @@ impl World {
     fn has_truncated(&self, broker: BrokerId, of: &TopicPartition) -> bool {
         let dir = format!("{of}-");
         let is_tail = |path: &String| {
-            path.starts_with(&dir) && [".torn", ".holed", ".damaged"].iter().any(|end| path.ends_with(end))
+            path.starts_with(&dir)
+                && [".torn", ".holed", ".damaged"].iter().any(|end| path.ends_with(end))
         };
 
         self.servers[place(broker)].disk.paths().keys().any(is_tail)
     }
 
     /// Returns whether the healthy replicas of a partition can commit, and one of them may lead.
-    fn has_enough_replicas(&self, of: &TopicPartition, is_healthy: impl Fn(&BrokerId) -> bool) -> bool {
+    fn has_enough_replicas(
+        &self,
+        of: &TopicPartition,
+        is_healthy: impl Fn(&BrokerId) -> bool,
+    ) -> bool {
         let Some(state) = self.partition_state(of) else { return false };
         if self.history.is_impaired(of) {
             return false;
@@ -314,11 +347,18 @@ impl World {
 
         let required = self.min_in_sync(&of.topic).min(state.replicas.len());
 
-        // After a crash, a replica is not promised to lead before its log was compared with another eligible one.
+        // After a crash, a replica is not promised to lead before its log was compared with another
+        // eligible one.
         let eligible = || state.elr.iter().filter(|id| is_healthy(id));
-        let is_compared = eligible().count() > 1 && eligible().any(|id| !self.has_truncated(*id, of));
-        let has_crashed = eligible().all(|id| self.servers[place(*id)].disk.contents("last-crash").is_some());
-        if state.isr.is_empty() && has_crashed && !is_compared && !state.replicas.iter().all(&is_healthy) {
+        let is_compared =
+            eligible().count() > 1 && eligible().any(|id| !self.has_truncated(*id, of));
+        let has_crashed =
+            eligible().all(|id| self.servers[place(*id)].disk.contents("last-crash").is_some());
+        if state.isr.is_empty()
+            && has_crashed
+            && !is_compared
+            && !state.replicas.iter().all(&is_healthy)
+        {
             return false;
         }
 
@@ -327,12 +367,16 @@ impl World {
             && state.replicas.iter().filter(|id| is_healthy(id)).count() >= required
     }
 
-    /// Returns the highest `min.insync.replicas` of a topic. Each broker may have another default, and any of them may
-    /// lead.
+    /// Returns the highest `min.insync.replicas` of a topic. Each broker may have another default,
+    /// and any of them may lead.
     pub(super) fn min_in_sync(&self, topic: &str) -> usize {
         let brokers = self.servers.iter().filter_map(Server::broker);
         let known = brokers.flat_map(|broker| broker.partition_metrics(None, usize::MAX));
 
-        known.filter(|it| *it.topic.name == *topic).map(|it| it.topic.min_in_sync).max().unwrap_or(1)
+        known
+            .filter(|it| *it.topic.name == *topic)
+            .map(|it| it.topic.min_in_sync)
+            .max()
+            .unwrap_or(1)
     }
 }

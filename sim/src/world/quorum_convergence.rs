@@ -1,4 +1,5 @@
-//! L5: once all faults are healed, the brokers soon agree on one controller and their metadata logs become equal.
+//! L5: once all faults are healed, the brokers soon agree on one controller and their metadata logs
+//! become equal.
 
 use quipu_core::broker::view::QuorumView;
 use quipu_core::ids::LogId;
@@ -8,9 +9,9 @@ use super::network::{LinkId, Place, Way};
 use super::{LOOK, Phase, World};
 use crate::committed_partitions::place;
 
-/// The time in which a leader must be elected and all metadata logs must be equal, once all faults are healed. It is
-/// a few dozen times the longest election timeout, because a wiped or restarted broker may have to wait for several
-/// of them.
+/// The time in which a leader must be elected and all metadata logs must be equal, once all faults
+/// are healed. It is a few dozen times the longest election timeout, because a wiped or restarted
+/// broker may have to wait for several of them.
 const ELECTS_IN: Moment = 40_000_000;
 /// The time after which the brokers count as agreed: longer than every timeout of the quorum.
 const SETTLES: Moment = 6_000_000;
@@ -18,8 +19,8 @@ const SETTLES: Moment = 6_000_000;
 const STAYS_FOR: Moment = 10_000_000;
 
 impl World {
-    /// Returns until when a packet waits because its broker is paused. A single broker does not wait, since its plans
-    /// are older than this rule.
+    /// Returns until when a packet waits because its broker is paused. A single broker does not
+    /// wait, since its plans are older than this rule.
     pub(super) fn held_until(&self, link: LinkId, way: Way) -> Option<Moment> {
         let Some(Place::Server(server)) = self.network.destination(link, way) else { return None };
         let (until, now) = (self.servers[server].paused_until, self.queue.now());
@@ -35,14 +36,17 @@ impl World {
         let now = self.queue.now();
         let has_restarted = |since: Moment| since < self.last_start;
         match (self.agreed_epoch(), self.calm_since) {
-            // Earlier faults may still have an effect: a broker that was cut off for a while may give up its leader
-            // just now.
+            // Earlier faults may still have an effect: a broker that was cut off for a while may
+            // give up its leader just now.
             (Some(_), None) if now < self.whole_since() + SETTLES => {}
             (Some(epoch), None) => self.calm_since = Some((now, epoch)),
-            (Some(epoch), Some((since, before))) if epoch == before => return now >= since + STAYS_FOR,
+            (Some(epoch), Some((since, before))) if epoch == before => {
+                return now >= since + STAYS_FOR;
+            }
             // More metadata may be written, as long as the same broker leads.
             (None, Some((_, before))) if self.led_epoch() == Some(before) => {}
-            // A broker that refused its damaged disk was given an empty one, and joins as a new broker.
+            // A broker that refused its damaged disk was given an empty one, and joins as a new
+            // broker.
             (_, Some((since, _))) if self.watch.damaged.contains(&true) && has_restarted(since) => {
                 self.calm_since = None
             }
@@ -59,7 +63,10 @@ impl World {
             }
             (None, None) if now > self.whole_since() + ELECTS_IN => {
                 let seconds = (now - self.whole_since()) / 1_000_000;
-                let story = format!("{seconds} s after all was healed and every broker ran: {}", self.told());
+                let story = format!(
+                    "{seconds} s after all was healed and every broker ran: {}",
+                    self.told()
+                );
                 self.watch.breaks(
                     "L5",
                     "after all faults are healed, one quorum leader is elected, and stays",
@@ -96,8 +103,8 @@ impl World {
         self.led().map(|(_, epoch)| epoch)
     }
 
-    /// Returns the epoch in which exactly one broker leads and all others know it, if all metadata logs are also
-    /// equal, and flushed and committed to their end.
+    /// Returns the epoch in which exactly one broker leads and all others know it, if all metadata
+    /// logs are also equal, and flushed and committed to their end.
     fn agreed_epoch(&self) -> Option<i32> {
         let (leader, epoch) = self.led()?;
         let marks = |server: usize| {
@@ -106,7 +113,8 @@ impl World {
         };
         let (end, high, flushed) = marks(leader)?;
         let same = self.staying().all(|server| marks(server.id) == marks(leader));
-        // A controlled shutdown may outlast the faults, and ends with an election if its broker leads.
+        // A controlled shutdown may outlast the faults, and ends with an election if its broker
+        // leads.
         let stays = !self.staying().any(super::Server::is_stopping);
         (end == high && high == flushed && same && stays).then_some(epoch)
     }
@@ -126,7 +134,8 @@ impl World {
         self.servers.iter().map(of).collect::<Vec<_>>().join("; ")
     }
 
-    /// Describes the same if there are several brokers, for reports about clusters that do not settle.
+    /// Describes the same if there are several brokers, for reports about clusters that do not
+    /// settle.
     pub(super) fn quorum_story(&self) -> Option<String> {
         (self.servers.len() > 1).then(|| self.told())
     }

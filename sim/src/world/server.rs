@@ -1,4 +1,5 @@
-//! A broker's process on its machine: the broker's state machine, its storage and its connections, driven by events.
+//! A broker's process on its machine: the broker's state machine, its storage and its connections,
+//! driven by events.
 
 mod answers;
 mod backpressure;
@@ -97,8 +98,8 @@ pub struct Server {
     pub compacted_at: Moment,
     /// When its cleaner first left out a record of the compacted topic, by partition and offset.
     pub(super) cleaned_at: BTreeMap<(i32, i64), Moment>,
-    /// The number of operations in the next checkpoint after which the machine stops. If the flag is set, it counts
-    /// syncs.
+    /// The number of operations in the next checkpoint after which the machine stops. If the flag
+    /// is set, it counts syncs.
     pub crash_in_checkpoint: Option<(u64, bool)>,
     /// Whether its machine stops when a coordinator next loads its log.
     pub crash_in_load: CrashInLoad,
@@ -138,7 +139,13 @@ pub enum Started {
 
 impl Server {
     /// Creates a machine with an empty disk.
-    pub fn new(id: usize, seed: u64, clock: Clock, plan: &ServerPlan, echoes_per_mille: u64) -> Server {
+    pub fn new(
+        id: usize,
+        seed: u64,
+        clock: Clock,
+        plan: &ServerPlan,
+        echoes_per_mille: u64,
+    ) -> Server {
         let mut rng = Rng::new(seed);
         Server {
             id,
@@ -243,8 +250,8 @@ impl Server {
         };
 
         let reauth_ms = self.reauth_ms;
-        let sasl =
-            (listener == Listener::Sasl).then(|| sasl::Session::new(Arc::new(SimRealm::new(reauth_ms))));
+        let sasl = (listener == Listener::Sasl)
+            .then(|| sasl::Session::new(Arc::new(SimRealm::new(reauth_ms))));
         let conn = process.accept(self.id, link, sasl);
         around.network.accept(around.queue, link, conn);
 
@@ -255,7 +262,13 @@ impl Server {
     }
 
     /// Handles any other packet from a client.
-    pub fn receive(&mut self, around: &mut Around<'_>, link: LinkId, conn: Option<ConnId>, packet: Packet) {
+    pub fn receive(
+        &mut self,
+        around: &mut Around<'_>,
+        link: LinkId,
+        conn: Option<ConnId>,
+        packet: Packet,
+    ) {
         let Some(process) = &mut self.process else {
             return around.network.reset(around.queue, link, (true, false));
         };
@@ -265,7 +278,11 @@ impl Server {
             }
             (Packet::Closed(_), Some(conn)) => self.lost(around, link, conn),
             (
-                Packet::Open | Packet::Opened | Packet::Greeting(_) | Packet::Frame(_) | Packet::Closed(_),
+                Packet::Open
+                | Packet::Opened
+                | Packet::Greeting(_)
+                | Packet::Frame(_)
+                | Packet::Closed(_),
                 _,
             ) => {}
         }
@@ -293,8 +310,8 @@ impl Server {
 
     fn wake(&mut self, around: &mut Around<'_>) {
         let Some(process) = &mut self.process else { return };
-        // If an earlier alarm has replaced this one, it is ignored. If it set another alarm, it would come back for
-        // ever.
+        // If an earlier alarm has replaced this one, it is ignored. If it set another alarm, it
+        // would come back for ever.
         if process.wakes_at.take_if(|at| *at <= around.queue.now()).is_none() {
             return;
         }
@@ -380,7 +397,9 @@ impl Server {
                 }
             }
             Effect::Close { conn, .. } => cut.push(conn),
-            Effect::Store { lane, mark, op } => process.lanes[lane.0 as usize].queue.push((mark, op)),
+            Effect::Store { lane, mark, op } => {
+                process.lanes[lane.0 as usize].queue.push((mark, op))
+            }
             Effect::Load { load, range } => {
                 self.crash_in_load.note_load(&process.broker, range.log);
                 self.plan_read(around.queue, Read::Load(load, range));
@@ -397,7 +416,8 @@ impl Server {
             // Its links carry messages whatever the cluster's id is.
             Effect::Cluster(cluster) => process.greeting.cluster = Some(cluster),
             Effect::Identity { directory, incarnation, runs } => {
-                process.greeting = Speaker { directory, incarnation, runs, ..process.greeting.clone() };
+                process.greeting =
+                    Speaker { directory, incarnation, runs, ..process.greeting.clone() };
                 process.streams.own_links().for_each(|link| {
                     around.network.reset(around.queue, link, (true, true));
                 });
@@ -436,7 +456,10 @@ impl Server {
         let at = self.clock.when(wanted).max(queue.now() + 1);
         if process.wakes_at.is_none_or(|set| at < set || set <= queue.now()) {
             process.wakes_at = Some(at);
-            queue.plan(at, Event::Server { server: self.id, life: self.life, what: ServerEvent::Wake });
+            queue.plan(
+                at,
+                Event::Server { server: self.id, life: self.life, what: ServerEvent::Wake },
+            );
         }
     }
 }

@@ -1,4 +1,5 @@
-//! The end of a run: once the faults are healed, the clients finish (claim L), and the final reader reads everything.
+//! The end of a run: once the faults are healed, the clients finish (claim L), and the final reader
+//! reads everything.
 
 use quipu_client::TopicPartition;
 
@@ -11,9 +12,11 @@ use super::{LOOK, Phase, World};
 use crate::plan::Deeds;
 use crate::workload::final_reader::FinalReader;
 
-/// How many microseconds the cluster may take to settle after the healing: many times the longest timeout.
+/// How many microseconds the cluster may take to settle after the healing: many times the longest
+/// timeout.
 pub(super) const PATIENCE: Moment = 300_000_000;
-/// How long clients may take if a partition has lost its last intact replica. They may wait for it for ever.
+/// How long clients may take if a partition has lost its last intact replica. They may wait for it
+/// for ever.
 const PATIENCE_WITH_LOSSES: Moment = 20_000_000;
 
 impl World {
@@ -29,9 +32,12 @@ impl World {
 
         let are_up = self.servers.iter().all(|server| server.is_up() || server.is_retired);
         let are_done = self.restless().next().is_none();
-        let at_rest =
-            are_up && (are_done || self.gives_up_clients()) && self.quorum_rests() && self.replicas_rest();
-        let is_hopeless = self.history.lost_metadata && self.queue.now() > self.since + PATIENCE_WITH_LOSSES;
+        let at_rest = are_up
+            && (are_done || self.gives_up_clients())
+            && self.quorum_rests()
+            && self.replicas_rest();
+        let is_hopeless =
+            self.history.lost_metadata && self.queue.now() > self.since + PATIENCE_WITH_LOSSES;
 
         match self.phase {
             Phase::Rest if at_rest || is_hopeless => self.drain(),
@@ -45,7 +51,8 @@ impl World {
             }
             Phase::Rest | Phase::Drain if self.queue.now() > self.since + self.patience() => {
                 let up: Vec<bool> = self.servers.iter().map(Server::is_up).collect();
-                let story = format!("{:?}, brokers up: {up:?}; {}", self.phase, self.waiting().join("; "));
+                let story =
+                    format!("{:?}, brokers up: {up:?}; {}", self.phase, self.waiting().join("; "));
                 self.watch.breaks("L", "after all faults are healed, every client finishes", story);
             }
             _ => {}
@@ -53,8 +60,8 @@ impl World {
         self.queue.plan_in(LOOK, Event::Look);
     }
 
-    /// Returns whether the clients of the load have had their time, and may be waiting for an impaired partition. The
-    /// final reader must still read all other partitions.
+    /// Returns whether the clients of the load have had their time, and may be waiting for an
+    /// impaired partition. The final reader must still read all other partitions.
     fn gives_up_clients(&self) -> bool {
         // A broker may stay down for longer than that after the healing.
         let is_late = self.queue.now() > self.since.max(self.last_start) + PATIENCE_WITH_LOSSES;
@@ -64,8 +71,9 @@ impl World {
 
     /// Describes what the cluster still waits for.
     fn waiting(&self) -> Vec<String> {
-        let of =
-            |u: &User| format!("user {} ({}) waits for {}", u.id, u.workload.kind(), u.workload.waits_for());
+        let of = |u: &User| {
+            format!("user {} ({}) waits for {}", u.id, u.workload.kind(), u.workload.waits_for())
+        };
         self.restless().map(of).chain(self.quorum_story()).collect()
     }
 
@@ -75,9 +83,9 @@ impl World {
             Deeds::Join(member) => Some(member.session_ms as Moment),
             _ => None,
         });
-        // A consumer whose position was deleted looks for another one, while its next fetch waits without that
-        // partition. Only the fetch after that shows whether the new position still exists. Retention may have moved
-        // on by then, again and again.
+        // A consumer whose position was deleted looks for another one, while its next fetch waits
+        // without that partition. Only the fetch after that shows whether the new position still
+        // exists. Retention may have moved on by then, again and again.
         let waits = self.plan.users.iter().filter_map(|user| match &user.does {
             Deeds::Read(reader) => Some(reader.wait_ms as Moment),
             Deeds::Join(member) => Some(member.wait_ms as Moment),
@@ -92,10 +100,13 @@ impl World {
         matches!(self.phase, Phase::Load | Phase::Rest)
     }
 
-    /// Returns the clients that wait for something, or are to be started again. In the last phase, only the final reader counts.
+    /// Returns the clients that wait for something, or are to be started again. In the last phase,
+    /// only the final reader counts.
     fn restless(&self) -> impl Iterator<Item = &User> {
         let draining = self.phase == Phase::Drain;
-        self.users.iter().filter(move |u| if u.is_up() { !u.workload.is_at_rest() } else { !draining })
+        self.users
+            .iter()
+            .filter(move |u| if u.is_up() { !u.workload.is_at_rest() } else { !draining })
     }
 
     /// Ends all clients, and starts the final reader.
@@ -113,7 +124,8 @@ impl World {
         if self.plan.users.is_empty() {
             return;
         }
-        let partitions = self.plan.partitions().into_iter().map(|(t, p)| TopicPartition::new(t, p)).collect();
+        let partitions =
+            self.plan.partitions().into_iter().map(|(t, p)| TopicPartition::new(t, p)).collect();
         let clock = Clock { started_at: 0, drift_ppm: 0, off_ms: 0 };
         let (last, age) = (self.users.len(), self.plan.metadata_max_age_ms);
         let reader = Box::new(FinalReader::new(partitions));

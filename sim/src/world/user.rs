@@ -34,7 +34,8 @@ pub struct User {
     links: BTreeMap<ConnId, LinkId>,
     logins: Option<Logins>,
     wakes_at: Option<Moment>,
-    /// The moment of the workload's next tick. Ticks that were planned for other moments are ignored.
+    /// The moment of the workload's next tick. Ticks that were planned for other moments are
+    /// ignored.
     ticks_at: Option<Moment>,
     /// How long the client uses cached metadata, in milliseconds.
     metadata_max_age_ms: i64,
@@ -164,7 +165,13 @@ impl User {
     }
 
     /// Handles a packet for the process.
-    pub fn receive(&mut self, outside: &mut Outside<'_>, link: LinkId, conn: ConnId, packet: Packet) {
+    pub fn receive(
+        &mut self,
+        outside: &mut Outside<'_>,
+        link: LinkId,
+        conn: ConnId,
+        packet: Packet,
+    ) {
         if self.links.get(&conn) != Some(&link) {
             return;
         }
@@ -192,7 +199,9 @@ impl User {
     fn step(&mut self, outside: &mut Outside<'_>, input: ClientInput) {
         let events = self.drive(outside, input);
         if !events.is_empty() {
-            self.act(outside, |workload, env| events.into_iter().for_each(|event| workload.told(env, event)));
+            self.act(outside, |workload, env| {
+                events.into_iter().for_each(|event| workload.told(env, event))
+            });
         }
     }
 
@@ -220,9 +229,13 @@ impl User {
     }
 
     fn connect(&mut self, outside: &mut Outside<'_>, conn: ConnId, addr: &Address) {
-        let server = addr.host.strip_prefix("broker-").and_then(|n| n.parse::<usize>().ok()).unwrap_or(0);
+        let server =
+            addr.host.strip_prefix("broker-").and_then(|n| n.parse::<usize>().ok()).unwrap_or(0);
         let (from, to) = (Place::User(self.id), Place::Server(server.saturating_sub(1)));
-        assert!((1..=outside.servers).contains(&server), "a broker told of {addr}, which does not exist");
+        assert!(
+            (1..=outside.servers).contains(&server),
+            "a broker told of {addr}, which does not exist"
+        );
         let link = outside.network.connect(outside.queue, from, to, conn);
         self.links.insert(conn, link);
 
@@ -252,8 +265,13 @@ impl User {
         }
     }
 
-    /// Calls the workload, and then passes on the events that result from its commands, until there are no more.
-    fn act(&mut self, outside: &mut Outside<'_>, deed: impl FnOnce(&mut dyn Workload, &mut Env<'_>)) {
+    /// Calls the workload, and then passes on the events that result from its commands, until there
+    /// are no more.
+    fn act(
+        &mut self,
+        outside: &mut Outside<'_>,
+        deed: impl FnOnce(&mut dyn Workload, &mut Env<'_>),
+    ) {
         let mut todo = VecDeque::from(self.turn(outside, deed));
         while let Some(events) = todo.pop_front() {
             todo.extend(self.turn(outside, |workload, env| {
@@ -287,16 +305,19 @@ impl User {
         if let Some(wait) = tick_in {
             self.tick_in(outside.queue, wait);
         }
-        let told = commands.into_iter().map(|command| self.drive(outside, ClientInput::Command(command)));
+        let told =
+            commands.into_iter().map(|command| self.drive(outside, ClientInput::Command(command)));
         told.filter(|events| !events.is_empty()).collect()
     }
 
-    /// Opens a connection that bypasses the client, and sends frames over it. The responses are never read.
+    /// Opens a connection that bypasses the client, and sends frames over it. The responses are
+    /// never read.
     fn intrude(&mut self, outside: &mut Outside<'_>, frames: Vec<Bytes>) {
         self.intrusions += 1;
         let (from, to) =
             (Place::User(self.id), Place::Server(self.rng.below(outside.servers as u64) as usize));
-        let link = outside.network.connect(outside.queue, from, to, ConnId(u64::MAX - self.intrusions));
+        let link =
+            outside.network.connect(outside.queue, from, to, ConnId(u64::MAX - self.intrusions));
         send_frames(outside, link, frames);
         if self.rng.percent(50) {
             outside.network.close(outside.queue, link, from);

@@ -1,7 +1,7 @@
 //! Scenarios: checks that each transcript comes out as it is written.
 //!
-//! With `SCENARIOS_REWRITE=1` the test writes the new output into the files. The difference is then to be read like any
-//! other.
+//! With `SCENARIOS_REWRITE=1` the test writes the new output into the files. The difference is then
+//! to be read like any other.
 
 use std::fs;
 use std::path::Path;
@@ -12,13 +12,21 @@ fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the workspace")
 }
 
-/// Plays all scenarios of a kind, and reports where the output differs from the transcript, or writes the new output
-/// there. A scenario that cannot be played to its end does not stop the others.
+/// Plays all scenarios of a kind, and reports where the output differs from the transcript, or
+/// writes the new output there. A scenario that cannot be played to its end does not stop the
+/// others.
 fn compare(cast: Cast, at_least: usize) {
     let scenarios = Scenario::all(root(), cast).expect("the scenarios");
     assert!(scenarios.len() >= at_least, "there are scenarios to play");
-    let wrong: Vec<String> = scenarios.iter().filter_map(|scenario| differs(scenario).err()).collect();
-    assert!(wrong.is_empty(), "{} of {} scenarios:\n{}", wrong.len(), scenarios.len(), wrong.join("\n"));
+    let wrong: Vec<String> =
+        scenarios.iter().filter_map(|scenario| differs(scenario).err()).collect();
+    assert!(
+        wrong.is_empty(),
+        "{} of {} scenarios:\n{}",
+        wrong.len(),
+        scenarios.len(),
+        wrong.join("\n")
+    );
 }
 
 fn differs(scenario: &Scenario) -> Result<(), String> {
@@ -46,7 +54,12 @@ fn transcripts_of_several_brokers_match() {
 
 #[test]
 fn changed_transcript_is_detected() {
-    let of = |text: &str, cast| Scenario { name: "x".into(), path: "x.txt".into(), text: text.into(), cast };
+    let of = |text: &str, cast| Scenario {
+        name: "x".into(),
+        path: "x.txt".into(),
+        text: text.into(),
+        cast,
+    };
     for (text, cast) in [
         ("start\n----\nit sleeps\n\n", Cast::Alone),
         ("cluster 3\n----\n1 | leads everything\n\n", Cast::Cluster),

@@ -6,8 +6,11 @@ use quipu_sim::disk::Loss;
 use super::*;
 
 const JOURNAL: [&str; 2] = ["append-journal-1", "append-journal-2"];
-const LOGS: [LogId; 3] =
-    [LOG, LogId { topic: TopicId([5; 16]), partition: 4 }, LogId { topic: TopicId([5; 16]), partition: 5 }];
+const LOGS: [LogId; 3] = [
+    LOG,
+    LogId { topic: TopicId([5; 16]), partition: 4 },
+    LogId { topic: TopicId([5; 16]), partition: 5 },
+];
 
 /// Appends one record to each log, with one round.
 fn append_to_all(store: &mut Store<SimDisk>, at: i64) {
@@ -16,7 +19,8 @@ fn append_to_all(store: &mut Store<SimDisk>, at: i64) {
 }
 
 fn opened(disk: &SimDisk) -> Store<SimDisk> {
-    let change = |options: &mut StoreOptions| (options.journal_from_segments, options.ahead_bytes) = (3, 0);
+    let change =
+        |options: &mut StoreOptions| (options.journal_from_segments, options.ahead_bytes) = (3, 0);
     try_open(disk, change).expect("starts").0
 }
 
@@ -38,7 +42,8 @@ fn ends_after_power_loss(disk: &SimDisk, store: Store<SimDisk>) -> (Store<SimDis
     (store, found.logs.iter().map(|log| log.end.0).collect())
 }
 
-/// Returns whether the second record of the first log is in its segment, whatever a power loss takes.
+/// Returns whether the second record of the first log is in its segment, whatever a power loss
+/// takes.
 fn is_synced(disk: &SimDisk) -> bool {
     let size = batch(0, &[0], 100).size();
     disk.bytes_after(Loss::Power, FIRST, size as u64, size).is_some()
@@ -161,7 +166,8 @@ fn journal_is_used_again_after_both_files_were_full() {
     let disk = SimDisk::new(9);
     let mut store = journaled(&disk);
     let (mut at, mut early) = (2, None);
-    // The early sync begins as soon as the first file is full, and ends long after the second one is.
+    // The early sync begins as soon as the first file is full, and ends long after the second one
+    // is.
     while at < 100 {
         append_to_all(&mut store, at);
         at += 1;
@@ -195,10 +201,14 @@ fn damage_before_a_later_frame_is_reported_and_the_journal_is_kept() {
 
 #[test]
 fn only_small_appends_to_many_logs_suit_the_journal() {
-    let (store, _) = try_open(&SimDisk::new(0), |options| options.journal_bytes = 32 << 20).expect("starts");
+    let (store, _) =
+        try_open(&SimDisk::new(0), |options| options.journal_bytes = 32 << 20).expect("starts");
     let suits = |logs: &[LogId], bytes| {
-        let append =
-            |log: &LogId| StoreOp::Append { log: *log, batches: vec![batch(0, &[0], bytes)], roll: false };
+        let append = |log: &LogId| StoreOp::Append {
+            log: *log,
+            batches: vec![batch(0, &[0], bytes)],
+            roll: false,
+        };
         store.suits_journal(&logs.iter().map(|log| (Mark(1), append(log))).collect::<Vec<_>>())
     };
 
@@ -219,10 +229,15 @@ fn replay_does_not_hide_that_a_segment_was_truncated() {
         let (_, found) = open(&disk);
         let damage: Vec<_> = found.logs.iter().map(|log| log.damage.as_deref()).collect();
 
-        assert!(damage[0].is_some_and(|why| why.contains("it has 50 bytes")), "start {start}: {damage:?}");
+        assert!(
+            damage[0].is_some_and(|why| why.contains("it has 50 bytes")),
+            "start {start}: {damage:?}"
+        );
         assert_eq!(damage[1..], [None, None]);
     }
 
     let journaled = batch(1, &[1], 100).to_bytes();
-    assert!(disk.paths().keys().any(|path| disk.contents(path).is_some_and(|bytes| bytes == journaled)));
+    assert!(
+        disk.paths().keys().any(|path| disk.contents(path).is_some_and(|bytes| bytes == journaled))
+    );
 }

@@ -1,5 +1,5 @@
-//! Compaction under power loss: whatever happens to a log, the newest value of each key is there, and only superseded
-//! records are gone.
+//! Compaction under power loss: whatever happens to a log, the newest value of each key is there,
+//! and only superseded records are gone.
 
 use std::collections::BTreeMap;
 
@@ -45,7 +45,8 @@ impl History {
         open.map(|(_, began)| began.first_offset.0).min().unwrap_or(self.end())
     }
 
-    /// Returns the first offset that must not be compacted: where the last segment below the stable offset ends.
+    /// Returns the first offset that must not be compacted: where the last segment below the stable
+    /// offset ends.
     fn cleanable(&self) -> i64 {
         self.rolls.iter().copied().filter(|roll| *roll <= self.stable()).max().unwrap_or(0)
     }
@@ -59,7 +60,9 @@ impl History {
         self.rolls.extend(roll.then_some(end));
         self.batches.push(batch.clone());
         match Marker::read(&batch) {
-            Some(marker) => self.producers.end_transaction(&marker, Offset(end), Timestamp(self.now)),
+            Some(marker) => {
+                self.producers.end_transaction(&marker, Offset(end), Timestamp(self.now))
+            }
             None => self.producers.append(batch.header(), Timestamp(self.now)),
         }
         StoreOp::Append { log: LOG, batches: vec![batch], roll }
@@ -75,11 +78,15 @@ impl History {
                 last_stable_offset: Offset(self.stable_without(id)),
             });
             let outcome = if rng.percent(50) { Outcome::Abort } else { Outcome::Commit };
-            let marker = Marker { producer_id: id, producer_epoch: 0, coordinator_epoch: 1, outcome, ends };
+            let marker =
+                Marker { producer_id: id, producer_epoch: 0, coordinator_epoch: 1, outcome, ends };
             return marker.build(Timestamp(self.now));
         }
-        let codec =
-            if rng.percent(30) { quipu_core::record::Codec::Lz4 } else { quipu_core::record::Codec::None };
+        let codec = if rng.percent(30) {
+            quipu_core::record::Codec::Lz4
+        } else {
+            quipu_core::record::Codec::None
+        };
         let mut builder = BatchBuilder::new().compression(codec, None);
         let records = 1 + rng.below(4) as i32;
         match rng.below(4) {
@@ -133,7 +140,8 @@ fn committed(batches: &[Batch], stable: i64) -> Vec<Record> {
         let h = batch.header();
         h.is_transactional()
             && aborted.iter().any(|a| {
-                a.producer_id == h.producer_id && (a.first_offset..a.last_offset).contains(&h.base_offset)
+                a.producer_id == h.producer_id
+                    && (a.first_offset..a.last_offset).contains(&h.base_offset)
             })
     };
     let data = batches.iter().filter(|b| !b.header().is_control() && !is_aborted(b));
@@ -142,8 +150,9 @@ fn committed(batches: &[Batch], stable: i64) -> Vec<Record> {
 }
 
 fn live(records: &[Record]) -> Live {
-    let own =
-        |r: &Record| (r.key.as_deref().expect("a key").to_vec(), r.value.as_deref().map(<[u8]>::to_vec));
+    let own = |r: &Record| {
+        (r.key.as_deref().expect("a key").to_vec(), r.value.as_deref().map(<[u8]>::to_vec))
+    };
     let mut all: Live = records.iter().map(own).collect();
     all.retain(|_, value| value.is_some());
     all
@@ -158,7 +167,10 @@ fn check(store: &Store<SimDisk>, history: &History, what: &str) -> usize {
         records.iter().map(|record| (record.offset, record.clone())).collect()
     };
     let (all, left) = (by_offset(&was), by_offset(&is));
-    assert!(left.iter().all(|(at, record)| all.get(at) == Some(record)), "{what}: a record changed");
+    assert!(
+        left.iter().all(|(at, record)| all.get(at) == Some(record)),
+        "{what}: a record changed"
+    );
     let newest: BTreeMap<_, _> = was.iter().map(|record| (&record.key, record.offset)).collect();
     for gone in was.iter().filter(|record| !left.contains_key(&record.offset)) {
         let superseded = newest[&gone.key] > gone.offset || gone.value.is_none();
@@ -182,12 +194,20 @@ fn check_times(store: &Store<SimDisk>, found: &[Batch], end: i64, what: &str) {
         found.iter().flat_map(|b| Records::read_all(b, usize::MAX).expect("readable")).collect();
     let newest = records.iter().map(|record| record.timestamp).max();
     for time in (0..=newest.map_or(0, |t| t.0)).step_by(7) {
-        let wanted = records.iter().find(|record| record.timestamp.0 >= time).map(|record| record.offset);
-        let got =
-            store.reader().look(LOG, Lookup::AtOrAfter(Timestamp(time)), Offset(end)).expect("readable");
-        assert_eq!(got.map(|found| found.offset), wanted, "{what}: the first record from time {time} on");
+        let wanted =
+            records.iter().find(|record| record.timestamp.0 >= time).map(|record| record.offset);
+        let got = store
+            .reader()
+            .look(LOG, Lookup::AtOrAfter(Timestamp(time)), Offset(end))
+            .expect("readable");
+        assert_eq!(
+            got.map(|found| found.offset),
+            wanted,
+            "{what}: the first record from time {time} on"
+        );
     }
-    let wanted = records.iter().find(|record| Some(record.timestamp) == newest).map(|record| record.offset);
+    let wanted =
+        records.iter().find(|record| Some(record.timestamp) == newest).map(|record| record.offset);
     let got = store.reader().look(LOG, Lookup::MaxTimestamp, Offset(end)).expect("readable");
     assert_eq!(got.map(|found| found.offset), wanted, "{what}: the largest timestamp");
 }
@@ -249,8 +269,11 @@ impl Broker {
 impl Broker {
     /// Compacts the log. Returns how many segments each new one replaces.
     fn merge(&mut self, history: &History) -> Vec<usize> {
-        let order =
-            Compaction { segment_bytes: 1 << 20, keys_bytes: 1 << 20, ..history.order(&mut Rng::new(1)) };
+        let order = Compaction {
+            segment_bytes: 1 << 20,
+            keys_bytes: 1 << 20,
+            ..history.order(&mut Rng::new(1))
+        };
         let (mut order, mut merged) = (CleanerOrder::Begin(Box::new(order)), Vec::new());
         loop {
             match self.cleaner.run(order).expect("the disk works") {
@@ -266,7 +289,8 @@ impl Broker {
     }
 }
 
-/// Runs several lives of a log directory. Returns how many compactions were finished, and how many records are gone.
+/// Runs several lives of a log directory. Returns how many compactions were finished, and how many
+/// records are gone.
 fn lives(seed: u64) -> (usize, usize) {
     let mut rng = Rng::new(seed);
     let disk = SimDisk::new(seed ^ 0xc1ea);
@@ -348,13 +372,17 @@ fn check_producers(found: &ProducerTable, history: &History, what: &str) {
 
 #[test]
 fn newest_value_of_each_key_survives_compaction_and_power_loss() {
-    let seeds = std::env::var("STORAGE_SEEDS").map_or(60, |n| n.parse().expect("a number of seeds"));
+    let seeds =
+        std::env::var("STORAGE_SEEDS").map_or(60, |n| n.parse().expect("a number of seeds"));
     let (mut done, mut gone) = (0, 0);
     for seed in 0..seeds {
         let (compactions, records) = lives(seed);
         (done, gone) = (done + compactions, gone + records);
     }
-    assert!(done > 100 && gone > 1000, "{done} compactions, {gone} records are gone: this proves nothing");
+    assert!(
+        done > 100 && gone > 1000,
+        "{done} compactions, {gone} records are gone: this proves nothing"
+    );
 }
 
 /// Returns a log of segments with one large record each, and the order to merge them.
@@ -369,16 +397,27 @@ fn large_log(disk: &SimDisk) -> (Broker, Compaction) {
         let mut batch = builder.build();
         batch.stamp(Offset(key), LeaderEpoch(0));
         history.rolls.push(key);
-        assert!(broker.run(vec![StoreOp::Append { log: LOG, batches: vec![batch.clone()], roll: key > 0 }]));
+        assert!(broker.run(vec![StoreOp::Append {
+            log: LOG,
+            batches: vec![batch.clone()],
+            roll: key > 0
+        }]));
         history.batches.push(batch);
     }
 
     let order = history.order(&mut Rng::new(1));
-    (broker, Compaction { segment_bytes: 1 << 30, keys_bytes: 1 << 20, reserve_bytes: 8 << 20, ..order })
+    (
+        broker,
+        Compaction { segment_bytes: 1 << 30, keys_bytes: 1 << 20, reserve_bytes: 8 << 20, ..order },
+    )
 }
 
 /// Runs the cleaner until it has a segment or gives up. `between` is called after each step.
-fn first_segment(broker: &mut Broker, order: Compaction, between: impl Fn()) -> Result<(), CleanerError> {
+fn first_segment(
+    broker: &mut Broker,
+    order: Compaction,
+    between: impl Fn(),
+) -> Result<(), CleanerError> {
     let mut order = CleanerOrder::Begin(Box::new(order));
     while matches!(broker.cleaner.run(order)?, Progress::More { .. }) {
         between();
@@ -415,7 +454,10 @@ fn cleaner_gives_its_space_back_when_producers_need_it() {
         }
     };
     let result = first_segment(&mut broker, order.clone(), fill_the_disk);
-    assert!(matches!(&result, Err(CleanerError::Failed(why)) if why.contains("no room")), "{result:?}");
+    assert!(
+        matches!(&result, Err(CleanerError::Failed(why)) if why.contains("no room")),
+        "{result:?}"
+    );
     assert_eq!(disk.used(), used);
 }
 
@@ -432,7 +474,11 @@ fn small_segments_are_merged_although_all_records_stay() {
         batch.stamp(Offset(key), LeaderEpoch(0));
         history.rolls.push(key);
         history.batches.push(batch.clone());
-        assert!(broker.run(vec![StoreOp::Append { log: LOG, batches: vec![batch], roll: key > 0 }]));
+        assert!(broker.run(vec![StoreOp::Append {
+            log: LOG,
+            batches: vec![batch],
+            roll: key > 0
+        }]));
     }
     assert_eq!(broker.merge(&history), [9], "all but the active segment");
     assert_eq!(broker.merge(&history), [0; 0], "one segment stays as it is");

@@ -1,4 +1,5 @@
-//! The stored state of elections: what the disk has acknowledged survives any crash, and nothing else is taken for it.
+//! The stored state of elections: what the disk has acknowledged survives any crash, and nothing
+//! else is taken for it.
 
 use quipu_core::disk::Disk;
 
@@ -67,7 +68,8 @@ fn recovered_election_state_is_synced() {
 fn power_loss_during_recovery_keeps_unsynced_election_state() {
     // A state that is long enough for a write of it to be torn.
     let keep = |state: u8| StoreOp::Election { state: vec![state; 3_000].into() };
-    let found = |recovered: &Recovered| recovered.election.clone().map(|kept| kept.map(|state| state[0]));
+    let found =
+        |recovered: &Recovered| recovered.election.clone().map(|kept| kept.map(|state| state[0]));
     for seed in 0..200 {
         let disk = SimDisk::new(seed);
         let mut store = filled(&disk, 1);

@@ -11,7 +11,8 @@ fn failed_sync_stops_the_directory_for_good() {
     let disk = SimDisk::new(1);
     let mut store = filled(&disk, 3);
     disk.fail_next_sync();
-    let why = store.run(&mut vec![(Mark(2), append(3, 100))]).expect_err("nothing may be acknowledged");
+    let why =
+        store.run(&mut vec![(Mark(2), append(3, 100))]).expect_err("nothing may be acknowledged");
     for _ in 0..3 {
         let again = store.run(&mut vec![(Mark(3), StoreOp::Checkpoint { clean: true })]);
         assert_eq!(again, Err(why.clone()), "though the disk would say Ok now");
@@ -28,7 +29,8 @@ fn io_error_stops_the_directory() {
         let disk = SimDisk::new(n);
         let mut store = filled(&disk, 3);
         disk.fail_after(n);
-        let mut round = vec![(Mark(1), append(3, 100)), (Mark(2), StoreOp::Checkpoint { clean: false })];
+        let mut round =
+            vec![(Mark(1), append(3, 100)), (Mark(2), StoreOp::Checkpoint { clean: false })];
         assert!(store.run(&mut round).is_err(), "operation {n}");
         assert!(store.run(&mut vec![(Mark(3), append(3, 100))]).is_err());
     }
@@ -56,7 +58,10 @@ fn truncation_inside_a_batch_takes_the_log_offline() {
     run(&mut store, vec![three, StoreOp::Checkpoint { clean: false }]);
     let stored = run(&mut store, vec![StoreOp::Truncate { log: LOG, to: Offset(4) }]);
     let failure = &stored.failed[0];
-    assert!(!failure.full && failure.message.contains("inside a batch that ends at 6"), "{failure:?}");
+    assert!(
+        !failure.full && failure.message.contains("inside a batch that ends at 6"),
+        "{failure:?}"
+    );
     drop(store);
     disk.lose_power();
     let (store, found) = open(&disk);
@@ -75,7 +80,11 @@ fn recovery_fails_if_the_disk_cannot_be_read() {
             // The last segment that the recovery point knows has been sealed since.
             run(
                 &mut store,
-                vec![StoreOp::Append { log: LOG, batches: vec![batch(at, &[at], 100)], roll: true }],
+                vec![StoreOp::Append {
+                    log: LOG,
+                    batches: vec![batch(at, &[at], 100)],
+                    roll: true,
+                }],
             );
         }
         drop(store);
@@ -87,7 +96,11 @@ fn recovery_fails_if_the_disk_cannot_be_read() {
                 failed += 1;
             }
             Ok((_, found)) => {
-                assert_eq!((found.logs[0].end, &found.logs[0].damage), (Offset(9), &None), "seed {seed}");
+                assert_eq!(
+                    (found.logs[0].end, &found.logs[0].damage),
+                    (Offset(9), &None),
+                    "seed {seed}"
+                );
                 started += 1;
             }
         }
@@ -103,10 +116,13 @@ fn recovery_fails_if_the_disk_cannot_be_read() {
 fn damage_below_the_recovery_point_is_neither_served_nor_truncated() {
     let disk = SimDisk::new(4);
     let mut store = filled(&disk, 10);
-    // Nothing is appended after the first checkpoint. The second one finds the file longer than its batches, and
-    // truncates it to them.
+    // Nothing is appended after the first checkpoint. The second one finds the file longer than its
+    // batches, and truncates it to them.
     for _ in 0..2 {
-        run(&mut store, vec![StoreOp::Tidy { logs: vec![LOG] }, StoreOp::Checkpoint { clean: false }]);
+        run(
+            &mut store,
+            vec![StoreOp::Tidy { logs: vec![LOG] }, StoreOp::Checkpoint { clean: false }],
+        );
     }
     let good = disk.contents(FIRST).expect("there");
     let size = good.len() as u64 / 10;
@@ -115,20 +131,26 @@ fn damage_below_the_recovery_point_is_neither_served_nor_truncated() {
         let (at, bit) = (rng.below(good.len() as u64), rng.below(8) as u8);
         disk.flip(FIRST, at, bit);
         let hit = (at / size) as i64;
-        // The leader epoch (bytes 12 to 15) is outside the batch's CRC, as in Kafka, so nothing detects damage to it.
+        // The leader epoch (bytes 12 to 15) is outside the batch's CRC, as in Kafka, so nothing
+        // detects damage to it.
         let unseen = (12..16).contains(&(at % size));
         let (store, found) = open(&disk);
         let whole = disk.contents(FIRST).expect("there");
         assert_eq!(whole.len(), good.len(), "never cut");
         match &found.logs[0].damage {
-            Some(why) => assert!(hit == 9 && why.contains(FIRST) && why.contains("offset 9"), "{why}"),
+            Some(why) => {
+                assert!(hit == 9 && why.contains(FIRST) && why.contains("offset 9"), "{why}")
+            }
             None if unseen => {}
             None => {
                 let before = store.reader().batches(all(0, hit)).expect("what is before is good");
                 assert_eq!(before.len() as i64, hit);
                 match store.reader().read(all(hit, 10)) {
                     Err(ReadError::Damaged(why)) => {
-                        assert!(why.contains(FIRST) && why.contains(&format!("offset {hit}")), "{why}");
+                        assert!(
+                            why.contains(FIRST) && why.contains(&format!("offset {hit}")),
+                            "{why}"
+                        );
                     }
                     other => panic!("byte {at} bit {bit}: {other:?}"),
                 }
@@ -249,7 +271,11 @@ fn many_logs_share_few_open_files() {
     run(&mut store, vec![StoreOp::Checkpoint { clean: true }]);
     drop(store);
     let (_store, found) = open(&disk);
-    assert_eq!((found.logs.len(), disk.open_files().0), (100, 1), "an orderly start opens no segment");
+    assert_eq!(
+        (found.logs.len(), disk.open_files().0),
+        (100, 1),
+        "an orderly start opens no segment"
+    );
 }
 
 #[test]
@@ -260,8 +286,8 @@ fn recovery_rewrites_what_a_failed_sync_left_in_the_cache() {
         disk.fail_next_sync();
         assert!(store.run(&mut vec![(Mark(9), append(3, 300))]).is_err());
         drop(store);
-        // The process is killed and starts again. It finds the record, because the operating system still has its
-        // pages.
+        // The process is killed and starts again. It finds the record, because the operating system
+        // still has its pages.
         disk.restart();
         let (store, found) = open(&disk);
         assert_eq!(found.logs[0].end, Offset(4));
@@ -333,7 +359,8 @@ fn missing_file_at_the_removal_of_zeros_affects_only_its_log() {
 
 #[test]
 fn wrong_offsets_in_a_header_take_the_log_offline() {
-    // Bits of the last offset delta of a batch that a producer sent: of its three records, or of one more than there are.
+    // Bits of the last offset delta of a batch that a producer sent: of its three records, or of
+    // one more than there are.
     for (byte, bit) in [(26, 1), (26, 4), (24, 0)] {
         let disk = SimDisk::new(1);
         let mut store = filled(&disk, 1);
@@ -357,18 +384,27 @@ fn clean_shutdown_leaves_a_damaged_log_offline() {
     let disk = SimDisk::new(5);
     let mut store = filled(&disk, 3);
     run(&mut store, vec![StoreOp::Checkpoint { clean: false }]);
-    let vouched =
-        store.reader().batches(all(0, 3)).expect("all of it").iter().map(Batch::size).sum::<usize>();
+    let vouched = store
+        .reader()
+        .batches(all(0, 3))
+        .expect("all of it")
+        .iter()
+        .map(Batch::size)
+        .sum::<usize>();
     run(&mut store, vec![append(3, 100), append(4, 100)]);
     drop(store);
-    // Damages the last batch that the recovery point covers, in its checksum, and the batch after it.
+    // Damages the last batch that the recovery point covers, in its checksum, and the batch after
+    // it.
     let last = (vouched - vouched / 3) as u64;
     disk.flip(FIRST, last + 18, 1);
     disk.flip(FIRST, vouched as u64 + 18, 1);
     let before = disk.contents(FIRST);
     for _ in 0..3 {
         let (mut store, found) = open(&disk);
-        assert!(found.logs[0].damage.as_ref().is_some_and(|why| why.contains("offline")), "{found:?}");
+        assert!(
+            found.logs[0].damage.as_ref().is_some_and(|why| why.contains("offline")),
+            "{found:?}"
+        );
         run(&mut store, vec![StoreOp::Checkpoint { clean: true }]);
     }
     assert_eq!(disk.contents(FIRST), before, "its files are left as they are");

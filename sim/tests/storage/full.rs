@@ -1,4 +1,5 @@
-//! A disk without free space, or a process without file descriptors: what is refused, and that nothing needs a restart.
+//! A disk without free space, or a process without file descriptors: what is refused, and that
+//! nothing needs a restart.
 
 use super::*;
 
@@ -7,7 +8,8 @@ fn checkpoint_without_room_is_reported() {
     let disk = SimDisk::new(1);
     let mut store = filled(&disk, 3);
     disk.set_room(Some(0));
-    let ops = || vec![StoreOp::Trim { log: LOG, start: Offset(2) }, StoreOp::Checkpoint { clean: false }];
+    let ops =
+        || vec![StoreOp::Trim { log: LOG, start: Offset(2) }, StoreOp::Checkpoint { clean: false }];
     assert!(!run(&mut store, ops()).kept, "a crash now would bring the old start back");
     disk.set_room(None);
     assert!(run(&mut store, ops()).kept);
@@ -49,7 +51,10 @@ fn truncation_must_remove_the_failed_append() {
     disk.set_room(None);
     let second = run(&mut store, vec![cut(6), append(6, 100)]);
     for stored in [first, second] {
-        assert!(stored.failed.iter().all(|failure| failure.full && failure.log == LOG), "{stored:?}");
+        assert!(
+            stored.failed.iter().all(|failure| failure.full && failure.log == LOG),
+            "{stored:?}"
+        );
         assert!(!stored.failed.is_empty());
     }
     let stored = run(&mut store, vec![cut(5), append(5, 100)]);
@@ -64,15 +69,19 @@ fn truncation_must_remove_the_failed_append() {
 fn missing_descriptors_fail_only_the_operation() {
     let disk = SimDisk::new(9);
     let logs: Vec<LogId> = (0..20).map(|partition| LogId { partition, ..LOG }).collect();
-    let one = |log: LogId, at: i64, roll| StoreOp::Append { log, batches: vec![batch(at, &[at], 50)], roll };
+    let one = |log: LogId, at: i64, roll| StoreOp::Append {
+        log,
+        batches: vec![batch(at, &[at], 50)],
+        roll,
+    };
     let (mut store, _) = open(&disk);
     for log in &logs[..19] {
         run(&mut store, vec![create(*log), one(*log, 0, false)]);
     }
     run(&mut store, vec![create(logs[19]), StoreOp::Checkpoint { clean: false }]);
     disk.refuse_opens(true);
-    // The file of the first log has been closed, and the last log has no file yet. The log before the last has an open
-    // file, but its next segment has none.
+    // The file of the first log has been closed, and the last log has no file yet. The log before
+    // the last has an open file, but its next segment has none.
     for (log, roll) in [(0, false), (19, false), (18, true)] {
         let stored = run(&mut store, vec![one(logs[log], i64::from(log != 19), roll)]);
         let failure = &stored.failed[0];
@@ -107,7 +116,8 @@ fn log_without_room_keeps_facts_that_a_snapshot_would_replace() {
     };
     disk.set_room(Some(disk.used() + 90));
     assert!(run(&mut store, vec![append(5, 100)]).failed[0].full);
-    // Until the broker knows that the append failed, a snapshot is refused without an attempt to write it.
+    // Until the broker knows that the append failed, a snapshot is refused without an attempt to
+    // write it.
     let trim = StoreOp::Trim { log: LOG, start: Offset(5) };
     assert!(run(&mut store, vec![snapshot(5), trim]).failed[0].full);
     disk.set_room(None);
@@ -151,16 +161,23 @@ fn restart_on_a_full_disk_remembers_removed_logs() {
     run(&mut store, vec![create(LOG), create(other)]);
     let there = StoreOp::Append { log: other, batches: vec![batch(0, &[0], 100)], roll: false };
     run(&mut store, vec![append(0, 100), there]);
-    run(&mut store, vec![StoreOp::Append { log: LOG, batches: vec![batch(1, &[1], 100)], roll: true }]);
+    run(
+        &mut store,
+        vec![StoreOp::Append { log: LOG, batches: vec![batch(1, &[1], 100)], roll: true }],
+    );
     run(&mut store, vec![StoreOp::Checkpoint { clean: false }]);
     // From here on, the recovery point names both logs.
-    run(&mut store, vec![StoreOp::Trim { log: LOG, start: Offset(1) }, StoreOp::Remove { log: other }]);
+    run(
+        &mut store,
+        vec![StoreOp::Trim { log: LOG, start: Offset(1) }, StoreOp::Remove { log: other }],
+    );
     for room in [Some(0), Some(0), None, None] {
         drop(store);
         disk.lose_power();
         disk.set_room(room);
         let (next, found) = open(&disk);
-        let states: Vec<_> = found.logs.iter().map(|l| (l.log, l.start.0, l.damage.clone())).collect();
+        let states: Vec<_> =
+            found.logs.iter().map(|l| (l.log, l.start.0, l.damage.clone())).collect();
         assert_eq!(states, [(LOG, 1, None)], "with room {room:?}");
         store = next;
     }

@@ -8,7 +8,8 @@ const MARK: &str = "orders-3-BQUFBQUFBQUFBQUFBQUFBQ/compacted";
 /// The base offsets of the batches. Each has one record, whose timestamp is its offset.
 const KEPT: [i64; 8] = [0, 1, 7, 8, 20, 21, 22, 40];
 
-/// Returns a log as a follower copies it from a compacted one. New segments begin with the batches at `rolls`.
+/// Returns a log as a follower copies it from a compacted one. New segments begin with the batches
+/// at `rolls`.
 fn copied(disk: &SimDisk, rolls: &[i64]) -> Store<SimDisk> {
     let (mut store, _) = open(disk);
     run(&mut store, vec![create(LOG)]);
@@ -37,7 +38,8 @@ fn read_inside_gap_returns_next_batch() {
                     next,
                     "{rolls:?} {from} {reopened}"
                 );
-                let found = store.reader().look(LOG, Lookup::AtOrAfter(Timestamp(from)), Offset(41));
+                let found =
+                    store.reader().look(LOG, Lookup::AtOrAfter(Timestamp(from)), Offset(41));
                 assert_eq!(found.expect("readable").map(|found| found.offset.0), next);
             }
             run(&mut store, vec![StoreOp::Checkpoint { clean: true }]);
@@ -61,11 +63,16 @@ fn gap_in_log_without_mark_is_damage() {
         let (store, found) = open(&disk);
         let end = found.logs[0].end.0;
         if !synced {
-            assert_eq!(end, 2, "after the recovery point, the first batch that does not follow ends the log");
+            assert_eq!(
+                end, 2,
+                "after the recovery point, the first batch that does not follow ends the log"
+            );
             continue;
         }
         assert_eq!((end, first_offset(&store, 1).expect("readable")), (41, Some(1)));
-        let Err(ReadError::Damaged(why)) = first_offset(&store, 2) else { panic!("the gap is served") };
+        let Err(ReadError::Damaged(why)) = first_offset(&store, 2) else {
+            panic!("the gap is served")
+        };
         assert!(why.contains("offset 2 must come here, the batch has base offset 7"), "{why}");
     }
 }
@@ -92,7 +99,10 @@ fn changed_base_offset_is_found_unless_it_stays_inside_the_gap() {
     let disk = SimDisk::new(4);
     let mut store = copied(&disk, &[]);
     for _ in 0..2 {
-        run(&mut store, vec![StoreOp::Tidy { logs: vec![LOG] }, StoreOp::Checkpoint { clean: false }]);
+        run(
+            &mut store,
+            vec![StoreOp::Tidy { logs: vec![LOG] }, StoreOp::Checkpoint { clean: false }],
+        );
     }
     drop(store);
     let size = disk.contents(FIRST).expect("there").len() as u64 / KEPT.len() as u64;
@@ -105,7 +115,12 @@ fn changed_base_offset_is_found_unless_it_stays_inside_the_gap() {
         let fits = KEPT[n - 1] < changed && changed < KEPT.get(n + 1).copied().unwrap_or(41);
         let whole = recovered.logs[0].damage.is_none()
             && store.reader().batches(all(0, 41)).is_ok_and(|b| b.len() == KEPT.len());
-        assert_eq!(whole, fits && n + 1 < KEPT.len(), "the batch at {} moves to {changed}", KEPT[n]);
+        assert_eq!(
+            whole,
+            fits && n + 1 < KEPT.len(),
+            "the batch at {} moves to {changed}",
+            KEPT[n]
+        );
         *(if whole { &mut missed } else { &mut found }) += 1;
         drop(store);
         disk.flip(FIRST, at, (bit % 8) as u8);

@@ -24,7 +24,10 @@ fn kept_range_is_valid_while_the_log_grows() {
     assert_eq!([first.next, both.next, nothing.next], [5, 9, 10].map(Offset));
     assert_eq!(first.chunks, reader.read(all(2, 5)).unwrap());
     run(&mut store, vec![append(10, 100)]);
-    run(&mut store, vec![StoreOp::Append { log: LOG, batches: vec![batch(11, &[11], 100)], roll: true }]);
+    run(
+        &mut store,
+        vec![StoreOp::Append { log: LOG, batches: vec![batch(11, &[11], 100)], roll: true }],
+    );
     run(&mut store, vec![StoreOp::Checkpoint { clean: false }]);
     assert!(reader.stands(&first) && reader.stands(&both) && reader.stands(&nothing));
 }
@@ -51,7 +54,8 @@ fn kept_range_is_invalid_after_its_log_is_trimmed_or_removed() {
     let disk = SimDisk::new(1);
     let mut store = two_segments(&disk);
     let reader = store.reader();
-    let [first, both, last] = [all(2, 5), all(4, 9), all(7, 9)].map(|range| reader.stretch(range).unwrap());
+    let [first, both, last] =
+        [all(2, 5), all(4, 9), all(7, 9)].map(|range| reader.stretch(range).unwrap());
     run(&mut store, vec![StoreOp::Trim { log: LOG, start: Offset(3) }]);
     assert!(!reader.stands(&first), "the log begins within it");
     assert!(reader.stands(&both));

@@ -11,8 +11,8 @@ fn append_to(log: LogId, at: i64) -> StoreOp {
     StoreOp::Append { log, batches: vec![batch(at, &[at], 100)], roll: false }
 }
 
-/// Returns the stores of the records and of the metadata. Each log has one record below the recovery point, and the
-/// metadata's synced end lies between the others.
+/// Returns the stores of the records and of the metadata. Each log has one record below the
+/// recovery point, and the metadata's synced end lies between the others.
 fn two_lanes(disk: &SimDisk) -> [Store<SimDisk>; 2] {
     let (mut store, _) = open(disk);
     for log in [LOG, METADATA, OTHER] {
@@ -27,9 +27,13 @@ fn two_lanes(disk: &SimDisk) -> [Store<SimDisk>; 2] {
 }
 
 fn ends(found: &Recovered) -> [Option<i64>; 3] {
-    assert!(found.logs.iter().all(|log| log.damage.is_none()) && found.lost_ends.is_empty(), "{found:?}");
+    assert!(
+        found.logs.iter().all(|log| log.damage.is_none()) && found.lost_ends.is_empty(),
+        "{found:?}"
+    );
 
-    [LOG, METADATA, OTHER].map(|id| found.logs.iter().find(|log| log.log == id).map(|log| log.end.0))
+    [LOG, METADATA, OTHER]
+        .map(|id| found.logs.iter().find(|log| log.log == id).map(|log| log.end.0))
 }
 
 #[test]
@@ -65,7 +69,8 @@ fn late_sync_of_records_does_not_restore_the_synced_end_of_the_metadata() {
     let disk = SimDisk::new(0);
     let [mut records, mut metadata] = two_lanes(&disk);
 
-    let written = records.write(&mut vec![(Mark(1), append_to(LOG, 1)), (Mark(2), append_to(OTHER, 1))]);
+    let written =
+        records.write(&mut vec![(Mark(1), append_to(LOG, 1)), (Mark(2), append_to(OTHER, 1))]);
     run(&mut metadata, vec![StoreOp::Truncate { log: METADATA, to: Offset(0) }]);
     written.expect("the disk works").sync().expect("the disk works");
     drop((records, metadata));

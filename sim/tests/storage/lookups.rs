@@ -1,5 +1,5 @@
-//! Property: whatever offset or time a log is asked for, segments and indexes lead to the same result as a look at
-//! every record.
+//! Property: whatever offset or time a log is asked for, segments and indexes lead to the same
+//! result as a look at every record.
 
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -7,7 +7,8 @@ use proptest::sample::Index;
 
 use super::*;
 
-/// A batch: the times of its records, the size of their values, and whether it begins a new segment.
+/// A batch: the times of its records, the size of their values, and whether it begins a new
+/// segment.
 #[derive(Clone, Debug)]
 struct Written {
     times: Vec<i64>,
@@ -17,11 +18,8 @@ struct Written {
 
 fn written() -> impl Strategy<Value = Written> {
     let time = prop_oneof![1 => Just(-1), 12 => 0..40i64];
-    (vec(time, 1..4), 0..150usize, prop::bool::weighted(0.2)).prop_map(|(times, bytes, roll)| Written {
-        times,
-        bytes,
-        roll,
-    })
+    (vec(time, 1..4), 0..150usize, prop::bool::weighted(0.2))
+        .prop_map(|(times, bytes, roll)| Written { times, bytes, roll })
 }
 
 /// Every record: its offset, its time, and where its batch begins and ends.
@@ -42,7 +40,8 @@ fn fill(store: &mut Store<SimDisk>, batches: &[Written]) -> Plain {
 
 /// Flips bits of index files, which have no checksums of their own.
 fn spoil(disk: &SimDisk, flips: &[(Index, Index)]) {
-    let indexes: Vec<String> = disk.paths().into_keys().filter(|path| path.ends_with("index")).collect();
+    let indexes: Vec<String> =
+        disk.paths().into_keys().filter(|path| path.ends_with("index")).collect();
     for (which, place) in flips.iter().filter(|_| !indexes.is_empty()) {
         let path = which.get(&indexes);
         let bytes = disk.contents(path).map_or(0, |contents| contents.len());
@@ -61,10 +60,13 @@ fn check(store: &Store<SimDisk>, records: &Plain, (start, below): (i64, i64), bu
         assert_eq!(found.len(), 1, "one, however large");
         let header = found[0].header();
         assert_eq!((header.base_offset.0, header.next_offset().0), *within, "asked for {offset}");
-        let sizes =
-            |range| reader.batches(range).expect("readable").iter().map(Batch::size).collect::<Vec<_>>();
-        let (whole, some) =
-            (sizes(all(*offset, below)), sizes(LogRange { max_bytes: budget, ..all(*offset, below) }));
+        let sizes = |range| {
+            reader.batches(range).expect("readable").iter().map(Batch::size).collect::<Vec<_>>()
+        };
+        let (whole, some) = (
+            sizes(all(*offset, below)),
+            sizes(LogRange { max_bytes: budget, ..all(*offset, below) }),
+        );
         let mut sum = 0;
         let fits = |size: &&usize| {
             let first = sum == 0;
@@ -77,7 +79,8 @@ fn check(store: &Store<SimDisk>, records: &Plain, (start, below): (i64, i64), bu
             "{budget} bytes of {offset}..{below}"
         );
     }
-    let seen = || records.iter().filter(|(offset, _, within)| *offset >= start && within.1 <= below);
+    let seen =
+        || records.iter().filter(|(offset, _, within)| *offset >= start && within.1 <= below);
     let look = |what| {
         let found = reader.look(LOG, what, Offset(below)).expect("readable");
         found.map(|Found { offset, timestamp, .. }| (offset.0, timestamp.0))
@@ -87,7 +90,8 @@ fn check(store: &Store<SimDisk>, records: &Plain, (start, below): (i64, i64), bu
         assert_eq!(look(Lookup::AtOrAfter(Timestamp(time))), wanted, "at or after {time}");
     }
     let newest = seen().map(|(_, at, _)| *at).max().filter(|at| *at >= 0);
-    let wanted = seen().find(|(_, at, _)| Some(*at) == newest).map(|(offset, at, _)| (*offset, *at));
+    let wanted =
+        seen().find(|(_, at, _)| Some(*at) == newest).map(|(offset, at, _)| (*offset, *at));
     assert_eq!(look(Lookup::MaxTimestamp), wanted, "the largest time");
 }
 

@@ -1,4 +1,5 @@
-//! The storage on simulated disks: how it handles faults, a full disk, and a power loss at any point.
+//! The storage on simulated disks: how it handles faults, a full disk, and a power loss at any
+//! point.
 
 mod append_journal;
 mod compaction;
@@ -40,10 +41,18 @@ fn try_open(
     disk: &SimDisk,
     change: impl Fn(&mut StoreOptions),
 ) -> Result<(Store<SimDisk>, Recovered), String> {
-    let fresh =
-        FreshIdentity { cluster_id: None, new_cluster_id: "sim".into(), node_id: 1, directory_id: [3; 16] };
-    let mut options =
-        StoreOptions { max_open_files: 8, ahead_bytes: 1000, journal_bytes: 4000, ..StoreOptions::default() };
+    let fresh = FreshIdentity {
+        cluster_id: None,
+        new_cluster_id: "sim".into(),
+        node_id: 1,
+        directory_id: [3; 16],
+    };
+    let mut options = StoreOptions {
+        max_open_files: 8,
+        ahead_bytes: 1000,
+        journal_bytes: 4000,
+        ..StoreOptions::default()
+    };
     change(&mut options);
     Store::open(disk.clone(), options, &fresh, Timestamp(1000)).map_err(|e| e.to_string())
 }
@@ -78,7 +87,13 @@ fn append(at: i64, bytes: usize) -> StoreOp {
 }
 
 fn all(from: i64, below: i64) -> LogRange {
-    LogRange { log: LOG, from: Offset(from), below: Offset(below), max_bytes: 1 << 20, at_least_one: true }
+    LogRange {
+        log: LOG,
+        from: Offset(from),
+        below: Offset(below),
+        max_bytes: 1 << 20,
+        at_least_one: true,
+    }
 }
 
 /// Returns a log with so many batches of one record each.

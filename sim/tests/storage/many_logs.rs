@@ -11,7 +11,9 @@ fn logs() -> impl Iterator<Item = LogId> {
 /// Returns a directory whose logs have one record each.
 fn one_record_each(disk: &SimDisk) -> Store<SimDisk> {
     let (mut store, _) = try_open(disk, |options| options.max_open_files = 100).expect("starts");
-    let first = |log| [create(log), StoreOp::Append { log, batches: vec![batch(0, &[0], 100)], roll: false }];
+    let first = |log| {
+        [create(log), StoreOp::Append { log, batches: vec![batch(0, &[0], 100)], roll: false }]
+    };
 
     run(&mut store, logs().flat_map(first).collect());
     store
@@ -53,7 +55,10 @@ fn trimmed_segment_goes_only_after_the_next_one_is_durable() {
         assert_eq!(found.logs.len(), LOGS as usize);
         for log in &found.logs {
             let least_end = if is_complete || log.start == Offset(1) { 2 } else { 1 };
-            assert!(log.damage.is_none() && log.end.0 >= least_end, "after {changes} changes: {log:?}");
+            assert!(
+                log.damage.is_none() && log.end.0 >= least_end,
+                "after {changes} changes: {log:?}"
+            );
         }
 
         if is_complete {
@@ -68,7 +73,8 @@ fn start_after_a_crash_syncs_all_logs_together() {
     drop(one_record_each(&disk));
 
     disk.crash_in_sync(LOGS as u64 / 2);
-    let (_, found) = try_open(&disk, |options| options.max_open_files = 100).expect("few syncs are enough");
+    let (_, found) =
+        try_open(&disk, |options| options.max_open_files = 100).expect("few syncs are enough");
     assert!(found.logs.iter().all(|log| log.end == Offset(1)));
 }
 
@@ -114,7 +120,8 @@ fn each_restarted_log_is_the_old_or_the_new_one_after_a_power_loss() {
     }
 }
 
-/// Keeps and truncates the record of each log, and appends two others. Returns whether that was completed.
+/// Keeps and truncates the record of each log, and appends two others. Returns whether that was
+/// completed.
 fn diverge_all(store: &mut Store<SimDisk>) -> bool {
     let ops = |log| {
         [

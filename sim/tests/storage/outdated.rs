@@ -1,4 +1,5 @@
-//! A log that is copied anew: whenever the power is lost, a start finds the whole outdated log or the whole copy.
+//! A log that is copied anew: whenever the power is lost, a start finds the whole outdated log or
+//! the whole copy.
 
 use super::*;
 
@@ -12,7 +13,8 @@ fn copying() -> Vec<StoreOp> {
     [StoreOp::BeginCopy { log: LOG }].into_iter().chain(appends).chain([checkpoint]).collect()
 }
 
-/// Starts on a disk, and checks that it has one whole log and nothing of the other. Returns whether that is the copy.
+/// Starts on a disk, and checks that it has one whole log and nothing of the other. Returns whether
+/// that is the copy.
 fn finds_the_copy(disk: &SimDisk, what: &str) -> bool {
     let (store, found) = open(disk);
     let log = &found.logs[0];
@@ -29,17 +31,21 @@ fn finds_the_copy(disk: &SimDisk, what: &str) -> bool {
     is_copy
 }
 
-/// Loses the power after each disk operation of `ops` in turn, and again during the start. Returns for each time how many
-/// of `ops` were done, and whether the start has found the copy.
+/// Loses the power after each disk operation of `ops` in turn, and again during the start. Returns
+/// for each time how many of `ops` were done, and whether the start has found the copy.
 fn with_power_losses(ops: &[StoreOp]) -> Vec<(usize, bool)> {
     let mut outcomes = Vec::new();
     for changes in 0.. {
         let disk = SimDisk::new(changes);
         drop(filled(&disk, OLD_END));
-        let (mut store, _) = try_open(&disk, |options| options.journal_from_segments = 1).expect("starts");
+        let (mut store, _) =
+            try_open(&disk, |options| options.journal_from_segments = 1).expect("starts");
 
         disk.crash_after(changes);
-        let done = ops.iter().take_while(|op| store.run(&mut vec![(Mark(1), (*op).clone())]).is_ok()).count();
+        let done = ops
+            .iter()
+            .take_while(|op| store.run(&mut vec![(Mark(1), (*op).clone())]).is_ok())
+            .count();
         drop(store);
         disk.lose_power();
 
@@ -60,7 +66,10 @@ fn with_power_losses(ops: &[StoreOp]) -> Vec<(usize, bool)> {
 fn outdated_log_stays_until_the_copy_is_finished() {
     let ops = [copying(), vec![StoreOp::FinishCopy { log: LOG }]].concat();
     for (done, is_copy) in with_power_losses(&ops) {
-        assert!(is_copy == (done == ops.len()) || done == ops.len() - 1, "{done} operations were done");
+        assert!(
+            is_copy == (done == ops.len()) || done == ops.len() - 1,
+            "{done} operations were done"
+        );
     }
 }
 
@@ -91,8 +100,15 @@ fn copy_takes_no_appends_until_there_is_room_to_finish_it() {
     disk.refuse_opens(true);
     assert!(!run(&mut store, vec![StoreOp::FinishCopy { log: LOG }]).kept);
     disk.refuse_opens(false);
-    assert!(!run(&mut store, vec![append(COPY_END, 10)]).failed.is_empty(), "a crash would remove it");
-    assert!(run(&mut store, vec![StoreOp::Truncate { log: LOG, to: Offset(COPY_END) }]).failed.is_empty());
+    assert!(
+        !run(&mut store, vec![append(COPY_END, 10)]).failed.is_empty(),
+        "a crash would remove it"
+    );
+    assert!(
+        run(&mut store, vec![StoreOp::Truncate { log: LOG, to: Offset(COPY_END) }])
+            .failed
+            .is_empty()
+    );
 
     drop(store);
     disk.lose_power();
@@ -122,14 +138,18 @@ fn truncated_tail_outlives_its_log_whenever_the_power_is_lost() {
 
         disk.crash_after(changes);
         let is_finished = store.run(&mut vec![(Mark(1), StoreOp::FinishCopy { log: LOG })]).is_ok();
-        let aside: Vec<String> = disk.paths().into_keys().filter(|path| path.contains(".aside/")).collect();
+        let aside: Vec<String> =
+            disk.paths().into_keys().filter(|path| path.contains(".aside/")).collect();
         drop(store);
         disk.lose_power();
         disk.calm();
 
         let (_, found) = open(&disk);
         assert_eq!(found.logs[0].damage, None, "after {changes} changes");
-        assert!(disk.paths().keys().any(|path| path.ends_with(".diverged")), "after {changes} changes");
+        assert!(
+            disk.paths().keys().any(|path| path.ends_with(".diverged")),
+            "after {changes} changes"
+        );
 
         if is_finished {
             assert_eq!((found.logs[0].end, aside.len()), (Offset(COPY_END), 1), "{aside:?}");

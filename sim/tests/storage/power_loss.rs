@@ -1,5 +1,5 @@
-//! Power loss at every operation of random histories of a log directory: what was acknowledged is there, and nothing
-//! else.
+//! Power loss at every operation of random histories of a log directory: what was acknowledged is
+//! there, and nothing else.
 
 use bytes::Bytes;
 use quipu_core::ids::LogRange;
@@ -28,13 +28,14 @@ struct Model {
     start: i64,
     /// The offset for which the producer state was last stored.
     kept: i64,
-    /// True if the log was truncated below `kept`, which a broker never does to committed records. A trim may then have
-    /// removed records from which an earlier producer state would be rebuilt.
+    /// True if the log was truncated below `kept`, which a broker never does to committed records.
+    /// A trim may then have removed records from which an earlier producer state would be rebuilt.
     cut_below: bool,
     batches: Vec<Batch>,
     epoch: i32,
     sequence: i32,
-    /// Whether the log copies one that is compacted, so that offsets are missing between some batches.
+    /// Whether the log copies one that is compacted, so that offsets are missing between some
+    /// batches.
     gaps: bool,
     /// Whether some producers write in transactions.
     transactional: bool,
@@ -76,7 +77,8 @@ impl Model {
     }
 
     fn epochs(&self, start: i64) -> Vec<EpochStart> {
-        let before = self.base_epoch.map(|e| EpochStart { epoch: LeaderEpoch(e), start: Offset(self.base) });
+        let before =
+            self.base_epoch.map(|e| EpochStart { epoch: LeaderEpoch(e), start: Offset(self.base) });
         let mut out: Vec<EpochStart> = before.into_iter().collect();
         for h in self.batches.iter().map(|b| *b.header()) {
             if out.last().is_none_or(|e| e.epoch < h.leader_epoch) {
@@ -110,7 +112,8 @@ impl Model {
         }
         let mut batch = builder.build();
         let same_epoch = |last: &Batch| last.header().leader_epoch.0 == self.epoch;
-        let gap = if self.gaps && self.batches.last().is_some_and(same_epoch) { rng.below(5) } else { 0 };
+        let gap =
+            if self.gaps && self.batches.last().is_some_and(same_epoch) { rng.below(5) } else { 0 };
         batch.stamp(Offset(self.end() + gap as i64), LeaderEpoch(self.epoch));
         self.batches.push(batch.clone());
         batch
@@ -122,13 +125,19 @@ fn log(n: usize) -> LogId {
 }
 
 fn open(disk: &SimDisk, synced: bool) -> Result<(Store<SimDisk>, Recovered), String> {
-    let fresh =
-        FreshIdentity { cluster_id: None, new_cluster_id: "sim".into(), node_id: 1, directory_id: [3; 16] };
+    let fresh = FreshIdentity {
+        cluster_id: None,
+        new_cluster_id: "sim".into(),
+        node_id: 1,
+        directory_id: [3; 16],
+    };
     let mut options =
         StoreOptions { synced, max_open_files: 3, ahead_bytes: 4096, ..StoreOptions::default() };
     (options.journal_bytes, options.journal_from_segments) = (8_000, 1);
     let opened = Store::open(disk.clone(), options, &fresh, NOW).map_err(|e| e.to_string());
-    opened.inspect(|(_, found)| assert!(found.lost_ends.is_empty(), "a power loss keeps synced records"))
+    opened.inspect(|(_, found)| {
+        assert!(found.lost_ends.is_empty(), "a power loss keeps synced records")
+    })
 }
 
 /// Draws an operation, and applies it to the model.
@@ -140,7 +149,12 @@ fn step(model: &mut Model, n: usize, rng: &mut Rng) -> StoreOp {
             let before = at.checked_sub(1).map(|last| model.batches[last].header().next_offset().0);
             let cuts = before.unwrap_or(model.base);
             let to = cuts.max(
-                model.batches.iter().map(|b| b.header().next_offset().0).find(|o| *o >= model.start).unwrap(),
+                model
+                    .batches
+                    .iter()
+                    .map(|b| b.header().next_offset().0)
+                    .find(|o| *o >= model.start)
+                    .unwrap(),
             );
             model.batches.retain(|b| b.header().base_offset.0 < to);
             model.epoch += 1;
@@ -206,8 +220,8 @@ fn contents(store: &Store<SimDisk>, found: &RecoveredLog) -> Vec<Bytes> {
     store.reader().batches(range).expect("readable").iter().map(Batch::to_bytes).collect()
 }
 
-/// Checks that a recovered log is in one of the states that it may be in, and returns that state. `states[0]` was
-/// acknowledged, and the operations that lead to the others were under way.
+/// Checks that a recovered log is in one of the states that it may be in, and returns that state.
+/// `states[0]` was acknowledged, and the operations that lead to the others were under way.
 fn check(store: &Store<SimDisk>, found: &RecoveredLog, states: &[Model], what: &str) -> Model {
     assert_eq!(found.damage, None, "{what}");
     let got = contents(store, found);
@@ -221,7 +235,9 @@ fn check(store: &Store<SimDisk>, found: &RecoveredLog, states: &[Model], what: &
         let kept: Vec<Bytes> = state
             .batches
             .iter()
-            .filter(|b| b.header().last_offset() >= found.start && b.header().next_offset() <= found.end)
+            .filter(|b| {
+                b.header().last_offset() >= found.start && b.header().next_offset() <= found.end
+            })
             .map(Batch::to_bytes)
             .collect();
         let ends = state.end() == found.end.0
@@ -238,12 +254,19 @@ fn check(store: &Store<SimDisk>, found: &RecoveredLog, states: &[Model], what: &
             now.kept = states.iter().filter(same).map(|s| s.kept).max().unwrap();
             let unknown = found.segments[0].base.0 != state.base && now.cut_below;
             let producers = found.producers == now.producers();
-            if states.iter().any(|s| s.begun > state.begun) && !((epochs || forgot) && (producers || unknown))
+            if states.iter().any(|s| s.begun > state.begun)
+                && !((epochs || forgot) && (producers || unknown))
             {
-                // An empty log from before a restart and one from after it may differ only in these.
+                // An empty log from before a restart and one from after it may differ only in
+                // these.
                 continue;
             }
-            assert!(epochs || forgot, "{what}: {:?}, not {:?}", found.epochs, now.epochs(found.start.0));
+            assert!(
+                epochs || forgot,
+                "{what}: {:?}, not {:?}",
+                found.epochs,
+                now.epochs(found.start.0)
+            );
             if !unknown {
                 assert_eq!(found.producers, now.producers(), "{what}");
             }
@@ -283,8 +306,8 @@ fn recover(disk: &SimDisk, rng: &mut Rng) -> (Store<SimDisk>, Recovered) {
 /// Draws an operation for a log.
 type Step = fn(&mut Model, usize, &mut Rng) -> StoreOp;
 
-/// Runs several lives of a log directory, and returns how many rounds were acknowledged. In each life, rounds of
-/// operations run until the power is lost after a random number of changes.
+/// Runs several lives of a log directory, and returns how many rounds were acknowledged. In each
+/// life, rounds of operations run until the power is lost after a random number of changes.
 fn history(seed: u64, step: Step, restarts: &mut usize) -> usize {
     let mut rng = Rng::new(seed);
     let disk = SimDisk::new(seed ^ 0xd15c);
@@ -300,7 +323,8 @@ fn history(seed: u64, step: Step, restarts: &mut usize) -> usize {
             for _ in 0..1 + rng.below(5) {
                 let n = rng.below(2) as usize;
                 round.push((Mark(1), step(&mut models[n], n, &mut rng)));
-                *restarts += usize::from(matches!(round.last(), Some((_, StoreOp::Restart { .. }))));
+                *restarts +=
+                    usize::from(matches!(round.last(), Some((_, StoreOp::Restart { .. }))));
                 states[n].push(models[n].clone());
             }
             let done = format!("{round:?}");
@@ -314,7 +338,8 @@ fn history(seed: u64, step: Step, restarts: &mut usize) -> usize {
                 }
                 Err(why) => {
                     assert!(disk.is_down(), "{why}");
-                    let again = store.run(&mut vec![(Mark(9), StoreOp::Checkpoint { clean: true })]);
+                    let again =
+                        store.run(&mut vec![(Mark(9), StoreOp::Checkpoint { clean: true })]);
                     assert_eq!(again, Err(why), "once dead, for ever dead");
                     let (next, found) = recover(&disk, &mut rng);
                     store = next;
@@ -323,7 +348,8 @@ fn history(seed: u64, step: Step, restarts: &mut usize) -> usize {
                         match found.logs.iter().find(|l| l.log == log(n)) {
                             Some(found) => models[n] = check(&store, found, states, &what),
                             None => {
-                                // A log has no files before its first batch. The broker creates it again.
+                                // A log has no files before its first batch. The broker creates it
+                                // again.
                                 assert_eq!((states[0].end(), states[0].begun), (0, 0), "{what}");
                                 models[n] = Model::default();
                                 create(&mut store, n);
@@ -340,9 +366,10 @@ fn history(seed: u64, step: Step, restarts: &mut usize) -> usize {
 
 #[test]
 fn acknowledged_records_survive_power_loss_during_recovery() {
-    // The last two seeds once found bugs: a producer snapshot that came back, and a trim before the next segment was
-    // durable.
-    let answered: usize = (0..seeds()).chain([890, 971]).map(|seed| history(seed, step, &mut 0)).sum();
+    // The last two seeds once found bugs: a producer snapshot that came back, and a trim before the
+    // next segment was durable.
+    let answered: usize =
+        (0..seeds()).chain([890, 971]).map(|seed| history(seed, step, &mut 0)).sum();
     assert!(answered > 1000, "only {answered} rounds were answered: this proves nothing");
 }
 
@@ -354,14 +381,19 @@ fn seeds() -> u64 {
 #[test]
 fn power_loss_leaves_the_old_or_the_restarted_log() {
     let mut restarts = 0;
-    let answered: usize = (0..seeds()).map(|seed| history(seed, step_or_restart, &mut restarts)).sum();
-    assert!(answered > 300 && restarts > 300, "{answered} rounds were answered, with {restarts} restarts");
+    let answered: usize =
+        (0..seeds()).map(|seed| history(seed, step_or_restart, &mut restarts)).sum();
+    assert!(
+        answered > 300 && restarts > 300,
+        "{answered} rounds were answered, with {restarts} restarts"
+    );
 }
 
 #[test]
 fn compacted_log_keeps_its_gaps_after_power_loss() {
     let mut restarts = 0;
-    // The last seed once found a bug: a gap at the start of a segment, behind one that was trimmed with its leader epoch.
+    // The last seed once found a bug: a gap at the start of a segment, behind one that was trimmed
+    // with its leader epoch.
     let seeds = (0..seeds()).chain([237]);
     let answered: usize = seeds.map(|seed| history(seed, step_with_gaps, &mut restarts)).sum();
     assert!(answered > 300, "{answered} rounds were answered");
@@ -370,7 +402,8 @@ fn compacted_log_keeps_its_gaps_after_power_loss() {
 #[test]
 fn transactions_are_those_of_the_log_after_power_loss() {
     let mut restarts = 0;
-    let answered: usize = (0..seeds()).map(|seed| history(seed, step_in_transactions, &mut restarts)).sum();
+    let answered: usize =
+        (0..seeds()).map(|seed| history(seed, step_in_transactions, &mut restarts)).sum();
     assert!(answered > 300, "{answered} rounds were answered");
 }
 
@@ -385,7 +418,8 @@ fn start_after_a_clean_shutdown_opens_no_segment() {
         for _ in 0..20 {
             store.run(&mut vec![(Mark(1), step(&mut model, 0, &mut rng))]).expect("stored");
         }
-        let producers = StoreOp::Producers { log: log(0), at: Offset(model.end()), table: model.producers() };
+        let producers =
+            StoreOp::Producers { log: log(0), at: Offset(model.end()), table: model.producers() };
         let stop = vec![(Mark(2), producers), (Mark(3), StoreOp::Checkpoint { clean: true })];
         store.run(&mut stop.clone()).expect("stopped");
         drop(store);
@@ -416,15 +450,22 @@ fn metadata_log_is_synced_without_synced_durability() {
         };
         store.run(&mut logs.iter().map(|log| (Mark(1), create(*log))).collect()).expect("stored");
         for at in 0..10 {
-            let append =
-                |log| StoreOp::Append { log, batches: vec![super::batch(at, &[at], 100)], roll: at == 5 };
-            store.run(&mut logs.iter().map(|log| (Mark(1), append(*log))).collect()).expect("stored");
+            let append = |log| StoreOp::Append {
+                log,
+                batches: vec![super::batch(at, &[at], 100)],
+                roll: at == 5,
+            };
+            store
+                .run(&mut logs.iter().map(|log| (Mark(1), append(*log))).collect())
+                .expect("stored");
         }
         drop(store);
         disk.lose_power();
         let (_, found) = open(&disk, false).expect("starts");
-        let ends: Vec<i64> =
-            logs.iter().map(|id| found.logs.iter().find(|l| l.log == *id).map_or(0, |l| l.end.0)).collect();
+        let ends: Vec<i64> = logs
+            .iter()
+            .map(|id| found.logs.iter().find(|l| l.log == *id).map_or(0, |l| l.end.0))
+            .collect();
         assert_eq!(ends[0], 10, "seed {seed}");
         lost += 10 - ends[1];
     }
@@ -440,7 +481,10 @@ fn unsynced_run_is_reported_after_a_kill() {
     assert!(lost_tail(true), "and this one did not, whatever it does now");
     disk.lose_power();
     disk.set_room(Some(disk.used()));
-    assert!(lost_tail(true), "nobody may have been told of it yet, and a full disk changes nothing");
+    assert!(
+        lost_tail(true),
+        "nobody may have been told of it yet, and a full disk changes nothing"
+    );
     disk.set_room(None);
     let (mut store, found) = open(&disk, true).expect("starts");
     assert!(found.lost_tail);

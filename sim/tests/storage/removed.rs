@@ -1,4 +1,5 @@
-//! Removed logs and segments: none of their files stays open, which would keep its space on the disk occupied.
+//! Removed logs and segments: none of their files stays open, which would keep its space on the
+//! disk occupied.
 
 use std::sync::{Arc, Mutex};
 
@@ -21,7 +22,8 @@ impl Disk for Interrupted {
 
     fn open(&self, path: &str) -> DiskResult<Self::File> {
         let file = self.disk.open(path);
-        let meanwhile = path.ends_with(".log").then(|| self.meanwhile.lock().unwrap().take()).flatten();
+        let meanwhile =
+            path.ends_with(".log").then(|| self.meanwhile.lock().unwrap().take()).flatten();
         meanwhile.into_iter().for_each(|happens| happens());
         file
     }
@@ -86,7 +88,10 @@ fn files_of_a_removed_log_are_closed() {
     // The first append opens the synced ends, which all logs share.
     let before = disk.open_files().0 + 1;
     run(&mut store, vec![create(LOG), append(0, 100)]);
-    run(&mut store, vec![StoreOp::Append { log: LOG, batches: vec![batch(1, &[1], 100)], roll: true }]);
+    run(
+        &mut store,
+        vec![StoreOp::Append { log: LOG, batches: vec![batch(1, &[1], 100)], roll: true }],
+    );
     store.reader().batches(all(0, 2)).expect("both are there");
     assert!(disk.open_files().0 > before);
     run(&mut store, vec![StoreOp::Remove { log: LOG }]);
@@ -100,8 +105,12 @@ fn reader_does_not_keep_a_removed_log_open() {
     // A start after an orderly stop opens no segment.
     run(&mut filled(&disk, 3), vec![StoreOp::Checkpoint { clean: true }]);
     let disk = Interrupted { disk, meanwhile: Arc::default() };
-    let fresh =
-        FreshIdentity { cluster_id: None, new_cluster_id: "sim".into(), node_id: 1, directory_id: [3; 16] };
+    let fresh = FreshIdentity {
+        cluster_id: None,
+        new_cluster_id: "sim".into(),
+        node_id: 1,
+        directory_id: [3; 16],
+    };
     let (store, _) =
         Store::open(disk.clone(), StoreOptions::default(), &fresh, Timestamp(1)).expect("starts");
     let (reader, before) = (store.reader(), disk.disk.open_files().0);

@@ -1,5 +1,5 @@
-//! A log that is restarted at another offset: with a power loss after each disk operation, without free space, and
-//! while it is read.
+//! A log that is restarted at another offset: with a power loss after each disk operation, without
+//! free space, and while it is read.
 
 use quipu_core::ids::ProducerId;
 use quipu_core::producer_state::ProducerTable;
@@ -7,11 +7,13 @@ use quipu_core::storage::ops::EpochStart;
 
 use super::*;
 
-/// Where the log is restarted: beyond its end, at its end, where a segment begins, at its start, and below its start.
+/// Where the log is restarted: beyond its end, at its end, where a segment begins, at its start,
+/// and below its start.
 const PLACES: [i64; 5] = [20, 8, 6, 3, 0];
 
-/// Returns a log with the offsets 0 to 7 of one producer in three segments, the first of which was trimmed away. The
-/// log has a snapshot, a snapshot of its producers, and a recovery point within it.
+/// Returns a log with the offsets 0 to 7 of one producer in three segments, the first of which was
+/// trimmed away. The log has a snapshot, a snapshot of its producers, and a recovery point within
+/// it.
 fn old_log(disk: &SimDisk) -> Store<SimDisk> {
     let (mut store, _) = open(disk);
     run(&mut store, vec![create(LOG)]);
@@ -19,10 +21,14 @@ fn old_log(disk: &SimDisk) -> Store<SimDisk> {
     for at in 0..8 {
         let batch = sent(at, 0);
         table.append(batch.header(), Timestamp(at));
-        run(&mut store, vec![StoreOp::Append { log: LOG, batches: vec![batch], roll: at == 3 || at == 6 }]);
+        run(
+            &mut store,
+            vec![StoreOp::Append { log: LOG, batches: vec![batch], roll: at == 3 || at == 6 }],
+        );
         if at == 4 {
             let bytes = Bytes::from_static(b"what it comes to");
-            let snapshot = StoreOp::Snapshot { log: LOG, at: Offset(5), epoch: LeaderEpoch(0), bytes };
+            let snapshot =
+                StoreOp::Snapshot { log: LOG, at: Offset(5), epoch: LeaderEpoch(0), bytes };
             let producers = StoreOp::Producers { log: LOG, at: Offset(5), table: table.clone() };
             run(&mut store, vec![snapshot, producers, StoreOp::Checkpoint { clean: false }]);
         }
@@ -72,14 +78,20 @@ fn which(disk: &SimDisk, at: i64, what: &str) -> Which {
     assert_eq!((&log.damage, found.logs.len()), (&None, 1), "{what}");
     let snapshot = log.snapshot.as_ref().map(|(at, ..)| *at);
     assert_eq!(snapshot, Some(Offset(5)), "{what}: the snapshot stays");
-    let read: Vec<Bytes> = bytes_of(&store.reader().batches(all(log.start.0, log.end.0)).expect("readable"));
+    let read: Vec<Bytes> =
+        bytes_of(&store.reader().batches(all(log.start.0, log.end.0)).expect("readable"));
     if log.epochs.first().is_some_and(|e| e.epoch == LeaderEpoch(0)) {
         assert_eq!((log.start.0 <= 3, log.end.0), (true, 8), "{what}");
-        assert_eq!(read, (log.start.0..8).map(|at| sent(at, 0).to_bytes()).collect::<Vec<_>>(), "{what}");
+        assert_eq!(
+            read,
+            (log.start.0..8).map(|at| sent(at, 0).to_bytes()).collect::<Vec<_>>(),
+            "{what}"
+        );
         assert_eq!(log.producers.len(), 1, "{what}");
         return Which::Old;
     }
-    // Once the log has a record of a later epoch, nothing in it belongs to the epoch before the restart.
+    // Once the log has a record of a later epoch, nothing in it belongs to the epoch before the
+    // restart.
     let newest = LeaderEpoch(if log.end.0 == at { 4 } else { 5 });
     assert_eq!(
         (log.start, &log.epochs[..]),
@@ -89,22 +101,29 @@ fn which(disk: &SimDisk, at: i64, what: &str) -> Which {
     assert!(log.producers.is_empty(), "{what}: producers of the old log have come back");
     assert_eq!((log.segments.len(), log.segments[0].base), (1, Offset(at)), "{what}");
     let index = if read.is_empty() { ".log" } else { ".index" };
-    let others: Vec<String> = disk.paths().into_keys().filter(|p| stays_behind(p, at, index)).collect();
+    let others: Vec<String> =
+        disk.paths().into_keys().filter(|p| stays_behind(p, at, index)).collect();
     assert!(others.is_empty(), "{what}: {others:?} are left");
-    assert_eq!(read, if log.end.0 == at { vec![] } else { vec![batch_of_epoch(at).to_bytes()] }, "{what}");
+    assert_eq!(
+        read,
+        if log.end.0 == at { vec![] } else { vec![batch_of_epoch(at).to_bytes()] },
+        "{what}"
+    );
     if read.is_empty() { Which::New } else { Which::NewAndAppended }
 }
 
-/// Returns true if a file belongs to the old log: its kind or its segment is not one that the new log has.
+/// Returns true if a file belongs to the old log: its kind or its segment is not one that the new
+/// log has.
 fn stays_behind(path: &str, at: i64, index: &str) -> bool {
     let own = [".log", index, &index.replace('.', ".time")].map(|kind| format!("/{at:020}{kind}"));
-    let is_file =
-        [".log", ".producers", ".index", ".timeindex", ".deleted"].iter().any(|s| path.ends_with(s));
+    let is_file = [".log", ".producers", ".index", ".timeindex", ".deleted"]
+        .iter()
+        .any(|s| path.ends_with(s));
     is_file && !own.iter().any(|own| path.ends_with(own))
 }
 
-/// Loses the power after each number of changes, and also while the disk is recovered. Returns how often each log was
-/// found.
+/// Loses the power after each number of changes, and also while the disk is recovered. Returns how
+/// often each log was found.
 fn cut_short_anywhere(at: i64, seed: u64) -> [usize; 3] {
     let mut seen = [0; 3];
     for step in 0.. {

@@ -1,4 +1,5 @@
-//! Damage below the recovery point: a restart remembers it, and `--salvage` truncates the log there.
+//! Damage below the recovery point: a restart remembers it, and `--salvage` truncates the log
+//! there.
 
 use quipu_core::disk::Disk;
 use quipu_core::storage::ops::TailKind;
@@ -13,7 +14,8 @@ fn segment(base: i64) -> String {
     FIRST.replace("00000000000000000000", &format!("{base:020}"))
 }
 
-/// Returns the disk of a stopped broker. Its log has three segments of three batches, and starts at offset 1.
+/// Returns the disk of a stopped broker. Its log has three segments of three batches, and starts at
+/// offset 1.
 fn stopped(seed: u64) -> SimDisk {
     let disk = SimDisk::new(seed);
     let mut store = filled(&disk, 0);
@@ -22,7 +24,10 @@ fn stopped(seed: u64) -> SimDisk {
         let batches = vec![batch(at, &[at], 100)];
         run(&mut store, vec![StoreOp::Append { log: LOG, batches, roll: at % 3 == 0 }]);
     }
-    run(&mut store, vec![StoreOp::Trim { log: LOG, start: Offset(1) }, StoreOp::Checkpoint { clean: true }]);
+    run(
+        &mut store,
+        vec![StoreOp::Trim { log: LOG, start: Offset(1) }, StoreOp::Checkpoint { clean: true }],
+    );
     disk
 }
 
@@ -30,7 +35,8 @@ fn salvage(disk: &SimDisk, name: &str) -> Result<(Store<SimDisk>, Recovered), St
     try_open(disk, |options| options.salvage = vec![name.to_string()])
 }
 
-/// Salvages the log, checks that it takes appends and opens again, and returns the offsets that it has kept.
+/// Salvages the log, checks that it takes appends and opens again, and returns the offsets that it
+/// has kept.
 fn salvaged_offsets(disk: &SimDisk) -> std::ops::Range<i64> {
     let (mut store, found) = salvage(disk, "orders-3").expect("starts");
     let kept = found.logs[0].start.0..found.logs[0].end.0;
@@ -38,7 +44,8 @@ fn salvaged_offsets(disk: &SimDisk) -> std::ops::Range<i64> {
     assert_eq!(found.lost_ends.get(&LOG).map(|synced| synced.end.0), (kept.end < 9).then_some(9));
 
     run(&mut store, vec![append(kept.end, 100), StoreOp::Checkpoint { clean: true }]);
-    let batches = open(disk).0.reader().batches(all(kept.start, kept.end + 1)).expect("no damage is left");
+    let batches =
+        open(disk).0.reader().batches(all(kept.start, kept.end + 1)).expect("no damage is left");
     assert_eq!(batches.len(), kept.clone().count() + 1);
 
     kept
@@ -88,7 +95,8 @@ fn log_without_a_directory_begins_anew() {
 fn log_without_segments_keeps_its_truncated_records() {
     let disk = stopped(1);
     disk.flip(&segment(0), 2 * batch_bytes() + 80, 0);
-    let tail = salvage(&disk, "orders-3").expect("starts").1.logs.remove(0).truncated.expect("a tail");
+    let tail =
+        salvage(&disk, "orders-3").expect("starts").1.logs.remove(0).truncated.expect("a tail");
     disk.remove(&segment(0)).expect("the segment");
 
     assert!(salvage(&disk, "orders-3").is_err_and(|why| why.contains("truncated records")));
@@ -107,7 +115,8 @@ fn later_records_stay_in_a_file_whenever_the_power_fails() {
         disk.calm();
         disk.lose_power();
 
-        let tail = salvage(&disk, "orders-3").expect("starts").1.logs.remove(0).truncated.expect("a tail");
+        let tail =
+            salvage(&disk, "orders-3").expect("starts").1.logs.remove(0).truncated.expect("a tail");
         let kept = disk.contents(&tail.file.expect("there is room")).expect("the file");
         assert!(tail.kind == TailKind::Damaged && kept.ends_with(&later), "seed {seed}");
         assert_eq!(salvaged_offsets(&disk), 1..4, "seed {seed}");
@@ -157,7 +166,8 @@ fn read_error_at_known_damage_does_not_end_the_start() {
 
         // In some seeds, only the read of the damaged batch fails.
         disk.fail_reads(8);
-        try_open(&disk, |_| {}).is_ok_and(|(_, found)| found.unreadable[&LOG].contains("the disk failed"))
+        try_open(&disk, |_| {})
+            .is_ok_and(|(_, found)| found.unreadable[&LOG].contains("the disk failed"))
     };
 
     assert!((0..200).any(starts_despite_it));

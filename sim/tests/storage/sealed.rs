@@ -1,10 +1,11 @@
-//! Sealing a segment, stopped in the middle: the truncation of its file to its batches, and what follows the segment.
+//! Sealing a segment, stopped in the middle: the truncation of its file to its batches, and what
+//! follows the segment.
 
 use super::*;
 
-/// Returns the disk of a process that was killed `step` operations after it began the round that sealed its first
-/// segment. The truncation of that segment to its batches may be in the cache only, and so may what follows the
-/// segment.
+/// Returns the disk of a process that was killed `step` operations after it began the round that
+/// sealed its first segment. The truncation of that segment to its batches may be in the cache
+/// only, and so may what follows the segment.
 fn killed_as_it_rolled(seed: u64, step: u64) -> SimDisk {
     killed_as_it_wrote_and_rolled(seed, step, 0)
 }
@@ -22,8 +23,8 @@ fn killed_as_it_wrote_and_rolled(seed: u64, step: u64, more: i64) -> SimDisk {
     disk
 }
 
-/// Starts on a disk without space for a recovery point, and again after a power loss. Checks that what was found stays,
-/// and returns the end of the log.
+/// Starts on a disk without space for a recovery point, and again after a power loss. Checks that
+/// what was found stays, and returns the end of the log.
 fn stays_without_room(disk: &SimDisk, seed: u64) -> Offset {
     disk.restart();
     disk.set_room(Some(disk.used()));
@@ -54,7 +55,8 @@ fn interrupted_recovery_can_be_repeated() {
         disk.lose_power();
         let whole = disk.fork();
         let (_, first) = open(&whole);
-        let segments = |disk: &SimDisk| disk.paths().keys().filter(|path| path.ends_with(".log")).count();
+        let segments =
+            |disk: &SimDisk| disk.paths().keys().filter(|path| path.ends_with(".log")).count();
         dropped += u32::from(segments(&whole) < segments(&disk));
         for step in 0..12 {
             let again = disk.fork();

@@ -47,7 +47,8 @@ fn log_without_files_is_missed() {
 fn large_appends_count_only_after_their_sync() {
     for (is_synced, lost) in [(false, None), (true, Some(3))] {
         let disk = SimDisk::new(1);
-        let written = filled(&disk, 2).write(&mut vec![(Mark(2), append(2, 100))]).expect("the disk works");
+        let written =
+            filled(&disk, 2).write(&mut vec![(Mark(2), append(2, 100))]).expect("the disk works");
         if is_synced {
             written.sync().expect("the disk works");
         }

@@ -1,4 +1,5 @@
-//! Transactions on disk: whatever happened to a log, its open and aborted transactions are those of its batches.
+//! Transactions on disk: whatever happened to a log, its open and aborted transactions are those of
+//! its batches.
 
 use quipu_core::disk::Disk;
 use quipu_core::ids::ProducerId;
@@ -15,7 +16,9 @@ pub(super) fn replay(batches: &[Batch]) -> ProducerTable {
     for batch in batches {
         let header = batch.header();
         match Marker::read(batch) {
-            Some(marker) => table.end_transaction(&marker, header.base_offset, header.max_timestamp),
+            Some(marker) => {
+                table.end_transaction(&marker, header.base_offset, header.max_timestamp)
+            }
             None => table.append(header, header.max_timestamp),
         }
     }
@@ -35,28 +38,33 @@ pub(super) fn next(batches: &[Batch], end: i64, rng: &mut Rng) -> Batch {
             producer_epoch: 0,
             coordinator_epoch: 1,
             outcome: if rng.percent(60) { Outcome::Abort } else { Outcome::Commit },
-            ends: open.map(|began| Ends { first_offset: began.first_offset, last_stable_offset: stable }),
+            ends: open
+                .map(|began| Ends { first_offset: began.first_offset, last_stable_offset: stable }),
         };
         return marker.build(Timestamp(rng.below(1000) as i64));
     }
     let mut builder = BatchBuilder::new().producer(id, 0, 0).transactional();
-    (0..1 + rng.below(3)).for_each(|_| builder.push(Timestamp(rng.below(1000) as i64), None, Some(&[7; 50])));
+    (0..1 + rng.below(3))
+        .for_each(|_| builder.push(Timestamp(rng.below(1000) as i64), None, Some(&[7; 50])));
     builder.build()
 }
 
-/// Checks the aborted transactions of a log with these batches, for ranges that end below its last stable offset.
+/// Checks the aborted transactions of a log with these batches, for ranges that end below its last
+/// stable offset.
 pub(super) fn check(
     store: &Store<SimDisk>,
     (log, start, end): (LogId, Offset, Offset),
     producers: &ProducerTable,
     batches: &[Bytes],
 ) {
-    let batches: Vec<Batch> = batches.iter().map(|b| Batch::take(&mut b.clone()).expect("a batch")).collect();
+    let batches: Vec<Batch> =
+        batches.iter().map(|b| Batch::take(&mut b.clone()).expect("a batch")).collect();
     let markers = batches.iter().filter_map(|b| Marker::read(b)?.aborted(b.header().base_offset));
     let markers: Vec<AbortedTransaction> = markers.collect();
     let open = producers.transactions().open().map(|(_, began)| began.first_offset);
     let stable = open.min().unwrap_or(end).max(start);
-    let bounds: Vec<Offset> = batches.iter().map(|b| b.header().base_offset.clamp(start, stable)).collect();
+    let bounds: Vec<Offset> =
+        batches.iter().map(|b| b.header().base_offset.clamp(start, stable)).collect();
     for (i, from) in bounds.iter().enumerate() {
         for below in bounds[i..].iter().step_by(3).chain([&stable]) {
             let mut wanted = markers.clone();
@@ -78,7 +86,10 @@ fn filled_with_transactions(disk: &SimDisk, seed: u64) -> (Store<SimDisk>, Vec<B
         batch.stamp(Offset(end), LeaderEpoch(0));
         end = batch.header().next_offset().0;
         batches.push(batch.clone());
-        run(&mut store, vec![StoreOp::Append { log: LOG, batches: vec![batch], roll: n % 25 == 24 }]);
+        run(
+            &mut store,
+            vec![StoreOp::Append { log: LOG, batches: vec![batch], roll: n % 25 == 24 }],
+        );
     }
     (store, batches)
 }
@@ -115,7 +126,10 @@ fn truncation_takes_aborted_transactions_back() {
         let disk = SimDisk::new(seed);
         let (mut store, mut batches) = filled_with_transactions(&disk, seed);
         if seed % 2 == 0 {
-            run(&mut store, vec![StoreOp::Tidy { logs: vec![LOG] }, StoreOp::Checkpoint { clean: false }]);
+            run(
+                &mut store,
+                vec![StoreOp::Tidy { logs: vec![LOG] }, StoreOp::Checkpoint { clean: false }],
+            );
         }
         batches.truncate(5 + 2 * seed as usize);
         let to = batches.last().expect("some stay").header().next_offset();
@@ -125,7 +139,10 @@ fn truncation_takes_aborted_transactions_back() {
                 drop(store);
                 store = open(&disk).0;
             }
-            assert_eq!(store.reader().batches(all(0, to.0)).expect("readable").len(), batches.len());
+            assert_eq!(
+                store.reader().batches(all(0, to.0)).expect("readable").len(),
+                batches.len()
+            );
             check_all(&store, &batches);
         }
     }

@@ -54,7 +54,8 @@ fn damaged_tail_is_kept_and_found_again() {
     assert_eq!((tail.from.0, tail.to.0, tail.kind), (1, 5, TailKind::Damaged));
 
     disk.lose_power();
-    let kept = disk.contents(tail.file.as_ref().expect("there is room")).expect("the file is durable");
+    let kept =
+        disk.contents(tail.file.as_ref().expect("there is room")).expect("the file is durable");
     assert_eq!(kept[..], segment[position(1) as usize..]);
     assert_eq!(truncated(&disk), Some(tail));
 }
@@ -87,7 +88,8 @@ fn missing_sector_that_ends_within_a_base_offset_is_a_hole() {
         end += batch(at, &[0], BATCH_BYTES).size() as u64;
     }
     let end_with = |bytes: usize| end + batch(255, &[0], bytes).size() as u64;
-    let bytes = (BATCH_BYTES..).find(|bytes| end_with(*bytes) % 512 == 505).expect("a size that fits");
+    let bytes =
+        (BATCH_BYTES..).find(|bytes| end_with(*bytes) % 512 == 505).expect("a size that fits");
     for (at, bytes) in [(255, bytes), (256, BATCH_BYTES), (257, BATCH_BYTES)] {
         run(&mut store, vec![append(at, bytes)]);
     }
@@ -134,7 +136,10 @@ fn diverged_tail_is_kept_across_segments() {
 
     assert_eq!(summary(&disk), None, "a start does not take the file for damage");
     let kept = disk.contents(&diverged_files(&disk)[0]).expect("the file is durable");
-    assert_eq!(kept[..], [&first[position(3) as usize..position(5) as usize], &last.to_bytes()].concat());
+    assert_eq!(
+        kept[..],
+        [&first[position(3) as usize..position(5) as usize], &last.to_bytes()].concat()
+    );
 }
 
 #[test]

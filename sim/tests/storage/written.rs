@@ -13,7 +13,10 @@ fn recovery_reports_the_last_write_of_old_segments() {
     let writes = [(0, -1, false), (1, -1, false), (2, 5, true), (3, -1, true)];
     for (at, time, roll) in writes {
         disk.set_clock(Timestamp(1_000 * (at + 1)));
-        run(&mut store, vec![StoreOp::Append { log: LOG, batches: vec![batch(at, &[time], 100)], roll }]);
+        run(
+            &mut store,
+            vec![StoreOp::Append { log: LOG, batches: vec![batch(at, &[time], 100)], roll }],
+        );
     }
     run(&mut store, vec![StoreOp::Checkpoint { clean: true }]);
     drop(store);

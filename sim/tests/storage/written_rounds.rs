@@ -1,5 +1,5 @@
-//! Appends that are written while earlier ones are synced: a power loss keeps whatever was synced, and nothing but the
-//! beginning of the rest.
+//! Appends that are written while earlier ones are synced: a power loss keeps whatever was synced,
+//! and nothing but the beginning of the rest.
 
 use quipu_core::storage::written_round::WrittenRound;
 
@@ -28,9 +28,13 @@ impl Writer {
         for _ in 0..1 + rng.below(4) {
             let n = rng.below(2) as usize;
             let at = self.ends[n];
-            let batches = vec![batch(at, &vec![at; 1 + rng.below(3) as usize], rng.below(400) as usize)];
+            let batches =
+                vec![batch(at, &vec![at; 1 + rng.below(3) as usize], rng.below(400) as usize)];
             self.ends[n] = batches[0].header().next_offset().0;
-            round.push((Mark(1), StoreOp::Append { log: LOGS[n], batches, roll: at > 0 && rng.percent(20) }));
+            round.push((
+                Mark(1),
+                StoreOp::Append { log: LOGS[n], batches, roll: at > 0 && rng.percent(20) },
+            ));
         }
         assert_eq!(self.store.overlapping(&round), round.len());
         let written = self.store.write(&mut round);
@@ -40,7 +44,8 @@ impl Writer {
         })
     }
 
-    /// Syncs some of the rounds that are written, one by one or together. Returns false if the machine has stopped.
+    /// Syncs some of the rounds that are written, one by one or together. Returns false if the
+    /// machine has stopped.
     fn sync(&mut self, rng: &mut Rng) -> bool {
         let some = 1 + rng.below(self.written.len() as u64) as usize;
         let mut some = self.written.drain(..some);
@@ -63,8 +68,14 @@ impl Writer {
                 0..5 => self.write(rng),
                 _ if !self.written.is_empty() => self.sync(rng),
                 // Everything is synced, so other operations may follow.
-                5..7 => self.store.run(&mut vec![(Mark(1), StoreOp::Checkpoint { clean: false })]).is_ok(),
-                _ => self.store.run(&mut vec![(Mark(1), StoreOp::Tidy { logs: LOGS.to_vec() })]).is_ok(),
+                5..7 => self
+                    .store
+                    .run(&mut vec![(Mark(1), StoreOp::Checkpoint { clean: false })])
+                    .is_ok(),
+                _ => self
+                    .store
+                    .run(&mut vec![(Mark(1), StoreOp::Tidy { logs: LOGS.to_vec() })])
+                    .is_ok(),
             };
             if !works {
                 return;
@@ -83,7 +94,8 @@ fn synced_appends_survive_a_power_loss_while_later_ones_are_written() {
         run(&mut store, LOGS.map(create).to_vec());
         run(
             &mut store,
-            LOGS.map(|log| StoreOp::Append { log, batches: vec![batch(0, &[0], 9)], roll: false }).to_vec(),
+            LOGS.map(|log| StoreOp::Append { log, batches: vec![batch(0, &[0], 9)], roll: false })
+                .to_vec(),
         );
         let mut writer = Writer::new(store, [1, 1]);
         for life in 0..4 {
@@ -93,7 +105,8 @@ fn synced_appends_survive_a_power_loss_while_later_ones_are_written() {
             assert!(disk.is_down() && again.is_err(), "once dead, for ever dead");
             disk.lose_power();
             let (store, found) = open(&disk);
-            let ends = LOGS.map(|id| found.logs.iter().find(|l| l.log == id).expect("it has records").end.0);
+            let ends = LOGS
+                .map(|id| found.logs.iter().find(|l| l.log == id).expect("it has records").end.0);
             for n in 0..2 {
                 let what = format!("seed {seed}, life {life}, log {n}");
                 assert!(
@@ -102,8 +115,13 @@ fn synced_appends_survive_a_power_loss_while_later_ones_are_written() {
                     ends[n]
                 );
                 let range = LogRange { log: LOGS[n], ..all(0, ends[n]) };
-                let batches = store.reader().batches(LogRange { max_bytes: 1 << 30, ..range }).expect(&what);
-                assert_eq!(batches.last().map(|b| b.header().next_offset().0), Some(ends[n]), "{what}");
+                let batches =
+                    store.reader().batches(LogRange { max_bytes: 1 << 30, ..range }).expect(&what);
+                assert_eq!(
+                    batches.last().map(|b| b.header().next_offset().0),
+                    Some(ends[n]),
+                    "{what}"
+                );
                 (kept, lost) = (kept + writer.synced[n], lost + writer.ends[n] - ends[n]);
             }
             writer = Writer::new(store, ends);

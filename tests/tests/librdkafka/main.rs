@@ -1,5 +1,5 @@
-//! librdkafka against a server: every codec, null values, topics, transactions, and a group of three whose members join
-//! and leave.
+//! librdkafka against a server: every codec, null values, topics, transactions, and a group of
+//! three whose members join and leave.
 
 mod members;
 mod transactions;
@@ -19,16 +19,18 @@ fn server() -> Server {
     Server::start(&["group.initial.rebalance.delay.ms=100"])
 }
 
-/// Returns records whose keys are null, empty or present, whose values are null, empty, text or every byte, and whose
-/// headers have repeated names and null values.
+/// Returns records whose keys are null, empty or present, whose values are null, empty, text or
+/// every byte, and whose headers have repeated names and null values.
 fn records(count: usize) -> Vec<Record> {
     let every_byte: Vec<u8> = (0..=255).cycle().take(1000).collect();
     let text = |text: &str| Some(text.as_bytes().to_vec());
     let header = |name: &str, value: Option<Vec<u8>>| (name.to_string(), value);
     let one = |number: usize| Record {
         partition: 0,
-        key: [None, Some(Vec::new()), Some(format!("key-{number}").into_bytes())][number % 3].clone(),
-        value: [Some(every_byte.clone()), Some(Vec::new()), None, text("größe €")][number % 4].clone(),
+        key: [None, Some(Vec::new()), Some(format!("key-{number}").into_bytes())][number % 3]
+            .clone(),
+        value: [Some(every_byte.clone()), Some(Vec::new()), None, text("größe €")][number % 4]
+            .clone(),
         headers: match number % 3 {
             0 => Vec::new(),
             1 => vec![header("h", Some(vec![0, 255])), header("h", text("again"))],
@@ -47,10 +49,15 @@ fn every_codec_preserves_keys_values_and_headers() {
     for codec in ["none", "gzip", "snappy", "lz4", "zstd"] {
         let topic = unique(codec);
         admin.create(&topic, 1, &[]).expect("a new topic is created");
-        let configs = [("compression.type", codec), ("enable.idempotence", "true"), ("linger.ms", "5")];
+        let configs =
+            [("compression.type", codec), ("enable.idempotence", "true"), ("linger.ms", "5")];
         let acknowledged = send_all(server.bootstrap(), &topic, &configs, &sent);
         let wanted: Vec<(i32, i64)> = (0..500).map(|offset| (0, offset)).collect();
-        assert_eq!(acknowledged.into_iter().collect::<Result<Vec<_>, _>>().as_ref(), Ok(&wanted), "{codec}");
+        assert_eq!(
+            acknowledged.into_iter().collect::<Result<Vec<_>, _>>().as_ref(),
+            Ok(&wanted),
+            "{codec}"
+        );
         let found = read(server.bootstrap(), &topic, 0, Offset::Beginning, sent.len());
         assert_eq!(found.len(), sent.len(), "{codec}");
         for ((offset, record), (number, sent)) in found.iter().zip(sent.iter().enumerate()) {
@@ -68,7 +75,8 @@ fn produce_works_at_each_acks_level() {
         send_all(server.bootstrap(), &topic, &[("acks", acks)], &[Record::of(0, acks)]);
     }
     let found = read(server.bootstrap(), &topic, 0, Offset::Beginning, 3);
-    let values: Vec<_> = found.iter().map(|(_, record)| record.value.clone().unwrap_or_default()).collect();
+    let values: Vec<_> =
+        found.iter().map(|(_, record)| record.value.clone().unwrap_or_default()).collect();
     assert_eq!(values, [b"1".to_vec(), b"all".to_vec(), b"0".to_vec()]);
 }
 
@@ -148,7 +156,8 @@ fn group_rebalances_without_losing_records() {
     admin.create(&topic, PARTITIONS, &[]).expect("a new topic is created");
     let mut sent = 0;
     let mut produce = |count: usize| {
-        let one = |number: usize| Record::of((number % PARTITIONS as usize) as i32, number.to_string());
+        let one =
+            |number: usize| Record::of((number % PARTITIONS as usize) as i32, number.to_string());
         let records: Vec<Record> = (sent..sent + count).map(one).collect();
         for delivery in send_all(server.bootstrap(), &topic, &[("linger.ms", "5")], &records) {
             delivery.expect("every record is taken");
@@ -173,5 +182,8 @@ fn group_rebalances_without_losing_records() {
     produce(60);
     until("the late member reads what came since", PATIENCE, || late.values().len() >= 60);
     let values = late.leave().values();
-    assert!(values.iter().all(|value| *value >= count), "the late member read records again: {values:?}");
+    assert!(
+        values.iter().all(|value| *value >= count),
+        "the late member read records again: {values:?}"
+    );
 }

@@ -26,7 +26,8 @@ impl ClientContext for CommitsFirst {}
 impl ConsumerContext for CommitsFirst {
     fn pre_rebalance(&self, consumer: &BaseConsumer<CommitsFirst>, rebalance: &Rebalance<'_>) {
         if matches!(rebalance, Rebalance::Revoke(_)) {
-            // If nothing was read, there is nothing to commit. librdkafka reports that as an error, but nothing is lost.
+            // If nothing was read, there is nothing to commit. librdkafka reports that as an error,
+            // but nothing is lost.
             let _ = consumer.commit_consumer_state(CommitMode::Sync);
         }
     }
@@ -42,13 +43,15 @@ pub(crate) struct Member {
 impl Member {
     /// Joins the group and starts to read.
     pub(crate) fn join(bootstrap: &str, group: &str, topic: &str) -> Member {
-        let mut config = config(bootstrap, &[("group.id", group), ("auto.offset.reset", "earliest")]);
+        let mut config =
+            config(bootstrap, &[("group.id", group), ("auto.offset.reset", "earliest")]);
         config.set("enable.auto.commit", "false").set("session.timeout.ms", "6000");
         config.set("heartbeat.interval.ms", "300").set("fetch.wait.max.ms", "100");
         let consumer: BaseConsumer<CommitsFirst> =
             config.create_with_context(CommitsFirst).expect("the consumer's configs are right");
         consumer.subscribe(&[topic]).expect("a subscription is taken");
-        let (seen, stop) = (Arc::new(Mutex::new(Seen::default())), Arc::new(AtomicBool::new(false)));
+        let (seen, stop) =
+            (Arc::new(Mutex::new(Seen::default())), Arc::new(AtomicBool::new(false)));
         let (shown, stopped) = (Arc::clone(&seen), Arc::clone(&stop));
         let thread = std::thread::spawn(move || {
             while !stopped.load(Ordering::Relaxed) {
@@ -62,7 +65,8 @@ impl Member {
         Member { seen, stop, thread: Some(thread) }
     }
 
-    /// Returns the numbers in the records that the member has read, in the order in which it read them.
+    /// Returns the numbers in the records that the member has read, in the order in which it read
+    /// them.
     pub(crate) fn values(&self) -> Vec<usize> {
         self.seen.lock().expect("no thread panics with the lock").values.clone()
     }
@@ -91,8 +95,8 @@ fn turn(consumer: &BaseConsumer<CommitsFirst>, seen: &Mutex<Seen>) {
 }
 
 fn take(message: &BorrowedMessage<'_>, seen: &mut Seen) {
-    let text =
-        std::str::from_utf8(message.payload().expect("values are never null")).expect("values are text");
+    let text = std::str::from_utf8(message.payload().expect("values are never null"))
+        .expect("values are text");
     seen.values.push(text.parse().expect("values are numbers"));
 }
 
@@ -102,7 +106,9 @@ pub(crate) fn covered(members: &[&Member], partitions: i32) {
         let owned: Vec<BTreeSet<i32>> = members.iter().map(|member| member.owned()).collect();
         let all: BTreeSet<i32> = owned.iter().flatten().copied().collect();
         let count: usize = owned.iter().map(BTreeSet::len).sum();
-        all.len() == partitions as usize && count == all.len() && owned.iter().all(|some| !some.is_empty())
+        all.len() == partitions as usize
+            && count == all.len()
+            && owned.iter().all(|some| !some.is_empty())
     });
 }
 

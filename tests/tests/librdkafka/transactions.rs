@@ -9,13 +9,16 @@ use rdkafka::{Offset, TopicPartitionList};
 /// Creates a producer, and aborts the open transaction of the previous one with this id.
 fn producer(server: &Server, id: &str) -> BaseProducer {
     let configs = [("transactional.id", id), ("transaction.timeout.ms", "20000")];
-    let producer: BaseProducer = config(server.bootstrap(), &configs).create().expect("valid configs");
+    let producer: BaseProducer =
+        config(server.bootstrap(), &configs).create().expect("valid configs");
     producer.init_transactions(PATIENCE).expect("the coordinator answers");
     producer
 }
 
 fn write(producer: &BaseProducer, topic: &str, value: &str) {
-    producer.send(BaseRecord::<(), str>::to(topic).partition(0).payload(value)).expect("the queue has room");
+    producer
+        .send(BaseRecord::<(), str>::to(topic).partition(0).payload(value))
+        .expect("the queue has room");
 }
 
 /// Reads `count` records with `read_committed`.
@@ -31,11 +34,18 @@ fn committed(server: &Server, topic: &str, count: usize) -> Vec<String> {
 }
 
 /// Returns a consumer that reads a topic for a group, and its position after `count` records.
-fn position(server: &Server, group: &str, topic: &str, count: i64) -> (BaseConsumer, TopicPartitionList) {
+fn position(
+    server: &Server,
+    group: &str,
+    topic: &str,
+    count: i64,
+) -> (BaseConsumer, TopicPartitionList) {
     let consumer: BaseConsumer =
         config(server.bootstrap(), &[("group.id", group)]).create().expect("valid configs");
     let mut position = TopicPartitionList::new();
-    position.add_partition_offset(topic, 0, Offset::Offset(count)).expect("an offset can be listed");
+    position
+        .add_partition_offset(topic, 0, Offset::Offset(count))
+        .expect("an offset can be listed");
     (consumer, position)
 }
 
@@ -88,13 +98,16 @@ fn offsets_are_committed_with_the_records() {
         producer.flush(PATIENCE).expect("the record is acknowledged");
         let (consumer, position) = position(&server, &group, &topic, count);
         let member = consumer.group_metadata().expect("the consumer has a group");
-        producer.send_offsets_to_transaction(&position, &member, PATIENCE).expect("the offsets are taken");
+        producer
+            .send_offsets_to_transaction(&position, &member, PATIENCE)
+            .expect("the offsets are taken");
         if commits {
             producer.commit_transaction(PATIENCE).expect("the transaction is committed");
         } else {
             producer.abort_transaction(PATIENCE).expect("the transaction is aborted");
         }
-        let found = consumer.committed_offsets(position, PATIENCE).expect("the coordinator answers");
+        let found =
+            consumer.committed_offsets(position, PATIENCE).expect("the coordinator answers");
         let offset = found.find_partition(&topic, 0).map(|partition| partition.offset());
         assert_eq!(offset, Some(Offset::Offset(wanted)));
     }

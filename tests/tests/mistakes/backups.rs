@@ -65,7 +65,8 @@ fn rolling_backups_name_a_way_out_that_keeps_the_newest_records() {
     }
 
     restore(&mut fleet, &voters);
-    let way_out = "start broker 3 once with --recover-quorum, run `quipu cluster elect --unclean --all`";
+    let way_out =
+        "start broker 3 once with --recover-quorum, run `quipu cluster elect --unclean --all`";
     until("every log names the way out", PATIENCE, || {
         THREE.iter().all(|id| fleet.log(*id).contains(way_out))
     });

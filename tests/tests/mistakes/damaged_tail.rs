@@ -88,8 +88,11 @@ pub(crate) fn first_segment(home: &Path) -> PathBuf {
 }
 
 pub(crate) fn first_segment_of(home: &Path, topic: &str) -> PathBuf {
-    let mut entries = fs::read_dir(home).expect("a data directory").map(|entry| entry.expect("an entry"));
-    let log = entries.find(|entry| entry.file_name().to_string_lossy().starts_with(topic)).expect("the log");
+    let mut entries =
+        fs::read_dir(home).expect("a data directory").map(|entry| entry.expect("an entry"));
+    let log = entries
+        .find(|entry| entry.file_name().to_string_lossy().starts_with(topic))
+        .expect("the log");
 
     log.path().join("00000000000000000000.log")
 }

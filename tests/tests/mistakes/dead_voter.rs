@@ -1,4 +1,5 @@
-//! Voters that are lost for good. Commands remove and add voters, or the last survivor becomes the only voter.
+//! Voters that are lost for good. Commands remove and add voters, or the last survivor becomes the
+//! only voter.
 
 use std::fs;
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! Clients connect before all brokers have started. Every topic must still get as many replicas as the configs say.
+//! Clients connect before all brokers have started. Every topic must still get as many replicas as
+//! the configs say.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -47,9 +48,11 @@ fn topics_created_before_brokers_join_get_all_replicas() {
     start_under_clients(&[1]);
 }
 
-/// Starts three brokers one after the other, while clients already ask all of them for a topic and a group.
+/// Starts three brokers one after the other, while clients already ask all of them for a topic and
+/// a group.
 fn start_under_clients(voters: &[i32]) {
-    let configs = ["default.replication.factor=3", "min.insync.replicas=2", "offsets.topic.num.partitions=3"];
+    let configs =
+        ["default.replication.factor=3", "min.insync.replicas=2", "offsets.topic.num.partitions=3"];
     let mut fleet = Fleet::new(3, &configs);
     let (voters, all) = (fleet.voters(voters), fleet.bootstrap(&THREE));
     let eager = Eager::start(THREE.map(|id| fleet.process(id).address()));
@@ -108,8 +111,8 @@ fn offsets_topic_gets_three_replicas_once_brokers_join() {
     resumes(&bootstrap, 10..20);
 }
 
-/// Creates one topic with a command and another by its first record. Writes to both, and reads the second in a group
-/// that resumes.
+/// Creates one topic with a command and another by its first record. Writes to both, and reads the
+/// second in a group that resumes.
 fn serves(fleet: &mut Fleet, ids: &[i32]) {
     fleet.in_sync(ids);
     let bootstrap = fleet.bootstrap(ids);
@@ -123,7 +126,8 @@ fn serves(fleet: &mut Fleet, ids: &[i32]) {
     fleet.healthy(ids);
 }
 
-/// Checks that a new member of the group reads exactly these records of the topic, and commits them.
+/// Checks that a new member of the group reads exactly these records of the topic, and commits
+/// them.
 fn resumes(bootstrap: &str, wanted: Range<usize>) {
     let reader = consumer(bootstrap, GROUP, &READER);
     reader.subscribe(&[TOPIC]).expect("a subscription is taken");
@@ -150,8 +154,8 @@ fn numbers(found: &[(i64, Record)]) -> BTreeSet<usize> {
     found.iter().filter_map(|(_, record)| text(record)).collect()
 }
 
-/// Clients that ask each broker for the topic and for the group's coordinator again and again, with hardly a pause: the
-/// time in which only some of the brokers are known is short.
+/// Clients that ask each broker for the topic and for the group's coordinator again and again, with
+/// hardly a pause: the time in which only some of the brokers are known is short.
 struct Eager {
     stop: Arc<AtomicBool>,
     threads: Vec<JoinHandle<()>>,
@@ -175,15 +179,20 @@ impl Eager {
 
     fn end(self) {
         self.stop.store(true, Ordering::Relaxed);
-        self.threads.into_iter().for_each(|thread| thread.join().expect("an eager client ends well"));
+        self.threads
+            .into_iter()
+            .for_each(|thread| thread.join().expect("an eager client ends well"));
     }
 }
 
 fn ask(broker: SocketAddr) -> io::Result<()> {
     let mut line = Line::open(broker, Duration::from_secs(1))?;
     let topic = MetadataRequestTopic { name: Some(TOPIC.to_string()), ..Default::default() };
-    let create =
-        MetadataRequest { topics: Some(vec![topic]), allow_auto_topic_creation: true, ..Default::default() };
+    let create = MetadataRequest {
+        topics: Some(vec![topic]),
+        allow_auto_topic_creation: true,
+        ..Default::default()
+    };
     let find = FindCoordinatorRequest { key: GROUP.to_string(), ..Default::default() };
     line.ask(&create.into(), METADATA)?;
     line.ask(&find.into(), FIND_COORDINATOR)?;

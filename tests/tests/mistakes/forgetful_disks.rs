@@ -7,8 +7,8 @@ use quipu_tests::fleet::{Fleet, PATIENCE};
 use quipu_tests::kafka::{Admin, until};
 
 use crate::damaged_tail::{
-    TOPIC, assert_names_the_lost_records, damage_second_record, first_segment, first_segment_of, in_one_line,
-    position_of, write_one_by_one,
+    TOPIC, assert_names_the_lost_records, damage_second_record, first_segment, first_segment_of,
+    in_one_line, position_of, write_one_by_one,
 };
 use crate::{THREE, has, three, write, writes_nothing};
 
@@ -51,7 +51,8 @@ fn late_broker_keeps_the_records_that_two_disks_have_lost() {
     fleet.in_sync(&THREE);
 
     let kept = "00000000000000000001-00000000000000000005.diverged";
-    let bytes = fs::read(first_segment(&fleet.home(3)).with_file_name(kept)).expect("the records are kept");
+    let bytes =
+        fs::read(first_segment(&fleet.home(3)).with_file_name(kept)).expect("the records are kept");
     assert!(position_of(&bytes, "record 4").is_some());
 
     for told in [fleet.quipu(&THREE, &["cluster", "health"]).text, fleet.log(3)] {
@@ -99,7 +100,8 @@ fn stored_high_watermark_shows_the_loss_after_further_restarts() {
 fn damaged_tail_shows_that_the_other_log_has_lost_records() {
     let (mut fleet, voters) = crashed_with_two_short_logs("quipu.voter.crash.wait.ms=0");
     THREE.iter().for_each(|id| forget_high_watermarks(&fleet.home(*id)));
-    fs::copy(first_segment(&fleet.home(3)), first_segment(&fleet.home(2))).expect("the log can be copied");
+    fs::copy(first_segment(&fleet.home(3)), first_segment(&fleet.home(2)))
+        .expect("the log can be copied");
     damage_second_record(&fleet.home(2));
 
     assert_waits_for_the_intact_broker(&mut fleet, &voters);
@@ -158,10 +160,11 @@ fn voter_without_metadata_names_the_broker_to_recover_from() {
     health_says(&fleet, &[1, 2], "start broker 2 once with --recover-quorum");
 }
 
-/// Returns three brokers that are down, and their voters. Brokers 1 and 3 have created a topic with so many records, and
-/// the metadata log of broker 1 has lost it.
+/// Returns three brokers that are down, and their voters. Brokers 1 and 3 have created a topic with
+/// so many records, and the metadata log of broker 1 has lost it.
 fn killed_with_a_forgotten_topic(records: usize) -> (Fleet, String) {
-    let (mut fleet, voters) = three(&["broker.session.timeout.ms=3000", "quipu.voter.crash.wait.ms=0"]);
+    let (mut fleet, voters) =
+        three(&["broker.session.timeout.ms=3000", "quipu.voter.crash.wait.ms=0"]);
     fleet.stop(2);
 
     let running = fleet.bootstrap(&[1, 3]);
@@ -183,8 +186,8 @@ fn crashed_with_two_short_logs(config: &str) -> (Fleet, String) {
     (fleet, voters)
 }
 
-/// Returns three killed brokers and their voters. All have stored that five records are committed, but the logs of
-/// brokers 1 and 2 have only the first one.
+/// Returns three killed brokers and their voters. All have stored that five records are committed,
+/// but the logs of brokers 1 and 2 have only the first one.
 fn killed_with_two_short_logs(config: &str) -> (Fleet, String) {
     let (mut fleet, voters) = three(&["broker.session.timeout.ms=3000", config]);
     let all = fleet.bootstrap(&THREE);
@@ -192,7 +195,8 @@ fn killed_with_two_short_logs(config: &str) -> (Fleet, String) {
     fleet.in_sync(&THREE);
     write_one_by_one(&all, 5);
 
-    // The file ends with the high watermark of the only partition, which is encoded as twice its value.
+    // The file ends with the high watermark of the only partition, which is encoded as twice its
+    // value.
     let stored = |id: &i32| fs::read(fleet.home(*id).join(HIGH_WATERMARKS)).unwrap_or_default();
     let has_stored = |id: &i32| stored(id).ends_with(&[10]);
     until("the high watermarks are stored", PATIENCE, || THREE.iter().all(has_stored));

@@ -12,7 +12,8 @@ fn broker_without_its_voters_flag_is_refused() {
     assert_eq!(made.code, 0, "{made:?}");
     write(&all, TOPIC, 0..10);
     let told = fleet.quipu(&THREE, &["cluster", "info"]).text;
-    let cluster = told.lines().find_map(|line| line.strip_prefix("cluster id")).expect("it has an id").trim();
+    let cluster =
+        told.lines().find_map(|line| line.strip_prefix("cluster id")).expect("it has an id").trim();
 
     let leader = fleet.in_sync(&THREE).controller;
     let another = leader % 3 + 1;
@@ -30,8 +31,9 @@ fn broker_without_its_voters_flag_is_refused() {
             let [error] = errors[..] else { panic!("not one line begins with `error:`:\n{log}") };
             assert!(error.contains(cluster), "it does not name the cluster {cluster}: {error}");
             for voter in THREE {
-                let is_named =
-                    error.split(|c: char| !c.is_ascii_digit()).any(|word| word == voter.to_string());
+                let is_named = error
+                    .split(|c: char| !c.is_ascii_digit())
+                    .any(|word| word == voter.to_string());
                 assert!(is_named, "it does not name voter {voter}: {error}");
             }
             assert!(error.contains("--voters"), "it does not say what to set: {error}");

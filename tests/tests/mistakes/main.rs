@@ -22,7 +22,8 @@ use rdkafka::Offset;
 /// The ids of the brokers that most of these tests start.
 const THREE: [i32; 3] = [1, 2, 3];
 
-/// Starts three brokers that are all voters, and waits until they form a cluster. Also returns the value of `--voters`.
+/// Starts three brokers that are all voters, and waits until they form a cluster. Also returns the
+/// value of `--voters`.
 fn three(configs: &[&str]) -> (Fleet, String) {
     let mut fleet = Fleet::new(3, configs);
     let voters = fleet.voters(&THREE);

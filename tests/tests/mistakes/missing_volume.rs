@@ -1,4 +1,5 @@
-//! A broker is started once with an empty directory, because the volume with its data is not mounted.
+//! A broker is started once with an empty directory, because the volume with its data is not
+//! mounted.
 
 use std::time::{Duration, Instant};
 

@@ -8,8 +8,8 @@ use quipu_tests::kafka::Admin;
 
 use crate::{THREE, three};
 
-/// The number of attempts to pause the broker between losing the old vote and getting the new one. Each attempt
-/// replaces the disk.
+/// The number of attempts to pause the broker between losing the old vote and getting the new one.
+/// Each attempt replaces the disk.
 const TRIES: usize = 20;
 
 /// The exit code of `quipu cluster health` when something is wrong.
@@ -29,7 +29,8 @@ fn health_names_a_voter_without_a_vote() {
         is_caught_without_vote(&mut fleet)
     });
     if !is_caught {
-        // The vote moves from the old directory to the new one at once. So only a broker that is down has no vote.
+        // The vote moves from the old directory to the new one at once. So only a broker that is
+        // down has no vote.
         lose_disk(&mut fleet);
     }
     fleet.agree("broker 3 is fenced", &[1, 2], |view| view.brokers == [1, 2]);
@@ -48,8 +49,8 @@ fn lose_disk(fleet: &mut Fleet) {
     fs::remove_dir_all(fleet.home(3)).expect("a data directory can be removed");
 }
 
-/// Pauses broker 3 after its old directory has lost the vote and before the new one gets it. Returns `false` if that
-/// moment was missed.
+/// Pauses broker 3 after its old directory has lost the vote and before the new one gets it.
+/// Returns `false` if that moment was missed.
 fn is_caught_without_vote(fleet: &mut Fleet) -> bool {
     let started = Instant::now();
     while started.elapsed() < Duration::from_secs(5) {

@@ -1,11 +1,14 @@
-//! Logs are damaged below the recovery point, and the operator follows the advice of the health check.
+//! Logs are damaged below the recovery point, and the operator follows the advice of the health
+//! check.
 
 use std::fs;
 
 use quipu_tests::fleet::{Fleet, PATIENCE};
 use quipu_tests::kafka::{Admin, until};
 
-use crate::damaged_tail::{TOPIC, damage_second_record, first_segment, position_of, write_one_by_one};
+use crate::damaged_tail::{
+    TOPIC, damage_second_record, first_segment, position_of, write_one_by_one,
+};
 use crate::forgetful_disks::{forget_all_but_the_first_record, health_says};
 use crate::{THREE, has, three, write};
 
@@ -69,7 +72,8 @@ fn salvaged_replica_leads_by_an_unclean_election_and_the_intact_one_keeps_its_re
     has(&all, TOPIC, 0..2);
 
     let kept = "00000000000000000001-00000000000000000005.diverged";
-    let bytes = fs::read(first_segment(&fleet.home(3)).with_file_name(kept)).expect("the records are kept");
+    let bytes =
+        fs::read(first_segment(&fleet.home(3)).with_file_name(kept)).expect("the records are kept");
     assert!(position_of(&bytes, "record 4").is_some());
 }
 

@@ -68,15 +68,18 @@ fn restore(end: End) {
     }
 }
 
-/// Panics unless the records of the newer topic are in a directory below `home` that the broker's log names.
+/// Panics unless the records of the newer topic are in a directory below `home` that the broker's
+/// log names.
 fn is_set_aside(home: &Path, log: &str) {
     let kept = files_with(home, b"record 1009");
     let [file] = &kept[..] else { panic!("the records of {NEWER} lie in {kept:?}:\n{log}") };
     let place = file.parent().and_then(Path::file_name).expect("a segment lies in a directory");
     let place = place.to_string_lossy();
     // The directory's name begins with the name of the topic, which the broker does not know.
-    let named =
-        place.strip_prefix(NEWER).and_then(|rest| rest.split('.').next()).expect("its name and an id");
+    let named = place
+        .strip_prefix(NEWER)
+        .and_then(|rest| rest.split('.').next())
+        .expect("its name and an id");
     assert!(log.contains(named.trim_start_matches('-')), "{place} is not named:\n{log}");
 }
 
@@ -92,7 +95,9 @@ fn files_with(directory: &Path, bytes: &[u8]) -> Vec<PathBuf> {
         let path = entry.expect("an entry can be read").path();
         if path.is_dir() {
             found.extend(files_with(&path, bytes));
-        } else if fs::read(&path).is_ok_and(|text| text.windows(bytes.len()).any(|part| part == bytes)) {
+        } else if fs::read(&path)
+            .is_ok_and(|text| text.windows(bytes.len()).any(|part| part == bytes))
+        {
             found.push(path);
         }
     }

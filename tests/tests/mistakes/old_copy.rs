@@ -1,4 +1,5 @@
-//! A broker comes back with a copy of its data directory that is older than what it has acknowledged.
+//! A broker comes back with a copy of its data directory that is older than what it has
+//! acknowledged.
 
 use std::fs;
 use std::time::{Duration, Instant};
@@ -38,7 +39,8 @@ fn come_back_with_copy(configs: &[&str]) {
 
     fleet.stop(3);
     fleet.agree("broker 3 is out of sync", &[1, 2], |view| {
-        view.brokers == [1, 2] && view.partitions.values().all(|at| at.leader == 2 && at.isr == [1, 2])
+        view.brokers == [1, 2]
+            && view.partitions.values().all(|at| at.leader == 2 && at.isr == [1, 2])
     });
     write(&all, TOPIC, 0..100);
     [1, 2].iter().for_each(|id| fleet.process(*id).kill());

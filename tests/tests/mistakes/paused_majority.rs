@@ -11,7 +11,8 @@ use crate::{THREE, three};
 
 const CREATE_TOPICS: i16 = 5;
 
-/// How long the other two brokers are paused. This is longer than it takes the controller to lose its role.
+/// How long the other two brokers are paused. This is longer than it takes the controller to lose
+/// its role.
 const PAUSE: Duration = Duration::from_secs(5);
 
 #[test]

@@ -21,7 +21,10 @@ const LONG: Duration = Duration::from_secs(10);
 #[test]
 fn broker_with_a_wrong_clock_deletes_nothing_and_leads_nothing() {
     let Some(library) = library() else {
-        assert!(std::env::var_os("CI").is_none(), "faketime is missing; install Debian's package faketime");
+        assert!(
+            std::env::var_os("CI").is_none(),
+            "faketime is missing; install Debian's package faketime"
+        );
         eprintln!("skipped: faketime is missing; install Debian's package faketime");
         return;
     };
@@ -38,8 +41,11 @@ fn broker_with_a_wrong_clock_deletes_nothing_and_leads_nothing() {
     fleet.in_sync(&THREE);
 
     fleet.stop(2);
-    let ahead =
-        [("LD_PRELOAD", library.as_str()), ("FAKETIME", "+10d"), ("FAKETIME_DONT_FAKE_MONOTONIC", "1")];
+    let ahead = [
+        ("LD_PRELOAD", library.as_str()),
+        ("FAKETIME", "+10d"),
+        ("FAKETIME_DONT_FAKE_MONOTONIC", "1"),
+    ];
     let ahead = ahead.map(|(name, value)| (name.to_string(), value.to_string()));
     fleet.start_in(2, &["--voters", &voters], &ahead);
     fleet.agree("broker 2 is back", &[1, 3], |view| view.brokers == THREE);
@@ -58,9 +64,12 @@ fn broker_with_a_wrong_clock_deletes_nothing_and_leads_nothing() {
     fleet.healthy(&THREE);
 }
 
-/// Returns the library that changes the clock of processes with threads, or `None` if `faketime` is not installed.
+/// Returns the library that changes the clock of processes with threads, or `None` if `faketime` is
+/// not installed.
 fn library() -> Option<String> {
-    let asked =
-        Command::new("faketime").args(["-m", "-f", "+10d", "printenv", "LD_PRELOAD"]).output().ok()?;
+    let asked = Command::new("faketime")
+        .args(["-m", "-f", "+10d", "printenv", "LD_PRELOAD"])
+        .output()
+        .ok()?;
     asked.status.success().then(|| String::from_utf8_lossy(&asked.stdout).trim().to_string())
 }

@@ -1,4 +1,5 @@
-//! Read-ahead: the broker reads ahead for a client that reads a log from start to end, and the client gets the same records.
+//! Read-ahead: the broker reads ahead for a client that reads a log from start to end, and the
+//! client gets the same records.
 
 use std::time::Duration;
 
@@ -11,8 +12,8 @@ use quipu_core::wire::{ErrorCode, Response};
 use crate::client::{self, Client};
 use crate::server::Server;
 
-/// The size of a record. It is more than half of what a response reads from disk for one partition, so each response
-/// has one record.
+/// The size of a record. It is more than half of what a response reads from disk for one partition,
+/// so each response has one record.
 const RECORD_BYTES: usize = 700 * 1024;
 const RECORDS: u8 = 20;
 
@@ -24,7 +25,8 @@ fn server() -> (Server, Client) {
     let server = Server::start_with(config, |limits| limits.read_ahead = Duration::from_secs(60));
     let mut client = Client::connect(server.address);
     client.create_topic("t");
-    (0..RECORDS).for_each(|n| assert_eq!(client.produce("t", &vec![n; RECORD_BYTES]), i64::from(n)));
+    (0..RECORDS)
+        .for_each(|n| assert_eq!(client.produce("t", &vec![n; RECORD_BYTES]), i64::from(n)));
     (server, client)
 }
 
@@ -77,7 +79,9 @@ fn deleted_records_are_not_served_from_read_ahead() {
     let partition = DeleteRecordsPartition { partition_index: 0, offset: 10 };
     let topic = DeleteRecordsTopic { name: "t".to_owned(), partitions: vec![partition] };
     let request = DeleteRecordsRequest { topics: vec![topic], timeout_ms: 30_000 };
-    let Response::DeleteRecords(deleted) = client.call(request, 2) else { panic!("another answer") };
+    let Response::DeleteRecords(deleted) = client.call(request, 2) else {
+        panic!("another answer")
+    };
     assert_eq!(deleted.topics[0].partitions[0].low_watermark, 10);
     let before = server.counts().reads_ahead;
     let Response::Fetch(fetched) = client.call(client::fetch("t", 3, 0), 11) else {

@@ -13,8 +13,9 @@ fn invalid_bytes_close_only_their_connection() {
     let server = Server::start(|_| {});
     let mut honest = Client::connect(server.address);
     honest.create_topic("t");
-    let header =
-        |key: i16, version: i16| [&key.to_be_bytes()[..], &version.to_be_bytes()[..], &[0; 4]].concat();
+    let header = |key: i16, version: i16| {
+        [&key.to_be_bytes()[..], &version.to_be_bytes()[..], &[0; 4]].concat()
+    };
     let framed = |body: Vec<u8>| [&(body.len() as i32).to_be_bytes()[..], &body].concat();
     let cases: Vec<(&str, Vec<u8>)> = vec![
         ("a negative length", (-5i32).to_be_bytes().to_vec()),
@@ -23,7 +24,10 @@ fn invalid_bytes_close_only_their_connection() {
         ("a length over socket.request.max.bytes", (101i32 << 20).to_be_bytes().to_vec()),
         ("HTTP", b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n".to_vec()),
         ("TLS", vec![0x16, 3, 1, 0, 200, 1, 0, 0, 196, 3, 3]),
-        ("a metadata request of 9 MiB", [&(9i32 << 20).to_be_bytes()[..], &3i16.to_be_bytes()].concat()),
+        (
+            "a metadata request of 9 MiB",
+            [&(9i32 << 20).to_be_bytes()[..], &3i16.to_be_bytes()].concat(),
+        ),
         ("an unknown api key", framed(header(999, 0))),
         ("an unsupported version", framed(header(3, 99))),
         ("a request whose body is missing", framed(header(3, 9))),
@@ -36,7 +40,9 @@ fn invalid_bytes_close_only_their_connection() {
         assert!(honest.produce("t", b"still here") >= 0, "after {what}");
     }
     server.wait_until("only the honest client is left", |counts| counts.connections_open == 1);
-    server.wait_until("what they took from the budget was given back", |_| server.queued_bytes() == 0);
+    server.wait_until("what they took from the budget was given back", |_| {
+        server.queued_bytes() == 0
+    });
 }
 
 #[test]
@@ -78,13 +84,15 @@ fn closed_connections_are_forgotten() {
                 client.close_writing();
                 assert!(client.is_closed());
             }
-            // The client closes the connection in the middle of a request, or with an unread response, which makes the
-            // system send a reset.
+            // The client closes the connection in the middle of a request, or with an unread
+            // response, which makes the system send a reset.
             2 => client.socket.write_all(&[0, 0, 1, 0, 0]).unwrap(),
             _ => client.send(MetadataRequest::default(), 9),
         }
     }
     server.wait_until("only the honest client is left", |counts| counts.connections_open == 1);
-    server.wait_until("what they took from the budget was given back", |_| server.queued_bytes() == 0);
+    server.wait_until("what they took from the budget was given back", |_| {
+        server.queued_bytes() == 0
+    });
     assert_eq!(honest.produce("t", b"x"), 0);
 }

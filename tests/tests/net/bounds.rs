@@ -41,7 +41,8 @@ fn requests_share_a_memory_budget() {
             (client, bytes)
         })
         .collect();
-    // One request has reserved its bytes and the others wait. That request is served first, in whatever order they began.
+    // One request has reserved its bytes and the others wait. That request is served first, in
+    // whatever order they began.
     server.wait_until("one has its share", |_| server.queued_bytes() > 0);
     let senders: Vec<_> = clients
         .drain(..)
@@ -80,9 +81,12 @@ fn client_that_does_not_read_is_disconnected() {
         honest.produce("t", &vec![3; 900 * 1024]);
     }
     let mut greedy = Client::connect(server.address);
-    let requests: Vec<u8> = (0..40).flat_map(|_| greedy.encode(client::fetch("t", 0, 0), 11)).collect();
+    let requests: Vec<u8> =
+        (0..40).flat_map(|_| greedy.encode(client::fetch("t", 0, 0), 11)).collect();
     greedy.socket.write_all(&requests).unwrap();
-    server.wait_until("the client that does not read is cut off", |counts| counts.connections_cut == 1);
+    server.wait_until("the client that does not read is cut off", |counts| {
+        counts.connections_cut == 1
+    });
     server.wait_until("only the honest client is left", |counts| counts.connections_open == 1);
     assert_eq!(honest.produce("t", b"x"), 10);
     server.wait_until("its requests hold no bytes", |_| server.queued_bytes() == 0);
@@ -116,13 +120,16 @@ fn long_checks_yield_and_end_with_their_connection() {
         partition_data: (0..BATCHES).map(partition).collect(),
         ..Default::default()
     }];
-    greedy.send(ProduceRequest { acks: 1, timeout_ms: 30_000, topic_data, ..Default::default() }, 9);
+    greedy
+        .send(ProduceRequest { acks: 1, timeout_ms: 30_000, topic_data, ..Default::default() }, 9);
     server.wait_until("the request is there", |_| server.queued_bytes() > records.len() * 100);
 
     let mut small = BatchBuilder::new().compression(Codec::Lz4, None);
     small.push(Timestamp(1_700_000_000_000), None, Some(b"honest"));
-    let partition_data = vec![PartitionProduceData { index: 0, records: Some(small.build().to_bytes()) }];
-    let topic_data = vec![TopicProduceData { name: "t".to_owned(), partition_data, ..Default::default() }];
+    let partition_data =
+        vec![PartitionProduceData { index: 0, records: Some(small.build().to_bytes()) }];
+    let topic_data =
+        vec![TopicProduceData { name: "t".to_owned(), partition_data, ..Default::default() }];
     let begun = Instant::now();
     let request = ProduceRequest { acks: 1, timeout_ms: 30_000, topic_data, ..Default::default() };
     client::base_offset(&honest.call(request, 9));

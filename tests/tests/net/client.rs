@@ -14,7 +14,8 @@ use quipu_core::wire::{self, ErrorCode, Out, Request, RequestHeader, Response};
 
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// A connection to a broker. It may have several requests in flight. Their responses must arrive in order.
+/// A connection to a broker. It may have several requests in flight. Their responses must arrive in
+/// order.
 pub(crate) struct Client {
     pub(crate) socket: TcpStream,
     next: i32,
@@ -30,7 +31,8 @@ impl Client {
         Client { socket, next: 1, waiting: Default::default() }
     }
 
-    /// Encodes a request. [`Client::answer`] then expects its response, unless the request has `acks=0`.
+    /// Encodes a request. [`Client::answer`] then expects its response, unless the request has
+    /// `acks=0`.
     pub(crate) fn encode(&mut self, request: impl Into<Request>, version: i16) -> Bytes {
         let request = request.into();
         let header = RequestHeader {
@@ -59,7 +61,10 @@ impl Client {
         let frame = self.frame().unwrap();
         let (correlation_id, response) =
             wire::decode_response(header.api_key, header.version, &frame).unwrap();
-        assert_eq!(correlation_id, header.correlation_id, "answers must come in the order of the requests");
+        assert_eq!(
+            correlation_id, header.correlation_id,
+            "answers must come in the order of the requests"
+        );
         response
     }
 
@@ -100,7 +105,9 @@ impl Client {
             ..Default::default()
         };
         let request = CreateTopicsRequest { topics: vec![topic], ..Default::default() };
-        let Response::CreateTopics(created) = self.call(request, 5) else { panic!("another answer") };
+        let Response::CreateTopics(created) = self.call(request, 5) else {
+            panic!("another answer")
+        };
         assert_eq!(created.topics[0].error_code, ErrorCode::NONE, "{created:?}");
     }
 
@@ -128,14 +135,17 @@ pub(crate) fn produce(topic: &str, value: &[u8], acks: i16) -> ProduceRequest {
 }
 
 pub(crate) fn base_offset(answer: &Response) -> i64 {
-    let Response::Produce(produced) = answer else { panic!("not an answer to Produce: {answer:?}") };
+    let Response::Produce(produced) = answer else {
+        panic!("not an answer to Produce: {answer:?}")
+    };
     let partition = &produced.responses[0].partition_responses[0];
     assert_eq!(partition.error_code, ErrorCode::NONE, "{partition:?}");
     partition.base_offset
 }
 
 pub(crate) fn fetch(topic: &str, from: i64, max_wait_ms: i32) -> FetchRequest {
-    let partition = FetchPartition { fetch_offset: from, partition_max_bytes: 1 << 20, ..Default::default() };
+    let partition =
+        FetchPartition { fetch_offset: from, partition_max_bytes: 1 << 20, ..Default::default() };
     FetchRequest {
         max_wait_ms,
         min_bytes: 1,

@@ -1,4 +1,5 @@
-//! Several nodes of one cluster in one process, on real ports: elections, cluster ids, and nodes of other clusters.
+//! Several nodes of one cluster in one process, on real ports: elections, cluster ids, and nodes of
+//! other clusters.
 
 use std::collections::BTreeSet;
 use std::io::Read;
@@ -18,8 +19,9 @@ use crate::peer::{self, PATIENCE, me};
 
 const ALL: [i32; 3] = [1, 2, 3];
 
-/// Simulated disks of four brokers, of which 1 to 3 are the usual voters, and a loopback address that only this test
-/// uses. On Linux a process can use all of 127.0.0.0/8, so no other process has taken the ports.
+/// Simulated disks of four brokers, of which 1 to 3 are the usual voters, and a loopback address
+/// that only this test uses. On Linux a process can use all of 127.0.0.0/8, so no other process has
+/// taken the ports.
 struct Site {
     ip: Ipv4Addr,
     disks: [SimDisk; 4],
@@ -51,7 +53,8 @@ impl Site {
 
     fn config_among(&self, id: i32, voters: &[i32]) -> BrokerConfig {
         let mut settings = Settings::new();
-        let named: Vec<String> = voters.iter().map(|id| format!("{id}@{}", self.peer_address(*id))).collect();
+        let named: Vec<String> =
+            voters.iter().map(|id| format!("{id}@{}", self.peer_address(*id))).collect();
         settings.set("node.id", &id.to_string()).unwrap();
         settings.set("quipu.voters", &named.join(",")).unwrap();
         settings.set("quipu.peer.listen", &self.peer_address(id).to_string()).unwrap();
@@ -69,7 +72,8 @@ impl Site {
         };
         let disk = self.disks[id as usize - 1].clone();
         let (store, found) =
-            Store::open(disk, StoreOptions::default(), &identity, Timestamp(1_700_000_000_000)).unwrap();
+            Store::open(disk, StoreOptions::default(), &identity, Timestamp(1_700_000_000_000))
+                .unwrap();
         let options = NodeOptions {
             peer_security: Default::default(),
             limits: Limits::of(&config),
@@ -134,7 +138,8 @@ fn wait_until(what: &str, mut is_so: impl FnMut() -> bool) {
     }
 }
 
-/// Waits until all members know the same cluster id, and the same leader in the same epoch, later than `after`.
+/// Waits until all members know the same cluster id, and the same leader in the same epoch, later
+/// than `after`.
 fn agreed(members: &[Member], after: Option<LeaderEpoch>) -> (LeaderEpoch, BrokerId, String) {
     let mut all = None;
     wait_until("they agree", || {
@@ -188,7 +193,8 @@ fn broker_of_another_cluster_is_refused_in_place_of_a_voter() {
     members.retain(|m| m.id != 2);
     let stranger = peer::Broker::start_at(site.peer_address(2), me(2, "another"), |_| {});
     stranger.know(&[(BrokerId(1), site.peer_address(1)), (BrokerId(3), site.peer_address(3))]);
-    let is_other = |why: Option<String>| why.is_some_and(|why| why.contains("to cluster \"another\""));
+    let is_other =
+        |why: Option<String>| why.is_some_and(|why| why.contains("to cluster \"another\""));
     stranger.wait_until("both turn it away", |stranger| {
         is_other(stranger.link(BrokerId(1)).trouble) && is_other(stranger.link(BrokerId(3)).trouble)
     });
@@ -205,7 +211,10 @@ fn node_without_its_voters_can_be_stopped() {
     let mut site = Site::new();
     let member = site.start(1);
     let mut client = TcpStream::connect(member.node().local_addr().unwrap()).unwrap();
-    assert_eq!((member.node().phase(), member.leader(), member.cluster()), (Phase::Starting, None, None));
+    assert_eq!(
+        (member.node().phase(), member.leader(), member.cluster()),
+        (Phase::Starting, None, None)
+    );
     drop(member);
     // The connection was never accepted, so it is closed or reset.
     assert_eq!(client.read(&mut [0]).unwrap_or(0), 0);
@@ -217,7 +226,8 @@ fn peer_port_in_use_is_reported() {
     let _taken = std::net::TcpListener::bind(site.peer_address(1)).unwrap();
     let error = site.try_start(site.config(1)).err().expect("nobody listens twice");
     assert_eq!(error.kind(), std::io::ErrorKind::AddrInUse);
-    let why = error.get_ref().and_then(|why| why.downcast_ref::<CannotListen>()).expect("it says where");
+    let why =
+        error.get_ref().and_then(|why| why.downcast_ref::<CannotListen>()).expect("it says where");
     assert_eq!((why.address, why.is_for_peers), (site.peer_address(1), true));
 }
 
@@ -240,8 +250,13 @@ fn linked(members: &[Member]) {
     let ids: BTreeSet<i32> = members.iter().map(|m| m.id).collect();
     wait_until("all are linked", || {
         members.iter().all(|m| {
-            let up: BTreeSet<i32> =
-                m.node().links().iter().filter(|(_, link)| link.is_up).map(|(id, _)| id.0).collect();
+            let up: BTreeSet<i32> = m
+                .node()
+                .links()
+                .iter()
+                .filter(|(_, link)| link.is_up)
+                .map(|(id, _)| id.0)
+                .collect();
             up.union(&[m.id].into()).copied().collect::<BTreeSet<i32>>() == ids
         })
     });

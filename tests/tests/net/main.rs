@@ -1,4 +1,5 @@
-//! Tests of the shell with real sockets, in one process: order of responses, invalid input, limits, links between brokers.
+//! Tests of the shell with real sockets, in one process: order of responses, invalid input, limits,
+//! links between brokers.
 
 mod ahead;
 mod bad_input;

@@ -14,7 +14,8 @@ fn responses_keep_the_order_of_waiting_requests() {
     let server = Server::start(|_| {});
     let mut client = Client::connect(server.address);
     client.create_topic("t");
-    // The fetch waits for the record of the produce request behind it. The metadata response is ready at once.
+    // The fetch waits for the record of the produce request behind it. The metadata response is
+    // ready at once.
     client.send(client::fetch("t", 0, 20_000), 11);
     client.send(client::produce("t", b"one", 1), 9);
     client.send(MetadataRequest::default(), 9);
@@ -56,7 +57,11 @@ fn produce_with_acks_0_gets_no_response() {
     for _ in 0..200 {
         client.send(client::produce("t", b"quiet", 0), 9);
     }
-    assert_eq!(client.produce("t", b"loud"), 200, "the only answer, and the silent ones came before");
+    assert_eq!(
+        client.produce("t", b"loud"),
+        200,
+        "the only answer, and the silent ones came before"
+    );
 }
 
 #[test]

@@ -1,4 +1,5 @@
-//! Brokers that only exchange messages, each in its own runtime, and a raw connection that pretends to be a broker.
+//! Brokers that only exchange messages, each in its own runtime, and a raw connection that pretends
+//! to be a broker.
 
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
@@ -54,14 +55,19 @@ impl Broker {
         Broker::start_at("127.0.0.1:0".parse().unwrap(), me(id, "A"), change)
     }
 
-    pub(crate) fn start_at(listen: SocketAddr, me: Me, change: impl FnOnce(&mut PeerLimits)) -> Broker {
+    pub(crate) fn start_at(
+        listen: SocketAddr,
+        me: Me,
+        change: impl FnOnce(&mut PeerLimits),
+    ) -> Broker {
         let mut builder = tokio::runtime::Builder::new_multi_thread();
         let runtime = builder.worker_threads(2).enable_all().build().unwrap();
         // Messages must not expire in their queue on a busy machine.
         let mut limits = PeerLimits { queue_wait: PATIENCE, ..PeerLimits::default() };
         change(&mut limits);
         let (id, addresses) = (me.id, BTreeMap::new());
-        let options = PeerOptions { security: Default::default(), me, listen, addresses, seed: 1, limits };
+        let options =
+            PeerOptions { security: Default::default(), me, listen, addresses, seed: 1, limits };
         let (tell, heard) = channel();
         let ((tell_absent, absent), (tell_unlinked, unlinked)) = (channel(), channel());
         // Sending fails while the `Broker` is being dropped, and that does not matter.

@@ -14,10 +14,13 @@ use quipu_core::wire::messages::api_versions::ApiVersionsRequest;
 use quipu_net::peer::PeerLimits;
 
 use crate::client::Client;
-use crate::peer::{Broker, PATIENCE, Stranger, batch, bytes, introduce, me, number, numbered, records};
+use crate::peer::{
+    Broker, PATIENCE, Stranger, batch, bytes, introduce, me, number, numbered, records,
+};
 use crate::server::Server;
 
-/// Starts broker 2, which accepts broker 1. Also returns the listener at broker 1's address, which never answers.
+/// Starts broker 2, which accepts broker 1. Also returns the listener at broker 1's address, which
+/// never answers.
 fn listening(change: impl FnOnce(&mut PeerLimits)) -> (Broker, TcpListener) {
     let (broker, mute) = (Broker::start_with(2, change), mute());
     broker.know(&[(BrokerId(1), mute.local_addr().unwrap())]);
@@ -39,7 +42,9 @@ fn peers_exchange_messages_with_unchanged_records() {
     let (from, message) = b.hear();
     assert_eq!((from, number(&message)), (a.id, 1));
     let PeerMessage::Quorum(message) = message else { panic!("not of the quorum: {message:?}") };
-    let Body::Answer(QuorumAnswer::Records { batches, .. }) = message.body else { panic!("other words") };
+    let Body::Answer(QuorumAnswer::Records { batches, .. }) = message.body else {
+        panic!("other words")
+    };
     let whole = |batches: &[Batch]| batches.iter().map(Batch::to_bytes).collect::<Vec<_>>();
     assert!(whole(&batches) == whole(&sent), "the same bytes");
     let (from, message) = a.hear();
@@ -48,7 +53,8 @@ fn peers_exchange_messages_with_unchanged_records() {
 
 #[test]
 fn peer_messages_arrive_in_order() {
-    let (a, b) = (Broker::start_with(1, |limits| limits.queue_messages = 10_000), Broker::start(2, "A"));
+    let (a, b) =
+        (Broker::start_with(1, |limits| limits.queue_messages = 10_000), Broker::start(2, "A"));
     introduce(&a, &b);
     (0..5000).for_each(|n| a.send(b.id, numbered(n)));
     let heard: Vec<u64> = (0..5000).map(|_| number(&b.hear().1)).collect();
@@ -63,7 +69,10 @@ fn broker_of_another_cluster_is_refused_with_a_reason() {
     a.send(b.id, numbered(1));
     for (broker, other) in [(&a, &b), (&b, &a)] {
         broker.wait_until("it is told why", |broker| {
-            broker.link(other.id).trouble.is_some_and(|why| why.contains("\"A\"") && why.contains("\"B\""))
+            broker
+                .link(other.id)
+                .trouble
+                .is_some_and(|why| why.contains("\"A\"") && why.contains("\"B\""))
         });
         broker.wait_until("it was tried again", |broker| broker.counts().refused > 2);
         assert!(!broker.link(other.id).is_up);
@@ -85,7 +94,9 @@ fn greeting_for_another_broker_is_refused_with_a_reason() {
     ] {
         let mut stranger = Stranger::connect(broker.address);
         stranger.say(&hello.to_bytes());
-        let Reception::Refused(why) = stranger.reception() else { panic!("{words}: it was welcome") };
+        let Reception::Refused(why) = stranger.reception() else {
+            panic!("{words}: it was welcome")
+        };
         assert!(why.contains(words), "{words}: {why}");
         assert!(stranger.is_closed());
     }
@@ -100,7 +111,8 @@ fn clients_at_the_peer_port_are_refused() {
     let mut kafka = Client::connect(broker.address);
     kafka.send(ApiVersionsRequest::default(), 3);
     assert!(kafka.is_closed());
-    for bytes in [&b"GET / HTTP/1.1\r\nHost: x\r\n\r\n"[..], &[0x16, 3, 1, 0, 200, 1, 0], b"QPEER\x02......"]
+    for bytes in
+        [&b"GET / HTTP/1.1\r\nHost: x\r\n\r\n"[..], &[0x16, 3, 1, 0, 200, 1, 0], b"QPEER\x02......"]
     {
         let mut stranger = Stranger::connect(broker.address);
         stranger.say(bytes);
@@ -146,7 +158,8 @@ fn link_returns_with_its_broker() {
 
 #[test]
 fn full_queue_drops_the_oldest_messages() {
-    let a = Broker::start_with(1, |limits| (limits.queue_messages, limits.queue_bytes) = (10, 100_000));
+    let a =
+        Broker::start_with(1, |limits| (limits.queue_messages, limits.queue_bytes) = (10, 100_000));
     let b = Broker::start(2, "A");
     let mute = mute();
     a.know(&[(b.id, mute.local_addr().unwrap())]);
@@ -243,7 +256,8 @@ fn keep_alives_cross_an_idle_link() {
 #[test]
 fn dead_link_is_detected_and_reopened() {
     let (broker, listener) = listening(|limits| {
-        (limits.keep_alive, limits.unanswered) = (Duration::from_millis(20), Duration::from_millis(300));
+        (limits.keep_alive, limits.unanswered) =
+            (Duration::from_millis(20), Duration::from_millis(300));
     });
     let mut held = Vec::new();
     for life in 1..=3 {
@@ -259,7 +273,8 @@ fn dead_link_is_detected_and_reopened() {
 #[test]
 fn broker_may_learn_its_cluster_late() {
     let newborn = Me { cluster: None, ..me(2, "A") };
-    let (a, b) = (Broker::start(1, "A"), Broker::start_at("127.0.0.1:0".parse().unwrap(), newborn, |_| {}));
+    let (a, b) =
+        (Broker::start(1, "A"), Broker::start_at("127.0.0.1:0".parse().unwrap(), newborn, |_| {}));
     introduce(&a, &b);
     a.send(b.id, numbered(1));
     assert_eq!(number(&b.hear().1), 1);
@@ -274,12 +289,15 @@ fn broker_may_learn_its_cluster_late() {
     assert!(b.peers().links().is_empty());
     b.learn("B");
     b.know(&[(a.id, a.address)]);
-    a.wait_until("it is refused", |a| a.link(b.id).trouble.is_some_and(|why| why.contains("\"B\"")));
+    a.wait_until("it is refused", |a| {
+        a.link(b.id).trouble.is_some_and(|why| why.contains("\"B\""))
+    });
 }
 
 #[test]
 fn last_messages_are_delivered_before_the_links_end() {
-    let (a, b) = (Broker::start_with(1, |limits| limits.queue_messages = 10_000), Broker::start(2, "A"));
+    let (a, b) =
+        (Broker::start_with(1, |limits| limits.queue_messages = 10_000), Broker::start(2, "A"));
     introduce(&a, &b);
     a.send(b.id, numbered(0));
     assert_eq!(number(&b.hear().1), 0);
@@ -317,7 +335,8 @@ fn unknown_broker_is_answered_while_it_is_connected() {
     let Reception::Refused(why) = reception else { panic!("one too many was taken in") };
     assert!(why.contains("already accepts 1 other"), "{why}");
     drop(voice);
-    broker.wait_until("it is forgotten", |broker| !broker.peers().links().contains_key(&BrokerId(9)));
+    broker
+        .wait_until("it is forgotten", |broker| !broker.peers().links().contains_key(&BrokerId(9)));
     assert!(link.is_closed());
 }
 

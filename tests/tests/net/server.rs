@@ -28,17 +28,24 @@ impl Server {
 
     /// Starts a node with these configs and with limits that `change` adjusts.
     pub(crate) fn start_with(config: BrokerConfig, change: impl FnOnce(&mut Limits)) -> Server {
-        let runtime =
-            tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
+        let runtime = tokio::runtime::Builder::new_multi_thread()
+            .worker_threads(2)
+            .enable_all()
+            .build()
+            .unwrap();
         let identity = FreshIdentity {
             cluster_id: None,
             new_cluster_id: "AAAAAAAAAAAAAAAAAAAAAA".to_owned(),
             node_id: 1,
             directory_id: [7; 16],
         };
-        let (store, found) =
-            Store::open(SimDisk::new(1), StoreOptions::default(), &identity, Timestamp(1_700_000_000_000))
-                .unwrap();
+        let (store, found) = Store::open(
+            SimDisk::new(1),
+            StoreOptions::default(),
+            &identity,
+            Timestamp(1_700_000_000_000),
+        )
+        .unwrap();
         let mut limits = Limits::of(&config);
         change(&mut limits);
         let listeners = vec![ListenerOptions {
@@ -81,7 +88,11 @@ impl Server {
     pub(crate) fn wait_until(&self, what: &str, is_so: impl Fn(&Counts) -> bool) {
         let start = Instant::now();
         while !is_so(&self.counts()) {
-            assert!(start.elapsed() < PATIENCE, "not so after {PATIENCE:?}: {what}; {:?}", self.counts());
+            assert!(
+                start.elapsed() < PATIENCE,
+                "not so after {PATIENCE:?}: {what}; {:?}",
+                self.counts()
+            );
             std::thread::sleep(Duration::from_millis(5));
         }
     }

@@ -1,4 +1,5 @@
-//! `cluster health` and `doctor` after brokers were killed: both report what is wrong and what to do.
+//! `cluster health` and `doctor` after brokers were killed: both report what is wrong and what to
+//! do.
 
 use std::time::{Duration, Instant};
 
@@ -24,7 +25,8 @@ fn say(fleet: &Fleet, asked: &[i32], words: &[&str]) {
     loop {
         let last = told(fleet, asked);
         if last.iter().all(|text| words.iter().all(|word| text.contains(word))) {
-            // The addresses that the brokers advertise are correct, so `doctor` must not report them.
+            // The addresses that the brokers advertise are correct, so `doctor` must not report
+            // them.
             return assert!(!last[1].contains("sends clients to"), "{}", last[1]);
         }
         let [health, doctor] = last;
@@ -54,7 +56,13 @@ fn health_and_doctor_report_dead_brokers_with_a_remedy() {
     say(
         &fleet,
         &[1, 2],
-        &["broker 3 (", ") is down: connection refused", "Start it", "alone-0", "Start its brokers 3"],
+        &[
+            "broker 3 (",
+            ") is down: connection refused",
+            "Start it",
+            "alone-0",
+            "Start its brokers 3",
+        ],
     );
 
     fleet.process(2).kill();
@@ -62,7 +70,11 @@ fn health_and_doctor_report_dead_brokers_with_a_remedy() {
     say(
         &fleet,
         &[1],
-        &[lost, "2 of the voters 1,2,3 must run; 2,3 do not answer: start them", "--recover-quorum"],
+        &[
+            lost,
+            "2 of the voters 1,2,3 must run; 2,3 do not answer: start them",
+            "--recover-quorum",
+        ],
     );
 
     for id in [2, 3] {

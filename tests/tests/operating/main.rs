@@ -1,4 +1,5 @@
-//! The command line with real brokers: the daily work of operators, and what the commands report when something is wrong.
+//! The command line with real brokers: the daily work of operators, and what the commands report
+//! when something is wrong.
 
 mod health;
 mod moving;

@@ -7,7 +7,8 @@ use crate::{THREE, done};
 
 /// Starts three voters and a fourth broker without a vote.
 fn four() -> Fleet {
-    let mut fleet = Fleet::new(4, &["default.replication.factor=2", "broker.session.timeout.ms=9000"]);
+    let mut fleet =
+        Fleet::new(4, &["default.replication.factor=2", "broker.session.timeout.ms=9000"]);
     let voters = fleet.voters(&THREE);
     THREE.iter().for_each(|id| fleet.start(*id, &["--voters", &voters]));
     fleet.start(4, &["--voters", &voters]);
@@ -34,11 +35,18 @@ fn broker_is_emptied_stopped_and_unregistered() {
     assert!(before.iter().all(|ids| !ids.contains('3')), "{before:?}");
     done(&fleet, &["cluster", "reassign", "--from", "2", "--to", "3", "--wait"]);
     let after = before.iter().map(|ids| ids.replace('2', "3")).collect::<Vec<_>>();
-    assert_eq!(replicas(&fleet, "orders"), after, "broker 3 takes the place of 2, and nothing else moves");
+    assert_eq!(
+        replicas(&fleet, "orders"),
+        after,
+        "broker 3 takes the place of 2, and nothing else moves"
+    );
 
     let planned = done(&fleet, &["cluster", "reassign", "--from", "4", "--dry-run"]);
     assert!(planned.contains("this was a dry run"), "{planned}");
-    assert!(replicas(&fleet, "orders").iter().any(|ids| ids.contains('4')), "a dry run moves nothing");
+    assert!(
+        replicas(&fleet, "orders").iter().any(|ids| ids.contains('4')),
+        "a dry run moves nothing"
+    );
     let moved = done(&fleet, &["cluster", "reassign", "--from", "4", "--wait"]);
     assert!(moved.contains("all replicas are in place"), "{moved}");
     assert!(!replicas(&fleet, "orders").iter().any(|ids| ids.contains('4')));
@@ -62,17 +70,28 @@ fn replicas_are_added_and_a_stuck_reassignment_is_cancelled() {
     assert_eq!(three.split(',').count(), 3, "{three}");
     assert!(done(&fleet, &more).contains("nothing to move"));
 
-    done(&fleet, &["cluster", "reassign", "-t", "orders", "-p", "0", "-r", "2", "--to", "2,1", "--wait"]);
-    assert_eq!(replicas(&fleet, "orders"), ["2,1"], "the first that is named is the preferred leader");
+    done(
+        &fleet,
+        &["cluster", "reassign", "-t", "orders", "-p", "0", "-r", "2", "--to", "2,1", "--wait"],
+    );
+    assert_eq!(
+        replicas(&fleet, "orders"),
+        ["2,1"],
+        "the first that is named is the preferred leader"
+    );
     fleet.process(4).pause();
-    let told = fleet
-        .quipu(&[1, 2], &["cluster", "reassign", "-t", "orders", "--to", "4,1", "--wait", "--timeout", "3"]);
+    let told = fleet.quipu(
+        &[1, 2],
+        &["cluster", "reassign", "-t", "orders", "--to", "4,1", "--wait", "--timeout", "3"],
+    );
     assert!(told.code == 1 && told.text.contains("nothing has moved for 3 s"), "{told:?}");
     let listed = done(&fleet, &["cluster", "reassign", "--list"]);
     assert!(listed.contains("ADDING") && listed.contains("orders"), "{listed}");
     let ended = done(&fleet, &["cluster", "reassign", "--cancel"]);
     assert!(ended.contains("cancelled: orders-0"), "{ended}");
-    assert!(done(&fleet, &["cluster", "reassign", "--list"]).contains("nothing is being reassigned"));
+    assert!(
+        done(&fleet, &["cluster", "reassign", "--list"]).contains("nothing is being reassigned")
+    );
     assert_eq!(
         replicas(&fleet, "orders"),
         ["1,2"],
@@ -85,7 +104,8 @@ fn replicas_are_added_and_a_stuck_reassignment_is_cancelled() {
 fn impossible_reassignments_are_refused_with_a_remedy() {
     let fleet = four();
     done(&fleet, &["topic", "create", "orders"]);
-    for words in [&["--to", "1,2"][..], &["-t", "orders"], &["-r", "2"], &["--list", "--from", "1"]] {
+    for words in [&["--to", "1,2"][..], &["-t", "orders"], &["-r", "2"], &["--list", "--from", "1"]]
+    {
         let told = fleet.quipu(&THREE, &[&["cluster", "reassign"], words].concat());
         assert!(told.code == 2 && told.text.contains("Usage"), "{words:?}: {told:?}");
     }

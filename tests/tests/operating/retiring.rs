@@ -72,9 +72,11 @@ fn only_holder_is_unregistered_once_its_records_are_given_up() {
     fleet.stop(4);
 
     until("the refusal names the way out", PATIENCE, || {
-        refused(&fleet, &["cluster", "unregister", "4"]).contains("quipu cluster elect --unclean -t orders")
+        refused(&fleet, &["cluster", "unregister", "4"])
+            .contains("quipu cluster elect --unclean -t orders")
     });
-    let stuck = refused(&fleet, &["cluster", "reassign", "--from", "4", "--wait", "--timeout", "2"]);
+    let stuck =
+        refused(&fleet, &["cluster", "reassign", "--from", "4", "--wait", "--timeout", "2"]);
     assert!(
         stuck.contains("no source to copy from for orders-0") && !stuck.contains("all copied"),
         "{stuck}"

@@ -8,11 +8,14 @@ use crate::{THREE, done};
 
 /// Begins a transaction with one record of the topic orders.
 fn begin(fleet: &Fleet, id: &str) -> BaseProducer {
-    let producer: BaseProducer =
-        config(&fleet.bootstrap(&[1]), &[("transactional.id", id)]).create().expect("valid configs");
+    let producer: BaseProducer = config(&fleet.bootstrap(&[1]), &[("transactional.id", id)])
+        .create()
+        .expect("valid configs");
     producer.init_transactions(PATIENCE).expect("the coordinator answers");
     producer.begin_transaction().expect("no transaction is open");
-    producer.send(BaseRecord::<(), str>::to("orders").partition(0).payload("v")).expect("the queue has room");
+    producer
+        .send(BaseRecord::<(), str>::to("orders").partition(0).payload("v"))
+        .expect("the queue has room");
     producer.flush(PATIENCE).expect("the record is acknowledged");
     producer
 }
@@ -30,10 +33,16 @@ fn only_a_transaction_that_hangs_is_aborted() {
     assert!(all.contains("CompleteCommit") && all.contains("Ongoing"), "{all}");
     for filter in [&["--state", "ongoing"][..], &["--longer-than", "0.001"]] {
         let listed = done(&fleet, &[&["txn", "list", "--format", "json"], filter].concat());
-        assert!(listed.contains(r#""transactional_id":"open""#) && !listed.contains("done"), "{listed}");
+        assert!(
+            listed.contains(r#""transactional_id":"open""#) && !listed.contains("done"),
+            "{listed}"
+        );
     }
     let described = done(&fleet, &["txn", "describe", "open"]);
-    assert!(described.contains("state Ongoing") && described.ends_with("orders  0\n"), "{described}");
+    assert!(
+        described.contains("state Ongoing") && described.ends_with("orders  0\n"),
+        "{described}"
+    );
 
     let abort = ["txn", "abort", "--topic", "orders", "--partition", "0"];
     let refused = fleet.quipu(&[1], &abort);
@@ -47,5 +56,8 @@ fn only_a_transaction_that_hangs_is_aborted() {
     let aborted = done(&fleet, &abort);
     assert!(aborted.starts_with("aborted the transaction at offset 2 of orders-0"), "{aborted}");
     let again = fleet.quipu(&[1], &abort);
-    assert!(again.code == 1 && again.text.contains("no transaction is open in orders-0"), "{again:?}");
+    assert!(
+        again.code == 1 && again.text.contains("no transaction is open in orders-0"),
+        "{again:?}"
+    );
 }

@@ -21,7 +21,9 @@ pub(crate) fn topic(name: &str, partitions: i32, replicas: i16) -> CreatableTopi
 /// Requests a topic and returns the result.
 pub(crate) fn created(client: &mut Client, topic: CreatableTopic) -> CreatableTopicResult {
     let request = CreateTopicsRequest { topics: vec![topic], ..Default::default() };
-    let Response::CreateTopics(mut told) = client.call(request, 5) else { panic!("another answer") };
+    let Response::CreateTopics(mut told) = client.call(request, 5) else {
+        panic!("another answer")
+    };
     told.topics.remove(0)
 }
 
@@ -30,14 +32,19 @@ fn attack_19_names_that_are_paths() {
     let mut scene = Scene::new();
     let mut attacker = scene.attacker();
     let long = "x".repeat(250);
-    for name in ["", ".", "..", "../../etc/passwd", "a/b", "a\\b", "a\0b", "é", " ", long.as_str()] {
+    for name in ["", ".", "..", "../../etc/passwd", "a/b", "a\\b", "a\0b", "é", " ", long.as_str()]
+    {
         let told = created(&mut attacker, topic(name, 1, 1));
         assert_eq!(told.error_code, ErrorCode::INVALID_TOPIC_EXCEPTION, "{name:?}");
     }
     assert_eq!(created(&mut attacker, topic(&"x".repeat(249), 1, 1)).error_code, ErrorCode::NONE);
     assert_eq!(created(&mut attacker, topic("a.b", 1, 1)).error_code, ErrorCode::NONE);
     let collides = created(&mut attacker, topic("a_b", 1, 1));
-    assert_eq!(collides.error_code, ErrorCode::INVALID_TOPIC_EXCEPTION, "metrics could not tell them apart");
+    assert_eq!(
+        collides.error_code,
+        ErrorCode::INVALID_TOPIC_EXCEPTION,
+        "metrics could not tell them apart"
+    );
     drop(attacker);
     scene.serves_on("odd names");
 }
@@ -60,12 +67,19 @@ fn attack_35_topics_of_a_million_partitions() {
         let told = created(&mut attacker, topic("kept", 1, replicas));
         assert_eq!(told.error_code, ErrorCode::INVALID_REPLICATION_FACTOR, "{replicas}");
     }
-    for at in [vec![(0, 1), (0, 1)], vec![(1, 1)], vec![(0, 1), (2, 1)], vec![(0, 9)], vec![(i32::MIN, 1)]] {
+    for at in [
+        vec![(0, 1), (0, 1)],
+        vec![(1, 1)],
+        vec![(0, 1), (2, 1)],
+        vec![(0, 9)],
+        vec![(i32::MIN, 1)],
+    ] {
         let assignments = at.iter().map(|(partition_index, id)| CreatableReplicaAssignment {
             partition_index: *partition_index,
             broker_ids: vec![*id],
         });
-        let wanted = CreatableTopic { assignments: assignments.collect(), ..topic("placed", -1, -1) };
+        let wanted =
+            CreatableTopic { assignments: assignments.collect(), ..topic("placed", -1, -1) };
         assert_ne!(created(&mut attacker, wanted).error_code, ErrorCode::NONE, "{at:?}");
     }
     let long = "9".repeat(30_000);
@@ -73,7 +87,8 @@ fn attack_35_topics_of_a_million_partitions() {
         [("retention.ms", long.as_str()), (long.as_str(), "1"), ("cleanup.policy", long.as_str())]
     {
         let config = CreatableTopicConfig { name: name.into(), value: Some(value.into()) };
-        let told = created(&mut attacker, CreatableTopic { configs: vec![config], ..topic("set", 1, 1) });
+        let told =
+            created(&mut attacker, CreatableTopic { configs: vec![config], ..topic("set", 1, 1) });
         assert_eq!(told.error_code, ErrorCode::INVALID_CONFIG);
         let why = told.error_message.unwrap_or_default();
         assert!(why.len() < 1_000, "{} bytes: {}", why.len(), &why[..200]);

@@ -26,10 +26,13 @@ fn produce(records: Vec<u8>) -> ProduceRequest {
 }
 
 impl Scene {
-    /// Produces these bytes and returns the error code. Checks that the honest client is still served.
+    /// Produces these bytes and returns the error code. Checks that the honest client is still
+    /// served.
     fn error_of(&mut self, what: &str, records: Vec<u8>) -> ErrorCode {
         let mut attacker = self.attacker();
-        let Response::Produce(told) = attacker.call(produce(records), 9) else { panic!("another answer") };
+        let Response::Produce(told) = attacker.call(produce(records), 9) else {
+            panic!("another answer")
+        };
         let partition = &told.responses[0].partition_responses[0];
         assert!(
             partition.error_code == ErrorCode::NONE || partition.base_offset == -1,
@@ -48,7 +51,8 @@ fn two_records() -> BatchBuilder {
     batch
 }
 
-/// Returns the bytes of a batch with `bytes` written at position `at`. If `sealed`, the checksum is corrected.
+/// Returns the bytes of a batch with `bytes` written at position `at`. If `sealed`, the checksum is
+/// corrected.
 fn changed(batch: &Batch, at: usize, bytes: &[u8], sealed: bool) -> Vec<u8> {
     let mut all = batch.to_bytes().to_vec();
     all[at..at + bytes.len()].copy_from_slice(bytes);
@@ -119,6 +123,9 @@ fn attack_14_batches_whose_headers_lie() {
 fn attack_15_several_batches_at_once() {
     let mut scene = Scene::new();
     let batch = two_records().build().to_bytes();
-    assert_eq!(scene.error_of("two batches", [&batch[..], &batch].concat()), ErrorCode::INVALID_RECORD);
+    assert_eq!(
+        scene.error_of("two batches", [&batch[..], &batch].concat()),
+        ErrorCode::INVALID_RECORD
+    );
     assert_ne!(scene.error_of("no batch", Vec::new()), ErrorCode::NONE);
 }

@@ -8,7 +8,8 @@ use crate::{Scene, client, framed, header};
 
 #[test]
 fn attack_22_a_million_requests_and_no_ear_for_answers() {
-    let mut scene = Scene::of(Server::start(|limits| limits.stalled_answer = Duration::from_millis(300)));
+    let mut scene =
+        Scene::of(Server::start(|limits| limits.stalled_answer = Duration::from_millis(300)));
     let mut attacker = scene.attacker();
     let many = framed(&[&header(18, 0, false)]).repeat(1_000);
     let mut most = 0;
@@ -33,12 +34,14 @@ fn attack_22_a_million_requests_and_no_ear_for_answers() {
 
 #[test]
 fn attack_23_a_reader_of_one_byte_a_second() {
-    let mut scene = Scene::of(Server::start(|limits| limits.stalled_answer = Duration::from_millis(300)));
+    let mut scene =
+        Scene::of(Server::start(|limits| limits.stalled_answer = Duration::from_millis(300)));
     for _ in 0..8 {
         scene.honest.produce("t", &vec![3; 900 * 1024]);
     }
     let mut attacker = scene.attacker();
-    let requests: Vec<u8> = (0..40).flat_map(|_| attacker.encode(client::fetch("t", 0, 0), 11)).collect();
+    let requests: Vec<u8> =
+        (0..40).flat_map(|_| attacker.encode(client::fetch("t", 0, 0), 11)).collect();
     attacker.socket.write_all(&requests).expect("they are small");
     scene.server.wait_until("it is cut off", |counts| counts.connections_cut == 1);
     drop(attacker);

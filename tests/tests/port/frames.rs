@@ -16,7 +16,10 @@ const METADATA: i16 = 3;
 fn attack_01_a_size_of_two_gib() {
     let mut scene = Scene::new();
     scene.refuses("a size of 2 GiB", &i32::MAX.to_be_bytes());
-    scene.refuses("a Produce of 101 MiB", &[&(101i32 << 20).to_be_bytes()[..], &[0, 0, 0, 9]].concat());
+    scene.refuses(
+        "a Produce of 101 MiB",
+        &[&(101i32 << 20).to_be_bytes()[..], &[0, 0, 0, 9]].concat(),
+    );
 }
 
 #[test]
@@ -32,7 +35,8 @@ fn attack_03_a_size_and_then_hardly_anything() {
     let limit = Duration::from_millis(300);
     let mut scene = Scene::of(Server::start(|limits| limits.stalled_request = limit));
     let mut slow = scene.attacker();
-    // Metadata requests are small, so the broker reserves no memory for the size that this one claims.
+    // Metadata requests are small, so the broker reserves no memory for the size that this one
+    // claims.
     slow.socket
         .write_all(&[&400_000i32.to_be_bytes()[..], &METADATA.to_be_bytes()].concat())
         .expect("a beginning");
@@ -65,8 +69,10 @@ fn attack_05_a_header_full_of_tagged_fields() {
     let plain = header(METADATA, 9, false);
     // The header claims twenty million tagged fields and has none.
     scene.refuses("fields that are not there", &framed(&[&plain, &[0x80, 0xda, 0xc4, 0x09]]));
-    // This header really has a hundred thousand tagged fields, all empty. The broker knows none of them and keeps none.
-    let fields: Vec<u8> = (0..100_000u32).flat_map(|tag| varint(tag).into_iter().chain([0])).collect();
+    // This header really has a hundred thousand tagged fields, all empty. The broker knows none of
+    // them and keeps none.
+    let fields: Vec<u8> =
+        (0..100_000u32).flat_map(|tag| varint(tag).into_iter().chain([0])).collect();
     let request = framed(&[&plain, &varint(100_000), &fields, &[1, 0, 0, 0, 0]]);
     let mut attacker = scene.attacker();
     attacker.socket.write_all(&request).expect("it takes them");
@@ -97,7 +103,13 @@ fn attack_06_numbers_that_never_end() {
 fn attack_07_strings_of_impossible_lengths_and_letters() {
     let mut scene = Scene::new();
     let named = |length: i16, name: &[u8]| {
-        framed(&[&header(METADATA, 4, false), &1i32.to_be_bytes(), &length.to_be_bytes(), name, &[1]])
+        framed(&[
+            &header(METADATA, 4, false),
+            &1i32.to_be_bytes(),
+            &length.to_be_bytes(),
+            name,
+            &[1],
+        ])
     };
     for (what, request) in [
         ("a length of -2", named(-2, b"t")),
@@ -145,8 +157,8 @@ fn attack_09_versions_that_do_not_exist_and_headers_of_others() {
 fn attack_10_more_than_the_request() {
     let mut scene = Scene::new();
     let mut attacker = scene.attacker();
-    // The broker skips bytes after the body, as Kafka does, because librdkafka sends a field too many. It never reads
-    // them as the next request.
+    // The broker skips bytes after the body, as Kafka does, because librdkafka sends a field too
+    // many. It never reads them as the next request.
     let whole = attacker.encode(MetadataRequest::default(), 4);
     let more = [&header(METADATA, 4, false)[..], &[0; 5]].concat().repeat(100);
     attacker.socket.write_all(&framed(&[&whole[4..], &more])).expect("it is read");
@@ -162,7 +174,8 @@ fn attack_26_other_protocols() {
     scene.refuses("HTTP", b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n");
     scene.refuses("TLS", &[0x16, 3, 1, 0, 200, 1, 0, 0, 196, 3, 3]);
     for cut in 0..20 {
-        // Each connection ends within a request. It is half-closed, or it is reset because a response was not read.
+        // Each connection ends within a request. It is half-closed, or it is reset because a
+        // response was not read.
         let mut attacker = scene.attacker();
         let request = attacker.encode(MetadataRequest::default(), 4);
         attacker.socket.write_all(&request[..cut.min(request.len())]).expect("it is read");

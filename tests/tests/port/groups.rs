@@ -1,4 +1,5 @@
-//! Groups, offsets and fetches: clients that pretend to be brokers, and numbers at the limits of their types.
+//! Groups, offsets and fetches: clients that pretend to be brokers, and numbers at the limits of
+//! their types.
 
 use std::time::Duration;
 
@@ -10,7 +11,9 @@ use quipu_core::wire::messages::delete_records::{
 use quipu_core::wire::messages::fetch::{FetchPartition, FetchTopic};
 use quipu_core::wire::messages::find_coordinator::FindCoordinatorRequest;
 use quipu_core::wire::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol};
-use quipu_core::wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
+use quipu_core::wire::messages::list_offsets::{
+    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
+};
 use quipu_core::wire::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
@@ -30,8 +33,11 @@ fn attack_16_fetches_of_everything() {
         (greedy.max_bytes, greedy.topics[0].partitions[0].partition_max_bytes) = (bytes, bytes);
         client::fetched(&attacker.call(greedy, 11));
     }
-    let partition =
-        |partition| FetchPartition { partition, partition_max_bytes: 1 << 20, ..Default::default() };
+    let partition = |partition| FetchPartition {
+        partition,
+        partition_max_bytes: 1 << 20,
+        ..Default::default()
+    };
     let many = FetchTopic {
         topic: "t".into(),
         partitions: (0..100_000).map(partition).collect(),
@@ -78,8 +84,9 @@ fn attack_17_a_client_that_says_it_is_a_follower() {
 #[test]
 fn attack_18_what_only_brokers_say_to_one_another() {
     let mut scene = Scene::new();
-    // The API keys of LeaderAndIsr, StopReplica, UpdateMetadata, ControlledShutdown, WriteTxnMarkers, Vote, BeginQuorumEpoch,
-    // EndQuorumEpoch, AlterPartition, Envelope, FetchSnapshot, BrokerRegistration, BrokerHeartbeat, AddRaftVoter.
+    // The API keys of LeaderAndIsr, StopReplica, UpdateMetadata, ControlledShutdown,
+    // WriteTxnMarkers, Vote, BeginQuorumEpoch, EndQuorumEpoch, AlterPartition, Envelope,
+    // FetchSnapshot, BrokerRegistration, BrokerHeartbeat, AddRaftVoter.
     for key in [4, 5, 6, 7, 27, 52, 53, 54, 56, 58, 59, 62, 63, 80] {
         scene.refuses(&format!("api {key}"), &framed(&[&header(key, 0, true), &[1, 1, 0]]));
     }
@@ -88,8 +95,11 @@ fn attack_18_what_only_brokers_say_to_one_another() {
 /// Waits until the group has a coordinator. The offsets topic is created on first use.
 fn coordinated(client: &mut Client) {
     for _ in 0..1_000 {
-        let request = FindCoordinatorRequest { coordinator_keys: vec!["g".into()], ..Default::default() };
-        let Response::FindCoordinator(told) = client.call(request, 4) else { panic!("another answer") };
+        let request =
+            FindCoordinatorRequest { coordinator_keys: vec!["g".into()], ..Default::default() };
+        let Response::FindCoordinator(told) = client.call(request, 4) else {
+            panic!("another answer")
+        };
         if told.coordinators[0].error_code == ErrorCode::NONE {
             return;
         }
@@ -109,7 +119,11 @@ fn attack_20_names_that_are_meant_for_a_log() {
         committed_offset: 1,
         ..Default::default()
     };
-    let topic = OffsetCommitRequestTopic { name: "t".into(), partitions: vec![commit], ..Default::default() };
+    let topic = OffsetCommitRequestTopic {
+        name: "t".into(),
+        partitions: vec![commit],
+        ..Default::default()
+    };
     let request = OffsetCommitRequest {
         group_id: "g".into(),
         generation_id_or_member_epoch: -1,
@@ -179,14 +193,21 @@ fn attack_34_offsets_and_times_at_the_ends_of_their_types() {
     let mut scene = Scene::new();
     scene.honest.produce("t", b"one");
     let mut attacker = scene.attacker();
-    let extremes = [i64::MIN, i64::MIN + 1, -7, -6, -5, -4, -3, -2, -1, 0, 1, i64::MAX - 1, i64::MAX];
+    let extremes =
+        [i64::MIN, i64::MIN + 1, -7, -6, -5, -4, -3, -2, -1, 0, 1, i64::MAX - 1, i64::MAX];
     for number in extremes {
         let partition = DeleteRecordsPartition { partition_index: 0, offset: number };
         let topic = DeleteRecordsTopic { name: "t".into(), partitions: vec![partition] };
         if !(-1..=1).contains(&number) {
             let request = DeleteRecordsRequest { topics: vec![topic], timeout_ms: 1_000 };
-            let Response::DeleteRecords(told) = attacker.call(request, 1) else { panic!("another answer") };
-            assert_eq!(told.topics[0].partitions[0].error_code, ErrorCode::OFFSET_OUT_OF_RANGE, "{number}");
+            let Response::DeleteRecords(told) = attacker.call(request, 1) else {
+                panic!("another answer")
+            };
+            assert_eq!(
+                told.topics[0].partitions[0].error_code,
+                ErrorCode::OFFSET_OUT_OF_RANGE,
+                "{number}"
+            );
         }
         let partition = ListOffsetsPartition { timestamp: number, ..Default::default() };
         let topic = ListOffsetsTopic { name: "t".into(), partitions: vec![partition] };
@@ -196,7 +217,9 @@ fn attack_34_offsets_and_times_at_the_ends_of_their_types() {
             topics: vec![topic],
             ..Default::default()
         };
-        let Response::ListOffsets(told) = attacker.call(request, 5) else { panic!("another answer") };
+        let Response::ListOffsets(told) = attacker.call(request, 5) else {
+            panic!("another answer")
+        };
         assert!(told.topics[0].partitions[0].offset <= 3, "{number}: {told:?}");
         let Response::Fetch(told) = attacker.call(client::fetch("t", number, 0), 11) else {
             panic!("another answer")

@@ -1,5 +1,5 @@
-//! Attacks by somebody who can reach the port, one test for each row of `docs/limits.md`. After each attack, an honest
-//! client must still be served.
+//! Attacks by somebody who can reach the port, one test for each row of `docs/limits.md`. After
+//! each attack, an honest client must still be served.
 
 mod admin;
 mod batches;
@@ -50,7 +50,8 @@ impl Scene {
     /// Checks that the honest client is served, and that the broker has kept nothing of the attack.
     fn serves_on(&mut self, after: &str) {
         assert!(self.honest.produce("t", b"still here") >= 0, "after {after}");
-        self.server.wait_until("only the honest client is left", |counts| counts.connections_open == 1);
+        self.server
+            .wait_until("only the honest client is left", |counts| counts.connections_open == 1);
         self.server.wait_until("its bytes are given back", |_| self.server.queued_bytes() == 0);
     }
 }
@@ -61,11 +62,12 @@ fn framed(parts: &[&[u8]]) -> Vec<u8> {
     [&(body.len() as i32).to_be_bytes()[..], &body].concat()
 }
 
-/// Returns a request header: API key, version, correlation id, a client id of one letter, and in flexible versions an
-/// empty list of tagged fields.
+/// Returns a request header: API key, version, correlation id, a client id of one letter, and in
+/// flexible versions an empty list of tagged fields.
 fn header(key: i16, version: i16, flexible: bool) -> Vec<u8> {
     let mut bytes =
-        [&key.to_be_bytes()[..], &version.to_be_bytes(), &7i32.to_be_bytes(), &[0, 1, b'c']].concat();
+        [&key.to_be_bytes()[..], &version.to_be_bytes(), &7i32.to_be_bytes(), &[0, 1, b'c']]
+            .concat();
     bytes.extend(flexible.then_some(0));
     bytes
 }

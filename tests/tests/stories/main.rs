@@ -1,4 +1,5 @@
-//! What people build on a log, from end to end: orders, blocks of a blockchain, independent readers, retention.
+//! What people build on a log, from end to end: orders, blocks of a blockchain, independent
+//! readers, retention.
 
 mod blocks;
 mod orders;

@@ -1,5 +1,5 @@
-//! One process writes orders and another one processes them. The second one resumes at its committed offset in a new
-//! process, also after the server was killed.
+//! One process writes orders and another one processes them. The second one resumes at its
+//! committed offset in a new process, also after the server was killed.
 
 use std::process::Command;
 
@@ -7,7 +7,8 @@ use quipu_tests::kafka::{Admin, unique};
 use quipu_tests::server::Server;
 
 fn orders(args: &[&str]) -> String {
-    let output = Command::new(env!("CARGO_BIN_EXE_orders")).args(args).output().expect("the process starts");
+    let output =
+        Command::new(env!("CARGO_BIN_EXE_orders")).args(args).output().expect("the process starts");
     let errors = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "orders {args:?} ended with {}: {errors}", output.status);
     String::from_utf8(output.stdout).expect("orders are text")

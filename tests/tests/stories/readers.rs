@@ -19,8 +19,11 @@ fn filled(server: &Server, count: usize) -> String {
 }
 
 fn member(server: &Server, group: &str, topic: &str) -> BaseConsumer<DefaultConsumerContext> {
-    let configs =
-        [("auto.offset.reset", "earliest"), ("session.timeout.ms", "6000"), ("fetch.wait.max.ms", "100")];
+    let configs = [
+        ("auto.offset.reset", "earliest"),
+        ("session.timeout.ms", "6000"),
+        ("fetch.wait.max.ms", "100"),
+    ];
     let consumer = consumer(server.bootstrap(), group, &configs);
     consumer.subscribe(&[topic]).expect("a subscription is taken");
     consumer
@@ -40,15 +43,18 @@ fn sitting(server: &Server, group: &str, topic: &str, count: usize) -> Vec<usize
         next.iter().enumerate().filter_map(|(partition, next)| Some((partition, (*next)?)))
     {
         let offset = Offset::Offset(offset);
-        position.add_partition_offset(topic, partition as i32, offset).expect("an offset can be listed");
+        position
+            .add_partition_offset(topic, partition as i32, offset)
+            .expect("an offset can be listed");
     }
     consumer.commit(&position, CommitMode::Sync).expect("a commit is taken");
     numbers(&found)
 }
 
 fn numbers(found: &[(i64, Record)]) -> Vec<usize> {
-    let text =
-        |record: &Record| String::from_utf8(record.value.clone().unwrap_or_default()).unwrap_or_default();
+    let text = |record: &Record| {
+        String::from_utf8(record.value.clone().unwrap_or_default()).unwrap_or_default()
+    };
     let mut out: Vec<usize> =
         found.iter().map(|(_, record)| text(record).parse().expect("a number")).collect();
     out.sort_unstable();
@@ -79,7 +85,9 @@ fn group_replays_after_an_offset_reset() {
     let back = consumer(server.bootstrap(), &group, &[]);
     let mut start = TopicPartitionList::new();
     for partition in 0..PARTITIONS {
-        start.add_partition_offset(&topic, partition, Offset::Offset(0)).expect("an offset can be listed");
+        start
+            .add_partition_offset(&topic, partition, Offset::Offset(0))
+            .expect("an offset can be listed");
     }
     back.commit(&start, CommitMode::Sync).expect("an empty group's offsets can be set");
     assert_eq!(sitting(&server, &group, &topic, 200), everything);

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use quipu_tests::kafka::{Admin, PATIENCE, Record, consumer, now_ms, poll, read, send_all, unique, until};
+use quipu_tests::kafka::{
+    Admin, PATIENCE, Record, consumer, now_ms, poll, read, send_all, unique, until,
+};
 use quipu_tests::server::Server;
 use rdkafka::consumer::Consumer;
 use rdkafka::{Offset, TopicPartitionList};
@@ -19,7 +21,8 @@ fn start_and_end(server: &Server, topic: &str) -> (i64, i64) {
     consumer.fetch_watermarks(topic, 0, PATIENCE).expect("the server answers")
 }
 
-/// Fills a partition with records of 10 kB whose timestamps are `age_ms` old, in batches smaller than a segment.
+/// Fills a partition with records of 10 kB whose timestamps are `age_ms` old, in batches smaller
+/// than a segment.
 fn fill(server: &Server, topic: &str, count: usize, age_ms: i64) {
     let stamp = Some(now_ms() - age_ms);
     let one = |number: usize| Record { stamp, ..Record::of(0, vec![number as u8; 10_000]) };
@@ -33,16 +36,21 @@ fn fill(server: &Server, topic: &str, count: usize, age_ms: i64) {
 fn retention_by_size_deletes_the_oldest_segments() {
     let server = server();
     let topic = unique("by-size");
-    let configs =
-        [("segment.bytes", "1048576"), ("retention.bytes", "3000000"), ("file.delete.delay.ms", "100")];
+    let configs = [
+        ("segment.bytes", "1048576"),
+        ("retention.bytes", "3000000"),
+        ("file.delete.delay.ms", "100"),
+    ];
     Admin::new(server.bootstrap()).create(&topic, 1, &configs).expect("a new topic is created");
     fill(&server, &topic, 1000, 0);
 
-    // A segment has 101 to 104 records, so six segments go. A check that runs during the filling deletes fewer.
+    // A segment has 101 to 104 records, so six segments go. A check that runs during the filling
+    // deletes fewer.
     until("six segments are deleted", RETENTION, || start_and_end(&server, &topic).0 > 600);
     let (start, end) = start_and_end(&server, &topic);
     assert_eq!(end, 1000, "the end stays");
-    // Kafka keeps at least `retention.bytes`: it deletes a segment only if the rest is still as large.
+    // Kafka keeps at least `retention.bytes`: it deletes a segment only if the rest is still as
+    // large.
     let kept = (end - start) * 10_000;
     assert!((2_900_000..4_000_000).contains(&kept), "{kept} bytes are kept, from offset {start}");
     let found = read(server.bootstrap(), &topic, 0, Offset::Beginning, (end - start) as usize);

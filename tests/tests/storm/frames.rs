@@ -1,11 +1,14 @@
-//! Sends a hundred thousand random frames, most of them invalid. The broker must handle each, and its memory must not grow.
+//! Sends a hundred thousand random frames, most of them invalid. The broker must handle each, and
+//! its memory must not grow.
 
 use std::io::{Read, Write};
 
 use bytes::Bytes;
 use quipu_core::wire::messages::api_versions::ApiVersionsRequest;
 use quipu_core::wire::messages::find_coordinator::FindCoordinatorRequest;
-use quipu_core::wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
+use quipu_core::wire::messages::list_offsets::{
+    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
+};
 use quipu_core::wire::messages::metadata::MetadataRequest;
 use quipu_core::wire::{ApiKey, Request};
 use rand::seq::IndexedRandom;
@@ -17,7 +20,8 @@ use crate::server::Server;
 
 const FRAMES: u64 = 100_000;
 const WARM_UP: u64 = 10_000;
-/// The memory that the process may gain after the warm-up. This is slack of the allocator, not something kept for each frame.
+/// The memory that the process may gain after the warm-up. This is slack of the allocator, not
+/// something kept for each frame.
 const GROWTH_BYTES: u64 = 32 << 20;
 const FRAMES_A_CONNECTION: usize = 4;
 const THREADS: u64 = 4;
@@ -34,13 +38,16 @@ fn random_frames_neither_crash_the_broker_nor_fill_its_memory() {
     let after = resident_bytes();
     assert_eq!(honest.produce("t", b"still here"), honest.produce("t", b"and here") - 1);
     server.wait_until("only the honest client is left", |counts| counts.connections_open == 1);
-    server.wait_until("what they took from the budget was given back", |_| server.queued_bytes() == 0);
+    server.wait_until("what they took from the budget was given back", |_| {
+        server.queued_bytes() == 0
+    });
     server.wait_until("no task of theirs is left", |_| server.tasks() <= tasks);
     let grown = after.saturating_sub(before);
     assert!(grown <= GROWTH_BYTES, "{FRAMES} frames made {before} bytes grow by {grown}");
 }
 
-/// Sends frames until the broker has handled `frames` of them: it answered them, or closed the connection because of them.
+/// Sends frames until the broker has handled `frames` of them: it answered them, or closed the
+/// connection because of them.
 fn storm(server: &Server, frames: u64) {
     let judged = || server.counts().requests + server.counts().connections_cut;
     let target = judged() + frames;
@@ -72,7 +79,9 @@ fn bad_frame(client: &mut Client, rng: &mut SplitMix64) -> Vec<u8> {
     match rng.random_range(0..8) {
         0 => bytes(rng, 64),
         1 => framed(&bytes(rng, 300)),
-        2 => framed(&[&header(rng.random(), rng.random_range(0..20))[..], &bytes(rng, 200)].concat()),
+        2 => {
+            framed(&[&header(rng.random(), rng.random_range(0..20))[..], &bytes(rng, 200)].concat())
+        }
         3 => {
             let (key, version) = known(rng);
             framed(&[&header(key, version)[..], &bytes(rng, 200)].concat())
@@ -105,7 +114,10 @@ fn good_request(client: &mut Client, rng: &mut SplitMix64) -> Bytes {
         0 => MetadataRequest { allow_auto_topic_creation: false, ..Default::default() }.into(),
         1 => client::fetch("t", 0, 0).into(),
         2 => client::produce("t", b"a value that is sent in good order", 1).into(),
-        3 => FindCoordinatorRequest { coordinator_keys: vec!["g".to_owned()], ..Default::default() }.into(),
+        3 => {
+            FindCoordinatorRequest { coordinator_keys: vec!["g".to_owned()], ..Default::default() }
+                .into()
+        }
         4 => {
             let partitions = vec![ListOffsetsPartition { timestamp: -1, ..Default::default() }];
             let topics = vec![ListOffsetsTopic { name: "t".to_owned(), partitions }];
@@ -127,9 +139,15 @@ fn good_request(client: &mut Client, rng: &mut SplitMix64) -> Bytes {
 }
 
 fn known(rng: &mut SplitMix64) -> (i16, i16) {
-    // There are no requests here that create topics or groups: a valid one would leave something behind.
-    let keys =
-        [ApiKey::Produce, ApiKey::Fetch, ApiKey::ListOffsets, ApiKey::ApiVersions, ApiKey::DescribeGroups];
+    // There are no requests here that create topics or groups: a valid one would leave something
+    // behind.
+    let keys = [
+        ApiKey::Produce,
+        ApiKey::Fetch,
+        ApiKey::ListOffsets,
+        ApiKey::ApiVersions,
+        ApiKey::DescribeGroups,
+    ];
     let key = *keys.choose(rng).expect("there are keys");
     (key.number(), rng.random_range(key.accepted()))
 }

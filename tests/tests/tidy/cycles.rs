@@ -1,5 +1,5 @@
-//! Import cycles: files of one module of core that import each other, directly or over other files. To understand one
-//! of them, a reader has to know all of them.
+//! Import cycles: files of one module of core that import each other, directly or over other files.
+//! To understand one of them, a reader has to know all of them.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -16,7 +16,8 @@ pub(crate) fn offences(house: &House) -> Vec<String> {
 
 fn judge(house: &House, exceptions: &[(&str, &str)]) -> Vec<String> {
     // Only tests import from test files, so these are in no cycle with the code that they test.
-    let is_test = |file: &&Source| file.path.contains("/tests/") || file.path.ends_with("/tests.rs");
+    let is_test =
+        |file: &&Source| file.path.contains("/tests/") || file.path.ends_with("/tests.rs");
     let files: Vec<&Source> = house.rust_in("core/src/").filter(|file| !is_test(file)).collect();
     let mut imports = imports(&files);
     for (from, to) in exceptions {
@@ -67,13 +68,16 @@ fn imports<'a>(files: &[&'a Source]) -> Imports<'a> {
     out
 }
 
-/// Returns the module of a file: `core/src/log/mod.rs` is `log`, and `core/src/log/tail.rs` is `log`, `tail`.
+/// Returns the module of a file: `core/src/log/mod.rs` is `log`, and `core/src/log/tail.rs` is
+/// `log`, `tail`.
 fn module(path: &str) -> Vec<&str> {
-    let inside = path.trim_start_matches("core/src/").trim_end_matches(".rs").trim_end_matches("/mod");
+    let inside =
+        path.trim_start_matches("core/src/").trim_end_matches(".rs").trim_end_matches("/mod");
     inside.split('/').collect()
 }
 
-/// Returns all paths that begin with `crate` or `super`, as names from the root of the crate, with their positions.
+/// Returns all paths that begin with `crate` or `super`, as names from the root of the crate, with
+/// their positions.
 fn paths<'a>(code: &'a str, own: &[&'a str]) -> Vec<(usize, Vec<&'a str>)> {
     let mut out = Vec::new();
     for at in places(code, "crate").filter(|at| code[*at..].starts_with("crate::")) {
@@ -91,7 +95,11 @@ fn paths<'a>(code: &'a str, own: &[&'a str]) -> Vec<(usize, Vec<&'a str>)> {
 }
 
 /// Passes on every path of a tree such as `a::{b, c::{d, e}}`, and returns the text after it.
-fn branches<'a>(tree: &'a str, base: Vec<&'a str>, found: &mut impl FnMut(Vec<&'a str>)) -> &'a str {
+fn branches<'a>(
+    tree: &'a str,
+    base: Vec<&'a str>,
+    found: &mut impl FnMut(Vec<&'a str>),
+) -> &'a str {
     if let Some(mut list) = tree.strip_prefix('{') {
         loop {
             list = list.trim_start_matches([',', ' ', '\n']);
@@ -147,15 +155,23 @@ fn house(files: &[(&str, &str)]) -> House {
 
 #[test]
 fn cycles_of_any_length_are_found_and_other_imports_are_not() {
-    let chain = [("a/mod.rs", "use crate::a::{b::B, c};"), ("a/b.rs", "use super::c::C;"), ("a/c.rs", "")];
+    let chain =
+        [("a/mod.rs", "use crate::a::{b::B, c};"), ("a/b.rs", "use super::c::C;"), ("a/c.rs", "")];
     assert_eq!(judge(&house(&chain), &[]), [""; 0]);
     let pair = [("a/b.rs", "use crate::a::c::C;"), ("a/c.rs", "\nuse crate::{ids::Id, a::b};")];
     let told = judge(&house(&pair), &[]);
-    assert!(told.len() == 1 && told[0].starts_with("core/src/a/b.rs:1: import cycle core/src/a/b.rs -> "));
-    let three =
-        [("a/mod.rs", "use crate::a::b::B;"), ("a/b.rs", "use super::c::C;"), ("a/c.rs", "use super::A;")];
+    assert!(
+        told.len() == 1
+            && told[0].starts_with("core/src/a/b.rs:1: import cycle core/src/a/b.rs -> ")
+    );
+    let three = [
+        ("a/mod.rs", "use crate::a::b::B;"),
+        ("a/b.rs", "use super::c::C;"),
+        ("a/c.rs", "use super::A;"),
+    ];
     assert_eq!(judge(&house(&three), &[]).len(), 1);
-    let tests = [("a/b.rs", "use super::c::C;"), ("a/c.rs", "mod tests {\n    use crate::a::b::B; }")];
+    let tests =
+        [("a/b.rs", "use super::c::C;"), ("a/c.rs", "mod tests {\n    use crate::a::b::B; }")];
     assert_eq!(judge(&house(&tests), &[]), [""; 0]);
 }
 

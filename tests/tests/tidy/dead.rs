@@ -1,4 +1,5 @@
-//! Dead files: Rust files that no module declaration reaches. They are not compiled, so nobody notices when they break.
+//! Dead files: Rust files that no module declaration reaches. They are not compiled, so nobody
+//! notices when they break.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,14 +7,17 @@ use crate::source::{House, Source, is_name, places};
 
 /// Returns Rust files that cargo never compiles.
 pub(crate) fn unreached(house: &House) -> Vec<String> {
-    let files: BTreeMap<&str, &Source> = house.rust().map(|file| (file.path.as_str(), file)).collect();
+    let files: BTreeMap<&str, &Source> =
+        house.rust().map(|file| (file.path.as_str(), file)).collect();
     let mut reached = BTreeSet::new();
     let mut next: Vec<&str> = files.keys().copied().filter(|path| is_root(path)).collect();
     while let Some(path) = next.pop() {
         if reached.insert(path) {
             let found = children(files[path]);
             next.extend(
-                found.iter().filter_map(|child| files.get_key_value(child.as_str()).map(|(key, _)| *key)),
+                found
+                    .iter()
+                    .filter_map(|child| files.get_key_value(child.as_str()).map(|(key, _)| *key)),
             );
         }
     }
@@ -21,7 +25,8 @@ pub(crate) fn unreached(house: &House) -> Vec<String> {
     dead.map(|path| format!("{path}: no `mod` reaches this file")).collect()
 }
 
-/// Returns whether cargo compiles this file by itself: a library, a binary, a test, an example, a fuzz target.
+/// Returns whether cargo compiles this file by itself: a library, a binary, a test, an example, a
+/// fuzz target.
 fn is_root(path: &str) -> bool {
     let parts: Vec<&str> = path.split('/').collect();
     let inside = match parts.as_slice() {
@@ -80,9 +85,18 @@ fn resolve(directory: &str, value: &str) -> String {
 
 #[test]
 fn a_module_of_a_room_is_looked_for_where_cargo_looks() {
-    let source =
-        |path: &str| Source { path: path.into(), text: String::new(), code: "mod a;\nmod b { }".into() };
-    assert_eq!(children(&source("core/src/log/mod.rs")), ["core/src/log/a.rs", "core/src/log/a/mod.rs"]);
-    assert_eq!(children(&source("core/src/log.rs")), ["core/src/log/a.rs", "core/src/log/a/mod.rs"]);
+    let source = |path: &str| Source {
+        path: path.into(),
+        text: String::new(),
+        code: "mod a;\nmod b { }".into(),
+    };
+    assert_eq!(
+        children(&source("core/src/log/mod.rs")),
+        ["core/src/log/a.rs", "core/src/log/a/mod.rs"]
+    );
+    assert_eq!(
+        children(&source("core/src/log.rs")),
+        ["core/src/log/a.rs", "core/src/log/a/mod.rs"]
+    );
     assert_eq!(resolve("a/b", "../c/d.rs"), "a/c/d.rs");
 }

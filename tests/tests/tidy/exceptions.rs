@@ -13,12 +13,21 @@ pub(crate) const IMPORTS_ON_ONE_FLOOR: &[(&str, &str, &str)] = &[
         "record",
         "the producer state is judged from a batch header; record knows nothing of it",
     ),
-    ("config", "record", "compression.type is one of record's codecs; record takes its rules as values"),
-    ("wire", "storage", "the records of an answer may still lie on disk, as a range that storage names"),
+    (
+        "config",
+        "record",
+        "compression.type is one of record's codecs; record takes its rules as values",
+    ),
+    (
+        "wire",
+        "storage",
+        "the records of an answer may still lie on disk, as a range that storage names",
+    ),
 ];
 
-/// Imports that close a cycle between files of one module, from and to. Most are of a struct whose file imports the types
-/// of its fields. Without them, there is no cycle: a new one fails, and so does an entry that is no longer needed.
+/// Imports that close a cycle between files of one module, from and to. Most are of a struct whose
+/// file imports the types of its fields. Without them, there is no cycle: a new one fails, and so
+/// does an entry that is no longer needed.
 pub(crate) const CYCLIC_IMPORTS: &[(&str, &str)] = &[
     ("core/src/broker/api/fetch_sessions.rs", "core/src/broker/waiting/delayed_fetches.rs"),
     ("core/src/broker/cluster.rs", "core/src/broker/membership/active_controller.rs"),
@@ -59,8 +68,10 @@ pub(crate) const UNSAFE_FILES: &[(&str, &str)] = &[(
     "a counting allocator measures what decoding allocates, and GlobalAlloc is an unsafe trait",
 )];
 
-/// Type and file names with a word that we avoid elsewhere, because Kafka's users know them by that name.
+/// Type and file names with a word that we avoid elsewhere, because Kafka's users know them by that
+/// name.
 pub(crate) const FIELD_TERMS: &[&str] = &[];
 
-/// The directory in which Kafka gave the names: its message structures are spelt as in Kafka's protocol guide.
+/// The directory in which Kafka gave the names: its message structures are spelt as in Kafka's
+/// protocol guide.
 pub(crate) const KAFKAS_NAMES: &str = "core/protocol/src/wire/messages/";

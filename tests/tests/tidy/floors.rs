@@ -20,12 +20,14 @@ fn floor(room: &str) -> Option<usize> {
     FLOORS.iter().position(|rooms| rooms.contains(&room))
 }
 
-/// Returns imports that point up or sideways, modules without a floor, and paths that leave their module.
+/// Returns imports that point up or sideways, modules without a floor, and paths that leave their
+/// module.
 pub(crate) fn offences(house: &House) -> Vec<String> {
     let mut out = Vec::new();
     let (own, shared) = (house.rust_in("core/src/"), house.rust_in("core/protocol/src/"));
     for file in own.chain(shared).filter(|file| !file.path.ends_with("/src/lib.rs")) {
-        let (_, inside) = file.path.trim_end_matches(".rs").split_once("/src/").expect("it lies in src");
+        let (_, inside) =
+            file.path.trim_end_matches(".rs").split_once("/src/").expect("it lies in src");
         let room = inside.split('/').next().expect("a path has a first part");
         match floor(room) {
             Some(own) => check(file, room, own, &mut out),
@@ -42,15 +44,16 @@ fn check(file: &Source, room: &str, own: usize, out: &mut Vec<String>) {
             || floor(&named).is_some_and(|other| other < own)
             || IMPORTS_ON_ONE_FLOOR.iter().any(|(from, to, _)| *from == room && *to == named);
         if !allowed {
-            let where_to =
-                floor(&named).map_or("no floor".to_string(), |other| format!("floor {}", other + 1));
+            let where_to = floor(&named)
+                .map_or("no floor".to_string(), |other| format!("floor {}", other + 1));
             let place = file.at(at);
             out.push(format!("{place}: `{room}` (floor {}) names `{named}` ({where_to})", own + 1));
         }
     }
 }
 
-/// Returns every module that is named as `crate::module`, also inside `crate::{..}`, with its position.
+/// Returns every module that is named as `crate::module`, also inside `crate::{..}`, with its
+/// position.
 fn rooms_named(code: &str) -> Vec<(usize, String)> {
     let mut found = Vec::new();
     for at in places(code, "crate") {
@@ -86,14 +89,18 @@ fn name_at(text: &str) -> String {
     text.chars().take_while(|c| c.is_ascii() && is_name(*c as u8)).collect()
 }
 
-/// Reports `super::super::..` paths that reach the root of the crate, because they would bypass the floors.
+/// Reports `super::super::..` paths that reach the root of the crate, because they would bypass the
+/// floors.
 fn climbs(file: &Source, inside: &str, out: &mut Vec<String>) {
     let depth = inside.split('/').filter(|part| *part != "mod").count();
     for at in places(&file.code, "super").filter(|at| !file.code[..*at].ends_with("super::")) {
         let steps = file.code[at..].split("::").take_while(|part| *part == "super").count();
         let inner = usize::from(file.code[..at].contains("mod tests {"));
         if steps >= depth + inner {
-            out.push(format!("{}: `super` climbs to the crate's root; name the room instead", file.at(at)));
+            out.push(format!(
+                "{}: `super` climbs to the crate's root; name the room instead",
+                file.at(at)
+            ));
         }
     }
 }

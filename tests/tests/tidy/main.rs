@@ -1,7 +1,9 @@
-//! The rules for the source code: which module may import which, what core may not use, how long files may be.
+//! The rules for the source code: which module may import which, what core may not use, how long
+//! files may be.
 //!
-//! Each rule returns a list of violations. Each violation is a sentence that begins with `path:line`. The numbers in
-//! `exceptions.rs` may shrink but never grow, and an exception that is no longer needed must be removed.
+//! Each rule returns a list of violations. Each violation is a sentence that begins with
+//! `path:line`. The numbers in `exceptions.rs` may shrink but never grow, and an exception that is
+//! no longer needed must be removed.
 
 mod cycles;
 mod dead;

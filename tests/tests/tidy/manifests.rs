@@ -56,10 +56,10 @@ pub(crate) fn own_versions(house: &House) -> Vec<String> {
     for (package, _) in LAYERS {
         let file = manifest(house, package);
         for (number, table, line) in dependencies(file) {
-            // This is the only place where a package may set a version: inheritance cannot rename a dependency, and the
-            // simulator's tokio must be called `tokio`.
-            let renamed =
-                table == "target.'cfg(madsim)'.dependencies" && line.contains("package = \"madsim-");
+            // This is the only place where a package may set a version: inheritance cannot rename a
+            // dependency, and the simulator's tokio must be called `tokio`.
+            let renamed = table == "target.'cfg(madsim)'.dependencies"
+                && line.contains("package = \"madsim-");
             let inherited = line.contains("workspace = true");
             if !inherited && !renamed {
                 out.push(format!("{}:{number}: take `{line}` from the workspace table", file.path));
@@ -69,7 +69,8 @@ pub(crate) fn own_versions(house: &House) -> Vec<String> {
             out.push(format!("{}: take the lints from the workspace", file.path));
         }
     }
-    let root = house.files.iter().find(|file| file.path == "Cargo.toml").expect("the root has a manifest");
+    let root =
+        house.files.iter().find(|file| file.path == "Cargo.toml").expect("the root has a manifest");
     for (number, _, line) in dependencies(root) {
         if line.contains("git =") || line.contains("= \"*\"") {
             out.push(format!("Cargo.toml:{number}: only released versions: `{line}`"));

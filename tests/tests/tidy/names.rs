@@ -1,4 +1,5 @@
-//! Names that are not allowed where they are: I/O and clocks in core, tokio in net, leftovers, vague names.
+//! Names that are not allowed where they are: I/O and clocks in core, tokio in net, leftovers,
+//! vague names.
 
 use crate::exceptions::{FIELD_TERMS, KAFKAS_NAMES, UNSAFE_FILES};
 use crate::source::{House, Source, is_name, places};
@@ -30,7 +31,8 @@ const FORBIDDEN: [(&str, &str); 23] = [
     ("static mut", "the machine has no hidden state"),
 ];
 
-/// Returns uses of I/O, clocks, randomness and the like in core. The tests inside core follow the same rule.
+/// Returns uses of I/O, clocks, randomness and the like in core. The tests inside core follow the
+/// same rule.
 pub(crate) fn forbidden_in_core(house: &House) -> Vec<String> {
     let mut out = Vec::new();
     for file in house.rust_in("core/").filter(|file| file.path.contains("/src/")) {
@@ -48,13 +50,19 @@ fn is_own_name(file: &Source, at: usize) -> bool {
     file.code[..at].ends_with('.')
 }
 
-/// Returns uses of tokio, threads and the like in net outside of `rt.rs`. In that file alone, madsim can replace them.
+/// Returns uses of tokio, threads and the like in net outside of `rt.rs`. In that file alone,
+/// madsim can replace them.
 pub(crate) fn runtime_in_net(house: &House) -> Vec<String> {
     let mut out = Vec::new();
     for file in house.rust_in("net/src/").filter(|file| file.path != "net/src/rt.rs") {
-        for name in
-            ["tokio", "madsim", "std::thread", "std::fs", "std::net::TcpStream", "std::net::TcpListener"]
-        {
+        for name in [
+            "tokio",
+            "madsim",
+            "std::thread",
+            "std::fs",
+            "std::net::TcpStream",
+            "std::net::TcpListener",
+        ] {
             for at in places(&file.code, name).filter(|at| !in_cfg(file, *at)) {
                 out.push(format!("{}: `{name}` may stand only in net/src/rt.rs", file.at(at)));
             }
@@ -63,13 +71,15 @@ pub(crate) fn runtime_in_net(house: &House) -> Vec<String> {
     out
 }
 
-/// Returns whether the name is in a `cfg`. `cfg(madsim)` only asks which runtime there is, and does not use it.
+/// Returns whether the name is in a `cfg`. `cfg(madsim)` only asks which runtime there is, and does
+/// not use it.
 fn in_cfg(file: &Source, at: usize) -> bool {
     let line_start = file.code[..at].rfind('\n').map_or(0, |end| end + 1);
     file.code[line_start..at].contains("cfg")
 }
 
-/// Returns each `select!` that polls its branches in random order. A run with one cannot be repeated.
+/// Returns each `select!` that polls its branches in random order. A run with one cannot be
+/// repeated.
 pub(crate) fn unbiased_selects(house: &House) -> Vec<String> {
     let mut out = Vec::new();
     for file in house.rust() {
@@ -93,7 +103,9 @@ pub(crate) fn unsafe_code(house: &House) -> Vec<String> {
             Some(at) if !listed => {
                 out.push(format!("{}: unsafe code, and no reason in exceptions.rs", file.at(at)))
             }
-            None if listed => out.push(format!("exceptions.rs: {} has no unsafe code any more", file.path)),
+            None if listed => {
+                out.push(format!("exceptions.rs: {} has no unsafe code any more", file.path))
+            }
             _ => {}
         }
     }
@@ -111,12 +123,15 @@ pub(crate) fn leftovers(house: &House) -> Vec<String> {
     let mut out = Vec::new();
     for file in house.rust() {
         for name in ["todo", "unimplemented", "dbg"] {
-            for at in places(&file.code, name).filter(|at| file.code[at + name.len()..].starts_with('!')) {
+            for at in
+                places(&file.code, name).filter(|at| file.code[at + name.len()..].starts_with('!'))
+            {
                 out.push(format!("{}: `{name}!` was left here", file.at(at)));
             }
         }
         for attribute in ["allow(", "expect(", "ignore"] {
-            for (at, _) in file.code.match_indices(attribute).filter(|(at, _)| is_attribute(&file.code, *at))
+            for (at, _) in
+                file.code.match_indices(attribute).filter(|(at, _)| is_attribute(&file.code, *at))
             {
                 if !has_reason(file, at) {
                     out.push(format!("{}: say why (a comment, or `reason = ..`)", file.at(at)));
@@ -131,7 +146,8 @@ fn is_attribute(code: &str, at: usize) -> bool {
     code[..at].ends_with("#[") || code[..at].ends_with("#![")
 }
 
-/// Returns whether there is a reason in the attribute, or a comment on its line or on the line above.
+/// Returns whether there is a reason in the attribute, or a comment on its line or on the line
+/// above.
 fn has_reason(file: &Source, at: usize) -> bool {
     let end = file.code[at..].find(']').map_or(file.code.len(), |end| at + end);
     let line_end = file.text[end..].find('\n').map_or(file.text.len(), |found| end + found);
@@ -152,12 +168,14 @@ const VAGUE: [&str; 10] =
 pub(crate) fn vague_names(house: &House) -> Vec<String> {
     let mut out = Vec::new();
     for file in house.rust().filter(|file| !file.path.starts_with(KAFKAS_NAMES)) {
-        let stem = file.path.rsplit('/').next().expect("a path has a last part").trim_end_matches(".rs");
+        let stem =
+            file.path.rsplit('/').next().expect("a path has a last part").trim_end_matches(".rs");
         judge_name(stem, &file.path, &mut out);
         for keyword in ["struct", "enum", "trait", "type", "mod"] {
             for at in places(&file.code, keyword) {
                 let rest = file.code[at + keyword.len()..].trim_start();
-                let name: String = rest.chars().take_while(|c| c.is_ascii() && is_name(*c as u8)).collect();
+                let name: String =
+                    rest.chars().take_while(|c| c.is_ascii() && is_name(*c as u8)).collect();
                 judge_name(&name, &file.at(at), &mut out);
             }
         }
@@ -192,14 +210,18 @@ fn words(name: &str) -> Vec<String> {
 #[cfg(test)]
 fn house_with(path: &str, text: &str) -> House {
     House {
-        files: vec![Source { path: path.into(), text: text.into(), code: crate::source::code_only(text) }],
+        files: vec![Source {
+            path: path.into(),
+            text: text.into(),
+            code: crate::source::code_only(text),
+        }],
     }
 }
 
 #[test]
 fn each_rule_sees_its_offence_and_leaves_the_innocent_alone() {
-    let core =
-        "use std::collections::HashMap; // HashSet\nlet a = std::time::Duration::ZERO; let s = \"tokio\";";
+    let core = "use std::collections::HashMap; // HashSet\nlet a = std::time::Duration::ZERO; let \
+                s = \"tokio\";";
     assert_eq!(forbidden_in_core(&house_with("core/src/x.rs", core)).len(), 1);
     let random = "use rand::Rng;";
     assert_eq!(forbidden_in_core(&house_with("core/src/x.rs", random)).len(), 1);
@@ -209,7 +231,8 @@ fn each_rule_sees_its_offence_and_leaves_the_innocent_alone() {
     assert_eq!(runtime_in_net(&house_with("net/src/rt.rs", net)).len(), 0);
     let selects = "select! { biased; a = b => c }\ntokio::select! { a = b => c }";
     assert_eq!(unbiased_selects(&house_with("net/src/x.rs", selects)).len(), 1);
-    let lints = "#[allow(dead_code)]\nfn a() {}\n// A reason.\n#[allow(dead_code)]\nfn b() { todo!() }";
+    let lints =
+        "#[allow(dead_code)]\nfn a() {}\n// A reason.\n#[allow(dead_code)]\nfn b() { todo!() }";
     assert_eq!(leftovers(&house_with("net/src/x.rs", lints)).len(), 2);
     let types = "struct OffsetManager; struct GroupMetadata; fn data() {}";
     assert_eq!(vague_names(&house_with("net/src/x.rs", types)).len(), 1);

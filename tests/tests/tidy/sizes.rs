@@ -29,10 +29,14 @@ fn judge(seen: Vec<(String, usize, usize)>, exceptions: &[Ratchet]) -> Vec<Strin
         match seen.iter().find(|(measured, ..)| measured == name) {
             None => out.push(format!("exceptions.rs: {name} is gone: remove its exception")),
             Some((_, lines, limit)) if lines <= limit => {
-                out.push(format!("exceptions.rs: {name} has {lines} lines and needs no exception any more"));
+                out.push(format!(
+                    "exceptions.rs: {name} has {lines} lines and needs no exception any more"
+                ));
             }
             Some((_, lines, _)) if lines < most => {
-                out.push(format!("exceptions.rs: {name} has {lines} lines: lower its number from {most}"));
+                out.push(format!(
+                    "exceptions.rs: {name} has {lines} lines: lower its number from {most}"
+                ));
             }
             Some(_) => {}
         }
@@ -42,7 +46,8 @@ fn judge(seen: Vec<(String, usize, usize)>, exceptions: &[Ratchet]) -> Vec<Strin
 
 #[test]
 fn an_exception_may_only_shrink_and_goes_when_it_is_not_needed() {
-    let seen = vec![("a".to_string(), 44, 40), ("b".to_string(), 30, 40), ("c".to_string(), 41, 40)];
+    let seen =
+        vec![("a".to_string(), 44, 40), ("b".to_string(), 30, 40), ("c".to_string(), 41, 40)];
     let exceptions: &[Ratchet] = &[("a", 50, "why"), ("b", 42, "why"), ("d", 42, "why")];
     let out = judge(seen, exceptions);
     assert_eq!(out.len(), 4, "{out:?}");

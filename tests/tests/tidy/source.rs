@@ -1,4 +1,5 @@
-//! The text files of the repository, and Rust code with its comments and strings replaced by blanks.
+//! The text files of the repository, and Rust code with its comments and strings replaced by
+//! blanks.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -21,7 +22,8 @@ pub(crate) struct Source {
     /// The path from the root of the repository, with `/` between its parts.
     pub(crate) path: String,
     pub(crate) text: String,
-    /// For Rust, the text with comments, strings and character literals replaced by blanks. Otherwise empty.
+    /// For Rust, the text with comments, strings and character literals replaced by blanks.
+    /// Otherwise empty.
     pub(crate) code: String,
 }
 
@@ -49,8 +51,9 @@ pub(crate) struct House {
 impl House {
     /// Reads the repository in which this test was built.
     pub(crate) fn read() -> House {
-        let root =
-            Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the tests package lies in the root");
+        let root = Path::new(env!("CARGO_MANIFEST_DIR"))
+            .parent()
+            .expect("the tests package lies in the root");
         let mut paths = Vec::new();
         collect(root, &mut paths);
         paths.sort();
@@ -61,7 +64,11 @@ impl House {
             let name = path.strip_prefix(root).expect("collected below the root");
             files.push(Source::new(name.to_string_lossy().replace('\\', "/"), text));
         }
-        assert!(files.len() > 20, "the walk found {} files: it looked in the wrong place", files.len());
+        assert!(
+            files.len() > 20,
+            "the walk found {} files: it looked in the wrong place",
+            files.len()
+        );
         House { files }
     }
 
@@ -77,7 +84,9 @@ impl House {
 }
 
 fn collect(directory: &Path, paths: &mut Vec<PathBuf>) {
-    for entry in fs::read_dir(directory).unwrap_or_else(|error| panic!("{}: {error}", directory.display())) {
+    for entry in
+        fs::read_dir(directory).unwrap_or_else(|error| panic!("{}: {error}", directory.display()))
+    {
         let entry = entry.expect("a directory entry can be read");
         let name = entry.file_name();
         let kind = entry.file_type().expect("a file has a type");
@@ -94,7 +103,8 @@ pub(crate) fn line_of(text: &str, position: usize) -> usize {
     text[..position].bytes().filter(|byte| *byte == b'\n').count() + 1
 }
 
-/// Replaces comments, strings and character literals by blanks. Every other byte and every line end keeps its position.
+/// Replaces comments, strings and character literals by blanks. Every other byte and every line end
+/// keeps its position.
 pub(crate) fn code_only(text: &str) -> String {
     let bytes = text.as_bytes();
     let mut out = bytes.to_vec();
@@ -109,7 +119,8 @@ pub(crate) fn code_only(text: &str) -> String {
     String::from_utf8(out).expect("only whole runs are blanked")
 }
 
-/// Returns the end of the comment or literal that starts at `at`, or `at` itself if none starts there.
+/// Returns the end of the comment or literal that starts at `at`, or `at` itself if none starts
+/// there.
 fn blank_end(bytes: &[u8], at: usize) -> usize {
     let rest = &bytes[at..];
     let after_name = at > 0 && is_name(bytes[at - 1]);
@@ -167,7 +178,9 @@ fn raw_string_end(bytes: &[u8], start: usize) -> usize {
 /// Returns the end of a character literal, or `start` for a lifetime.
 fn character_end(bytes: &[u8], start: usize) -> usize {
     if bytes.get(start + 1) == Some(&b'\\') {
-        return (start + 3..bytes.len()).find(|at| bytes[*at] == b'\'').map_or(bytes.len(), |at| at + 1);
+        return (start + 3..bytes.len())
+            .find(|at| bytes[*at] == b'\'')
+            .map_or(bytes.len(), |at| at + 1);
     }
     let width = std::str::from_utf8(&bytes[start + 1..bytes.len().min(start + 5)])
         .unwrap_or_else(|error| {
@@ -177,7 +190,11 @@ fn character_end(bytes: &[u8], start: usize) -> usize {
         .chars()
         .next()
         .map_or(0, char::len_utf8);
-    if width > 0 && bytes.get(start + 1 + width) == Some(&b'\'') { start + width + 2 } else { start }
+    if width > 0 && bytes.get(start + 1 + width) == Some(&b'\'') {
+        start + width + 2
+    } else {
+        start
+    }
 }
 
 /// Returns the first position of `wanted` in `bytes`.
@@ -201,10 +218,13 @@ pub(crate) fn places<'a>(code: &'a str, name: &'a str) -> impl Iterator<Item = u
 
 #[test]
 fn comments_strings_and_characters_are_blanked_and_lifetimes_are_not() {
-    let text =
-        "let a = \"// {\"; // }\n/* { /* x */ } */ let b: &'a str = r#\"\"{\"#; let c = '{'; let d = '\\'';";
+    let text = "let a = \"// {\"; // }\n/* { /* x */ } */ let b: &'a str = r#\"\"{\"#; let c = \
+                '{'; let d = '\\'';";
     let code = code_only(text);
     assert_eq!(code.len(), text.len());
     assert!(!code.contains(['{', '}']), "{code}");
-    assert!(code.contains("let a =") && code.contains("&'a str") && code.contains("let d ="), "{code}");
+    assert!(
+        code.contains("let a =") && code.contains("&'a str") && code.contains("let d ="),
+        "{code}"
+    );
 }

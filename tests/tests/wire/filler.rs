@@ -11,8 +11,8 @@ pub(crate) struct Filler {
     pub(crate) flexible: bool,
     /// Whether records may be null. Our encoder never writes a fetch response with null records.
     pub(crate) null_records: bool,
-    /// Whether tagged fields are set. In versions without these fields, our codec refuses them, as Kafka does, and
-    /// `kafka-protocol` drops them.
+    /// Whether tagged fields are set. In versions without these fields, our codec refuses them, as
+    /// Kafka does, and `kafka-protocol` drops them.
     pub(crate) tagged: bool,
 }
 
@@ -41,8 +41,9 @@ impl Filler {
     }
 
     fn field(&mut self, node: &Node, out: &mut Vec<u8>) {
-        let null =
-            node.nullable && self.rng.random_ratio(1, 4) && (node.kind != "records" || self.null_records);
+        let null = node.nullable
+            && self.rng.random_ratio(1, 4)
+            && (node.kind != "records" || self.null_records);
         if node.array {
             let count = self.rng.random_range(0..4);
             self.length((!null).then_some(count), 4, out);
@@ -71,10 +72,13 @@ impl Filler {
             "int32" | "uint32" => self.raw(4, out),
             "int64" => self.raw(8, out),
             // The number must be equal to itself, so it is never NaN.
-            "float64" => out.extend((f64::from(self.rng.random_range(0..1_000_u32)) / 8.0).to_be_bytes()),
+            "float64" => {
+                out.extend((f64::from(self.rng.random_range(0..1_000_u32)) / 8.0).to_be_bytes())
+            }
             "uuid" => self.raw(16, out),
             "string" => {
-                let text: String = (0..self.rng.random_range(0..9)).map(|_| self.letter()).collect();
+                let text: String =
+                    (0..self.rng.random_range(0..9)).map(|_| self.letter()).collect();
                 self.length(Some(text.len()), 2, out);
                 out.extend(text.as_bytes());
             }

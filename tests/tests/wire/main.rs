@@ -1,4 +1,5 @@
-//! Compares our codec with `kafka-protocol`, for every message and every version that we accept or send.
+//! Compares our codec with `kafka-protocol`, for every message and every version that we accept or
+//! send.
 
 mod filler;
 mod oracle;
@@ -71,13 +72,14 @@ fn read_request(frame: &Bytes, client: Option<&str>) -> Request {
 }
 
 fn read_response(key: ApiKey, version: i16, frame: &Bytes) -> Response {
-    let (correlation, response) =
-        decode_response(key, version, frame).unwrap_or_else(|e| panic!("{key} {version}: {e}: {frame:?}"));
+    let (correlation, response) = decode_response(key, version, frame)
+        .unwrap_or_else(|e| panic!("{key} {version}: {e}: {frame:?}"));
     assert_eq!(correlation, CORRELATION);
     response
 }
 
-/// Converts a decoded request back to the form of its version. Decoding converts requests of old versions to the newest form.
+/// Converts a decoded request back to the form of its version. Decoding converts requests of old
+/// versions to the newest form.
 fn old_form(request: Request, version: i16) -> Request {
     match request {
         Request::LeaveGroup(mut leave) if version <= 2 => {
@@ -90,7 +92,8 @@ fn old_form(request: Request, version: i16) -> Request {
         }
         Request::DeleteTopics(delete) if version <= 5 => {
             let topic_names = delete.topics.into_iter().map(|topic| topic.name.unwrap()).collect();
-            DeleteTopicsRequest { topic_names, timeout_ms: delete.timeout_ms, ..Default::default() }.into()
+            DeleteTopicsRequest { topic_names, timeout_ms: delete.timeout_ms, ..Default::default() }
+                .into()
         }
         Request::OffsetFetch(mut fetch) if version <= 7 => {
             let group = fetch.groups.remove(0);
@@ -101,7 +104,8 @@ fn old_form(request: Request, version: i16) -> Request {
                 });
                 old.collect()
             });
-            OffsetFetchRequest { group_id: group.group_id, topics, groups: Vec::new(), ..fetch }.into()
+            OffsetFetchRequest { group_id: group.group_id, topics, groups: Vec::new(), ..fetch }
+                .into()
         }
         other => other,
     }
@@ -143,8 +147,8 @@ fn responses_are_encoded_like_the_reference() {
     }
 }
 
-/// Decodes messages in one version and encodes them in another. Fields that are new in the other version must get
-/// Kafka's defaults. Fields that it lacks must be dropped or refused as in Kafka.
+/// Decodes messages in one version and encodes them in another. Fields that are new in the other
+/// version must get Kafka's defaults. Fields that it lacks must be dropped or refused as in Kafka.
 #[test]
 fn requests_convert_between_versions_like_the_reference() {
     let mut written = 0;
@@ -160,7 +164,11 @@ fn requests_convert_between_versions_like_the_reference() {
                 for to in oracle::versions(key) {
                     let their_frame = oracle::request_frame(key, to, None, &theirs);
                     written += u32::from(their_frame.is_some());
-                    alike(our_request(to, None, &request), their_frame, &format!("{key} {from} to {to}"));
+                    alike(
+                        our_request(to, None, &request),
+                        their_frame,
+                        &format!("{key} {from} to {to}"),
+                    );
                 }
             }
         }
@@ -168,16 +176,16 @@ fn requests_convert_between_versions_like_the_reference() {
     assert!(written > 2000, "only {written} requests could be written in another version");
 }
 
-/// Checks that both codecs write the same bytes, or that both refuse. If the version does not allow a null, our codec
-/// refuses it, as Kafka does, but `kafka-protocol` writes it.
+/// Checks that both codecs write the same bytes, or that both refuse. If the version does not allow
+/// a null, our codec refuses it, as Kafka does, but `kafka-protocol` writes it.
 fn alike(ours: Result<Bytes, WireError>, theirs: Option<Bytes>, what: &str) {
     if !matches!(ours, Err(error) if error.fault == Fault::Null) {
         assert_eq!(ours.ok(), theirs, "{what}");
     }
 }
 
-/// Returns whether our codec can write more responses than `kafka-protocol`: it converts them to an older form or drops
-/// their hints, where `kafka-protocol` refuses to write them.
+/// Returns whether our codec can write more responses than `kafka-protocol`: it converts them to an
+/// older form or drops their hints, where `kafka-protocol` refuses to write them.
 fn we_write_more(key: ApiKey) -> bool {
     use ApiKey::*;
     matches!(
@@ -197,8 +205,8 @@ fn we_write_more(key: ApiKey) -> bool {
     )
 }
 
-/// Returns whether the response names no protocol. Before version 7, our codec writes an empty name then, as Kafka's
-/// broker does, and `kafka-protocol` writes null.
+/// Returns whether the response names no protocol. Before version 7, our codec writes an empty name
+/// then, as Kafka's broker does, and `kafka-protocol` writes null.
 fn names_no_protocol(response: &Response) -> bool {
     matches!(response, Response::JoinGroup(join) if join.protocol_name.is_none())
 }
@@ -220,7 +228,11 @@ fn responses_convert_between_versions_like_the_reference() {
                         continue;
                     }
                     written += u32::from(their_frame.is_some());
-                    alike(our_response(to, &response), their_frame, &format!("{key} {from} to {to}"));
+                    alike(
+                        our_response(to, &response),
+                        their_frame,
+                        &format!("{key} {from} to {to}"),
+                    );
                 }
             }
         }
@@ -232,7 +244,8 @@ fn responses_convert_between_versions_like_the_reference() {
 fn damaged_messages_do_not_panic_the_decoder() {
     for &key in ApiKey::ALL {
         for version in oracle::versions(key) {
-            for (round, body) in bodies(&format!("{key}Request"), key, version).take(6).enumerate() {
+            for (round, body) in bodies(&format!("{key}Request"), key, version).take(6).enumerate()
+            {
                 let mut frame = oracle::request_header(key, version, Some("me"));
                 frame.extend_from_slice(&body);
                 let mut rng = SplitMix64::seed_from_u64(round as u64);
@@ -241,7 +254,9 @@ fn damaged_messages_do_not_panic_the_decoder() {
                     broken.truncate(rng.random_range(8..=frame.len()));
                     let at = rng.random_range(8..frame.len());
                     if let Some(byte) = broken.get_mut(at) {
-                        *byte = *[0xff, 0x80, 0x7f, rng.random()].choose(&mut rng).expect("there are four");
+                        *byte = *[0xff, 0x80, 0x7f, rng.random()]
+                            .choose(&mut rng)
+                            .expect("there are four");
                     }
                     if let Err(refused) = decode_request(&broken.into()) {
                         assert_eq!(refused.correlation_id(), Some(CORRELATION));

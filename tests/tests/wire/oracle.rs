@@ -2,8 +2,8 @@
 
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages::{
-    ApiKey as TheirKey, OffsetCommitRequest, OffsetFetchRequest, RequestHeader, RequestKind, ResponseHeader,
-    ResponseKind,
+    ApiKey as TheirKey, OffsetCommitRequest, OffsetFetchRequest, RequestHeader, RequestKind,
+    ResponseHeader, ResponseKind,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, Message, StrBytes};
 use quipu_core::wire::ApiKey;
@@ -12,7 +12,8 @@ fn their_key(key: ApiKey) -> TheirKey {
     TheirKey::try_from(key.number()).unwrap()
 }
 
-/// Returns the versions that we accept and `kafka-protocol` knows. Its release lacks versions that are too new.
+/// Returns the versions that we accept and `kafka-protocol` knows. Its release lacks versions that
+/// are too new.
 pub(crate) fn versions(key: ApiKey) -> impl Iterator<Item = i16> {
     let newest = match key {
         // For these, the newest version in `kafka-protocol` exists only for responses.
@@ -39,8 +40,8 @@ pub(crate) fn response(key: ApiKey, version: i16, body: &Bytes) -> ResponseKind 
     read
 }
 
-/// Returns header and body as `kafka-protocol` writes them, without the length. Returns `None` if it refuses to write
-/// the body in this version.
+/// Returns header and body as `kafka-protocol` writes them, without the length. Returns `None` if
+/// it refuses to write the body in this version.
 pub(crate) fn request_frame(
     key: ApiKey,
     version: i16,

@@ -1,4 +1,5 @@
-//! Handles fetch responses: checks and decompresses the batches, and drops records below the position.
+//! Handles fetch responses: checks and decompresses the batches, and drops records below the
+//! position.
 
 use bytes::{Bytes, BytesMut};
 
@@ -29,7 +30,8 @@ impl Consumer {
         question: &FetchQuestion,
         mut r: FetchResponse,
     ) {
-        let says_anew = self.sessions.entry(question.leader).or_default().answered(&r) && question.goes_on;
+        let says_anew =
+            self.sessions.entry(question.leader).or_default().answered(&r) && question.goes_on;
         let goes_on = question.goes_on && r.error_code == ErrorCode::NONE;
         let endpoints = std::mem::take(&mut r.node_endpoints);
         let mut any = false;
@@ -39,7 +41,9 @@ impl Consumer {
             let Some(name) = by_name.or(by_id) else { continue };
             for part in topic.partitions {
                 let of = TopicPartition { topic: name.clone(), partition: part.partition_index };
-                let Some((_, asked_at)) = question.parts.iter().find(|(p, _)| *p == of) else { continue };
+                let Some((_, asked_at)) = question.parts.iter().find(|(p, _)| *p == of) else {
+                    continue;
+                };
                 let leader = (part.current_leader.leader_id, part.current_leader.leader_epoch);
                 let addr = endpoints.iter().find(|n| n.node_id == leader.0);
                 cluster.hint(net, &of, leader, addr.and_then(|n| Address::of(&n.host, n.port)));
@@ -47,8 +51,10 @@ impl Consumer {
                 self.sessions.entry(question.leader).or_default().ends_at(&of, end);
                 // Ignore partitions that have been assigned or sought again since the request.
                 let released = self.release(&of, ask).is_some();
-                if released && self.spots.get(&of).is_some_and(|s| s.place == Place::At(*asked_at)) {
-                    any |= self.part_fetched(net, cluster, (&of, question.leader), (*asked_at, part));
+                if released && self.spots.get(&of).is_some_and(|s| s.place == Place::At(*asked_at))
+                {
+                    any |=
+                        self.part_fetched(net, cluster, (&of, question.leader), (*asked_at, part));
                 }
             }
         }
@@ -62,9 +68,10 @@ impl Consumer {
         }
     }
 
-    /// Handles a partition that is missing in a response. If the fetch continues a session (`goes_on`), the partition
-    /// has not changed. This is still reported if the partition was assigned again, because the user has not seen its
-    /// state yet. Otherwise the whole fetch has failed, and the partition is retried later.
+    /// Handles a partition that is missing in a response. If the fetch continues a session
+    /// (`goes_on`), the partition has not changed. This is still reported if the partition was
+    /// assigned again, because the user has not seen its state yet. Otherwise the whole fetch has
+    /// failed, and the partition is retried later.
     fn left_out(
         &mut self,
         net: &mut Net,
@@ -119,9 +126,11 @@ impl Consumer {
         }
     }
 
-    /// Returns the end of the partition for this consumer, or `None` if the leader does not know it yet.
+    /// Returns the end of the partition for this consumer, or `None` if the leader does not know it
+    /// yet.
     fn end_in(&self, part: &PartitionData) -> Option<Offset> {
-        let end = if self.reads_committed() { part.last_stable_offset } else { part.high_watermark };
+        let end =
+            if self.reads_committed() { part.last_stable_offset } else { part.high_watermark };
         (end >= 0).then_some(Offset(end))
     }
 
@@ -133,8 +142,8 @@ impl Consumer {
         }
     }
 
-    /// Handles OFFSET_OUT_OF_RANGE. Only the leader knows whether a position exists: a follower may not have the
-    /// offset yet, or not any more.
+    /// Handles OFFSET_OUT_OF_RANGE. Only the leader knows whether a position exists: a follower may
+    /// not have the offset yet, or not any more.
     fn out_of_range(&mut self, net: &mut Net, (of, at): (&TopicPartition, Offset), leads: bool) {
         if !leads {
             return self.retry(net, of);
@@ -165,7 +174,8 @@ impl Consumer {
     }
 }
 
-/// Returns the records from offset `at` on that users may see, and the offset from which to continue.
+/// Returns the records from offset `at` on that users may see, and the offset from which to
+/// continue.
 pub(crate) fn open(
     at: Offset,
     part: PartitionData,
@@ -221,7 +231,9 @@ fn read_batch(
 
 fn joined(records: Option<RecordBytes>) -> Bytes {
     match records {
-        Some(RecordBytes::Held(mut chunks)) if chunks.len() == 1 => chunks.pop().unwrap_or_default(),
+        Some(RecordBytes::Held(mut chunks)) if chunks.len() == 1 => {
+            chunks.pop().unwrap_or_default()
+        }
         Some(RecordBytes::Held(chunks)) => chunks
             .iter()
             .fold(BytesMut::new(), |mut all, c| {

@@ -1,4 +1,5 @@
-//! The consumer: reads the assigned partitions when polled, with at most one fetch in flight per broker.
+//! The consumer: reads the assigned partitions when polled, with at most one fetch in flight per
+//! broker.
 
 pub(crate) mod fetched;
 mod partition_state;
@@ -32,7 +33,8 @@ pub(crate) struct Consumer {
     asked: BTreeMap<AskId, Question>,
     /// The fetch session with each broker.
     sessions: BTreeMap<BrokerId, Session>,
-    /// Brokers that have returned records since the last poll. They are not asked again before the next poll.
+    /// Brokers that have returned records since the last poll. They are not asked again before the
+    /// next poll.
     served: BTreeSet<BrokerId>,
     polled: bool,
 }
@@ -53,7 +55,8 @@ struct FetchQuestion {
     parts: Vec<(TopicPartition, Offset)>,
     /// The names of the topics in the request, by id.
     names: BTreeMap<TopicId, Arc<str>>,
-    /// Whether the fetch continues a session, so that the response leaves out partitions without news.
+    /// Whether the fetch continues a session, so that the response leaves out partitions without
+    /// news.
     goes_on: bool,
 }
 
@@ -119,8 +122,13 @@ impl Consumer {
         }
     }
 
-    /// Returns the partitions for which a request can be sent now, each with its leader and leader epoch.
-    fn ready(&mut self, net: &mut Net, cluster: &mut Cluster) -> Vec<(TopicPartition, BrokerId, i32)> {
+    /// Returns the partitions for which a request can be sent now, each with its leader and leader
+    /// epoch.
+    fn ready(
+        &mut self,
+        net: &mut Net,
+        cluster: &mut Cluster,
+    ) -> Vec<(TopicPartition, BrokerId, i32)> {
         let mut ready = Vec::new();
         let mut lost = Vec::new();
         for (of, spot) in &self.spots {
@@ -157,7 +165,12 @@ impl Consumer {
         ready
     }
 
-    fn ask_records(&mut self, net: &mut Net, cluster: &Cluster, ready: &[(TopicPartition, BrokerId, i32)]) {
+    fn ask_records(
+        &mut self,
+        net: &mut Net,
+        cluster: &Cluster,
+        ready: &[(TopicPartition, BrokerId, i32)],
+    ) {
         let mut leaders: BTreeMap<BrokerId, Vec<(&TopicPartition, Offset, i32)>> = BTreeMap::new();
         for (of, leader, epoch) in ready {
             let Some(spot) = self.spots.get(of) else { continue };
@@ -167,7 +180,8 @@ impl Consumer {
             }
         }
         for (leader, parts) in leaders {
-            let waiting = self.asked.values().any(|q| matches!(q, Question::Fetch(f) if f.leader == leader));
+            let waiting =
+                self.asked.values().any(|q| matches!(q, Question::Fetch(f) if f.leader == leader));
             if !waiting && !self.served.contains(&leader) {
                 self.fetch(net, cluster, leader, &parts);
             }
@@ -194,7 +208,13 @@ impl Consumer {
         };
         let goes_on = self.sessions.entry(leader).or_default().shorten(&mut request);
         let timeout_ms = net.settings.request_timeout_ms + i64::from(self.settings.max_wait_ms);
-        let ask = Ask::new(Peer::Broker(leader), Line::Fetch, Owner::Consumer, request.into(), timeout_ms);
+        let ask = Ask::new(
+            Peer::Broker(leader),
+            Line::Fetch,
+            Owner::Consumer,
+            request.into(),
+            timeout_ms,
+        );
         let id = net.ask(ask);
         let parts: Vec<(TopicPartition, Offset)> =
             parts.iter().map(|(of, at, _)| ((*of).clone(), *at)).collect();
@@ -224,9 +244,11 @@ impl Consumer {
             names.insert(topic_id, of.topic.clone());
             match topics.last_mut() {
                 Some(topic) if *topic.topic == *of.topic => topic.partitions.push(part),
-                _ => {
-                    topics.push(FetchTopic { topic: of.topic.to_string(), topic_id, partitions: vec![part] })
-                }
+                _ => topics.push(FetchTopic {
+                    topic: of.topic.to_string(),
+                    topic_id,
+                    partitions: vec![part],
+                }),
             }
         }
         (topics, names)
@@ -247,9 +269,13 @@ impl Consumer {
             (Question::Fetch(question), Ok(Response::Fetch(r))) => {
                 self.fetched(net, cluster, done.ask, &question, r)
             }
-            (question, Ok(_)) => {
-                self.unanswered(net, cluster, done.ask, question, Lost::NotSent("another answer".into()))
-            }
+            (question, Ok(_)) => self.unanswered(
+                net,
+                cluster,
+                done.ask,
+                question,
+                Lost::NotSent("another answer".into()),
+            ),
             (question, Err(lost)) => self.unanswered(net, cluster, done.ask, question, lost),
         }
     }
@@ -280,8 +306,8 @@ impl Consumer {
         }
     }
 
-    /// Ends a request for a partition and returns its broker. Returns `None` if the partition has been assigned or
-    /// sought again since.
+    /// Ends a request for a partition and returns its broker. Returns `None` if the partition has
+    /// been assigned or sought again since.
     fn release(&mut self, of: &TopicPartition, ask: AskId) -> Option<BrokerId> {
         let spot = self.spots.get_mut(of)?;
         let (_, leader) = spot.busy.filter(|(id, _)| *id == ask)?;
@@ -307,13 +333,18 @@ impl Consumer {
     ) {
         let passing = matches!(
             code,
-            ErrorCode::UNKNOWN_TOPIC_ID | ErrorCode::INCONSISTENT_TOPIC_ID | ErrorCode::UNKNOWN_SERVER_ERROR
+            ErrorCode::UNKNOWN_TOPIC_ID
+                | ErrorCode::INCONSISTENT_TOPIC_ID
+                | ErrorCode::UNKNOWN_SERVER_ERROR
         );
         if (code.retriable() && code != ErrorCode::CORRUPT_MESSAGE) || passing {
             cluster.depose(of, leader);
             self.retry(net, of);
             if self.spots.get(of).is_some_and(|spot| spot.attempts == TOLD_AFTER) {
-                net.event(Event::Delayed { partition: of.clone(), failure: Failure::broker(code, of) });
+                net.event(Event::Delayed {
+                    partition: of.clone(),
+                    failure: Failure::broker(code, of),
+                });
             }
         } else {
             self.lose(net, of, Failure::broker(code, of));

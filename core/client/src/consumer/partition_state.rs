@@ -21,7 +21,8 @@ pub(crate) struct Spot {
     pub(crate) attempts: u32,
     /// The position and the end of the log as last reported to the user.
     pub(crate) told: Option<(Offset, Option<Offset>)>,
-    /// The follower to read from, and until when. After that time the leader is asked again for the best replica.
+    /// The follower to read from, and until when. After that time the leader is asked again for the
+    /// best replica.
     pub(crate) nearer: Option<(BrokerId, Instant)>,
 }
 
@@ -50,7 +51,14 @@ impl Spot {
             Start::Offset(offset) => Place::At(offset),
             other => Place::Sought { start: other, instead_of: None, nothing_later: false },
         };
-        Spot { place, busy: None, retry_at: Instant::default(), attempts: 0, told: None, nearer: None }
+        Spot {
+            place,
+            busy: None,
+            retry_at: Instant::default(),
+            attempts: 0,
+            told: None,
+            nearer: None,
+        }
     }
 
     /// Returns the broker to fetch from: the follower named by the leader, or else the leader.
@@ -72,7 +80,8 @@ impl Spot {
         }
     }
 
-    /// Resets a position that does not exist, as the policy says. Fails if the policy is [`Reset::Fail`].
+    /// Resets a position that does not exist, as the policy says. Fails if the policy is
+    /// [`Reset::Fail`].
     pub(crate) fn reset(&mut self, policy: Reset, offset: Offset) -> Result<(), Failure> {
         let start = match policy {
             Reset::Earliest => Start::Beginning,
@@ -81,7 +90,9 @@ impl Spot {
                 self.place = Place::Lost;
                 return Err(Failure {
                     code: quipu_protocol::wire::ErrorCode::OFFSET_OUT_OF_RANGE,
-                    text: format!("offset {offset} does not exist (any more), and auto.offset.reset is none"),
+                    text: format!(
+                        "offset {offset} does not exist (any more), and auto.offset.reset is none"
+                    ),
                 });
             }
         };

@@ -34,7 +34,8 @@ impl Consumer {
                 ..Default::default()
             };
             let (peer, timeout_ms) = (Peer::Broker(leader), net.settings.request_timeout_ms);
-            let id = net.ask(Ask::new(peer, Line::Main, Owner::Consumer, request.into(), timeout_ms));
+            let id =
+                net.ask(Ask::new(peer, Line::Main, Owner::Consumer, request.into(), timeout_ms));
             for (of, _, _) in &parts {
                 self.occupy(of, id, leader);
             }
@@ -68,18 +69,25 @@ impl Consumer {
         }
     }
 
-    /// Applies the result of a lookup: an offset, or -1 if there is no record with this timestamp or a later one.
+    /// Applies the result of a lookup: an offset, or -1 if there is no record with this timestamp
+    /// or a later one.
     fn place_at(&mut self, net: &mut Net, of: &TopicPartition, offset: i64) {
         let Some(spot) = self.spots.get_mut(of) else { return };
         spot.attempts = 0;
         match &mut spot.place {
-            Place::Sought { start: Start::Time(_), nothing_later, .. } if offset < 0 && !*nothing_later => {
+            Place::Sought { start: Start::Time(_), nothing_later, .. }
+                if offset < 0 && !*nothing_later =>
+            {
                 *nothing_later = true
             }
             Place::Sought { instead_of, .. } if offset >= 0 => {
                 let instead_of = *instead_of;
                 spot.place = Place::At(Offset(offset));
-                net.event(Event::Positioned { partition: of.clone(), offset: Offset(offset), instead_of });
+                net.event(Event::Positioned {
+                    partition: of.clone(),
+                    offset: Offset(offset),
+                    instead_of,
+                });
             }
             Place::Sought { .. } => self.retry(net, of),
             Place::At(_) | Place::Lost => {}
@@ -97,7 +105,9 @@ fn by_topic(parts: &[(TopicPartition, i64, i32)]) -> Vec<ListOffsetsTopic> {
         };
         match topics.last_mut() {
             Some(topic) if *topic.name == *of.topic => topic.partitions.push(part),
-            _ => topics.push(ListOffsetsTopic { name: of.topic.to_string(), partitions: vec![part] }),
+            _ => {
+                topics.push(ListOffsetsTopic { name: of.topic.to_string(), partitions: vec![part] })
+            }
         }
     }
     topics

@@ -1,5 +1,5 @@
-//! The client's side of fetch sessions (KIP-227). The first fetch names all partitions, and later ones only those
-//! that have changed.
+//! The client's side of fetch sessions (KIP-227). The first fetch names all partitions, and later
+//! ones only those that have changed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -31,11 +31,13 @@ struct Said {
 }
 
 impl Session {
-    /// Shortens a fetch that names all partitions to those that have changed, if there is a session. Returns true if
-    /// the fetch continues the session. The response then leaves out partitions without news.
+    /// Shortens a fetch that names all partitions to those that have changed, if there is a
+    /// session. Returns true if the fetch continues the session. The response then leaves out
+    /// partitions without news.
     pub(super) fn shorten(&mut self, request: &mut FetchRequest) -> bool {
         if request.topics.iter().any(|topic| topic.topic_id.is_zero()) {
-            // Sessions need topic ids, and this fetch has none. It names all partitions and closes the session (epoch -1).
+            // Sessions need topic ids, and this fetch has none. It names all partitions and closes
+            // the session (epoch -1).
             (request.session_id, request.session_epoch) = (self.id, -1);
             *self = Session::default();
             return false;
@@ -84,8 +86,8 @@ impl Session {
         }
     }
 
-    /// Updates the session with a response. Returns true if the broker no longer has the session, so that all
-    /// partitions must be sent again at once.
+    /// Updates the session with a response. Returns true if the broker no longer has the session,
+    /// so that all partitions must be sent again at once.
     pub(super) fn answered(&mut self, response: &FetchResponse) -> bool {
         let is_over = matches!(
             response.error_code,
@@ -111,7 +113,11 @@ impl Session {
 }
 
 fn forgotten((of, said): (TopicPartition, Said)) -> ForgottenTopic {
-    ForgottenTopic { topic: of.topic.to_string(), topic_id: said.topic_id, partitions: vec![of.partition] }
+    ForgottenTopic {
+        topic: of.topic.to_string(),
+        topic_id: said.topic_id,
+        partitions: vec![of.partition],
+    }
 }
 
 #[cfg(test)]
@@ -124,14 +130,19 @@ mod tests {
             fetch_offset: *fetch_offset,
             ..Default::default()
         });
-        let topic =
-            FetchTopic { topic: "t".into(), topic_id: TopicId([1; 16]), partitions: partitions.collect() };
+        let topic = FetchTopic {
+            topic: "t".into(),
+            topic_id: TopicId([1; 16]),
+            partitions: partitions.collect(),
+        };
         FetchRequest { topics: vec![topic], ..Default::default() }
     }
 
     fn said(request: &FetchRequest) -> (i32, i32, Vec<i32>, Vec<i32>) {
-        let named = request.topics.iter().flat_map(|t| &t.partitions).map(|p| p.partition).collect();
-        let gone = request.forgotten_topics_data.iter().flat_map(|t| t.partitions.clone()).collect();
+        let named =
+            request.topics.iter().flat_map(|t| &t.partitions).map(|p| p.partition).collect();
+        let gone =
+            request.forgotten_topics_data.iter().flat_map(|t| t.partitions.clone()).collect();
         (request.session_id, request.session_epoch, named, gone)
     }
 
@@ -155,11 +166,17 @@ mod tests {
             (false, (9, 0, vec![1], vec![])),
             "and that session may end"
         );
-        let unknown =
-            FetchResponse { error_code: ErrorCode::FETCH_SESSION_ID_NOT_FOUND, ..Default::default() };
+        let unknown = FetchResponse {
+            error_code: ErrorCode::FETCH_SESSION_ID_NOT_FOUND,
+            ..Default::default()
+        };
         assert!(session.answered(&unknown));
         assert_eq!(ask(&mut session, &[(1, 0)]), (false, (9, 0, vec![1], vec![])));
         session.answered(&FetchResponse::default());
-        assert_eq!(ask(&mut session, &[(1, 0)]), (false, (0, 0, vec![1], vec![])), "the leader gives none");
+        assert_eq!(
+            ask(&mut session, &[(1, 0)]),
+            (false, (0, 0, vec![1], vec![])),
+            "the leader gives none"
+        );
     }
 }

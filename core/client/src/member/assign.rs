@@ -1,11 +1,13 @@
-//! The assignors, with which the leader of a group assigns partitions to members. They follow Kafka's Java client.
+//! The assignors, with which the leader of a group assigns partitions to members. They follow
+//! Kafka's Java client.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 /// An assignor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Strategy {
-    /// Assigns a range of each topic's partitions to each member, in order (Kafka: `RangeAssignor`).
+    /// Assigns a range of each topic's partitions to each member, in order (Kafka:
+    /// `RangeAssignor`).
     Range,
     /// Assigns the partitions of all topics to the members in turn (Kafka: `RoundRobinAssignor`).
     RoundRobin,
@@ -31,7 +33,8 @@ impl Strategy {
 pub(crate) struct Subscriber {
     /// The member id.
     pub(crate) member: String,
-    /// The id of a static member. It keeps the member's place in the order when the member id changes.
+    /// The id of a static member. It keeps the member's place in the order when the member id
+    /// changes.
     pub(crate) instance: Option<String>,
     /// The topics that the member subscribes to.
     pub(crate) topics: BTreeSet<String>,
@@ -40,13 +43,15 @@ pub(crate) struct Subscriber {
 /// Partitions by topic.
 pub(crate) type Share = BTreeMap<String, Vec<i32>>;
 
-/// Returns the partitions of each member. Every partition is assigned to exactly one subscriber of its topic, if there is any.
+/// Returns the partitions of each member. Every partition is assigned to exactly one subscriber of
+/// its topic, if there is any.
 pub(crate) fn assign(
     strategy: Strategy,
     mut members: Vec<Subscriber>,
     partitions: &BTreeMap<String, Vec<i32>>,
 ) -> BTreeMap<String, Share> {
-    // Static members come first, in order of their instance ids, so that a restart does not change the assignment (KIP-345).
+    // Static members come first, in order of their instance ids, so that a restart does not change
+    // the assignment (KIP-345).
     members.sort_by(|a, b| order(a).cmp(&order(b)));
     let mut shares: BTreeMap<String, Share> =
         members.iter().map(|m| (m.member.clone(), Share::new())).collect();
@@ -67,7 +72,8 @@ fn range(
     shares: &mut BTreeMap<String, Share>,
 ) {
     for (topic, all) in partitions {
-        let wanting: Vec<&Subscriber> = members.iter().filter(|m| m.topics.contains(topic)).collect();
+        let wanting: Vec<&Subscriber> =
+            members.iter().filter(|m| m.topics.contains(topic)).collect();
         if wanting.is_empty() {
             continue;
         }
@@ -94,7 +100,8 @@ fn round_robin(
     for (topic, all) in partitions {
         for partition in all {
             let wanting = (0..members.len()).map(|i| (turn + i) % members.len());
-            let Some(next) = wanting.into_iter().find(|i| members[*i].topics.contains(topic)) else {
+            let Some(next) = wanting.into_iter().find(|i| members[*i].topics.contains(topic))
+            else {
                 continue;
             };
             turn = (next + 1) % members.len();
@@ -115,7 +122,8 @@ mod tests {
     }
 
     fn shown(shares: &BTreeMap<String, Share>) -> Vec<String> {
-        let share = |s: &Share| s.iter().map(|(t, p)| format!("{t}{p:?}")).collect::<Vec<_>>().join(" ");
+        let share =
+            |s: &Share| s.iter().map(|(t, p)| format!("{t}{p:?}")).collect::<Vec<_>>().join(" ");
         shares.iter().map(|(m, s)| format!("{m}: {}", share(s))).collect()
     }
 
@@ -144,7 +152,8 @@ mod tests {
             let shares = assign(strategy, members, &two_topics());
             assert_eq!(shares["b"]["t1"], [0, 1, 2]);
             assert!(shares["c"].is_empty() && !shares["a"].contains_key("t1"));
-            let mut t0: Vec<i32> = shares.values().filter_map(|s| s.get("t0")).flatten().copied().collect();
+            let mut t0: Vec<i32> =
+                shares.values().filter_map(|s| s.get("t0")).flatten().copied().collect();
             t0.sort_unstable();
             assert_eq!(t0, [0, 1, 2]);
         }
@@ -152,9 +161,14 @@ mod tests {
 
     #[test]
     fn static_member_keeps_its_partitions_under_a_new_member_id() {
-        let named = |id: &str, name: &str| Subscriber { instance: Some(name.into()), ..member(id, &["t0"]) };
-        let before = assign(Strategy::Range, vec![named("x-1", "a"), named("b-1", "b")], &two_topics());
-        let after = assign(Strategy::Range, vec![named("a-2", "a"), named("b-1", "b")], &two_topics());
+        let named = |id: &str, name: &str| Subscriber {
+            instance: Some(name.into()),
+            ..member(id, &["t0"])
+        };
+        let before =
+            assign(Strategy::Range, vec![named("x-1", "a"), named("b-1", "b")], &two_topics());
+        let after =
+            assign(Strategy::Range, vec![named("a-2", "a"), named("b-1", "b")], &two_topics());
         assert_eq!(before["x-1"], after["a-2"]);
         assert_eq!(before["b-1"], after["b-1"]);
     }

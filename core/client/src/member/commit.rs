@@ -1,12 +1,13 @@
-//! Commits the offsets of processed records, with one OffsetCommit in flight at a time. The generation fences members
-//! of earlier generations.
+//! Commits the offsets of processed records, with one OffsetCommit in flight at a time. The
+//! generation fences members of earlier generations.
 
 use std::collections::BTreeMap;
 
 use quipu_protocol::ids::{BrokerId, Offset};
 use quipu_protocol::time::Instant;
 use quipu_protocol::wire::messages::offset_commit::{
-    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic, OffsetCommitResponse,
+    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+    OffsetCommitResponse,
 };
 use quipu_protocol::wire::{ErrorCode, Response};
 
@@ -66,7 +67,8 @@ impl Commits {
         self.answer_idle(net);
     }
 
-    /// Requests a last automatic commit before the partitions are given up, if automatic commits are enabled.
+    /// Requests a last automatic commit before the partitions are given up, if automatic commits
+    /// are enabled.
     pub(super) fn want_last(&mut self, settled: bool) {
         self.due |= settled && self.every_ms.is_some() && !self.fresh().is_empty();
     }
@@ -85,7 +87,8 @@ impl Commits {
         let flight = self.flight.take();
         let unknown = flight.as_ref().is_some_and(|f| f.unknown || f.asking.is_some());
         for tag in flight.map(|f| f.tags).unwrap_or_default() {
-            let outcome = if unknown { Outcome::Unknown(why.clone()) } else { Outcome::Failed(why.clone()) };
+            let outcome =
+                if unknown { Outcome::Unknown(why.clone()) } else { Outcome::Failed(why.clone()) };
             net.event(Event::Committed { tag: Some(tag), outcome });
         }
         for tag in std::mem::take(&mut self.wanted) {
@@ -143,8 +146,11 @@ impl Commits {
         if matches!(outcome, Outcome::Done(())) {
             self.committed.extend(offsets.iter().cloned());
         }
-        let tags =
-            if flight.tags.is_empty() { vec![None] } else { flight.tags.into_iter().map(Some).collect() };
+        let tags = if flight.tags.is_empty() {
+            vec![None]
+        } else {
+            flight.tags.into_iter().map(Some).collect()
+        };
         for tag in tags {
             let outcome = match &outcome {
                 Outcome::Done(()) => Outcome::Done(offsets.clone()),
@@ -183,7 +189,9 @@ impl Member {
             Ok(Response::OffsetCommit(r)) => worst(r),
             Ok(_) => ErrorCode::UNKNOWN_SERVER_ERROR,
             Err(Lost::Unsupported(text)) => {
-                return self.commits.finish(world.net, Outcome::Failed(Failure::local(text.clone())));
+                return self
+                    .commits
+                    .finish(world.net, Outcome::Failed(Failure::local(text.clone())));
             }
             Err(lost) => {
                 world.coordinators.doubt(&self.coordinated());
@@ -191,7 +199,8 @@ impl Member {
                 return self.commit_again(world.net, unknown, Failure::local(lost.text()));
             }
         };
-        let failure = Failure::broker(code, format_args!("commit in group {}", self.settings.group));
+        let failure =
+            Failure::broker(code, format_args!("commit in group {}", self.settings.group));
         match code {
             ErrorCode::NONE => self.commits.finish(world.net, Outcome::Done(())),
             ErrorCode::NOT_COORDINATOR | ErrorCode::COORDINATOR_NOT_AVAILABLE => {

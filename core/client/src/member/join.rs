@@ -36,11 +36,15 @@ const TOLD_IN: i16 = 1;
 
 impl Member {
     pub(super) fn ask_join(&mut self, net: &mut Net, coordinator: BrokerId) {
-        let told =
-            ConsumerProtocolSubscription { topics: self.settings.topics.clone(), ..Default::default() };
+        let told = ConsumerProtocolSubscription {
+            topics: self.settings.topics.clone(),
+            ..Default::default()
+        };
         let metadata = encode_subscription(TOLD_IN, &told).unwrap_or_default();
-        let protocol =
-            |s: &Strategy| JoinGroupRequestProtocol { name: s.name().into(), metadata: metadata.clone() };
+        let protocol = |s: &Strategy| JoinGroupRequestProtocol {
+            name: s.name().into(),
+            metadata: metadata.clone(),
+        };
         let request = JoinGroupRequest {
             group_id: self.settings.group.clone(),
             session_timeout_ms: self.settings.session_timeout_ms,
@@ -57,7 +61,8 @@ impl Member {
     pub(super) fn joined(&mut self, world: &mut World<'_>, r: JoinGroupResponse) {
         match r.error_code {
             ErrorCode::NONE => {}
-            // The coordinator has assigned a member id, and the member must join again with it (KIP-394).
+            // The coordinator has assigned a member id, and the member must join again with it
+            // (KIP-394).
             ErrorCode::MEMBER_ID_REQUIRED => {
                 self.id = r.member_id;
                 return;
@@ -71,8 +76,9 @@ impl Member {
             return;
         }
         let Some(strategy) = Strategy::named(&protocol) else {
-            let text =
-                format!("the group chose the assignor '{protocol}', which this client does not support");
+            let text = format!(
+                "the group chose the assignor '{protocol}', which this client does not support"
+            );
             return self.expelled(world, Failure::local(text));
         };
         let members = r.members.into_iter().map(|m| Subscriber {
@@ -83,10 +89,12 @@ impl Member {
         self.stage = Stage::Assign { strategy, members: members.collect() };
     }
 
-    /// Assigns all partitions, once metadata has been fetched for all topics or they are known to be unusable.
+    /// Assigns all partitions, once metadata has been fetched for all topics or they are known to
+    /// be unusable.
     pub(super) fn assign_all(&mut self, world: &mut World<'_>, coordinator: BrokerId) {
         let Stage::Assign { strategy, members } = &self.stage else { return };
-        let topics: BTreeSet<String> = members.iter().flat_map(|m| m.topics.iter().cloned()).collect();
+        let topics: BTreeSet<String> =
+            members.iter().flat_map(|m| m.topics.iter().cloned()).collect();
         let mut partitions = BTreeMap::new();
         let mut all_known = true;
         for topic in topics {
@@ -139,7 +147,8 @@ impl Member {
         match read(&r.assignment) {
             Ok(partitions) => self.assignment = partitions,
             Err(error) => {
-                let text = format!("the group's leader sent an assignment that cannot be read: {error}");
+                let text =
+                    format!("the group's leader sent an assignment that cannot be read: {error}");
                 return self.expelled(world, Failure::local(text));
             }
         }
@@ -156,7 +165,9 @@ impl Member {
         let mut topics: Vec<OffsetFetchRequestTopics> = Vec::new();
         for of in &self.assignment {
             match topics.last_mut() {
-                Some(topic) if *topic.name == *of.topic => topic.partition_indexes.push(of.partition),
+                Some(topic) if *topic.name == *of.topic => {
+                    topic.partition_indexes.push(of.partition)
+                }
                 _ => topics.push(OffsetFetchRequestTopics {
                     name: of.topic.to_string(),
                     partition_indexes: vec![of.partition],
@@ -170,13 +181,17 @@ impl Member {
             ..Default::default()
         };
         let require_stable = world.consumer.reads_committed();
-        let request = OffsetFetchRequest { groups: vec![group], require_stable, ..Default::default() };
+        let request =
+            OffsetFetchRequest { groups: vec![group], require_stable, ..Default::default() };
         self.asking = Some(self.ask(world.net, coordinator, Line::Group, request.into()));
     }
 
     pub(super) fn offsets_found(&mut self, world: &mut World<'_>, r: OffsetFetchResponse) {
         let Some(group) = r.groups.into_iter().next() else { return self.try_later(world.net) };
-        let parts = group.topics.iter().flat_map(|t| t.partitions.iter().map(move |p| (t.name.as_str(), p)));
+        let parts = group
+            .topics
+            .iter()
+            .flat_map(|t| t.partitions.iter().map(move |p| (t.name.as_str(), p)));
         let failed = parts.clone().map(|(_, p)| p.error_code).find(|code| code.is_err());
         let failed = Some(group.error_code).filter(|code| code.is_err()).or(failed);
         if let Some(code) = failed {
@@ -213,7 +228,8 @@ impl Member {
     }
 }
 
-/// Returns the topics that a member subscribes to. A member without a valid subscription gets no partitions.
+/// Returns the topics that a member subscribes to. A member without a valid subscription gets no
+/// partitions.
 fn subscribed(metadata: &Bytes) -> BTreeSet<String> {
     decode_subscription(metadata).map(|(_, s)| s.topics.into_iter().collect()).unwrap_or_default()
 }
@@ -230,7 +246,8 @@ fn written(share: &Share) -> Result<Bytes, WireError> {
     encode_assignment(TOLD_IN, &assignment)
 }
 
-/// Decodes an assignment and returns its partitions in order. The assignment of a member without partitions may be empty.
+/// Decodes an assignment and returns its partitions in order. The assignment of a member without
+/// partitions may be empty.
 fn read(bytes: &Bytes) -> Result<Vec<TopicPartition>, WireError> {
     if bytes.is_empty() {
         return Ok(Vec::new());
@@ -239,7 +256,8 @@ fn read(bytes: &Bytes) -> Result<Vec<TopicPartition>, WireError> {
     let mut partitions: Vec<TopicPartition> = Vec::new();
     for topic in assignment.assigned_partitions {
         let name: std::sync::Arc<str> = topic.topic.into();
-        partitions.extend(topic.partitions.into_iter().map(|p| TopicPartition::new(name.clone(), p)));
+        partitions
+            .extend(topic.partitions.into_iter().map(|p| TopicPartition::new(name.clone(), p)));
     }
     partitions.sort();
     partitions.dedup();

@@ -1,5 +1,5 @@
-//! A member of a consumer group with the classic protocol: joins, syncs, sends heartbeats, commits offsets, and
-//! rejoins when the group rebalances.
+//! A member of a consumer group with the classic protocol: joins, syncs, sends heartbeats, commits
+//! offsets, and rejoins when the group rebalances.
 
 pub(crate) mod assign;
 mod commit;
@@ -56,9 +56,11 @@ pub(crate) struct Member {
 enum Stage {
     /// Sends JoinGroup and waits for the response.
     Join,
-    /// As the group's leader, waits for the partitions of all subscribed topics, and then assigns them.
+    /// As the group's leader, waits for the partitions of all subscribed topics, and then assigns
+    /// them.
     Assign { strategy: Strategy, members: Vec<Subscriber> },
-    /// Sends SyncGroup and waits for the response. The group's leader sends the assignments of all members.
+    /// Sends SyncGroup and waits for the response. The group's leader sends the assignments of all
+    /// members.
     Sync { protocol: String, assignments: BTreeMap<String, assign::Share> },
     /// Fetches the committed offsets of the assigned partitions.
     Offsets,
@@ -93,7 +95,8 @@ impl Member {
         matches!(self.stage, Stage::Gone)
     }
 
-    /// Marks records as processed. Partitions that are no longer assigned to this member are ignored.
+    /// Marks records as processed. Partitions that are no longer assigned to this member are
+    /// ignored.
     pub(crate) fn processed(&mut self, of: TopicPartition, next: Offset) {
         if self.assignment.contains(&of) {
             self.commits.mark(of, next);
@@ -116,7 +119,8 @@ impl Member {
         }
     }
 
-    /// Ends this member because the client joins a group again. Its waiting commits fail, and its partitions are no longer read.
+    /// Ends this member because the client joins a group again. Its waiting commits fail, and its
+    /// partitions are no longer read.
     pub(crate) fn give_up(&mut self, net: &mut Net, consumer: &mut Consumer) {
         consumer.assign(Vec::new());
         self.commits.drop_all(net, &Failure::local("the client has joined the group again"));
@@ -162,11 +166,13 @@ impl Member {
             self.commits.want_last(settled);
             if self.commits.is_quiet() {
                 world.consumer.assign(Vec::new());
-                (self.stage, self.asking) = (if members { Stage::Leave } else { Stage::Gone }, None);
+                (self.stage, self.asking) =
+                    (if members { Stage::Leave } else { Stage::Gone }, None);
             }
         }
         if matches!(self.stage, Stage::Gone) || world.net.due(until) {
-            // Stop reading even without a response, because other members may have the partitions by now.
+            // Stop reading even without a response, because other members may have the partitions
+            // by now.
             world.consumer.assign(Vec::new());
             self.commits.drop_all(world.net, &Failure::local("the client has left the group"));
             self.stage = Stage::Gone;
@@ -179,7 +185,8 @@ impl Member {
     fn ask(&self, net: &mut Net, coordinator: BrokerId, line: Line, request: Request) -> AskId {
         let parked = matches!(request, Request::JoinGroup(_) | Request::SyncGroup(_));
         // The coordinator answers these requests only when all members have joined or synced.
-        let longer_ms = if parked { i64::from(self.settings.rebalance_timeout_ms) + 5_000 } else { 0 };
+        let longer_ms =
+            if parked { i64::from(self.settings.rebalance_timeout_ms) + 5_000 } else { 0 };
         let timeout_ms = net.settings.request_timeout_ms.max(longer_ms);
         let (peer, owner) = (Peer::Broker(coordinator), Owner::Member);
         net.ask(Ask::new(peer, line, owner, request, timeout_ms))
@@ -211,7 +218,8 @@ impl Member {
             members: vec![member],
             ..Default::default()
         };
-        // Use the main connection, because a JoinGroup request may block the connection for the group.
+        // Use the main connection, because a JoinGroup request may block the connection for the
+        // group.
         self.asking = Some(self.ask(net, coordinator, Line::Main, request.into()));
     }
 
@@ -261,9 +269,10 @@ impl Member {
                 self.try_later(world.net);
             }
             code if code.retriable() => self.try_later(world.net),
-            code => {
-                self.expelled(world, Failure::broker(code, format_args!("group {}", self.settings.group)))
-            }
+            code => self.expelled(
+                world,
+                Failure::broker(code, format_args!("group {}", self.settings.group)),
+            ),
         }
     }
 
@@ -272,11 +281,15 @@ impl Member {
         self.attempts = self.attempts.saturating_add(1);
     }
 
-    /// Gives up all partitions and joins the next generation. `lost` means that other members may already have them.
+    /// Gives up all partitions and joins the next generation. `lost` means that other members may
+    /// already have them.
     fn rejoin(&mut self, world: &mut World<'_>, lost: bool) {
         world.consumer.assign(Vec::new());
         if lost {
-            self.commits.drop_all(world.net, &Failure::local("the group has rebalanced without this member"));
+            self.commits.drop_all(
+                world.net,
+                &Failure::local("the group has rebalanced without this member"),
+            );
         } else {
             self.commits.want_last(true);
         }

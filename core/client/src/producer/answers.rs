@@ -1,4 +1,5 @@
-//! Handles produce responses: decides which batches are in the log, which are retried, and which have failed.
+//! Handles produce responses: decides which batches are in the log, which are retried, and which
+//! have failed.
 
 use std::collections::BTreeMap;
 
@@ -130,14 +131,28 @@ impl Producer {
         }
     }
 
-    fn drop_batch(&mut self, net: &mut Net, of: &TopicPartition, at: usize, unknown: bool, failure: Failure) {
+    fn drop_batch(
+        &mut self,
+        net: &mut Net,
+        of: &TopicPartition,
+        at: usize,
+        unknown: bool,
+        failure: Failure,
+    ) {
         if let Some(batch) = self.lanes.get_mut(of).and_then(|lane| lane.given_up(at, unknown)) {
             self.finish_failed(net, batch, failure);
         }
     }
 
     /// Retries a batch later. If the retry could write it twice, the batch fails instead.
-    fn again(&mut self, net: &mut Net, of: &TopicPartition, at: usize, unknown: bool, failure: Failure) {
+    fn again(
+        &mut self,
+        net: &mut Net,
+        of: &TopicPartition,
+        at: usize,
+        unknown: bool,
+        failure: Failure,
+    ) {
         let harmless = !unknown || self.idempotent() || self.settings.repeat_unknown;
         if !harmless {
             return self.drop_batch(net, of, at, true, failure);
@@ -149,7 +164,14 @@ impl Producer {
         }
     }
 
-    fn all_lost(&mut self, net: &mut Net, cluster: &mut Cluster, ask: AskId, carried: Carried, lost: &Lost) {
+    fn all_lost(
+        &mut self,
+        net: &mut Net,
+        cluster: &mut Cluster,
+        ask: AskId,
+        carried: Carried,
+        lost: &Lost,
+    ) {
         cluster.doubt();
         for (of, batch) in carried.batches {
             if let Some(broker) = self.lanes.get(&of).and_then(|lane| lane.sent_to()) {
@@ -159,7 +181,12 @@ impl Producer {
         }
     }
 
-    fn one_lost(&mut self, net: &mut Net, (of, batch, ask): (&TopicPartition, u64, AskId), lost: &Lost) {
+    fn one_lost(
+        &mut self,
+        net: &mut Net,
+        (of, batch, ask): (&TopicPartition, u64, AskId),
+        lost: &Lost,
+    ) {
         let Some(at) = self.lanes.get(of).and_then(|lane| lane.find(batch, ask)) else { return };
         let failure = Failure::local(format!("{of}: {}", lost.text()));
         match lost {
@@ -170,10 +197,12 @@ impl Producer {
     }
 }
 
-/// Returns the broker's error message, or the code's own if there is none. Adds the message for the first invalid record.
+/// Returns the broker's error message, or the code's own if there is none. Adds the message for the
+/// first invalid record.
 fn words(of: &TopicPartition, answer: &PartitionProduceResponse) -> String {
     let code = answer.error_code;
-    let message = answer.error_message.as_deref().filter(|m| !m.is_empty()).unwrap_or(code.message());
+    let message =
+        answer.error_message.as_deref().filter(|m| !m.is_empty()).unwrap_or(code.message());
     let record = answer.record_errors.first().and_then(|r| {
         let text = r.batch_index_error_message.as_deref()?;
         Some(format!(" (record {} of the batch: {text})", r.batch_index))

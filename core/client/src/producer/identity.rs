@@ -26,7 +26,11 @@ pub(crate) struct ProducerIdentity {
 impl ProducerIdentity {
     /// Returns the producer id and epoch. If they are not known, sends an InitProducerId request.
     pub(crate) fn get(&mut self, net: &mut Net) -> Option<Identity> {
-        if self.known.is_none() && self.asking.is_none() && !self.hopeless && net.due(self.not_before) {
+        if self.known.is_none()
+            && self.asking.is_none()
+            && !self.hopeless
+            && net.due(self.not_before)
+        {
             let request = InitProducerIdRequest {
                 transactional_id: None,
                 transaction_timeout_ms: i32::MAX,
@@ -43,7 +47,8 @@ impl ProducerIdentity {
         self.known = self.known.filter(|(known, _)| *known != id);
     }
 
-    /// Handles the response to the InitProducerId request. Returns false if the response belongs to another request.
+    /// Handles the response to the InitProducerId request. Returns false if the response belongs to
+    /// another request.
     pub(crate) fn answered(&mut self, net: &Net, done: &Done) -> bool {
         if self.asking != Some(done.ask) {
             return false;

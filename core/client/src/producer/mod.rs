@@ -1,4 +1,5 @@
-//! The producer: assigns records to partitions, sends them in batches, and reports one outcome for each record.
+//! The producer: assigns records to partitions, sends them in batches, and reports one outcome for
+//! each record.
 
 mod answers;
 mod identity;
@@ -13,7 +14,9 @@ use bytes::Bytes;
 use quipu_protocol::ids::{BrokerId, TopicId};
 use quipu_protocol::record::build::record_bytes_bound;
 use quipu_protocol::time::{Instant, Timestamp};
-use quipu_protocol::wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
+use quipu_protocol::wire::messages::produce::{
+    PartitionProduceData, ProduceRequest, TopicProduceData,
+};
 
 use super::cluster::{Cluster, Known};
 use super::connections::Net;
@@ -84,14 +87,20 @@ impl Producer {
         self.settings.idempotent && self.settings.acks == Acks::All
     }
 
-    /// Returns the maximum number of batches in flight per partition. Without sequence numbers it is 1, because
-    /// retries could change the order otherwise.
+    /// Returns the maximum number of batches in flight per partition. Without sequence numbers it
+    /// is 1, because retries could change the order otherwise.
     fn in_flight_limit(&self) -> usize {
         if self.idempotent() { self.settings.max_in_flight.clamp(1, 5) } else { 1 }
     }
 
     /// Accepts a record, or refuses it with an event.
-    pub(crate) fn take(&mut self, net: &mut Net, cluster: &mut Cluster, tag: u64, record: NewRecord) {
+    pub(crate) fn take(
+        &mut self,
+        net: &mut Net,
+        cluster: &mut Cluster,
+        tag: u64,
+        record: NewRecord,
+    ) {
         let headers: Vec<(&[u8], Option<&[u8]>)> =
             record.headers.iter().map(|h| (h.key.as_ref(), h.value.as_deref())).collect();
         let size = record_bytes_bound(record.key.as_deref(), record.value.as_deref(), &headers);
@@ -114,7 +123,8 @@ impl Producer {
             None
         };
         if let Some(text) = refused {
-            return net.event(Event::Produced { tag, outcome: Outcome::Failed(Failure::local(text)) });
+            return net
+                .event(Event::Produced { tag, outcome: Outcome::Failed(Failure::local(text)) });
         }
         self.buffered += size;
         let topic: Arc<str> = record.topic.as_str().into();
@@ -153,8 +163,9 @@ impl Producer {
                     None => self.placement.choose(topic, key, count),
                 };
                 if partition >= count {
-                    let text =
-                        format!("topic {topic} has {count} partitions; there is no partition {partition}");
+                    let text = format!(
+                        "topic {topic} has {count} partitions; there is no partition {partition}"
+                    );
                     self.buffered -= pending.size;
                     let outcome = Outcome::Failed(Failure::local(text));
                     net.event(Event::Produced { tag: pending.tag, outcome });
@@ -173,7 +184,8 @@ impl Producer {
         self.unplaced.retain(|_, waiting| !waiting.is_empty());
     }
 
-    /// Fails records whose topic cannot be used, and records that have timed out before their topic was known.
+    /// Fails records whose topic cannot be used, and records that have timed out before their topic
+    /// was known.
     fn give_up_unplaced(&mut self, net: &mut Net, cluster: &mut Cluster) {
         let patience = self.settings.delivery_timeout_ms;
         for topic in self.unplaced.keys().cloned().collect::<Vec<_>>() {
@@ -184,7 +196,9 @@ impl Producer {
             if never.is_some() {
                 cluster.forget(&topic);
             }
-            if let Some(ends) = cluster.patience_ends(net, &topic).filter(|ends| *ends > net.now.mono) {
+            if let Some(ends) =
+                cluster.patience_ends(net, &topic).filter(|ends| *ends > net.now.mono)
+            {
                 net.wake_at(ends);
             }
             let Some(waiting) = self.unplaced.get_mut(&topic) else { continue };
@@ -198,7 +212,10 @@ impl Producer {
                 let failure = never.clone().unwrap_or_else(late);
                 if let Some(pending) = waiting.pop_front() {
                     self.buffered -= pending.size;
-                    net.event(Event::Produced { tag: pending.tag, outcome: Outcome::Failed(failure) });
+                    net.event(Event::Produced {
+                        tag: pending.tag,
+                        outcome: Outcome::Failed(failure),
+                    });
                 }
             }
         }
@@ -218,23 +235,28 @@ impl Producer {
         }
     }
 
-    /// Fails batches that have reached the delivery timeout, or all batches if no producer id can be obtained.
-    /// Batches in flight are not affected.
+    /// Fails batches that have reached the delivery timeout, or all batches if no producer id can
+    /// be obtained. Batches in flight are not affected.
     fn expire(&mut self, net: &mut Net) {
         let hopeless = self.identity.hopeless.then(|| self.identity.trouble.clone()).flatten();
         let timeout_ms = self.settings.delivery_timeout_ms;
         let mut active = std::mem::take(&mut self.active);
         active.retain(|of| {
             while let Some(lane) = self.lanes.get_mut(of) {
-                let overdue =
-                    lane.queue.front().is_some_and(|b| b.taken().after_ms(timeout_ms) <= net.now.mono);
+                let overdue = lane
+                    .queue
+                    .front()
+                    .is_some_and(|b| b.taken().after_ms(timeout_ms) <= net.now.mono);
                 if !lane.waits() || !(overdue || hopeless.is_some()) {
                     break;
                 }
                 let trouble = hopeless.clone().or_else(|| self.identity.trouble.clone());
                 let Some(batch) = lane.given_up(0, false) else { break };
-                let late =
-                    || Failure::local(format!("{of}: no leader accepted the record within {timeout_ms} ms"));
+                let late = || {
+                    Failure::local(format!(
+                        "{of}: no leader accepted the record within {timeout_ms} ms"
+                    ))
+                };
                 let failure = batch.last.clone().or(trouble).unwrap_or_else(late);
                 self.finish_failed(net, batch, failure);
             }
@@ -310,7 +332,8 @@ impl Producer {
         let mut topics: Vec<TopicProduceData> = Vec::new();
         let batches: Vec<(TopicPartition, u64)> =
             bundle.batches.iter().map(|(of, id, _)| (of.clone(), *id)).collect();
-        let names = batches.iter().map(|(of, _)| (cluster.topic_id(&of.topic), of.topic.clone())).collect();
+        let names =
+            batches.iter().map(|(of, _)| (cluster.topic_id(&of.topic), of.topic.clone())).collect();
         for (of, _, bytes) in bundle.batches {
             let part = PartitionProduceData { index: of.partition, records: Some(bytes) };
             match topics.last_mut() {
@@ -326,12 +349,13 @@ impl Producer {
         let request = ProduceRequest {
             transactional_id: None,
             acks: self.settings.acks.code(),
-            // The broker's timeout is a little shorter than the client's, so that the broker answers before the
-            // client closes the connection.
+            // The broker's timeout is a little shorter than the client's, so that the broker
+            // answers before the client closes the connection.
             timeout_ms: i32::try_from(timeout_ms - timeout_ms / 10).unwrap_or(i32::MAX),
             topic_data: topics,
         };
-        let ask = Ask::new(Peer::Broker(leader), Line::Main, Owner::Producer, request.into(), timeout_ms);
+        let ask =
+            Ask::new(Peer::Broker(leader), Line::Main, Owner::Producer, request.into(), timeout_ms);
         let left_ms = bundle.until.since(net.now.mono).as_millis() as i64;
         let id = net.ask(Ask { patience_ms: left_ms.clamp(1, timeout_ms), ..ask });
         for (of, batch) in &batches {
@@ -349,13 +373,14 @@ impl Producer {
         for pending in batch.records {
             self.buffered -= pending.size;
             let failure = failure.clone();
-            let outcome = if batch.may_exist { Outcome::Unknown(failure) } else { Outcome::Failed(failure) };
+            let outcome =
+                if batch.may_exist { Outcome::Unknown(failure) } else { Outcome::Failed(failure) };
             net.event(Event::Produced { tag: pending.tag, outcome });
         }
     }
 
-    /// Reports to the user that the records of a batch were written. `base` contains the first offset and the
-    /// broker's timestamp, if the broker returned them.
+    /// Reports to the user that the records of a batch were written. `base` contains the first
+    /// offset and the broker's timestamp, if the broker returned them.
     fn finish_written(
         &mut self,
         net: &mut Net,
@@ -369,8 +394,11 @@ impl Producer {
                 .filter(|(offset, _)| *offset >= 0)
                 .map(|(offset, _)| quipu_protocol::ids::Offset(offset) + i as i64);
             let stamped = base.filter(|(_, time)| *time >= 0).map(|(_, time)| Timestamp(time));
-            let placed =
-                Placed { partition: of.clone(), offset, timestamp: stamped.unwrap_or(pending.timestamp) };
+            let placed = Placed {
+                partition: of.clone(),
+                offset,
+                timestamp: stamped.unwrap_or(pending.timestamp),
+            };
             net.event(Event::Produced { tag: pending.tag, outcome: Outcome::Done(placed) });
         }
     }

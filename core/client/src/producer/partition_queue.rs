@@ -1,10 +1,11 @@
 //! The batches of one partition. They are filled, sealed, numbered, sent and retried in order.
 //!
-//! A batch gets its sequence number when it is first sent, and keeps it while it may be in the log. If the batch is
-//! refused or times out, its number is lost. The lane then *drains*: batches that may be in the log are first
-//! resolved under their own numbers. After that the producer epoch is incremented, and the remaining batches are
-//! numbered from 0. Kafka's client increments the epoch as well (KIP-360). Brokers check epoch and sequence per
-//! partition, so each lane has an epoch of its own.
+//! A batch gets its sequence number when it is first sent, and keeps it while it may be in the log.
+//! If the batch is refused or times out, its number is lost. The lane then *drains*: batches that
+//! may be in the log are first resolved under their own numbers. After that the producer epoch is
+//! incremented, and the remaining batches are numbered from 0. Kafka's client increments the epoch
+//! as well (KIP-360). Brokers check epoch and sequence per partition, so each lane has an epoch of
+//! its own.
 
 use std::collections::VecDeque;
 
@@ -41,14 +42,14 @@ pub(crate) struct Lane {
     identity: Option<Identity>,
     next_sequence: i32,
     draining: bool,
-    /// While draining: a batch that was given up may have been written, or may still be written by a delayed request.
-    /// The same then holds for the batches numbered after it.
+    /// While draining: a batch that was given up may have been written, or may still be written by
+    /// a delayed request. The same then holds for the batches numbered after it.
     doubtful: bool,
     /// True if the lane has used all epochs of its producer id.
     spent: bool,
-    /// Whether the broker has appended a batch of this producer id. Before that, the producer is unknown to the broker,
-    /// which accepts any first sequence number (KIP-360). A second batch in flight could then be appended before a first
-    /// one that has failed, so only one is sent.
+    /// Whether the broker has appended a batch of this producer id. Before that, the producer is
+    /// unknown to the broker, which accepts any first sequence number (KIP-360). A second batch in
+    /// flight could then be appended before a first one that has failed, so only one is sent.
     proven: bool,
     pub(crate) retry_at: Instant,
     pub(crate) attempts: u32,
@@ -121,10 +122,10 @@ impl Lane {
         self.open.is_empty() && self.queue.is_empty()
     }
 
-    /// Returns the position in the queue of the next batch for `leader`, or `None` if none may be sent now. Batches
-    /// are sent in order. A new leader gets none until the previous one has answered all requests. Brokers remember
-    /// only the last few batches of a producer, so no more than that are numbered after an unresolved batch.
-    /// Otherwise its retry would look like a gap.
+    /// Returns the position in the queue of the next batch for `leader`, or `None` if none may be
+    /// sent now. Batches are sent in order. A new leader gets none until the previous one has
+    /// answered all requests. Brokers remember only the last few batches of a producer, so no more
+    /// than that are numbered after an unresolved batch. Otherwise its retry would look like a gap.
     pub(crate) fn next(&self, leader: BrokerId, limit: usize) -> Option<usize> {
         let in_flight = self.queue.iter().filter(|b| b.in_flight.is_some()).count();
         let limit = if self.proven { limit } else { 1 };
@@ -138,7 +139,8 @@ impl Lane {
         (self.queue[at].sequence.is_some() || !beyond).then_some(at)
     }
 
-    /// Updates producer id and epoch, so that batches can be numbered. Returns false if a new producer id is needed first.
+    /// Updates producer id and epoch, so that batches can be numbered. Returns false if a new
+    /// producer id is needed first.
     pub(crate) fn align(&mut self, current: Identity) -> bool {
         if self.draining && self.queue.iter().all(|b| b.sequence.is_none()) {
             (self.draining, self.doubtful, self.next_sequence) = (false, false, 0);
@@ -163,8 +165,8 @@ impl Lane {
         self.identity.filter(|_| self.spent).map(|(id, _)| id)
     }
 
-    /// Returns the encoded batch. It is built when it is first sent, and then also gets its sequence number if the
-    /// producer is idempotent.
+    /// Returns the encoded batch. It is built when it is first sent, and then also gets its
+    /// sequence number if the producer is idempotent.
     pub(crate) fn bytes(&mut self, at: usize, codec: Codec, idempotent: bool) -> Bytes {
         let batch = &mut self.queue[at];
         if let Some(bytes) = &batch.bytes {
@@ -181,7 +183,12 @@ impl Lane {
             let (record, timestamp) = (&pending.record, pending.timestamp);
             let headers: Vec<(&[u8], Option<&[u8]>)> =
                 record.headers.iter().map(|h| (h.key.as_ref(), h.value.as_deref())).collect();
-            builder.push_with_headers(timestamp, record.key.as_deref(), record.value.as_deref(), &headers);
+            builder.push_with_headers(
+                timestamp,
+                record.key.as_deref(),
+                record.value.as_deref(),
+                &headers,
+            );
         }
         let bytes = builder.build().to_bytes();
         batch.bytes = Some(bytes.clone());
@@ -199,7 +206,8 @@ impl Lane {
         self.sent_to
     }
 
-    /// Returns the position of a batch that was sent with this request, or `None` if it no longer waits for the response.
+    /// Returns the position of a batch that was sent with this request, or `None` if it no longer
+    /// waits for the response.
     pub(crate) fn find(&self, id: u64, ask: AskId) -> Option<usize> {
         self.queue.iter().position(|b| b.id == id && b.in_flight == Some(ask))
     }
@@ -210,7 +218,8 @@ impl Lane {
         self.queue.remove(at)
     }
 
-    /// Removes a batch that has failed. Its sequence number is lost. `unknown` means that it may be in the log.
+    /// Removes a batch that has failed. Its sequence number is lost. `unknown` means that it may be
+    /// in the log.
     pub(crate) fn given_up(&mut self, at: usize, unknown: bool) -> Option<Sealed> {
         let mut batch = self.queue.remove(at)?;
         batch.may_exist |= unknown;
@@ -231,16 +240,18 @@ impl Lane {
         }
     }
 
-    /// Handles a batch whose sequence number is not the next one for the broker. Returns true if the batch must be
-    /// given up, because it is unknown whether it is in the log.
+    /// Handles a batch whose sequence number is not the next one for the broker. Returns true if
+    /// the batch must be given up, because it is unknown whether it is in the log.
     pub(crate) fn out_of_order(&mut self, at: usize, why: Failure) -> bool {
         let expected = self.draining || at > 0;
         if expected && !self.draining {
-            // An earlier batch has failed and is sent first. After that, the sequence number of this one is right.
+            // An earlier batch has failed and is sent first. After that, the sequence number of
+            // this one is right.
             self.again(at, false, why);
             return false;
         }
-        // An earlier copy of the batch may still arrive at the broker, and be appended after this response.
+        // An earlier copy of the batch may still arrive at the broker, and be appended after this
+        // response.
         if self.queue[at].may_exist && (self.doubtful || !expected) {
             return true;
         }
@@ -249,7 +260,10 @@ impl Lane {
         self.queue[at].may_exist = false;
         self.again(at, false, why);
         // Batches that are not in the log get new sequence numbers.
-        self.queue.iter_mut().filter(|b| !b.may_exist && b.in_flight.is_none()).for_each(Sealed::unnumber);
+        self.queue
+            .iter_mut()
+            .filter(|b| !b.may_exist && b.in_flight.is_none())
+            .for_each(Sealed::unnumber);
         false
     }
 
@@ -308,8 +322,11 @@ mod tests {
     fn lane(records: usize) -> Lane {
         let mut lane = Lane { proven: true, identity: Some((ProducerId(9), 0)), ..Lane::default() };
         for tag in 0..records as u64 {
-            let record =
-                NewRecord { topic: "t".into(), value: Some(Bytes::from_static(b"v")), ..Default::default() };
+            let record = NewRecord {
+                topic: "t".into(),
+                value: Some(Bytes::from_static(b"v")),
+                ..Default::default()
+            };
             lane.add(Pending { tag, record, timestamp: Timestamp(1), taken: Instant(1), size: 10 });
             lane.seal();
         }
@@ -367,7 +384,10 @@ mod tests {
         assert!(lane.given_up(0, true).is_some_and(|b| b.may_exist));
         lane.again(0, true, Failure::local("cut"));
         assert!(send(&mut lane, 3).is_some());
-        assert!(lane.out_of_order(0, Failure::local("gap")), "its first copy may follow the other's");
+        assert!(
+            lane.out_of_order(0, Failure::local("gap")),
+            "its first copy may follow the other's"
+        );
     }
 
     #[test]

@@ -29,8 +29,9 @@ pub(crate) enum Verdict {
 }
 
 impl Verdict {
-    /// Decides by the error code of a produce response (Kafka: `Sender.completeBatch`, and `ReplicaManager` for the
-    /// state after each error). `placed` says whether the response contains an offset.
+    /// Decides by the error code of a produce response (Kafka: `Sender.completeBatch`, and
+    /// `ReplicaManager` for the state after each error). `placed` says whether the response
+    /// contains an offset.
     pub(crate) fn of(code: ErrorCode, acks: Acks, placed: bool) -> Verdict {
         match code {
             ErrorCode::NONE => Verdict::Written,
@@ -71,7 +72,10 @@ mod tests {
         let again = |unknown| Verdict::Again { unknown, elsewhere: true };
         assert_eq!(Verdict::of(ErrorCode::NOT_LEADER_OR_FOLLOWER, Acks::All, false), again(true));
         assert_eq!(Verdict::of(ErrorCode::NOT_LEADER_OR_FOLLOWER, Acks::Leader, true), again(true));
-        assert_eq!(Verdict::of(ErrorCode::NOT_LEADER_OR_FOLLOWER, Acks::Leader, false), again(false));
+        assert_eq!(
+            Verdict::of(ErrorCode::NOT_LEADER_OR_FOLLOWER, Acks::Leader, false),
+            again(false)
+        );
     }
 
     #[test]

@@ -1,4 +1,5 @@
-//! Tests connections: negotiation of versions, timeouts, late responses, and calls that find their broker.
+//! Tests connections: negotiation of versions, timeouts, late responses, and calls that find their
+//! broker.
 
 use bytes::Bytes;
 
@@ -8,7 +9,9 @@ use quipu_protocol::ids::BrokerId;
 use quipu_protocol::wire::messages::create_topics::{
     CreatableTopic, CreatableTopicResult, CreateTopicsRequest, CreateTopicsResponse,
 };
-use quipu_protocol::wire::messages::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
+use quipu_protocol::wire::messages::describe_cluster::{
+    DescribeClusterRequest, DescribeClusterResponse,
+};
 use quipu_protocol::wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse};
 use quipu_protocol::wire::{ApiKey, ErrorCode, Request, Response};
 
@@ -17,8 +20,12 @@ fn call(target: Target, request: impl Into<Request>) -> Command {
 }
 
 fn create() -> CreateTopicsRequest {
-    let topic =
-        CreatableTopic { name: "t".into(), num_partitions: 1, replication_factor: 1, ..Default::default() };
+    let topic = CreatableTopic {
+        name: "t".into(),
+        num_partitions: 1,
+        replication_factor: 1,
+        ..Default::default()
+    };
     CreateTopicsRequest { topics: vec![topic], ..Default::default() }
 }
 
@@ -70,7 +77,9 @@ fn unsupported_request_is_refused_unsent() {
     bench.step(ClientInput::Connected { conn });
     let asked = bench.heard(ApiKey::ApiVersions);
     bench.answer(&asked, versions(&[(ApiKey::DescribeCluster, 90, 99)]));
-    let Some(Err(CallError::Unsupported(text))) = result(&mut bench) else { panic!("it must be refused") };
+    let Some(Err(CallError::Unsupported(text))) = result(&mut bench) else {
+        panic!("it must be refused")
+    };
     assert!(text.contains("DescribeCluster"), "{text}");
     bench.quiet();
 }

@@ -1,4 +1,5 @@
-//! Tests the consumer: start positions, delivered records, and what happens if its position no longer exists or the leader moves.
+//! Tests the consumer: start positions, delivered records, and what happens if its position no
+//! longer exists or the leader moves.
 
 use bytes::Bytes;
 
@@ -38,14 +39,22 @@ fn batch(base: i64, count: usize) -> Bytes {
 }
 
 fn fetched(part: PartitionData) -> FetchResponse {
-    let topic =
-        FetchableTopicResponse { topic: "t".into(), topic_id: TopicId([7; 16]), partitions: vec![part] };
+    let topic = FetchableTopicResponse {
+        topic: "t".into(),
+        topic_id: TopicId([7; 16]),
+        partitions: vec![part],
+    };
     FetchResponse { responses: vec![topic], ..Default::default() }
 }
 
 fn records(bytes: Vec<Bytes>, end: i64) -> FetchResponse {
     let records = Some(Records::Held(bytes));
-    fetched(PartitionData { records, high_watermark: end, last_stable_offset: end, ..Default::default() })
+    fetched(PartitionData {
+        records,
+        high_watermark: end,
+        last_stable_offset: end,
+        ..Default::default()
+    })
 }
 
 fn failing(error_code: ErrorCode) -> FetchResponse {
@@ -72,8 +81,9 @@ fn asked_time(heard: &Heard) -> i64 {
 fn shown(bench: &mut Bench) -> Vec<(Vec<String>, i64)> {
     let show = |event| match event {
         Event::Records { records, next, .. } => {
-            let value =
-                |f: &crate::Fetched| String::from_utf8_lossy(f.record.value.as_deref().unwrap()).into();
+            let value = |f: &crate::Fetched| {
+                String::from_utf8_lossy(f.record.value.as_deref().unwrap()).into()
+            };
             Some((records.iter().map(value).collect(), next.0))
         }
         _ => None,
@@ -101,8 +111,7 @@ fn failing_partition_is_reported_once_and_retried() {
     for _ in 0..9 {
         let fetch = bench.heard(ApiKey::Fetch);
         bench.answer(&fetch, failing(ErrorCode::KAFKA_STORAGE_ERROR));
-        let delayed =
-            |event: &Event| matches!(event, Event::Delayed { partition, .. } if *partition == at(0));
+        let delayed = |event: &Event| matches!(event, Event::Delayed { partition, .. } if *partition == at(0));
         told += bench.news().iter().filter(|event| delayed(event)).count();
         bench.pass(10_000);
     }
@@ -148,7 +157,10 @@ fn position_out_of_range_is_reset_by_policy() {
         bench.answer(&lookup, listed(40));
         let told = bench.news();
         assert!(
-            matches!(&told[..], [Event::Positioned { offset: Offset(40), instead_of: Some(Offset(99)), .. }]),
+            matches!(
+                &told[..],
+                [Event::Positioned { offset: Offset(40), instead_of: Some(Offset(99)), .. }]
+            ),
             "{told:?}"
         );
         assert_eq!(asked_offset(&bench.heard(ApiKey::Fetch)), 40);
@@ -227,7 +239,10 @@ fn consumer_reads_from_the_preferred_replica_and_returns_to_the_leader() {
         let asked = bench.heard(ApiKey::Fetch);
         let Request::Fetch(request) = &asked.request else { panic!("no fetch") };
         assert_eq!((bench.open[&asked.conn].clone(), request.rack_id.as_str()), (address(1), "r2"));
-        bench.answer(&asked, fetched(PartitionData { preferred_read_replica: 2, ..Default::default() }));
+        bench.answer(
+            &asked,
+            fetched(PartitionData { preferred_read_replica: 2, ..Default::default() }),
+        );
     };
     told(&mut bench);
     let asked = bench.heard(ApiKey::Fetch);
@@ -235,7 +250,9 @@ fn consumer_reads_from_the_preferred_replica_and_returns_to_the_leader() {
     bench.answer(&asked, records(vec![batch(4, 2)], 6));
     assert_eq!(shown(&mut bench), [(vec!["4".into(), "5".into()], 6)]);
     // A follower may lack records that exist. Only the leader knows.
-    for unserved in [failing(ErrorCode::OFFSET_OUT_OF_RANGE), failing(ErrorCode::NOT_LEADER_OR_FOLLOWER)] {
+    for unserved in
+        [failing(ErrorCode::OFFSET_OUT_OF_RANGE), failing(ErrorCode::NOT_LEADER_OR_FOLLOWER)]
+    {
         bench.command(Command::Poll);
         let asked = bench.heard(ApiKey::Fetch);
         assert_eq!((bench.open[&asked.conn].clone(), asked_offset(&asked)), (address(2), 6));

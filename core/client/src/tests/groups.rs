@@ -19,7 +19,8 @@ use quipu_protocol::wire::messages::offset_commit::{
     OffsetCommitResponse, OffsetCommitResponsePartition, OffsetCommitResponseTopic,
 };
 use quipu_protocol::wire::messages::offset_fetch::{
-    OffsetFetchResponse, OffsetFetchResponseGroup, OffsetFetchResponsePartitions, OffsetFetchResponseTopics,
+    OffsetFetchResponse, OffsetFetchResponseGroup, OffsetFetchResponsePartitions,
+    OffsetFetchResponseTopics,
 };
 use quipu_protocol::wire::messages::sync_group::SyncGroupResponse;
 use quipu_protocol::wire::{ApiKey, ErrorCode, Request};
@@ -30,7 +31,8 @@ fn at(partition: i32) -> TopicPartition {
 
 fn share(partitions: &[i32]) -> Bytes {
     let topic = AssignmentTopicPartition { topic: "t".into(), partitions: partitions.to_vec() };
-    let assignment = ConsumerProtocolAssignment { assigned_partitions: vec![topic], user_data: None };
+    let assignment =
+        ConsumerProtocolAssignment { assigned_partitions: vec![topic], user_data: None };
     encode_assignment(1, &assignment).unwrap()
 }
 
@@ -71,7 +73,11 @@ fn offsets(found: &[(i32, i64)]) -> OffsetFetchResponse {
         partitions: found.iter().map(part).collect(),
         ..Default::default()
     };
-    let group = OffsetFetchResponseGroup { group_id: "g".into(), topics: vec![topic], ..Default::default() };
+    let group = OffsetFetchResponseGroup {
+        group_id: "g".into(),
+        topics: vec![topic],
+        ..Default::default()
+    };
     OffsetFetchResponse { groups: vec![group], ..Default::default() }
 }
 
@@ -141,7 +147,9 @@ fn member_starts_at_the_committed_offset() {
     );
     bench.command(Command::Poll);
     let fetch = bench.find(ApiKey::Fetch).expect("it reads");
-    assert!(matches!(&fetch.request, Request::Fetch(r) if r.topics[0].partitions[0].fetch_offset == 5));
+    assert!(
+        matches!(&fetch.request, Request::Fetch(r) if r.topics[0].partitions[0].fetch_offset == 5)
+    );
 }
 
 #[test]
@@ -156,7 +164,10 @@ fn member_commits_before_it_joins_a_rebalance() {
     assert!(matches!(&bench.news()[..], [Event::Revoked { lost: false, .. }]));
     let commit = bench.heard(ApiKey::OffsetCommit);
     let Request::OffsetCommit(r) = &commit.request else { panic!("no commit") };
-    assert_eq!((r.generation_id_or_member_epoch, r.topics[0].partitions[0].committed_offset), (3, 8));
+    assert_eq!(
+        (r.generation_id_or_member_epoch, r.topics[0].partitions[0].committed_offset),
+        (3, 8)
+    );
     bench.quiet();
     bench.command(Command::Processed { partition: at(0), next: Offset(9) });
     bench.answer(&commit, committed(&commit, ErrorCode::NONE));
@@ -172,9 +183,16 @@ fn forgotten_member_loses_its_partitions_and_joins_again() {
     bench.command(Command::Processed { partition: at(0), next: Offset(8) });
     bench.pass(3_000);
     let beat = bench.heard(ApiKey::Heartbeat);
-    bench.answer(&beat, HeartbeatResponse { error_code: ErrorCode::UNKNOWN_MEMBER_ID, ..Default::default() });
+    bench.answer(
+        &beat,
+        HeartbeatResponse { error_code: ErrorCode::UNKNOWN_MEMBER_ID, ..Default::default() },
+    );
     assert!(matches!(&bench.news()[..], [Event::Revoked { lost: true, .. }]));
-    assert_eq!(join_request(&bench.heard(ApiKey::JoinGroup)).member_id, "", "no commit in another's name");
+    assert_eq!(
+        join_request(&bench.heard(ApiKey::JoinGroup)).member_id,
+        "",
+        "no commit in another's name"
+    );
 }
 
 #[test]
@@ -208,7 +226,10 @@ fn offset_commit_of_an_old_generation_fails() {
     assert!(
         matches!(
             &told[..],
-            [Event::Committed { outcome: Outcome::Failed(_), .. }, Event::Revoked { lost: true, .. }]
+            [
+                Event::Committed { outcome: Outcome::Failed(_), .. },
+                Event::Revoked { lost: true, .. }
+            ]
         ),
         "{told:?}"
     );
@@ -246,7 +267,10 @@ fn member_that_left_reads_nothing_more() {
         bench.take_heard();
         bench.command(Command::Poll);
         bench.pass(1);
-        assert!(bench.find(ApiKey::Fetch).is_none(), "the partitions may be somebody else's already");
+        assert!(
+            bench.find(ApiKey::Fetch).is_none(),
+            "the partitions may be somebody else's already"
+        );
     }
 }
 
@@ -273,6 +297,7 @@ fn pending_commit_is_answered_when_the_member_joins_again() {
     bench.heard(ApiKey::OffsetCommit);
     bench.command(Command::Join(MemberSettings::new("g", vec!["t".into()])));
     let told = bench.news();
-    let unknown = |e: &Event| matches!(e, Event::Committed { tag: Some(6), outcome: Outcome::Unknown(_) });
+    let unknown =
+        |e: &Event| matches!(e, Event::Committed { tag: Some(6), outcome: Outcome::Unknown(_) });
     assert_eq!(told.iter().filter(|e| unknown(e)).count(), 1, "{told:?}");
 }

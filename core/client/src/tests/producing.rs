@@ -1,4 +1,5 @@
-//! Tests the producer: batches, order, sequence numbers, leader changes, and the reported outcome of each record.
+//! Tests the producer: batches, order, sequence numbers, leader changes, and the reported outcome
+//! of each record.
 
 use bytes::Bytes;
 
@@ -27,8 +28,11 @@ fn bench(settings: ProducerSettings) -> Bench {
 }
 
 fn produce(bench: &mut Bench, tag: u64) {
-    let record =
-        NewRecord { topic: "t".into(), value: Some(Bytes::from(tag.to_string())), ..Default::default() };
+    let record = NewRecord {
+        topic: "t".into(),
+        value: Some(Bytes::from(tag.to_string())),
+        ..Default::default()
+    };
     bench.command(Command::Produce { tag, record });
 }
 
@@ -158,7 +162,10 @@ fn idempotent_producer_retries_after_a_lost_response() {
     bench.cut(heard.conn);
     bench.pass(1500);
     let again = bench.heard(ApiKey::Produce);
-    assert_eq!((header(&again).producer_id, header(&again).base_sequence), (header(&heard).producer_id, 1));
+    assert_eq!(
+        (header(&again).producer_id, header(&again).base_sequence),
+        (header(&heard).producer_id, 1)
+    );
     bench.answer(&again, answer(ErrorCode::NONE, 9));
     assert_eq!(fates(&mut bench), [is(1, "at 9")]);
 }
@@ -177,7 +184,8 @@ fn producer_without_idempotence_does_not_retry_after_a_lost_response() {
 
 #[test]
 fn producer_without_idempotence_may_be_told_to_retry() {
-    let settings = ProducerSettings { idempotent: false, repeat_unknown: true, ..Default::default() };
+    let settings =
+        ProducerSettings { idempotent: false, repeat_unknown: true, ..Default::default() };
     let mut bench = bench(settings);
     (1..=2).for_each(|tag| produce(&mut bench, tag));
     let heard = bench.heard(ApiKey::Produce);
@@ -249,8 +257,11 @@ fn acks_0_completes_when_the_request_is_sent() {
 #[test]
 fn unknown_partition_fails_at_once_and_unknown_topic_after_a_timeout() {
     let mut bench = bench(ProducerSettings::default());
-    let record =
-        NewRecord { topic: "nope".into(), value: Some(Bytes::from_static(b"v")), ..Default::default() };
+    let record = NewRecord {
+        topic: "nope".into(),
+        value: Some(Bytes::from_static(b"v")),
+        ..Default::default()
+    };
     bench.command(Command::Produce { tag: 1, record });
     bench.pass(9_000);
     assert_eq!(fates(&mut bench), []);
@@ -265,8 +276,11 @@ fn unknown_partition_fails_at_once_and_unknown_topic_after_a_timeout() {
 #[test]
 fn producer_respects_buffer_memory() {
     let mut bench = bench(ProducerSettings { buffer_bytes: 150, ..Default::default() });
-    let record =
-        || NewRecord { topic: "t".into(), value: Some(Bytes::from(vec![7; 80])), ..Default::default() };
+    let record = || NewRecord {
+        topic: "t".into(),
+        value: Some(Bytes::from(vec![7; 80])),
+        ..Default::default()
+    };
     bench.command(Command::Produce { tag: 1, record: record() });
     bench.command(Command::Produce { tag: 2, record: record() });
     assert_eq!(fates(&mut bench), [is(2, "failed")]);
@@ -285,9 +299,17 @@ fn topic_is_named_by_id_only_where_the_broker_supports_it() {
         produce(&mut bench, 1);
         let heard = bench.heard(ApiKey::Produce);
         let Request::Produce(r) = &heard.request else { panic!("no produce") };
-        assert_eq!((r.topic_data[0].topic_id, r.topic_data[0].name.as_str()), (id, name), "{newest}");
+        assert_eq!(
+            (r.topic_data[0].topic_id, r.topic_data[0].name.as_str()),
+            (id, name),
+            "{newest}"
+        );
         let part = PartitionProduceResponse { base_offset: 4, ..Default::default() };
-        let topic = TopicProduceResponse { name: name.into(), topic_id: id, partition_responses: vec![part] };
+        let topic = TopicProduceResponse {
+            name: name.into(),
+            topic_id: id,
+            partition_responses: vec![part],
+        };
         bench.answer(&heard, ProduceResponse { responses: vec![topic], ..Default::default() });
         assert_eq!(fates(&mut bench), [is(1, "at 4")]);
     }

@@ -1,6 +1,6 @@
-//! Tests the producer under faults, with a broker that checks sequence numbers and a network that loses responses,
-//! breaks connections and delivers requests of broken connections later. Every outcome that the producer reports must
-//! be true in the end.
+//! Tests the producer under faults, with a broker that checks sequence numbers and a network that
+//! loses responses, breaks connections and delivers requests of broken connections later. Every
+//! outcome that the producer reports must be true in the end.
 //!
 //! The faults are:
 //! - A request or a response is lost with its connection.
@@ -59,7 +59,9 @@ impl Log {
             match self.producers.check(batch.header()) {
                 Admission::Next | Admission::Midway => {}
                 Admission::Duplicate(past) => return (ErrorCode::NONE, past.base_offset.0),
-                Admission::OutOfOrder { .. } => return (ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER, -1),
+                Admission::OutOfOrder { .. } => {
+                    return (ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER, -1);
+                }
                 Admission::Fenced { .. } => return (ErrorCode::INVALID_PRODUCER_EPOCH, -1),
             }
         }
@@ -67,7 +69,8 @@ impl Log {
         self.producers.append(batch.header(), Timestamp(1));
         self.producers.settle(batch.header().producer_id, batch.header().next_offset());
         for record in Records::read_all(batch, 1 << 20).unwrap() {
-            self.tags.push(String::from_utf8(record.value.unwrap().to_vec()).unwrap().parse().unwrap());
+            self.tags
+                .push(String::from_utf8(record.value.unwrap().to_vec()).unwrap().parse().unwrap());
         }
         (ErrorCode::NONE, end.0)
     }
@@ -102,7 +105,13 @@ impl Storm {
         let mut bench = Bench::with_topic("t", &[1]);
         bench.command(Command::Producer(settings));
         let dice = Dice { seed, thrown: 0 };
-        Storm { bench, dice, log: Log::default(), under_way: BTreeMap::new(), fates: BTreeMap::new() }
+        Storm {
+            bench,
+            dice,
+            log: Log::default(),
+            under_way: BTreeMap::new(),
+            fates: BTreeMap::new(),
+        }
     }
 
     fn produce(&mut self, tag: u64) {
@@ -134,8 +143,12 @@ impl Storm {
     fn arrive(&mut self, stormy: bool) {
         let conns: Vec<ConnId> =
             self.under_way.iter().filter(|(_, q)| !q.is_empty()).map(|(c, _)| *c).collect();
-        let Some(conn) = conns.get(self.dice.below(conns.len().max(1) as u64) as usize) else { return };
-        let Some(heard) = self.under_way.get_mut(conn).and_then(VecDeque::pop_front) else { return };
+        let Some(conn) = conns.get(self.dice.below(conns.len().max(1) as u64) as usize) else {
+            return;
+        };
+        let Some(heard) = self.under_way.get_mut(conn).and_then(VecDeque::pop_front) else {
+            return;
+        };
         let mut batch = batch_of(&heard);
         let fault = if stormy { self.dice.below(100) } else { 100 };
         let (code, base) = match fault {
@@ -159,7 +172,8 @@ impl Storm {
     fn cut(&mut self) {
         let open: Vec<ConnId> =
             self.under_way.keys().filter(|c| self.bench.open.contains_key(c)).copied().collect();
-        let Some(conn) = open.get(self.dice.below(open.len().max(1) as u64) as usize).copied() else {
+        let Some(conn) = open.get(self.dice.below(open.len().max(1) as u64) as usize).copied()
+        else {
             return;
         };
         if self.dice.falls(50) {
@@ -194,22 +208,30 @@ impl Storm {
         self.listen();
     }
 
-    /// Asserts that every reported outcome is true. With `ordered`, the log must have the order in which the records
-    /// were produced.
+    /// Asserts that every reported outcome is true. With `ordered`, the log must have the order in
+    /// which the records were produced.
     fn check(&self, records: u64, ordered: bool) {
         let seed = self.dice.seed;
         for tag in 0..records {
             let copies = self.log.tags.iter().filter(|t| **t == tag).count();
             match self.fates.get(&tag) {
                 Some(Outcome::Done(offset)) => {
-                    assert_eq!(copies, 1, "seed {seed}: record {tag} is done and {copies} times in the log");
+                    assert_eq!(
+                        copies, 1,
+                        "seed {seed}: record {tag} is done and {copies} times in the log"
+                    );
                     let there = usize::try_from(*offset).ok().map(|o| self.log.tags[o]);
-                    assert!(there.is_none_or(|t| t == tag), "seed {seed}: record {tag} is not at {offset}");
+                    assert!(
+                        there.is_none_or(|t| t == tag),
+                        "seed {seed}: record {tag} is not at {offset}"
+                    );
                 }
                 Some(Outcome::Failed(why)) => {
                     assert_eq!(copies, 0, "seed {seed}: record {tag} failed: {why}")
                 }
-                Some(Outcome::Unknown(_)) => assert!(copies <= 1, "seed {seed}: record {tag} {copies} times"),
+                Some(Outcome::Unknown(_)) => {
+                    assert!(copies <= 1, "seed {seed}: record {tag} {copies} times")
+                }
                 None => panic!("seed {seed}: record {tag} was never answered"),
             }
         }
@@ -248,7 +270,10 @@ fn idempotent_producer_reports_correct_outcomes_under_faults() {
         ..Default::default()
     };
     let [done, failed, unknown] = weather(0..300, settings, true);
-    assert!(done > 10_000 && failed > 100 && unknown > 20, "{done} done, {failed} failed, {unknown} unknown");
+    assert!(
+        done > 10_000 && failed > 100 && unknown > 20,
+        "{done} done, {failed} failed, {unknown} unknown"
+    );
 }
 
 #[test]
@@ -259,7 +284,10 @@ fn producer_without_idempotence_reports_correct_outcomes_under_faults() {
         ..Default::default()
     };
     let [done, failed, unknown] = weather(1000..1200, settings, false);
-    assert!(done > 5_000 && failed > 100 && unknown > 100, "{done} done, {failed} failed, {unknown} unknown");
+    assert!(
+        done > 5_000 && failed > 100 && unknown > 100,
+        "{done} done, {failed} failed, {unknown} unknown"
+    );
 }
 
 #[test]

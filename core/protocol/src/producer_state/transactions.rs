@@ -1,7 +1,7 @@
 //! The transactions of a partition's producers: which are open, and what the last markers said.
 //!
-//! Follows Kafka's `ProducerStateEntry` and `ProducerAppendInfo.appendEndTxnMarker`. As with batches, everything that a
-//! truncation may undo is kept beside the newest state.
+//! Follows Kafka's `ProducerStateEntry` and `ProducerAppendInfo.appendEndTxnMarker`. As with
+//! batches, everything that a truncation may undo is kept beside the newest state.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -11,7 +11,8 @@ use crate::ids::{Offset, ProducerId};
 use crate::record::control::Marker;
 use crate::time::Timestamp;
 
-/// The transactions of all producers of one partition. It depends only on the contents of the log, except for expiry.
+/// The transactions of all producers of one partition. It depends only on the contents of the log,
+/// except for expiry.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Transactions {
     /// The newest transaction of each producer is last. Only that one can be open.
@@ -31,7 +32,8 @@ struct Transaction {
 pub struct Began {
     /// The offset of its first record in the partition.
     pub first_offset: Offset,
-    /// The time at which that record was appended. After a restart, it is the timestamp of the record.
+    /// The time at which that record was appended. After a restart, it is the timestamp of the
+    /// record.
     pub at: Timestamp,
 }
 
@@ -72,8 +74,8 @@ impl Transactions {
         }
     }
 
-    /// Forgets the transactions of a producer that no truncation can need any more. The log is never truncated below
-    /// `fixed`, so the newest marker below it is enough.
+    /// Forgets the transactions of a producer that no truncation can need any more. The log is
+    /// never truncated below `fixed`, so the newest marker below it is enough.
     pub(super) fn settle(&mut self, id: ProducerId, fixed: Offset) {
         if let Some(transactions) = self.producers.get_mut(&id) {
             let is_fixed = |t: &&Transaction| t.ended.is_some_and(|ended| ended.offset < fixed);
@@ -82,7 +84,8 @@ impl Transactions {
         }
     }
 
-    /// Restores the state at the offset `to`: later transactions are forgotten, and those with a later marker are open.
+    /// Restores the state at the offset `to`: later transactions are forgotten, and those with a
+    /// later marker are open.
     pub(super) fn truncate(&mut self, to: Offset) {
         self.producers.retain(|_, transactions| {
             while transactions.pop_back_if(|last| last.first_offset() >= to).is_some() {}
@@ -125,7 +128,8 @@ impl Transactions {
         self.producers.keys().filter_map(|id| Some((*id, self.open_of(*id)?)))
     }
 
-    /// Returns every known transaction: its first offset and, if it has ended, the offset of its marker.
+    /// Returns every known transaction: its first offset and, if it has ended, the offset of its
+    /// marker.
     pub fn spans(&self) -> impl Iterator<Item = (Offset, Option<Offset>)> + '_ {
         let all = self.producers.values().flatten();
         all.filter_map(|t| Some((t.began?.first_offset, t.ended.map(|ended| ended.offset))))
@@ -144,7 +148,8 @@ pub enum MarkerCheck {
     Next,
     /// The marker is in the log already: answer without an error, and append nothing.
     Repeated,
-    /// The producer has a newer epoch, or the marker belongs to an earlier transaction (INVALID_PRODUCER_EPOCH).
+    /// The producer has a newer epoch, or the marker belongs to an earlier transaction
+    /// (INVALID_PRODUCER_EPOCH).
     Fenced {
         /// The newest epoch of the producer.
         current: i16,
@@ -156,9 +161,10 @@ pub enum MarkerCheck {
     },
 }
 
-/// Checks a marker (Kafka: `ProducerAppendInfo.checkProducerEpoch` and `checkCoordinatorEpoch`). `newest` is the newest
-/// epoch of the producer. With `raises_epoch`, the coordinator raises the producer's epoch with each marker (KIP-890,
-/// `transaction.version` 2), so a marker of the current epoch ends nothing that is open now (KIP-1228).
+/// Checks a marker (Kafka: `ProducerAppendInfo.checkProducerEpoch` and `checkCoordinatorEpoch`).
+/// `newest` is the newest epoch of the producer. With `raises_epoch`, the coordinator raises the
+/// producer's epoch with each marker (KIP-890, `transaction.version` 2), so a marker of the current
+/// epoch ends nothing that is open now (KIP-1228).
 pub(super) fn check_marker(
     transactions: &Transactions,
     newest: Option<i16>,
@@ -195,10 +201,17 @@ mod tests {
     }
 
     fn marker(producer_epoch: i16, coordinator_epoch: i32) -> Marker {
-        Marker { producer_id: ID, producer_epoch, coordinator_epoch, outcome: Outcome::Abort, ends: None }
+        Marker {
+            producer_id: ID,
+            producer_epoch,
+            coordinator_epoch,
+            outcome: Outcome::Abort,
+            ends: None,
+        }
     }
 
-    /// Returns the state after one batch of epoch 3 and, if `ended_by` is set, a marker of that epoch.
+    /// Returns the state after one batch of epoch 3 and, if `ended_by` is set, a marker of that
+    /// epoch.
     fn table(ended_by: Option<i16>) -> ProducerTable {
         let mut table = ProducerTable::default();
         table.append(&batch(0, 3, 0), Timestamp(1));
@@ -258,7 +271,8 @@ mod tests {
     #[test]
     fn newest_state_includes_the_marker() {
         let newest = |table: &ProducerTable| table.newest().next().map(|(_, newest)| newest);
-        let state = |epoch, last_sequence, at| Newest { epoch, last_sequence, timestamp: Timestamp(at) };
+        let state =
+            |epoch, last_sequence, at| Newest { epoch, last_sequence, timestamp: Timestamp(at) };
         assert_eq!(newest(&table(None)), Some(state(3, Some(0), 1)));
         assert_eq!(newest(&table(Some(3))), Some(state(3, Some(0), 2)));
         assert_eq!(newest(&table(Some(4))), Some(state(4, None, 2)));
@@ -276,7 +290,11 @@ mod tests {
             (&ended, marker(4, 4), true, MarkerCheck::CoordinatorFenced { current: 5 }),
             (&ended, marker(5, 6), true, MarkerCheck::Next),
         ] {
-            assert_eq!(table.check_marker(&marker, raises_epoch), wanted, "{marker:?} {raises_epoch}");
+            assert_eq!(
+                table.check_marker(&marker, raises_epoch),
+                wanted,
+                "{marker:?} {raises_epoch}"
+            );
         }
     }
 

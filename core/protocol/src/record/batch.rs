@@ -1,8 +1,8 @@
-//! A record batch: the 61 bytes of its header as numbers, and its records as a slice of the frame that they arrived
-//! in.
+//! A record batch: the 61 bytes of its header as numbers, and its records as a slice of the frame
+//! that they arrived in.
 //!
-//! The CRC covers neither the base offset nor the partition leader epoch, so the leader sets both without touching
-//! the records (Kafka: `DefaultRecordBatch`).
+//! The CRC covers neither the base offset nor the partition leader epoch, so the leader sets both
+//! without touching the records (Kafka: `DefaultRecordBatch`).
 
 use bytes::Bytes;
 
@@ -22,8 +22,8 @@ const CRC_FROM: usize = 21;
 /// The only supported record format: v2.
 const MAGIC: i8 = 2;
 
-/// The most offsets that can be missing between two batches. A segment has no more, because its indexes hold offsets
-/// relative to its base.
+/// The most offsets that can be missing between two batches. A segment has no more, because its
+/// indexes hold offsets relative to its base.
 const MAX_GAP: i64 = i32::MAX as i64;
 
 const CODEC_MASK: i16 = 0b111;
@@ -58,7 +58,8 @@ pub struct BatchHeader {
     pub crc: u32,
     /// Codec, timestamp type and flags.
     pub attributes: i16,
-    /// Offset of the last record, relative to the base offset. It stays the same when compaction removes records.
+    /// Offset of the last record, relative to the base offset. It stays the same when compaction
+    /// removes records.
     pub last_offset_delta: i32,
     /// Timestamp to which the records' timestamp deltas are added.
     pub base_timestamp: Timestamp,
@@ -113,7 +114,8 @@ impl BatchHeader {
         }
     }
 
-    /// Returns true if the timestamps were set by the broker (LogAppendTime) and not by the producer.
+    /// Returns true if the timestamps were set by the broker (LogAppendTime) and not by the
+    /// producer.
     pub fn is_log_append_time(&self) -> bool {
         self.attributes & LOG_APPEND_TIME != 0
     }
@@ -128,7 +130,8 @@ impl BatchHeader {
         self.attributes & CONTROL != 0
     }
 
-    /// Clears the attributes that the format does not define. The delete horizon flag (KIP-534) is defined and stays.
+    /// Clears the attributes that the format does not define. The delete horizon flag (KIP-534) is
+    /// defined and stays.
     pub fn clear_unknown_attributes(&mut self) {
         self.attributes &= CODEC_MASK | LOG_APPEND_TIME | TRANSACTIONAL | CONTROL | DELETE_HORIZON;
     }
@@ -159,8 +162,8 @@ impl BatchHeader {
         self.attributes |= CONTROL;
     }
 
-    /// Returns the time from which compaction may remove the tombstones and markers in the batch, if it is set (KIP-534).
-    /// It takes the place of the base timestamp.
+    /// Returns the time from which compaction may remove the tombstones and markers in the batch,
+    /// if it is set (KIP-534). It takes the place of the base timestamp.
     pub fn delete_horizon(&self) -> Option<Timestamp> {
         (self.attributes & DELETE_HORIZON != 0).then_some(self.base_timestamp)
     }
@@ -190,16 +193,18 @@ impl BatchHeader {
         self.base_offset + i64::from(self.last_offset_delta)
     }
 
-    /// Returns the offset after the last record: the base offset of the next batch, unless compaction has removed that.
+    /// Returns the offset after the last record: the base offset of the next batch, unless
+    /// compaction has removed that.
     pub fn next_offset(&self) -> Offset {
         self.last_offset() + 1
     }
 
-    /// Returns true if this can be the next batch of a log that ends at `end`. `epoch` is the leader epoch of the last
-    /// batch, negative if there is none.
+    /// Returns true if this can be the next batch of a log that ends at `end`. `epoch` is the
+    /// leader epoch of the last batch, negative if there is none.
     ///
-    /// Compaction may have removed batches between the two. It keeps the first and the last batch of each leader epoch
-    /// in each segment, so a gap lies within one epoch and is smaller than a segment.
+    /// Compaction may have removed batches between the two. It keeps the first and the last batch
+    /// of each leader epoch in each segment, so a gap lies within one epoch and is smaller than a
+    /// segment.
     pub fn follows(&self, end: Offset, epoch: LeaderEpoch) -> bool {
         match self.base_offset - end {
             0 => self.leader_epoch >= epoch,
@@ -270,11 +275,12 @@ impl Batch {
         Ok(Batch { header, bytes: bytes.split_to(size) })
     }
 
-    /// Writes a batch from its header and its records, which must be compressed as the header says. Computes the
-    /// CRC.
+    /// Writes a batch from its header and its records, which must be compressed as the header says.
+    /// Computes the CRC.
     ///
     /// # Panics
-    /// Panics if the batch exceeds the 2 GiB that its length field can express. Callers have smaller limits.
+    /// Panics if the batch exceeds the 2 GiB that its length field can express. Callers have
+    /// smaller limits.
     pub fn assemble(header: BatchHeader, body: &[u8]) -> Batch {
         let length = i32::try_from(HEADER_BYTES - LENGTH_OVERHEAD + body.len());
         let length = length.expect("a batch is smaller than 2 GiB");
@@ -298,8 +304,9 @@ impl Batch {
         Batch { header: BatchHeader { crc, ..header }, bytes: Bytes::from(out) }
     }
 
-    /// Returns a batch with this header and without records: its offsets stay taken. Compaction keeps such batches where
-    /// an offset, a leader epoch or a producer's sequence must not be lost (Kafka: `writeEmptyHeader`).
+    /// Returns a batch with this header and without records: its offsets stay taken. Compaction
+    /// keeps such batches where an offset, a leader epoch or a producer's sequence must not be lost
+    /// (Kafka: `writeEmptyHeader`).
     ///
     /// It has no timestamp, so that no search by time ends here.
     pub fn without_records(mut header: BatchHeader) -> Batch {
@@ -328,9 +335,13 @@ impl Batch {
         })
     }
 
-    /// Returns a copy of the batch without the transactional flag, for one whose transaction is committed.
+    /// Returns a copy of the batch without the transactional flag, for one whose transaction is
+    /// committed.
     pub fn committed(&self) -> Batch {
-        self.with_header(BatchHeader { attributes: self.header.attributes & !TRANSACTIONAL, ..self.header })
+        self.with_header(BatchHeader {
+            attributes: self.header.attributes & !TRANSACTIONAL,
+            ..self.header
+        })
     }
 
     /// Returns a copy of the batch with another header and a new CRC.
@@ -338,7 +349,8 @@ impl Batch {
         Batch::assemble(header, &self.bytes[HEADER_BYTES..])
     }
 
-    /// Returns the header and the whole size in bytes of the first batch in `bytes`. Only the header has to be there.
+    /// Returns the header and the whole size in bytes of the first batch in `bytes`. Only the
+    /// header has to be there.
     pub fn peek(bytes: &[u8]) -> Result<(BatchHeader, usize), BatchError> {
         read_header(bytes)
     }
@@ -399,7 +411,8 @@ impl Batch {
     }
 }
 
-/// Computes the CRC32C (Castagnoli), the checksum of record batches and of everything else on our disks.
+/// Computes the CRC32C (Castagnoli), the checksum of record batches and of everything else on our
+/// disks.
 pub fn crc32c(bytes: &[u8]) -> u32 {
     crc_fast::checksum(crc_fast::CrcAlgorithm::Crc32Iscsi, bytes) as u32
 }
@@ -441,5 +454,14 @@ fn i32_at(b: &[u8], at: usize) -> i32 {
 }
 
 fn i64_at(b: &[u8], at: usize) -> i64 {
-    i64::from_be_bytes([b[at], b[at + 1], b[at + 2], b[at + 3], b[at + 4], b[at + 5], b[at + 6], b[at + 7]])
+    i64::from_be_bytes([
+        b[at],
+        b[at + 1],
+        b[at + 2],
+        b[at + 3],
+        b[at + 4],
+        b[at + 5],
+        b[at + 6],
+        b[at + 7],
+    ])
 }

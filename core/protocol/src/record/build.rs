@@ -1,4 +1,5 @@
-//! Builds record batches: for the machine's own records, for clients, and for records that are compressed again.
+//! Builds record batches: for the machine's own records, for clients, and for records that are
+//! compressed again.
 
 use bytes::Bytes;
 
@@ -8,7 +9,8 @@ use crate::record::compress;
 use crate::record::varint;
 use crate::time::Timestamp;
 
-/// A batch under construction. Its base offset is 0 and its leader epoch -1, as in the batches of a client.
+/// A batch under construction. Its base offset is 0 and its leader epoch -1, as in the batches of a
+/// client.
 #[derive(Clone, Debug)]
 pub struct BatchBuilder {
     header: BatchHeader,
@@ -42,7 +44,8 @@ impl BatchBuilder {
         BatchBuilder { header, codec: Codec::None, level: None, body: Vec::new() }
     }
 
-    /// Builds a batch of records that all have the same timestamp and no headers, as the broker writes them itself.
+    /// Builds a batch of records that all have the same timestamp and no headers, as the broker
+    /// writes them itself.
     pub fn plain(timestamp: Timestamp, records: &[(Option<Bytes>, Option<Bytes>)]) -> Batch {
         let mut builder = BatchBuilder::new();
         for (key, value) in records {
@@ -57,7 +60,8 @@ impl BatchBuilder {
         self
     }
 
-    /// Sets the id and epoch of the idempotent producer, and the sequence number of the first record.
+    /// Sets the id and epoch of the idempotent producer, and the sequence number of the first
+    /// record.
     pub fn producer(mut self, id: ProducerId, epoch: i16, base_sequence: i32) -> BatchBuilder {
         self.header.producer_id = id;
         self.header.producer_epoch = epoch;
@@ -106,7 +110,8 @@ impl BatchBuilder {
         }
     }
 
-    /// Writes the fields before a record's key. The first is the record's length, so the size of the rest must be known.
+    /// Writes the fields before a record's key. The first is the record's length, so the size of
+    /// the rest must be known.
     fn begin(&mut self, timestamp_delta: i64, contents: usize) {
         let offset_delta = i64::from(self.header.count);
         let size = 1 + varint::size(timestamp_delta) + varint::size(offset_delta) + contents;
@@ -142,7 +147,8 @@ impl BatchBuilder {
     }
 }
 
-/// Returns an upper bound for the bytes that a record adds to a batch. Clients check it before they add the record.
+/// Returns an upper bound for the bytes that a record adds to a batch. Clients check it before they
+/// add the record.
 pub fn record_bytes_bound(
     key: Option<&[u8]>,
     value: Option<&[u8]>,
@@ -152,8 +158,13 @@ pub fn record_bytes_bound(
     21 + contents_size(key, value, headers)
 }
 
-fn contents_size(key: Option<&[u8]>, value: Option<&[u8]>, headers: &[(&[u8], Option<&[u8]>)]) -> usize {
-    let headers_size: usize = headers.iter().map(|(k, v)| nullable_size(Some(k)) + nullable_size(*v)).sum();
+fn contents_size(
+    key: Option<&[u8]>,
+    value: Option<&[u8]>,
+    headers: &[(&[u8], Option<&[u8]>)],
+) -> usize {
+    let headers_size: usize =
+        headers.iter().map(|(k, v)| nullable_size(Some(k)) + nullable_size(*v)).sum();
     nullable_size(key) + nullable_size(value) + varint::size(headers.len() as i64) + headers_size
 }
 

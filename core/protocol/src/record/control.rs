@@ -1,8 +1,9 @@
-//! The markers that end transactions: control batches with one record, COMMIT or ABORT (Kafka: `EndTransactionMarker`).
+//! The markers that end transactions: control batches with one record, COMMIT or ABORT (Kafka:
+//! `EndTransactionMarker`).
 //!
-//! Two headers of the record, which clients skip, hold the first offset of the transaction in this partition and the
-//! last stable offset after the marker. The aborted transactions of a segment can therefore be listed from its markers
-//! alone, whatever has become of earlier segments.
+//! Two headers of the record, which clients skip, hold the first offset of the transaction in this
+//! partition and the last stable offset after the marker. The aborted transactions of a segment can
+//! therefore be listed from its markers alone, whatever has become of earlier segments.
 
 use crate::ids::{Offset, ProducerId};
 use crate::record::batch::{Batch, BatchHeader};
@@ -29,7 +30,8 @@ pub struct Marker {
     pub producer_id: ProducerId,
     /// The epoch of the producer. Older epochs are fenced from now on.
     pub producer_epoch: i16,
-    /// The epoch of the transaction coordinator: the leader epoch of its partition of `__transaction_state`.
+    /// The epoch of the transaction coordinator: the leader epoch of its partition of
+    /// `__transaction_state`.
     pub coordinator_epoch: i32,
     /// How the transaction ends.
     pub outcome: Outcome,
@@ -64,7 +66,9 @@ impl Marker {
     pub fn build(&self, at: Timestamp) -> Batch {
         let key = [0, 0, 0, self.outcome as u8];
         let value = [&[0; 2][..], &self.coordinator_epoch.to_be_bytes()].concat();
-        let ends = self.ends.map(|e| (e.first_offset.0.to_be_bytes(), e.last_stable_offset.0.to_be_bytes()));
+        let ends = self
+            .ends
+            .map(|e| (e.first_offset.0.to_be_bytes(), e.last_stable_offset.0.to_be_bytes()));
         let headers: Vec<(&[u8], Option<&[u8]>)> = ends
             .iter()
             .flat_map(|(first, stable)| [(FIRST, Some(&first[..])), (STABLE, Some(&stable[..]))])
@@ -75,7 +79,8 @@ impl Marker {
         builder.build()
     }
 
-    /// Reads the marker in a control batch. Returns `None` if the batch has none, or not in this format.
+    /// Reads the marker in a control batch. Returns `None` if the batch has none, or not in this
+    /// format.
     pub fn read(batch: &Batch) -> Option<Marker> {
         let header = batch.header();
         if !is_marker(header) {
@@ -90,14 +95,16 @@ impl Marker {
             [0, 1] => Outcome::Commit,
             _ => return None,
         };
-        let coordinator_epoch = i32::from_be_bytes(record.value.as_deref()?.get(2..6)?.try_into().ok()?);
+        let coordinator_epoch =
+            i32::from_be_bytes(record.value.as_deref()?.get(2..6)?.try_into().ok()?);
         let ends = offset_in(&record, FIRST).zip(offset_in(&record, STABLE));
-        let ends = ends.map(|(first_offset, last_stable_offset)| Ends { first_offset, last_stable_offset });
+        let ends = ends
+            .map(|(first_offset, last_stable_offset)| Ends { first_offset, last_stable_offset });
         Some(Marker { coordinator_epoch, outcome, ends, ..Marker::without_record(header) })
     }
 
-    /// Returns the marker of a batch whose record was removed by compaction. No record of its transaction is left, so
-    /// only the producer's epoch counts.
+    /// Returns the marker of a batch whose record was removed by compaction. No record of its
+    /// transaction is left, so only the producer's epoch counts.
     fn without_record(header: &BatchHeader) -> Marker {
         Marker {
             producer_id: header.producer_id,
@@ -108,7 +115,8 @@ impl Marker {
         }
     }
 
-    /// Returns the transaction that the marker at this offset has aborted, or `None` if it has aborted none.
+    /// Returns the transaction that the marker at this offset has aborted, or `None` if it has
+    /// aborted none.
     pub fn aborted(&self, at: Offset) -> Option<AbortedTransaction> {
         let ends = self.ends.filter(|_| self.outcome == Outcome::Abort)?;
         Some(AbortedTransaction {
@@ -121,8 +129,8 @@ impl Marker {
 }
 
 impl AbortedTransaction {
-    /// Returns those of `entries` that begin below `below`, and whether no later entry can. `entries` are in the order of
-    /// their markers.
+    /// Returns those of `entries` that begin below `below`, and whether no later entry can.
+    /// `entries` are in the order of their markers.
     pub fn below<'a>(entries: impl Iterator<Item = &'a Self>, below: Offset) -> (Vec<Self>, bool) {
         let mut found = Vec::new();
         for entry in entries {
@@ -163,12 +171,15 @@ mod tests {
         for outcome in [Outcome::Abort, Outcome::Commit] {
             for ends in [None, ends] {
                 let marker = Marker { outcome, ends, ..COMMIT };
-                let mut batch = Batch::take(&mut marker.build(Timestamp(1)).to_bytes()).expect("a batch");
+                let mut batch =
+                    Batch::take(&mut marker.build(Timestamp(1)).to_bytes()).expect("a batch");
                 assert_eq!(Marker::read(&batch), Some(marker));
                 batch.stamp(Offset(11), crate::ids::LeaderEpoch(1));
-                let aborted =
-                    marker.aborted(batch.header().base_offset).map(|a| (a.first_offset, a.last_offset));
-                let wanted = ends.filter(|_| outcome == Outcome::Abort).map(|_| (Offset(5), Offset(11)));
+                let aborted = marker
+                    .aborted(batch.header().base_offset)
+                    .map(|a| (a.first_offset, a.last_offset));
+                let wanted =
+                    ends.filter(|_| outcome == Outcome::Abort).map(|_| (Offset(5), Offset(11)));
                 assert_eq!(aborted, wanted);
             }
         }
@@ -179,7 +190,11 @@ mod tests {
         let batch = COMMIT.build(Timestamp(1));
         let record = Records::read_all(&batch, 1000).expect("readable").remove(0);
         assert_eq!(record.key.as_deref(), Some(&[0, 0, 0, 1][..]), "version 0, COMMIT");
-        assert_eq!(record.value.as_deref(), Some(&[0, 0, 0, 0, 0, 12][..]), "version 0, coordinator epoch");
+        assert_eq!(
+            record.value.as_deref(),
+            Some(&[0, 0, 0, 0, 0, 12][..]),
+            "version 0, coordinator epoch"
+        );
         let header = batch.header();
         assert!(header.is_control() && header.is_transactional());
         assert_eq!((header.count, header.base_sequence), (1, -1));

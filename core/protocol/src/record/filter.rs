@@ -1,5 +1,5 @@
-//! Removes records from a batch, as compaction does (Kafka: `MemoryRecords.filterTo`). The records that stay keep their
-//! offsets and timestamps.
+//! Removes records from a batch, as compaction does (Kafka: `MemoryRecords.filterTo`). The records
+//! that stay keep their offsets and timestamps.
 
 use bytes::Bytes;
 
@@ -39,7 +39,8 @@ pub enum Filtered {
 }
 
 impl Unpacked {
-    /// Decompresses a batch from our own disk. It was checked when it was appended, so there is no limit.
+    /// Decompresses a batch from our own disk. It was checked when it was appended, so there is no
+    /// limit.
     ///
     /// # Errors
     /// The batch cannot be decompressed.
@@ -63,7 +64,8 @@ impl Unpacked {
         })
     }
 
-    /// Keeps the records for which `keep` returns true. With a `horizon`, it becomes the delete horizon of the batch.
+    /// Keeps the records for which `keep` returns true. With a `horizon`, it becomes the delete
+    /// horizon of the batch.
     ///
     /// # Errors
     /// A record does not follow the format.
@@ -77,13 +79,15 @@ impl Unpacked {
             header.set_delete_horizon(horizon);
         }
         let moved = self.header.base_timestamp.0.checked_sub(header.base_timestamp.0);
-        let (mut body, mut count, mut newest) = (Vec::with_capacity(self.body.len()), 0, Timestamp(-1));
+        let (mut body, mut count, mut newest) =
+            (Vec::with_capacity(self.body.len()), 0, Timestamp(-1));
         self.each_raw(|raw| {
             if !keep(keyed(raw)) {
                 return Ok(());
             }
             let delta = moved.and_then(|moved| raw.timestamp_delta.checked_add(moved));
-            let overflow = RecordError::Malformed { record: raw.offset_delta, what: TIMESTAMP_OVERFLOW };
+            let overflow =
+                RecordError::Malformed { record: raw.offset_delta, what: TIMESTAMP_OVERFLOW };
             let delta = delta.ok_or(overflow)?;
             put(&mut body, raw, delta);
             newest = newest.max(Timestamp(header.base_timestamp.0.saturating_add(delta)));
@@ -112,7 +116,8 @@ impl Unpacked {
     ) -> Result<(), RecordError> {
         let mut rest = &self.body[..];
         for record in 0..self.header.count {
-            let raw = take_record(&mut rest).map_err(|what| RecordError::Malformed { record, what })?;
+            let raw =
+                take_record(&mut rest).map_err(|what| RecordError::Malformed { record, what })?;
             see(&raw)?;
         }
         Ok(())
@@ -163,12 +168,18 @@ mod tests {
             let whole = batch(codec);
             for horizon in [None, Some(Timestamp(1_000_000))] {
                 let unpacked = Unpacked::open(&whole).expect("readable");
-                let kept = unpacked.retain(horizon, |record| record.offset_delta % 3 != 0).expect("readable");
+                let kept = unpacked
+                    .retain(horizon, |record| record.offset_delta % 3 != 0)
+                    .expect("readable");
                 let Filtered::Other(kept) = kept else { panic!("{kept:?}") };
                 assert_eq!(records(&kept), records(&whole)[1..3]);
                 assert_eq!(kept.header().delete_horizon(), horizon);
-                let range = |batch: &Batch| (batch.header().base_offset, batch.header().next_offset());
-                assert_eq!((range(&kept), kept.header().max_timestamp), (range(&whole), Timestamp(70)));
+                let range =
+                    |batch: &Batch| (batch.header().base_offset, batch.header().next_offset());
+                assert_eq!(
+                    (range(&kept), kept.header().max_timestamp),
+                    (range(&whole), Timestamp(70))
+                );
             }
         }
     }

@@ -1,4 +1,5 @@
-//! Iterates over the records of a batch, as slices of its decompressed body (Kafka: `DefaultRecord`).
+//! Iterates over the records of a batch, as slices of its decompressed body (Kafka:
+//! `DefaultRecord`).
 
 use std::fmt;
 use std::iter::FusedIterator;
@@ -14,7 +15,8 @@ use crate::time::Timestamp;
 /// A record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
-    /// The offset in the log, or the offset within the batch if the batch has not been appended yet.
+    /// The offset in the log, or the offset within the batch if the batch has not been appended
+    /// yet.
     pub offset: Offset,
     /// The timestamp of the producer, or of the broker with LogAppendTime; -1 if there is none.
     pub timestamp: Timestamp,
@@ -66,7 +68,9 @@ impl fmt::Display for RecordError {
             RecordError::Malformed { record, what } => {
                 write!(f, "record {record} of the batch is malformed: {what}")
             }
-            RecordError::Trailing { bytes } => write!(f, "{bytes} bytes follow the last record of the batch"),
+            RecordError::Trailing { bytes } => {
+                write!(f, "{bytes} bytes follow the last record of the batch")
+            }
         }
     }
 }
@@ -102,10 +106,18 @@ impl Records {
         let malformed = |what| RecordError::Malformed { record: self.index, what };
         let share = |bytes: &[u8]| self.body.slice_ref(bytes);
         let delta = i64::from(raw.offset_delta);
-        let offset = self.header.base_offset.0.checked_add(delta).ok_or(malformed("its offset overflows"))?;
+        let offset = self
+            .header
+            .base_offset
+            .0
+            .checked_add(delta)
+            .ok_or(malformed("its offset overflows"))?;
         Ok(Record {
             offset: Offset(offset),
-            timestamp: self.header.timestamp_of(raw.timestamp_delta).ok_or(malformed(TIMESTAMP_OVERFLOW))?,
+            timestamp: self
+                .header
+                .timestamp_of(raw.timestamp_delta)
+                .ok_or(malformed(TIMESTAMP_OVERFLOW))?,
             key: raw.key.map(share),
             value: raw.value.map(share),
             headers: raw
@@ -120,7 +132,8 @@ impl Iterator for Records {
     type Item = Result<Record, RecordError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        let mut walk = Walk { rest: &self.body[self.at..], index: self.index, count: self.header.count };
+        let mut walk =
+            Walk { rest: &self.body[self.at..], index: self.index, count: self.header.count };
         let raw = walk.next()?;
         let at = self.body.len() - walk.rest.len();
         let item = raw.and_then(|raw| self.record(&raw));
@@ -152,7 +165,8 @@ pub(super) struct RawRecord<'a> {
     pub(super) offset_delta: i32,
     pub(super) key: Option<&'a [u8]>,
     pub(super) value: Option<&'a [u8]>,
-    /// Everything from the key's length on. These bytes do not change when the record is copied to another batch.
+    /// Everything from the key's length on. These bytes do not change when the record is copied to
+    /// another batch.
     pub(super) contents: &'a [u8],
     headers: &'a [u8],
 }
@@ -169,7 +183,8 @@ impl<'a> RawRecord<'a> {
     }
 }
 
-/// Iterates over the records of a decompressed body without copying them. `count` comes from the header and may be wrong.
+/// Iterates over the records of a decompressed body without copying them. `count` comes from the
+/// header and may be wrong.
 #[derive(Debug)]
 struct Walk<'a> {
     rest: &'a [u8],

@@ -11,8 +11,11 @@ use super::compress::{self, CompressionError};
 use super::{Batch, BatchBuilder, Codec, Record, Records};
 use crate::time::Timestamp;
 
-const TERMS: Terms =
-    Terms { now: Timestamp(1_700_000_000_000), max_decompressed_bytes: 1 << 20, zstd_allowed: true };
+const TERMS: Terms = Terms {
+    now: Timestamp(1_700_000_000_000),
+    max_decompressed_bytes: 1 << 20,
+    zstd_allowed: true,
+};
 
 type Headers = Vec<(Vec<u8>, Option<Vec<u8>>)>;
 type Plain = (i64, Option<Vec<u8>>, Option<Vec<u8>>, Headers);
@@ -48,8 +51,8 @@ fn plain_again(record: Record) -> Plain {
     (record.timestamp.0, own(record.key), own(record.value), headers)
 }
 
-/// Asserts that a batch which passes the check is consistent: checksum, count, offsets and largest timestamp are
-/// right, and a second check passes it unchanged.
+/// Asserts that a batch which passes the check is consistent: checksum, count, offsets and largest
+/// timestamp are right, and a second check passes it unchanged.
 fn passes_whole(bytes: &Bytes, rules: &TopicRules) {
     let Ok(batch) = check(bytes.clone(), rules, &TERMS) else { return };
     let stored = Batch::take(&mut batch.to_bytes()).expect("what passes is a batch");
@@ -59,7 +62,10 @@ fn passes_whole(bytes: &Bytes, rules: &TopicRules) {
     assert!(records.iter().zip(0..).all(|(r, i)| r.offset.0 == i));
     let largest = records.iter().map(|r| r.timestamp).max().expect("what passes has a record");
     assert_eq!(largest.max(Timestamp(-1)), stored.header().max_timestamp);
-    assert_eq!(check(stored.to_bytes(), rules, &TERMS).map(|b| b.to_bytes()), Ok(stored.to_bytes()));
+    assert_eq!(
+        check(stored.to_bytes(), rules, &TERMS).map(|b| b.to_bytes()),
+        Ok(stored.to_bytes())
+    );
 }
 
 fn with_true_crc(mut bytes: Vec<u8>) -> Bytes {

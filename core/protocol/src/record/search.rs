@@ -6,9 +6,9 @@ use crate::record::iter::{RecordError, TIMESTAMP_OVERFLOW};
 use crate::record::stream::Stream;
 use crate::time::Timestamp;
 
-/// Returns the first record at offset `from` or later whose timestamp is `target` or later, with its timestamp
-/// (Kafka: `FileRecords.searchForTimestamp`). The batch comes from our own disk and was checked when it was
-/// appended, so it is decompressed without a limit.
+/// Returns the first record at offset `from` or later whose timestamp is `target` or later, with
+/// its timestamp (Kafka: `FileRecords.searchForTimestamp`). The batch comes from our own disk and
+/// was checked when it was appended, so it is decompressed without a limit.
 pub fn first_at_or_after(
     batch: &Batch,
     target: Timestamp,
@@ -20,9 +20,10 @@ pub fn first_at_or_after(
     find(batch, |offset, timestamp| timestamp >= target && offset >= from)
 }
 
-/// Returns the first record that has the largest timestamp of the batch, according to the header (Kafka:
-/// `DefaultRecordBatch.offsetOfMaxTimestamp`). With LogAppendTime this is the last record of the batch. Returns
-/// `None` if the batch has no timestamps, or if compaction has removed the record.
+/// Returns the first record that has the largest timestamp of the batch, according to the header
+/// (Kafka: `DefaultRecordBatch.offsetOfMaxTimestamp`). With LogAppendTime this is the last record
+/// of the batch. Returns `None` if the batch has no timestamps, or if compaction has removed the
+/// record.
 pub fn of_max_timestamp(batch: &Batch) -> Result<Option<(Offset, Timestamp)>, RecordError> {
     let header = batch.header();
     let max = header.max_timestamp;
@@ -35,7 +36,8 @@ pub fn of_max_timestamp(batch: &Batch) -> Result<Option<(Offset, Timestamp)>, Re
     find(batch, |_, timestamp| timestamp == max)
 }
 
-/// Like [`of_max_timestamp`], but considers only records from offset `from` on. For a batch that contains the log start offset.
+/// Like [`of_max_timestamp`], but considers only records from offset `from` on. For a batch that
+/// contains the log start offset.
 pub fn of_max_timestamp_from(
     batch: &Batch,
     from: Offset,
@@ -112,8 +114,12 @@ mod tests {
         let b = batch(Codec::None, &[10, 50, 50, 30]);
         assert_eq!(of_max_timestamp(&b).unwrap(), Some((Offset(101), Timestamp(50))));
         assert_eq!(of_max_timestamp(&batch(Codec::None, &[-1])).unwrap(), None);
-        let from = |offset| of_max_timestamp_from(&b, Offset(offset)).unwrap().map(|(o, t)| (o.0, t.0));
-        assert_eq!([100, 102, 103, 104].map(from), [Some((101, 50)), Some((102, 50)), Some((103, 30)), None]);
+        let from =
+            |offset| of_max_timestamp_from(&b, Offset(offset)).unwrap().map(|(o, t)| (o.0, t.0));
+        assert_eq!(
+            [100, 102, 103, 104].map(from),
+            [Some((101, 50)), Some((102, 50)), Some((103, 30)), None]
+        );
     }
 
     #[test]

@@ -30,7 +30,8 @@ enum Fault {
 }
 
 impl Outline {
-    /// Returns the size of the record including its length field, if it is record `index` of its batch.
+    /// Returns the size of the record including its length field, if it is record `index` of its
+    /// batch.
     pub(super) fn size_at(&self, index: i32) -> usize {
         let size = self.length_at(index);
         varint::size(size as i64) + size
@@ -43,10 +44,18 @@ impl Outline {
 
 impl<'a> Stream<'a> {
     /// Opens the body of a batch. A compressed body may decompress to at most `limit` bytes.
-    pub(super) fn open(batch: &Batch, body: &'a [u8], limit: usize) -> Result<Stream<'a>, RecordError> {
+    pub(super) fn open(
+        batch: &Batch,
+        body: &'a [u8],
+        limit: usize,
+    ) -> Result<Stream<'a>, RecordError> {
         let codec = batch.header().codec().ok_or(RecordError::UnknownCodec)?;
         let limit = if codec == Codec::None { body.len() } else { limit };
-        Ok(Stream { from: Decompressor::new(codec, body, limit)?, index: 0, count: batch.header().count })
+        Ok(Stream {
+            from: Decompressor::new(codec, body, limit)?,
+            index: 0,
+            count: batch.header().count,
+        })
     }
 
     #[inline(always)]
@@ -54,7 +63,8 @@ impl<'a> Stream<'a> {
         let chunk = self.from.chunk()?;
         let mut rest = chunk;
         // Most records lie within one chunk.
-        let is_whole = take_i32(&mut rest).is_ok_and(|length| length < 0 || length as usize <= rest.len());
+        let is_whole =
+            take_i32(&mut rest).is_ok_and(|length| length < 0 || length as usize <= rest.len());
         if !is_whole {
             return self.take_in_pieces();
         }
@@ -93,7 +103,8 @@ impl<'a> Stream<'a> {
         Ok(Outline { has_key, ..outline })
     }
 
-    /// Reads to the end of the body, so that the codec's checksum is checked. Fails if bytes follow the last record.
+    /// Reads to the end of the body, so that the codec's checksum is checked. Fails if bytes follow
+    /// the last record.
     fn end(&mut self) -> Result<(), RecordError> {
         let mut bytes = 0;
         loop {
@@ -115,8 +126,8 @@ impl<'a> Stream<'a> {
     pub(super) fn copy(mut self, out: &mut Compressor) -> Result<(), Full> {
         let mut head = Vec::new();
         for index in 0..self.count {
-            let (mut record, outline) =
-                Piece::begin(&mut self.from).unwrap_or_else(|_| panic!("record {index} was read before"));
+            let (mut record, outline) = Piece::begin(&mut self.from)
+                .unwrap_or_else(|_| panic!("record {index} was read before"));
             head.clear();
             varint::put(&mut head, outline.length_at(index) as i64);
             head.push(outline.attributes);
@@ -124,7 +135,8 @@ impl<'a> Stream<'a> {
             varint::put(&mut head, i64::from(index));
             out.write(&head)?;
             while record.left > 0 {
-                let chunk = record.chunk().unwrap_or_else(|_| panic!("record {index} was read before"));
+                let chunk =
+                    record.chunk().unwrap_or_else(|_| panic!("record {index} was read before"));
                 out.write(chunk)?;
                 let bytes = chunk.len();
                 record.consume(bytes);
@@ -165,12 +177,16 @@ impl<'s, 'a> Piece<'s, 'a> {
     fn begin(from: &'s mut Decompressor<'a>) -> Result<(Piece<'s, 'a>, Outline), Fault> {
         let mut record = Piece { from, left: usize::MAX };
         let length = record.take_i32()?;
-        record.left = usize::try_from(length).map_err(|_| Fault::Record("its length is negative"))?;
+        record.left =
+            usize::try_from(length).map_err(|_| Fault::Record("its length is negative"))?;
         let attributes = record.take_u8()?;
         let timestamp_delta = record.take_i64()?;
         let offset_delta = record.take_i32()?;
         let contents = record.left;
-        Ok((record, Outline { attributes, timestamp_delta, offset_delta, has_key: false, contents }))
+        Ok((
+            record,
+            Outline { attributes, timestamp_delta, offset_delta, has_key: false, contents },
+        ))
     }
 
     fn chunk(&mut self) -> Result<&[u8], Fault> {
@@ -200,8 +216,9 @@ impl<'s, 'a> Piece<'s, 'a> {
         Ok(take_i64(&mut &self.take_varint::<10>()?[..])?)
     }
 
-    /// Returns the bytes of a varint, padded with zeros. Reads at most `MOST` bytes, the longest varint of the
-    /// type. If the varint has not ended by then, it is invalid, and the caller's parser refuses it.
+    /// Returns the bytes of a varint, padded with zeros. Reads at most `MOST` bytes, the longest
+    /// varint of the type. If the varint has not ended by then, it is invalid, and the caller's
+    /// parser refuses it.
     fn take_varint<const MOST: usize>(&mut self) -> Result<[u8; MOST], Fault> {
         let mut bytes = [0; MOST];
         for byte in &mut bytes {
@@ -219,7 +236,8 @@ impl<'s, 'a> Piece<'s, 'a> {
         if length == -1 {
             return Ok(false);
         }
-        let mut length = usize::try_from(length).map_err(|_| Fault::Record("a length in it is negative"))?;
+        let mut length =
+            usize::try_from(length).map_err(|_| Fault::Record("a length in it is negative"))?;
         while length > 0 {
             let bytes = self.chunk()?.len().min(length);
             self.consume(bytes);

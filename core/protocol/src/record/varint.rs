@@ -13,14 +13,16 @@ pub(super) fn take_u8(bytes: &mut &[u8]) -> Result<u8, &'static str> {
     Ok(*first)
 }
 
-/// Takes a 32-bit varint off `bytes`. Refuses more than five bytes and bits that do not fit the type.
+/// Takes a 32-bit varint off `bytes`. Refuses more than five bytes and bits that do not fit the
+/// type.
 #[inline(always)]
 pub(super) fn take_i32(bytes: &mut &[u8]) -> Result<i32, &'static str> {
     let n = u32::try_from(take_unsigned(bytes, 5)?).map_err(|_| TOO_LARGE)?;
     Ok((n >> 1) as i32 ^ -((n & 1) as i32))
 }
 
-/// Takes a 64-bit varint off `bytes`. Refuses more than ten bytes and bits that do not fit the type.
+/// Takes a 64-bit varint off `bytes`. Refuses more than ten bytes and bits that do not fit the
+/// type.
 #[inline(always)]
 pub(super) fn take_i64(bytes: &mut &[u8]) -> Result<i64, &'static str> {
     let n = take_unsigned(bytes, 10)?;
@@ -46,7 +48,8 @@ fn take_unsigned(bytes: &mut &[u8], most: usize) -> Result<u64, &'static str> {
     }
 }
 
-/// Returns a varint and its size. The slice is passed by value, so that callers can keep theirs in registers.
+/// Returns a varint and its size. The slice is passed by value, so that callers can keep theirs in
+/// registers.
 #[cold]
 fn read_long(bytes: &[u8], most: usize) -> Result<(u64, usize), &'static str> {
     let mut n = 0;
@@ -117,7 +120,9 @@ mod tests {
 
     #[test]
     fn known_values_have_the_bytes_of_kafkas_zigzag() {
-        for (value, bytes) in [(0, &[0][..]), (-1, &[1]), (63, &[0x7e]), (-64, &[0x7f]), (64, &[0x80, 1])] {
+        for (value, bytes) in
+            [(0, &[0][..]), (-1, &[1]), (63, &[0x7e]), (-64, &[0x7f]), (64, &[0x80, 1])]
+        {
             let mut out = Vec::new();
             put(&mut out, value);
             assert_eq!(out, bytes);

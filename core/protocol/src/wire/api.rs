@@ -1,4 +1,5 @@
-//! The table of all requests: keys, accepted versions, advertised versions, and the first flexible version.
+//! The table of all requests: keys, accepted versions, advertised versions, and the first flexible
+//! version.
 
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -10,7 +11,8 @@ use crate::wire::out::Out;
 use crate::wire::reader::Reader;
 use crate::wire::schema::Rows;
 
-/// Generates [`ApiKey`], [`Request`] and [`Response`] from the table, and the code that finds the messages of a key.
+/// Generates [`ApiKey`], [`Request`] and [`Response`] from the table, and the code that finds the
+/// messages of a key.
 macro_rules! apis {
     ($(
         $name:ident = $key:literal: $request:ty, $response:ty,
@@ -52,8 +54,9 @@ macro_rules! apis {
                 }
             }
 
-            /// Returns the versions in ApiVersions responses. These are the accepted versions, except for Produce:
-            /// old versions of librdkafka only compress if they see versions 0-2 (KAFKA-18659).
+            /// Returns the versions in ApiVersions responses. These are the accepted versions,
+            /// except for Produce: old versions of librdkafka only compress if they see versions
+            /// 0-2 (KAFKA-18659).
             pub fn advertised(self) -> RangeInclusive<i16> {
                 match self {
                     $(ApiKey::$name => $advertised,)*
@@ -329,8 +332,9 @@ impl ApiKey {
         if self.flexible(version) { 2 } else { 1 }
     }
 
-    /// Returns the version of the response header: 1 for flexible responses, 0 for others. ApiVersions responses
-    /// always have version 0, because the client does not know yet which version it will get (KIP-511).
+    /// Returns the version of the response header: 1 for flexible responses, 0 for others.
+    /// ApiVersions responses always have version 0, because the client does not know yet which
+    /// version it will get (KIP-511).
     pub fn response_header_version(self, version: i16) -> i16 {
         i16::from(self != ApiKey::ApiVersions && self.flexible(version))
     }

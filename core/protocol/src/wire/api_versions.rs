@@ -10,7 +10,8 @@ use crate::wire::messages::api_versions::{
 /// `metadata.version` of Kafka 4.3 (`MetadataVersion.IBP_4_3_IV0`).
 const KAFKA_4_3: i16 = 30;
 
-/// A feature of the cluster (KIP-584): the levels that this broker supports, and the level in force.
+/// A feature of the cluster (KIP-584): the levels that this broker supports, and the level in
+/// force.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Feature {
     /// The name of the feature.
@@ -26,11 +27,12 @@ pub struct Feature {
 /// `transaction.version` with which a producer gets a new epoch for each transaction (KIP-890).
 const NEW_EPOCH_EACH: i16 = 2;
 
-/// Returns the features of a broker. Six are Kafka's: eligible leader replicas (KIP-966), three group protocols
-/// (KIP-848, KIP-932, KIP-1071), voters that can be added and removed (KIP-853), and a new producer epoch for each transaction, which also
-/// adds partitions by itself (KIP-890). Tools show
-/// `metadata.version` as the version of a cluster, so it names the Kafka release whose requests this broker supports.
-/// Quipu's own feature level says in which format the metadata is written.
+/// Returns the features of a broker. Six are Kafka's: eligible leader replicas (KIP-966), three
+/// group protocols (KIP-848, KIP-932, KIP-1071), voters that can be added and removed (KIP-853),
+/// and a new producer epoch for each transaction, which also adds partitions by itself (KIP-890).
+/// Tools show `metadata.version` as the version of a cluster, so it names the Kafka release whose
+/// requests this broker supports. Quipu's own feature level says in which format the metadata is
+/// written.
 pub fn features(broker: &Itself) -> [Feature; 8] {
     let level = |level: u16| i16::try_from(level).unwrap_or(i16::MAX);
     [
@@ -59,7 +61,10 @@ pub fn features(broker: &Itself) -> [Feature; 8] {
 /// Returns the response to an ApiVersions request of an accepted version.
 pub fn answer(version: i16, request: &ApiVersionsRequest, broker: &Itself) -> ApiVersionsResponse {
     if version >= 3 && !names_software(request) {
-        return ApiVersionsResponse { error_code: ErrorCode::INVALID_REQUEST, ..Default::default() };
+        return ApiVersionsResponse {
+            error_code: ErrorCode::INVALID_REQUEST,
+            ..Default::default()
+        };
     }
     let response = ApiVersionsResponse { api_keys: api_keys(), ..Default::default() };
     if broker.feature_level == 0 {
@@ -68,8 +73,11 @@ pub fn answer(version: i16, request: &ApiVersionsRequest, broker: &Itself) -> Ap
     // Before version 4, Java clients fail on a feature whose lowest level is 0 (KAFKA-17011).
     let shown = features(broker).into_iter().filter(|feature| version >= 4 || feature.min > 0);
     let in_force = features(broker).into_iter().filter(|feature| feature.level > 0);
-    let supported =
-        |f: Feature| SupportedFeatureKey { name: f.name.to_owned(), min_version: f.min, max_version: f.max };
+    let supported = |f: Feature| SupportedFeatureKey {
+        name: f.name.to_owned(),
+        min_version: f.min,
+        max_version: f.max,
+    };
     let finalized = |f: Feature| FinalizedFeatureKey {
         name: f.name.to_owned(),
         max_version_level: f.level,
@@ -78,15 +86,16 @@ pub fn answer(version: i16, request: &ApiVersionsRequest, broker: &Itself) -> Ap
     ApiVersionsResponse {
         supported_features: shown.map(supported).collect(),
         finalized_features: in_force.map(finalized).collect(),
-        // Of two responses, clients use the one with the later epoch. In a cluster, transaction.version rises only with
-        // the feature level, so the level can serve as the epoch.
+        // Of two responses, clients use the one with the later epoch. In a cluster,
+        // transaction.version rises only with the feature level, so the level can serve as the
+        // epoch.
         finalized_features_epoch: i64::from(broker.feature_level),
         ..response
     }
 }
 
-/// Returns the response to an ApiVersions request of an unsupported version. It must be written in version 0. The
-/// client picks a version from it and sends the request again (KIP-511).
+/// Returns the response to an ApiVersions request of an unsupported version. It must be written in
+/// version 0. The client picks a version from it and sends the request again (KIP-511).
 pub fn unsupported() -> ApiVersionsResponse {
     ApiVersionsResponse {
         error_code: ErrorCode::UNSUPPORTED_VERSION,
@@ -95,19 +104,24 @@ pub fn unsupported() -> ApiVersionsResponse {
     }
 }
 
-/// Returns the requests that clients may send, with their versions. Those about transactions are always among them: a
-/// client asks once a connection, and a new cluster enables them a moment after its start. Until then, no coordinator of
-/// transactions is available.
+/// Returns the requests that clients may send, with their versions. Those about transactions are
+/// always among them: a client asks once a connection, and a new cluster enables them a moment
+/// after its start. Until then, no coordinator of transactions is available.
 fn api_keys() -> Vec<ApiVersion> {
     let entry = |key: &ApiKey| {
         let advertised = key.advertised();
-        ApiVersion { api_key: key.number(), min_version: *advertised.start(), max_version: *advertised.end() }
+        ApiVersion {
+            api_key: key.number(),
+            min_version: *advertised.start(),
+            max_version: *advertised.end(),
+        }
     };
     ApiKey::ALL.iter().map(entry).collect()
 }
 
-/// Returns true if the name and version of the client's software are valid (KIP-511): not empty, and made of letters
-/// and digits with dots and dashes between them. Kafka checks them from version 3 on.
+/// Returns true if the name and version of the client's software are valid (KIP-511): not empty,
+/// and made of letters and digits with dots and dashes between them. Kafka checks them from version
+/// 3 on.
 fn names_software(request: &ApiVersionsRequest) -> bool {
     let fits = |text: &String| {
         let inner = |b: &u8| b.is_ascii_alphanumeric() || matches!(b, b'-' | b'.');
@@ -132,8 +146,16 @@ mod tests {
     #[test]
     fn software_names_are_checked_from_version_3_on() {
         for good in ["librdkafka", "a", "apache-kafka-java", "a..-b", "4.0.1", "7"] {
-            assert_eq!(answer(3, &software(good, "1.0"), &broker()).error_code, ErrorCode::NONE, "{good}");
-            assert_eq!(answer(4, &software("x", good), &broker()).error_code, ErrorCode::NONE, "{good}");
+            assert_eq!(
+                answer(3, &software(good, "1.0"), &broker()).error_code,
+                ErrorCode::NONE,
+                "{good}"
+            );
+            assert_eq!(
+                answer(4, &software("x", good), &broker()).error_code,
+                ErrorCode::NONE,
+                "{good}"
+            );
         }
         for bad in ["", "-a", "a-", ".a", "a.", "a b", "a_b", "ä", "a\n"] {
             assert_eq!(
@@ -146,7 +168,11 @@ mod tests {
                 ErrorCode::INVALID_REQUEST,
                 "{bad:?}"
             );
-            assert_eq!(answer(2, &software(bad, bad), &broker()).error_code, ErrorCode::NONE, "{bad:?}");
+            assert_eq!(
+                answer(2, &software(bad, bad), &broker()).error_code,
+                ErrorCode::NONE,
+                "{bad:?}"
+            );
         }
         assert!(answer(3, &software("", ""), &broker()).api_keys.is_empty());
     }
@@ -154,8 +180,12 @@ mod tests {
     #[test]
     fn produce_and_join_group_are_advertised_from_version_0() {
         let answer = answer(4, &software("a", "1"), &broker());
-        let entry = |key: ApiKey| answer.api_keys.iter().find(|a| a.api_key == key.number()).unwrap();
-        assert_eq!((entry(ApiKey::Produce).min_version, entry(ApiKey::Produce).max_version), (0, 13));
+        let entry =
+            |key: ApiKey| answer.api_keys.iter().find(|a| a.api_key == key.number()).unwrap();
+        assert_eq!(
+            (entry(ApiKey::Produce).min_version, entry(ApiKey::Produce).max_version),
+            (0, 13)
+        );
         assert_eq!(entry(ApiKey::JoinGroup).min_version, 0);
     }
 
@@ -187,7 +217,10 @@ mod tests {
         let told = answer(4, &software("a", "1"), &broker());
         let (level, levels) = (&told.finalized_features[3], &told.supported_features[4]);
         assert_eq!((level.name.as_str(), level.max_version_level), ("quipu.feature.level", 1));
-        assert_eq!((levels.min_version, levels.max_version, told.finalized_features_epoch), (1, 2, 1));
+        assert_eq!(
+            (levels.min_version, levels.max_version, told.finalized_features_epoch),
+            (1, 2, 1)
+        );
         let early = answer(4, &software("a", "1"), &Itself::default());
         assert_eq!((early.finalized_features_epoch, early.finalized_features.len()), (-1, 0));
     }

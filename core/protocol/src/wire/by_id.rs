@@ -1,19 +1,23 @@
-//! Picks versions for requests that name topics by name up to one version, and by id from the next on (KIP-516, KIP-848).
+//! Picks versions for requests that name topics by name up to one version, and by id from the next
+//! on (KIP-516, KIP-848).
 
 use crate::wire::api::Request;
 
-/// Returns the newest version that can carry a request. If topic ids are missing, it is the last version with topic names.
+/// Returns the newest version that can carry a request. If topic ids are missing, it is the last
+/// version with topic names.
 pub fn newest_version(request: &Request) -> i16 {
     let newest = *request.key().accepted().end();
     let (last_by_name, has_ids) = match request {
         Request::Produce(r) => (12, r.topic_data.iter().all(|t| !t.topic_id.is_zero())),
         Request::Fetch(r) => (12, r.topics.iter().all(|t| !t.topic_id.is_zero())),
         Request::OffsetCommit(r) => (9, r.topics.iter().all(|t| !t.topic_id.is_zero())),
-        // A request for all topics gets a response that names topics like the request does, so it is sent in a
-        // version with names.
+        // A request for all topics gets a response that names topics like the request does, so it
+        // is sent in a version with names.
         Request::OffsetFetch(r) => (9, {
             let named = r.groups.iter().map(|group| group.topics.as_deref());
-            named.into_iter().all(|topics| topics.is_some_and(|t| t.iter().all(|t| !t.topic_id.is_zero())))
+            named
+                .into_iter()
+                .all(|topics| topics.is_some_and(|t| t.iter().all(|t| !t.topic_id.is_zero())))
         }),
         _ => return newest,
     };

@@ -1,15 +1,18 @@
-//! The opaque fields of a rebalance in the format of Kafka's consumers: a version, then a message of that version.
+//! The opaque fields of a rebalance in the format of Kafka's consumers: a version, then a message
+//! of that version.
 
 use bytes::Bytes;
 
 use crate::wire::fault::{Fault, WireError};
 use crate::wire::field::{At, Field};
-use crate::wire::messages::consumer_protocol::{ConsumerProtocolAssignment, ConsumerProtocolSubscription};
+use crate::wire::messages::consumer_protocol::{
+    ConsumerProtocolAssignment, ConsumerProtocolSubscription,
+};
 use crate::wire::out::Out;
 use crate::wire::reader::Reader;
 
-/// The newest known version. Newer versions are read as this one, because they may only append fields (Kafka's
-/// `ConsumerProtocol`).
+/// The newest known version. Newer versions are read as this one, because they may only append
+/// fields (Kafka's `ConsumerProtocol`).
 pub const NEWEST: i16 = 3;
 
 /// Encodes a subscription, the metadata of a JoinGroup protocol.
@@ -21,12 +24,17 @@ pub fn encode_subscription(
 }
 
 /// Decodes a subscription. Also returns its version.
-pub fn decode_subscription(bytes: &Bytes) -> Result<(i16, ConsumerProtocolSubscription), WireError> {
+pub fn decode_subscription(
+    bytes: &Bytes,
+) -> Result<(i16, ConsumerProtocolSubscription), WireError> {
     decode(bytes)
 }
 
 /// Encodes an assignment, which SyncGroup returns to each member.
-pub fn encode_assignment(version: i16, assignment: &ConsumerProtocolAssignment) -> Result<Bytes, WireError> {
+pub fn encode_assignment(
+    version: i16,
+    assignment: &ConsumerProtocolAssignment,
+) -> Result<Bytes, WireError> {
     encode(version, assignment)
 }
 
@@ -55,7 +63,9 @@ fn decode<T: Field>(bytes: &Bytes) -> Result<(i16, T), WireError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::wire::messages::consumer_protocol::{AssignmentTopicPartition, SubscriptionTopicPartition};
+    use crate::wire::messages::consumer_protocol::{
+        AssignmentTopicPartition, SubscriptionTopicPartition,
+    };
 
     #[test]
     fn a_subscription_reads_back_in_every_version() {
@@ -98,7 +108,9 @@ mod tests {
 
     #[test]
     fn what_is_no_subscription_is_an_error() {
-        for bytes in [&b""[..], b"\0", b"\xff\xff", b"\0\0\x7f\xff\xff\xff", b"\0\0\0\0\0\x01\0\x09abc"] {
+        for bytes in
+            [&b""[..], b"\0", b"\xff\xff", b"\0\0\x7f\xff\xff\xff", b"\0\0\0\0\0\x01\0\x09abc"]
+        {
             assert!(decode_subscription(&Bytes::copy_from_slice(bytes)).is_err(), "{bytes:?}");
         }
     }

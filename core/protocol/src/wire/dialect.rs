@@ -1,86 +1,100 @@
-//! The differences in meaning between versions of a request, so that the machine never sees a version number.
+//! The differences in meaning between versions of a request, so that the machine never sees a
+//! version number.
 
 use crate::wire::api::ApiKey;
 use crate::wire::error::ErrorCode;
 
-/// The meaning of a request beyond its fields. It is derived from key and version when a request is decoded, and
-/// passed along with the request.
+/// The meaning of a request beyond its fields. It is derived from key and version when a request is
+/// decoded, and passed along with the request.
 ///
 /// Each field applies to one kind of request and has its default for all others.
 ///
-/// Differences of form alone are not listed here: decoding converts a request to the newest form, and encoding
-/// converts the response back. These are:
-/// - One group, key or member instead of a list (OffsetFetch 1-7, FindCoordinator 0-3, LeaveGroup 0-2).
+/// Differences of form alone are not listed here: decoding converts a request to the newest form,
+/// and encoding converts the response back. These are:
+/// - One group, key or member instead of a list (OffsetFetch 1-7, FindCoordinator 0-3, LeaveGroup
+///   0-2).
 /// - An empty protocol name instead of null (JoinGroup 0-6).
 /// - Topic names instead of topics (DeleteTopics 1-5).
 /// - JoinGroup 0, whose rebalance timeout is its session timeout.
 /// - Metadata 0-3, which always allow topics to be created.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Dialect {
-    /// Metadata 0: an empty list of topics means all topics. Since version 1, null means all topics and an empty list means none.
+    /// Metadata 0: an empty list of topics means all topics. Since version 1, null means all topics
+    /// and an empty list means none.
     pub metadata_empty_means_all: bool,
-    /// Metadata 12: topics may be named by id. Versions 10 and 11 have the field, but using it is an error (INVALID_REQUEST).
+    /// Metadata 12: topics may be named by id. Versions 10 and 11 have the field, but using it is
+    /// an error (INVALID_REQUEST).
     pub metadata_topic_ids: bool,
     /// Produce 7: batches may be compressed with zstd. In older versions such batches get
     /// UNSUPPORTED_COMPRESSION_TYPE (KIP-110).
     pub produce_zstd: bool,
-    /// Produce 13: topics are named by id, and an unknown id gets UNKNOWN_TOPIC_ID (KIP-516). In older versions
-    /// topics are named by name, and an unknown name gets UNKNOWN_TOPIC_OR_PARTITION.
+    /// Produce 13: topics are named by id, and an unknown id gets UNKNOWN_TOPIC_ID (KIP-516). In
+    /// older versions topics are named by name, and an unknown name gets
+    /// UNKNOWN_TOPIC_OR_PARTITION.
     pub produce_topic_ids: bool,
 
-    /// Fetch 13: topics are named by id, and an unknown id, including 0, gets UNKNOWN_TOPIC_ID (KIP-516). In older
-    /// versions topics are named by name, and an unknown name gets UNKNOWN_TOPIC_OR_PARTITION.
+    /// Fetch 13: topics are named by id, and an unknown id, including 0, gets UNKNOWN_TOPIC_ID
+    /// (KIP-516). In older versions topics are named by name, and an unknown name gets
+    /// UNKNOWN_TOPIC_OR_PARTITION.
     pub fetch_topic_ids: bool,
-    /// Fetch 10: the client supports zstd. In older versions, a topic whose `compression.type` is zstd gets
-    /// UNSUPPORTED_COMPRESSION_TYPE (KIP-110). Only the config counts: like Kafka, the broker sends batches that
-    /// producers compressed with zstd to every client.
+    /// Fetch 10: the client supports zstd. In older versions, a topic whose `compression.type` is
+    /// zstd gets UNSUPPORTED_COMPRESSION_TYPE (KIP-110). Only the config counts: like Kafka, the
+    /// broker sends batches that producers compressed with zstd to every client.
     pub fetch_zstd: bool,
-    /// Fetch 11: the client sends its rack, and may fetch from a follower if the leader tells it to (KIP-392). In
-    /// older versions clients fetch only from the leader.
+    /// Fetch 11: the client sends its rack, and may fetch from a follower if the leader tells it to
+    /// (KIP-392). In older versions clients fetch only from the leader.
     pub fetch_followers: bool,
-    /// ListOffsets: the lowest special timestamp that the version allows. A lower one gets UNSUPPORTED_VERSION for
-    /// its partition. Versions up to 6 allow -2. Then follow -3 (largest timestamp, version 7), -4 (earliest local,
-    /// 8), -5 (latest tiered, 9) and -6 (earliest pending upload, 11).
+    /// ListOffsets: the lowest special timestamp that the version allows. A lower one gets
+    /// UNSUPPORTED_VERSION for its partition. Versions up to 6 allow -2. Then follow -3 (largest
+    /// timestamp, version 7), -4 (earliest local, 8), -5 (latest tiered, 9) and -6 (earliest
+    /// pending upload, 11).
     pub list_offsets_lowest: i64,
-    /// ListOffsets 5: a new leader that does not know its high watermark yet answers OFFSET_NOT_AVAILABLE. In older
-    /// versions it answers LEADER_NOT_AVAILABLE (KIP-207).
+    /// ListOffsets 5: a new leader that does not know its high watermark yet answers
+    /// OFFSET_NOT_AVAILABLE. In older versions it answers LEADER_NOT_AVAILABLE (KIP-207).
     pub list_offsets_knows_new_leaders: bool,
-    /// JoinGroup 4: a dynamic member that joins without a member id gets MEMBER_ID_REQUIRED together with a new id,
-    /// and must join again with that id (KIP-394).
+    /// JoinGroup 4: a dynamic member that joins without a member id gets MEMBER_ID_REQUIRED
+    /// together with a new id, and must join again with that id (KIP-394).
     pub join_needs_member_id: bool,
-    /// JoinGroup 9: the response can tell the group leader to skip the assignment (KIP-814). In older versions, a
-    /// static leader that rejoins a stable group is not told that it is the leader.
+    /// JoinGroup 9: the response can tell the group leader to skip the assignment (KIP-814). In
+    /// older versions, a static leader that rejoins a stable group is not told that it is the
+    /// leader.
     pub join_skips_assignment: bool,
     /// SyncGroup 5: the request names protocol type and protocol name. Without them it gets
     /// INCONSISTENT_GROUP_PROTOCOL (KIP-559).
     pub sync_names_protocol: bool,
-    /// OffsetCommit 9: an unknown group gets GROUP_ID_NOT_FOUND. In older versions it gets ILLEGAL_GENERATION.
+    /// OffsetCommit 9: an unknown group gets GROUP_ID_NOT_FOUND. In older versions it gets
+    /// ILLEGAL_GENERATION.
     pub commit_tells_missing_group: bool,
-    /// OffsetFetch 2: the response has a field for an error of the group. Version 1 has none: the client sees the
-    /// error only on partitions, so the response must list every requested partition (KAFKA-19439).
+    /// OffsetFetch 2: the response has a field for an error of the group. Version 1 has none: the
+    /// client sees the error only on partitions, so the response must list every requested
+    /// partition (KAFKA-19439).
     pub fetch_offsets_tells_group_error: bool,
-    /// OffsetCommit 10 and OffsetFetch 10: topics are named by id, and an unknown id gets UNKNOWN_TOPIC_ID (KIP-848).
+    /// OffsetCommit 10 and OffsetFetch 10: topics are named by id, and an unknown id gets
+    /// UNKNOWN_TOPIC_ID (KIP-848).
     pub offsets_topic_ids: bool,
-    /// ListConfigResources 1: lists all types of resources. Version 0 lists only client metrics (KIP-1142).
+    /// ListConfigResources 1: lists all types of resources. Version 0 lists only client metrics
+    /// (KIP-1142).
     pub list_all_resources: bool,
-    /// DescribeGroups 6: an unknown group gets GROUP_ID_NOT_FOUND. In older versions it has the state "Dead" and no
-    /// error (KIP-1043).
+    /// DescribeGroups 6: an unknown group gets GROUP_ID_NOT_FOUND. In older versions it has the
+    /// state "Dead" and no error (KIP-1043).
     pub describe_tells_missing_group: bool,
 
-    /// InitProducerId 4, and AddPartitionsToTxn, AddOffsetsToTxn and EndTxn 2: a fenced producer gets PRODUCER_FENCED. In
-    /// older versions it gets INVALID_PRODUCER_EPOCH.
+    /// InitProducerId 4, and AddPartitionsToTxn, AddOffsetsToTxn and EndTxn 2: a fenced producer
+    /// gets PRODUCER_FENCED. In older versions it gets INVALID_PRODUCER_EPOCH.
     pub txn_fencing: bool,
-    /// AddPartitionsToTxn 4: brokers send the request, for several transactions. Older versions come from clients.
+    /// AddPartitionsToTxn 4: brokers send the request, for several transactions. Older versions
+    /// come from clients.
     pub txn_from_broker: bool,
-    /// AddPartitionsToTxn 5, Produce 11 and TxnOffsetCommit 4: a partition that is not in the transaction gets
-    /// TRANSACTION_ABORTABLE. In older versions it gets INVALID_TXN_STATE.
+    /// AddPartitionsToTxn 5, Produce 11 and TxnOffsetCommit 4: a partition that is not in the
+    /// transaction gets TRANSACTION_ABORTABLE. In older versions it gets INVALID_TXN_STATE.
     pub txn_abortable: bool,
-    /// Produce 12 and TxnOffsetCommit 5: the first write to a partition adds it to the transaction. In older versions, the
-    /// producer has added it before (KIP-890).
+    /// Produce 12 and TxnOffsetCommit 5: the first write to a partition adds it to the transaction.
+    /// In older versions, the producer has added it before (KIP-890).
     pub txn_adds_partitions: bool,
     /// EndTxn 5: the producer continues in a new epoch after each transaction (KIP-890).
     pub txn_bumps_epoch: bool,
-    /// CreateTopics 6, DeleteTopics 5 and CreatePartitions 3: a topic beyond the quota gets THROTTLING_QUOTA_EXCEEDED (KIP-599).
+    /// CreateTopics 6, DeleteTopics 5 and CreatePartitions 3: a topic beyond the quota gets
+    /// THROTTLING_QUOTA_EXCEEDED (KIP-599).
     pub refuses_mutations: bool,
 }
 
@@ -96,7 +110,11 @@ impl Dialect {
             fetch_topic_ids: from(ApiKey::Fetch, 13),
             fetch_zstd: from(ApiKey::Fetch, 10),
             fetch_followers: from(ApiKey::Fetch, 11),
-            list_offsets_lowest: if key == ApiKey::ListOffsets { lowest_timestamp(version) } else { 0 },
+            list_offsets_lowest: if key == ApiKey::ListOffsets {
+                lowest_timestamp(version)
+            } else {
+                0
+            },
             list_offsets_knows_new_leaders: from(ApiKey::ListOffsets, 5),
             join_needs_member_id: from(ApiKey::JoinGroup, 4),
             join_skips_assignment: from(ApiKey::JoinGroup, 9),

@@ -22,7 +22,8 @@ macro_rules! codes {
                 }
             }
 
-            /// Returns a message for users. It is the text of `error_message` in responses without a more specific one.
+            /// Returns a message for users. It is the text of `error_message` in responses without
+            /// a more specific one.
             pub fn message(self) -> &'static str {
                 match self.0 {
                     $($code => $message,)*
@@ -190,7 +191,8 @@ impl ErrorCode {
         self != ErrorCode::NONE
     }
 
-    /// Returns the name in Kafka's `Errors`, such as `NOT_LEADER_OR_FOLLOWER`, or `UNKNOWN` if the code is unknown.
+    /// Returns the name in Kafka's `Errors`, such as `NOT_LEADER_OR_FOLLOWER`, or `UNKNOWN` if the
+    /// code is unknown.
     pub fn name(self) -> &'static str {
         self.known_name().unwrap_or("UNKNOWN")
     }

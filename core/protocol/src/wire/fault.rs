@@ -23,7 +23,8 @@ pub enum Fault {
     },
     /// A varint is longer than 32 bits.
     Varint,
-    /// A string is not valid UTF-8, and is too long once the invalid bytes are replaced with U+FFFD.
+    /// A string is not valid UTF-8, and is too long once the invalid bytes are replaced with
+    /// U+FFFD.
     NotUtf8,
     /// A field is null, which this version does not allow.
     Null,
@@ -41,16 +42,26 @@ pub enum Fault {
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match *self {
-            Fault::Truncated { wanted, left } => write!(f, "needs {wanted} bytes but {left} are left"),
+            Fault::Truncated { wanted, left } => {
+                write!(f, "needs {wanted} bytes but {left} are left")
+            }
             Fault::BadLength(length) => write!(f, "has the impossible length {length}"),
-            Fault::TooMany { count, left } => write!(f, "claims {count} elements but {left} bytes are left"),
+            Fault::TooMany { count, left } => {
+                write!(f, "claims {count} elements but {left} bytes are left")
+            }
             Fault::Varint => f.write_str("has a variable-length integer of more than 32 bits"),
             Fault::NotUtf8 => f.write_str("is not UTF-8 and too long to be mended"),
             Fault::Null => f.write_str("is null but must not be in this version"),
             Fault::BadMarker(marker) => write!(f, "has the null marker {marker}, neither -1 nor 1"),
-            Fault::Trailing(bytes) => write!(f, "is followed by {bytes} bytes that belong to nothing"),
-            Fault::NotInVersion(version) => write!(f, "is set but version {version} has no such field"),
-            Fault::TooLong(bytes) => write!(f, "is {bytes} bytes long, too long for its length field"),
+            Fault::Trailing(bytes) => {
+                write!(f, "is followed by {bytes} bytes that belong to nothing")
+            }
+            Fault::NotInVersion(version) => {
+                write!(f, "is set but version {version} has no such field")
+            }
+            Fault::TooLong(bytes) => {
+                write!(f, "is {bytes} bytes long, too long for its length field")
+            }
         }
     }
 }

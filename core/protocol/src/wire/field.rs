@@ -1,4 +1,5 @@
-//! Reads and writes each type of field. Apart from the message tables, only this code depends on versions.
+//! Reads and writes each type of field. Apart from the message tables, only this code depends on
+//! versions.
 
 use bytes::Bytes;
 
@@ -10,7 +11,8 @@ use crate::wire::reader::Reader;
 use crate::wire::records::Records;
 use crate::wire::schema::Rows;
 
-/// The context of a field: the message's version, whether that version is flexible (KIP-482), and whether the field may be null.
+/// The context of a field: the message's version, whether that version is flexible (KIP-482), and
+/// whether the field may be null.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct At {
     pub(crate) version: i16,
@@ -218,11 +220,14 @@ impl Nullable for Records {
         let bytes = Bytes::read_or_null(input, at)?;
         Ok(bytes.map(|b| Records::Held(if b.is_empty() { Vec::new() } else { vec![b] })))
     }
-    /// Writes null as an empty set of records: librdkafka reads null as a set of size -1 and rejects the whole response.
+    /// Writes null as an empty set of records: librdkafka reads null as a set of size -1 and
+    /// rejects the whole response.
     fn write_or_null(value: Option<&Self>, out: &mut Out, at: At) -> Result<(), WireError> {
         let chunks = match value {
             Some(Records::Held(chunks)) => chunks.as_slice(),
-            Some(Records::OnDisk(range)) => panic!("records of {range:?} must be read before they are sent"),
+            Some(Records::OnDisk(range)) => {
+                panic!("records of {range:?} must be read before they are sent")
+            }
             None => &[],
         };
         out.length(at.flexible, Some(chunks.iter().map(Bytes::len).sum()))?;
@@ -293,7 +298,10 @@ impl<T: Nullable> Field for Option<T> {
 }
 
 /// Reads a nullable structure: a byte, which is -1 for null, or 1 if the structure follows.
-pub(crate) fn read_structure<T: Field>(input: &mut Reader<'_>, at: At) -> Result<Option<T>, WireError> {
+pub(crate) fn read_structure<T: Field>(
+    input: &mut Reader<'_>,
+    at: At,
+) -> Result<Option<T>, WireError> {
     match i8::read(input, at)? {
         -1 => Ok(None),
         1 => T::read(input, at).map(Some),
@@ -302,7 +310,11 @@ pub(crate) fn read_structure<T: Field>(input: &mut Reader<'_>, at: At) -> Result
 }
 
 /// Writes a nullable structure: see [`read_structure`].
-pub(crate) fn write_structure<T: Field>(value: Option<&T>, out: &mut Out, at: At) -> Result<(), WireError> {
+pub(crate) fn write_structure<T: Field>(
+    value: Option<&T>,
+    out: &mut Out,
+    at: At,
+) -> Result<(), WireError> {
     out.put(&[if value.is_some() { 1 } else { 0xff }]);
     value.map_or(Ok(()), |structure| structure.write(out, at))
 }

@@ -51,8 +51,9 @@ pub enum Unreadable {
         /// The request's correlation id.
         correlation_id: i32,
     },
-    /// An ApiVersions request of an unsupported version. The connection stays open, and the client gets the response
-    /// [`unsupported`](crate::wire::api_versions::unsupported) in version 0 (KIP-511).
+    /// An ApiVersions request of an unsupported version. The connection stays open, and the client
+    /// gets the response [`unsupported`](crate::wire::api_versions::unsupported) in version 0
+    /// (KIP-511).
     ApiVersions {
         /// The requested version.
         version: i16,
@@ -115,8 +116,9 @@ impl fmt::Display for Unreadable {
 
 impl std::error::Error for Unreadable {}
 
-/// Decodes a request from a frame without its length prefix. Byte fields share the frame's memory. Requests of older
-/// versions are converted to the newest form, for instance one group to a list of groups.
+/// Decodes a request from a frame without its length prefix. Byte fields share the frame's memory.
+/// Requests of older versions are converted to the newest form, for instance one group to a list of
+/// groups.
 pub fn decode_request(frame: &Bytes) -> Result<(RequestHeader, Request), Unreadable> {
     let (key, version, correlation_id) = first_eight(frame)?;
     let Some(key) = ApiKey::from_number(key) else {
@@ -145,22 +147,33 @@ fn first_eight(frame: &Bytes) -> Result<(i16, i16, i32), Unreadable> {
     }
 }
 
-fn read_request(frame: &Bytes, key: ApiKey, version: i16) -> Result<(Option<String>, Request), WireError> {
+fn read_request(
+    frame: &Bytes,
+    key: ApiKey,
+    version: i16,
+) -> Result<(Option<String>, Request), WireError> {
     let mut input = Reader::new(frame);
     let header_version = key.request_header_version(version);
-    // The client id has a two-byte length in every version, so the header is never read as flexible.
+    // The client id has a two-byte length in every version, so the header is never read as
+    // flexible.
     let header = table::RequestHeader::read(&mut input, At::new(header_version, false))?;
     if header_version >= 2 {
         input.tags(&mut |_, _| Ok(false)).map_err(|e| e.at("RequestHeader", "tagged fields"))?;
     }
-    // Bytes after the body are ignored, as in Kafka: librdkafka 2.16 sends a flag of Metadata 10 in version 13, too.
+    // Bytes after the body are ignored, as in Kafka: librdkafka 2.16 sends a flag of Metadata 10 in
+    // version 13, too.
     let request = Request::read(key, version, &mut input)?;
     Ok((header.client_id, request))
 }
 
-/// Encodes a request as a length-prefixed frame, for clients. The request must have the form of its version. Fails if
-/// a field is set that the version lacks, or if a value is too long for the protocol. Nothing is written then.
-pub fn encode_request(out: &mut Out, header: &RequestHeader, request: &Request) -> Result<(), WireError> {
+/// Encodes a request as a length-prefixed frame, for clients. The request must have the form of its
+/// version. Fails if a field is set that the version lacks, or if a value is too long for the
+/// protocol. Nothing is written then.
+pub fn encode_request(
+    out: &mut Out,
+    header: &RequestHeader,
+    request: &Request,
+) -> Result<(), WireError> {
     assert_eq!(header.api_key, request.key(), "the header must name the request's key");
     let (key, version) = (header.api_key, header.version);
     frame(out, |out| {
@@ -179,11 +192,11 @@ pub fn encode_request(out: &mut Out, header: &RequestHeader, request: &Request) 
     })
 }
 
-/// Encodes a response as a length-prefixed frame, in the version of the request. The response is converted from the
-/// newest form to the form of that version. Record bytes are not copied.
+/// Encodes a response as a length-prefixed frame, in the version of the request. The response is
+/// converted from the newest form to the form of that version. Record bytes are not copied.
 ///
-/// Fails if a field is set that the version lacks and that must not be dropped, or if a value is too long for the
-/// protocol. Nothing is written then.
+/// Fails if a field is set that the version lacks and that must not be dropped, or if a value is
+/// too long for the protocol. Nothing is written then.
 ///
 /// # Panics
 /// Panics if a fetch response still has records on disk: they must be read first.
@@ -203,7 +216,10 @@ pub fn encode_response(
     })
 }
 
-fn frame(out: &mut Out, write: impl FnOnce(&mut Out) -> Result<(), WireError>) -> Result<(), WireError> {
+fn frame(
+    out: &mut Out,
+    write: impl FnOnce(&mut Out) -> Result<(), WireError>,
+) -> Result<(), WireError> {
     let start = out.begin_frame();
     let written = write(out).and_then(|()| out.end_frame(start).map_err(WireError::from));
     if written.is_err() {
@@ -212,17 +228,23 @@ fn frame(out: &mut Out, write: impl FnOnce(&mut Out) -> Result<(), WireError>) -
     written
 }
 
-/// Returns the correlation id of a response frame without its length prefix, or `None` if the frame is too short.
+/// Returns the correlation id of a response frame without its length prefix, or `None` if the frame
+/// is too short.
 pub fn response_correlation_id(frame: &Bytes) -> Option<i32> {
     frame.first_chunk().map(|bytes| i32::from_be_bytes(*bytes))
 }
 
-/// Decodes the response to a request of this key and version from a frame without its length prefix, for clients. The response
-/// keeps the form of its version: only the sender of the request knows which group or key an old form is about.
+/// Decodes the response to a request of this key and version from a frame without its length
+/// prefix, for clients. The response keeps the form of its version: only the sender of the request
+/// knows which group or key an old form is about.
 ///
-/// A broker that does not support the version of an ApiVersions request answers in version 0 (KIP-511). Such a
-/// response is decoded as well.
-pub fn decode_response(key: ApiKey, version: i16, frame: &Bytes) -> Result<(i32, Response), WireError> {
+/// A broker that does not support the version of an ApiVersions request answers in version 0
+/// (KIP-511). Such a response is decoded as well.
+pub fn decode_response(
+    key: ApiKey,
+    version: i16,
+    frame: &Bytes,
+) -> Result<(i32, Response), WireError> {
     let decoded = read_response(key, version, frame);
     if key == ApiKey::ApiVersions && version > 0 && decoded.is_err() {
         return read_response(key, 0, frame).or(decoded);
@@ -233,7 +255,8 @@ pub fn decode_response(key: ApiKey, version: i16, frame: &Bytes) -> Result<(i32,
 fn read_response(key: ApiKey, version: i16, frame: &Bytes) -> Result<(i32, Response), WireError> {
     let mut input = Reader::new(frame);
     let header_version = key.response_header_version(version);
-    let header = table::ResponseHeader::read(&mut input, At::new(header_version, header_version >= 1))?;
+    let header =
+        table::ResponseHeader::read(&mut input, At::new(header_version, header_version >= 1))?;
     let response = Response::read(key, version, &mut input)?;
     input.end().map_err(|fault| WireError::from(fault).at(key.name(), "response"))?;
     Ok((header.correlation_id, response))

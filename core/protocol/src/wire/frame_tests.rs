@@ -1,4 +1,5 @@
-//! Tests frames as bytes: which are refused, which fields survive, and that record bytes are never copied.
+//! Tests frames as bytes: which are refused, which fields survive, and that record bytes are never
+//! copied.
 
 use bytes::Bytes;
 
@@ -14,8 +15,8 @@ use crate::wire::messages::fetch::{FetchResponse, FetchableTopicResponse, Partit
 use crate::wire::messages::heartbeat::HeartbeatRequest;
 use crate::wire::messages::metadata::{MetadataRequest, MetadataResponse, MetadataResponseTopic};
 use crate::wire::messages::produce::{
-    LeaderIdAndEpoch, PartitionProduceData, PartitionProduceResponse, ProduceRequest, ProduceResponse,
-    TopicProduceData, TopicProduceResponse,
+    LeaderIdAndEpoch, PartitionProduceData, PartitionProduceResponse, ProduceRequest,
+    ProduceResponse, TopicProduceData, TopicProduceResponse,
 };
 use crate::wire::{ErrorCode, Out, Records, api_versions};
 
@@ -59,8 +60,11 @@ fn header(key: i16, version: i16) -> Vec<u8> {
 
 fn produce(records: Bytes) -> ProduceRequest {
     let partition = PartitionProduceData { index: 0, records: Some(records) };
-    let topic =
-        TopicProduceData { name: "t".to_owned(), partition_data: vec![partition], ..Default::default() };
+    let topic = TopicProduceData {
+        name: "t".to_owned(),
+        partition_data: vec![partition],
+        ..Default::default()
+    };
     ProduceRequest { acks: -1, timeout_ms: 30_000, topic_data: vec![topic], ..Default::default() }
 }
 
@@ -98,7 +102,11 @@ fn a_newer_api_versions_is_answered_in_version_0_without_reading_its_body() {
     let answer = answered(api_versions::unsupported(), 0);
     assert_eq!(answer[..10], [0, 0, 0, 7, 0, 35, 0, 0, 0, ApiKey::ALL.len() as u8]);
     let (_, read) = decode_response(ApiKey::ApiVersions, 4, &answer).unwrap();
-    assert_eq!(read, api_versions::unsupported().into(), "a client that asked in version 4 understands it");
+    assert_eq!(
+        read,
+        api_versions::unsupported().into(),
+        "a client that asked in version 4 understands it"
+    );
 }
 
 #[test]
@@ -173,8 +181,8 @@ fn an_overlong_varint_is_refused() {
 
 #[test]
 fn what_is_not_utf8_is_read_as_kafka_reads_it() {
-    // The client id, the group id and the metadata of a commit are Latin-1, as from clients that send text in the
-    // encoding of their system.
+    // The client id, the group id and the metadata of a commit are Latin-1, as from clients that
+    // send text in the encoding of their system.
     let text = |bytes: &[u8]| [&(bytes.len() as i16).to_be_bytes()[..], bytes].concat();
     let frame = [
         &[0, 8, 0, 2, 0, 0, 0, 1][..],
@@ -199,7 +207,9 @@ fn what_is_not_utf8_is_read_as_kafka_reads_it() {
 fn what_is_not_utf8_is_refused_where_it_could_not_be_sent_back() {
     for (bytes, fits) in [(10_922, true), (10_923, false)] {
         let mut frame = header(12, 0);
-        frame.extend([&[0xff, 0xff][..], &(bytes as i16).to_be_bytes(), &vec![0xff; bytes]].concat());
+        frame.extend(
+            [&[0xff, 0xff][..], &(bytes as i16).to_be_bytes(), &vec![0xff; bytes]].concat(),
+        );
         if fits {
             frame.extend([0; 6]);
             assert!(decode_request(&Bytes::from(frame)).is_ok());
@@ -266,7 +276,10 @@ fn metadata_tells_null_from_an_empty_list_from_version_1_on() {
     for topics in [None, Some(Vec::new())] {
         let asked = MetadataRequest { topics, ..Default::default() };
         for version in 1..=13 {
-            assert_eq!(decode_request(&encoded(asked.clone(), version)).unwrap().1, asked.clone().into());
+            assert_eq!(
+                decode_request(&encoded(asked.clone(), version)).unwrap().1,
+                asked.clone().into()
+            );
         }
     }
 }
@@ -298,7 +311,11 @@ fn an_empty_fetch_result_is_written_as_no_bytes_and_never_as_null() {
         let old = answered(fetched(records.clone()), 4);
         assert_eq!(old[old.len() - 4..], [0, 0, 0, 0]);
         let new = answered(fetched(records), 12);
-        assert_eq!(new[new.len() - 4..], [1, 0, 0, 0], "empty records, then the tags of three structures");
+        assert_eq!(
+            new[new.len() - 4..],
+            [1, 0, 0, 0],
+            "empty records, then the tags of three structures"
+        );
     }
 }
 
@@ -318,7 +335,9 @@ fn records_of_a_fetch_answer_are_spliced_in_and_not_copied() {
     let (_, Response::Fetch(read)) = decode_response(ApiKey::Fetch, 12, &joined).unwrap() else {
         panic!("another response")
     };
-    let Some(Records::Held(read)) = &read.responses[0].partitions[0].records else { panic!("no records") };
+    let Some(Records::Held(read)) = &read.responses[0].partitions[0].records else {
+        panic!("no records")
+    };
     assert_eq!(read.concat(), chunks.concat());
 }
 
@@ -327,7 +346,9 @@ fn records_of_a_produce_request_are_slices_of_its_frame() {
     let records = Bytes::from(vec![7; 5000]);
     for version in [3, 9, 11] {
         let frame = encoded(produce(records.clone()), version);
-        let (_, Request::Produce(read)) = decode_request(&frame).unwrap() else { panic!("another request") };
+        let (_, Request::Produce(read)) = decode_request(&frame).unwrap() else {
+            panic!("another request")
+        };
         let slice = read.topic_data[0].partition_data[0].records.clone().unwrap();
         assert_eq!(slice, records);
         assert!(frame.as_ptr_range().contains(&slice.as_ptr()));
@@ -370,8 +391,13 @@ fn a_hint_that_an_old_version_lacks_is_dropped_and_other_fields_are_an_error() {
 #[test]
 fn a_frame_that_fails_leaves_the_ones_before_it() {
     let mut out = Out::new();
-    encode_response(&mut out, 1, 12, &fetched(Some(Records::Held(vec![Bytes::from_static(b"r")]))).into())
-        .unwrap();
+    encode_response(
+        &mut out,
+        1,
+        12,
+        &fetched(Some(Records::Held(vec![Bytes::from_static(b"r")]))).into(),
+    )
+    .unwrap();
     let before = out.len();
     let session = FetchResponse { session_id: 1, ..Default::default() };
     encode_response(&mut out, 2, 6, &session.into()).unwrap_err();
@@ -387,8 +413,12 @@ fn a_frame_that_fails_leaves_the_ones_before_it() {
 fn a_string_longer_than_32767_bytes_cannot_be_written() {
     let request = HeartbeatRequest { group_id: "g".repeat(32_768), ..Default::default() };
     for version in 0..=4 {
-        let header =
-            RequestHeader { api_key: ApiKey::Heartbeat, version, correlation_id: 7, client_id: None };
+        let header = RequestHeader {
+            api_key: ApiKey::Heartbeat,
+            version,
+            correlation_id: 7,
+            client_id: None,
+        };
         let error = encode_request(&mut Out::new(), &header, &request.clone().into()).unwrap_err();
         assert_eq!((error.fault, error.field), (Fault::TooLong(32_768), "group_id"));
     }
@@ -427,16 +457,21 @@ fn the_state_of_a_quorum_goes_to_old_clients_without_directories_times_and_liste
         };
         quorum::DescribeQuorumResponse { topics: vec![topic], nodes, ..Default::default() }
     };
-    let at =
-        quorum::DescribeQuorumResponseListener { name: "PLAINTEXT".into(), host: "h".into(), port: 65_535 };
+    let at = quorum::DescribeQuorumResponseListener {
+        name: "PLAINTEXT".into(),
+        host: "h".into(),
+        port: 65_535,
+    };
     let node = quorum::DescribeQuorumResponseNode { node_id: 1, listeners: vec![at] };
     let whole = told(voter.clone(), vec![node]);
     let untimed = quorum::ReplicaState { replica_id: 1, log_end_offset: 9, ..Default::default() };
     let timed = quorum::ReplicaState { replica_directory_id: [0; 16], ..voter };
-    for (version, left) in [(0, told(untimed, Vec::new())), (1, told(timed, Vec::new())), (2, whole.clone())]
+    for (version, left) in
+        [(0, told(untimed, Vec::new())), (1, told(timed, Vec::new())), (2, whole.clone())]
     {
         let (_, read) =
-            decode_response(ApiKey::DescribeQuorum, version, &answered(whole.clone(), version)).unwrap();
+            decode_response(ApiKey::DescribeQuorum, version, &answered(whole.clone(), version))
+                .unwrap();
         assert_eq!(read, left.into(), "version {version}");
     }
 }

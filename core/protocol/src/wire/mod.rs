@@ -1,4 +1,5 @@
-//! Kafka's protocol. One structure per message covers all versions; versions matter only where bytes are read or written.
+//! Kafka's protocol. One structure per message covers all versions; versions matter only where
+//! bytes are read or written.
 
 pub mod api;
 pub mod api_versions;

@@ -1,4 +1,5 @@
-//! Converts older versions of requests to the newest form, and responses back, so that the machine only knows the newest form.
+//! Converts older versions of requests to the newest form, and responses back, so that the machine
+//! only knows the newest form.
 
 use crate::ids::TopicId;
 use crate::wire::api::{Request, Response};
@@ -12,9 +13,11 @@ use crate::wire::older_offsets as offsets;
 /// Converts a request that was read in `version` to the newest form.
 pub(crate) fn raise_request(request: &mut Request, version: i16) {
     match request {
-        // JoinGroup 0 has no rebalance timeout. The session timeout is used, so that a rebalance does not last
-        // forever (KAFKA-8653).
-        Request::JoinGroup(join) if version == 0 => join.rebalance_timeout_ms = join.session_timeout_ms,
+        // JoinGroup 0 has no rebalance timeout. The session timeout is used, so that a rebalance
+        // does not last forever (KAFKA-8653).
+        Request::JoinGroup(join) if version == 0 => {
+            join.rebalance_timeout_ms = join.session_timeout_ms
+        }
         Request::LeaveGroup(leave) if version <= 2 => {
             let member_id = std::mem::take(&mut leave.member_id);
             leave.members.push(MemberIdentity { member_id, ..MemberIdentity::default() });
@@ -48,7 +51,9 @@ pub(crate) fn lower_response(response: &Response, version: i16) -> Option<Respon
             [one] => Some(Response::FindCoordinator(lower_found(one, found.throttle_time_ms))),
             _ => None,
         },
-        Response::Fetch(fetched) if version <= 5 => lower_storage_error(fetched).map(Response::Fetch),
+        Response::Fetch(fetched) if version <= 5 => {
+            lower_storage_error(fetched).map(Response::Fetch)
+        }
         Response::OffsetFetch(fetched) if version <= 7 => {
             offsets::lower_response(fetched, version).map(Response::OffsetFetch)
         }
@@ -56,8 +61,9 @@ pub(crate) fn lower_response(response: &Response, version: i16) -> Option<Respon
     }
 }
 
-/// Replaces KAFKA_STORAGE_ERROR, on which an old client would give up, with NOT_LEADER_OR_FOLLOWER. The client then
-/// looks for another leader until the log is online again (`KafkaApis.maybeDownConvertStorageError`).
+/// Replaces KAFKA_STORAGE_ERROR, on which an old client would give up, with NOT_LEADER_OR_FOLLOWER.
+/// The client then looks for another leader until the log is online again
+/// (`KafkaApis.maybeDownConvertStorageError`).
 fn lower_storage_error(fetched: &FetchResponse) -> Option<FetchResponse> {
     let failed = |code: ErrorCode| code == ErrorCode::KAFKA_STORAGE_ERROR;
     if !fetched.responses.iter().flat_map(|t| &t.partitions).any(|p| failed(p.error_code)) {
@@ -123,9 +129,13 @@ mod tests {
         let leave = LeaveGroupRequest { member_id: "m".to_owned(), ..Default::default() };
         let Request::LeaveGroup(leave) = raised(leave, 2) else { panic!("another request") };
         assert_eq!((leave.members.len(), leave.members[0].member_id.as_str()), (1, "m"));
-        let left = MemberResponse { error_code: ErrorCode::UNKNOWN_MEMBER_ID, ..Default::default() };
-        let answer = Response::from(LeaveGroupResponse { members: vec![left], ..Default::default() });
-        let Some(Response::LeaveGroup(old)) = lower_response(&answer, 2) else { panic!("no older form") };
+        let left =
+            MemberResponse { error_code: ErrorCode::UNKNOWN_MEMBER_ID, ..Default::default() };
+        let answer =
+            Response::from(LeaveGroupResponse { members: vec![left], ..Default::default() });
+        let Some(Response::LeaveGroup(old)) = lower_response(&answer, 2) else {
+            panic!("no older form")
+        };
         assert_eq!((old.error_code, old.members.len()), (ErrorCode::UNKNOWN_MEMBER_ID, 0));
         assert_eq!(lower_response(&answer, 3), None);
     }
@@ -142,23 +152,33 @@ mod tests {
             port: 9,
             ..Default::default()
         };
-        let answer =
-            Response::from(FindCoordinatorResponse { coordinators: vec![one], ..Default::default() });
+        let answer = Response::from(FindCoordinatorResponse {
+            coordinators: vec![one],
+            ..Default::default()
+        });
         let Some(Response::FindCoordinator(old)) = lower_response(&answer, 3) else {
             panic!("no older form")
         };
-        assert_eq!((old.node_id, old.host.as_str(), old.port, old.coordinators.len()), (4, "h", 9, 0));
+        assert_eq!(
+            (old.node_id, old.host.as_str(), old.port, old.coordinators.len()),
+            (4, "h", 9, 0)
+        );
     }
 
     #[test]
     fn a_dead_log_is_another_leaders_before_fetch_6() {
-        let part =
-            |error_code, partition_index| PartitionData { error_code, partition_index, ..Default::default() };
+        let part = |error_code, partition_index| PartitionData {
+            error_code,
+            partition_index,
+            ..Default::default()
+        };
         let partitions =
             vec![part(ErrorCode::KAFKA_STORAGE_ERROR, 0), part(ErrorCode::OFFSET_OUT_OF_RANGE, 1)];
         let topic = FetchableTopicResponse { partitions, ..Default::default() };
         let answer = Response::from(FetchResponse { responses: vec![topic], ..Default::default() });
-        let Some(Response::Fetch(old)) = lower_response(&answer, 5) else { panic!("no older form") };
+        let Some(Response::Fetch(old)) = lower_response(&answer, 5) else {
+            panic!("no older form")
+        };
         let codes: Vec<_> = old.responses[0].partitions.iter().map(|p| p.error_code).collect();
         assert_eq!(codes, [ErrorCode::NOT_LEADER_OR_FOLLOWER, ErrorCode::OFFSET_OUT_OF_RANGE]);
         assert_eq!(lower_response(&answer, 6), None);
@@ -166,18 +186,25 @@ mod tests {
 
     #[test]
     fn topics_are_deleted_by_name_in_older_versions() {
-        let delete =
-            DeleteTopicsRequest { topic_names: vec!["a".to_owned(), "b".to_owned()], ..Default::default() };
+        let delete = DeleteTopicsRequest {
+            topic_names: vec!["a".to_owned(), "b".to_owned()],
+            ..Default::default()
+        };
         let Request::DeleteTopics(delete) = raised(delete, 5) else { panic!("another request") };
         let names: Vec<_> = delete.topics.iter().map(|t| t.name.as_deref()).collect();
         assert_eq!(names, [Some("a"), Some("b")]);
-        assert!(delete.topics.iter().all(|t| t.topic_id.is_zero()) && delete.topic_names.is_empty());
+        assert!(
+            delete.topics.iter().all(|t| t.topic_id.is_zero()) && delete.topic_names.is_empty()
+        );
     }
 
     #[test]
     fn no_protocol_name_is_empty_before_join_group_7() {
-        let answer = Response::from(JoinGroupResponse { protocol_name: None, ..Default::default() });
-        let Some(Response::JoinGroup(old)) = lower_response(&answer, 6) else { panic!("no older form") };
+        let answer =
+            Response::from(JoinGroupResponse { protocol_name: None, ..Default::default() });
+        let Some(Response::JoinGroup(old)) = lower_response(&answer, 6) else {
+            panic!("no older form")
+        };
         assert_eq!(old.protocol_name.as_deref(), Some(""));
         assert_eq!(lower_response(&answer, 7), None);
     }

@@ -1,4 +1,5 @@
-//! Translates OffsetFetch before version 8, which names one group at the top level. The machine only knows the list of groups.
+//! Translates OffsetFetch before version 8, which names one group at the top level. The machine
+//! only knows the list of groups.
 
 use crate::wire::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,
@@ -18,8 +19,12 @@ pub(crate) fn raise_request(fetch: &mut OffsetFetchRequest) {
     *fetch = OffsetFetchRequest { groups: vec![group], require_stable, ..Default::default() };
 }
 
-/// Version 1 has no field for an error of the group, so the error is set on every partition (KAFKA-19439).
-pub(crate) fn lower_response(fetched: &OffsetFetchResponse, version: i16) -> Option<OffsetFetchResponse> {
+/// Version 1 has no field for an error of the group, so the error is set on every partition
+/// (KAFKA-19439).
+pub(crate) fn lower_response(
+    fetched: &OffsetFetchResponse,
+    version: i16,
+) -> Option<OffsetFetchResponse> {
     let [group] = fetched.groups.as_slice() else { return None };
     let lowered_partition = |from: &OffsetFetchResponsePartitions| OffsetFetchResponsePartition {
         partition_index: from.partition_index,
@@ -52,7 +57,8 @@ mod tests {
 
     #[test]
     fn one_group_is_asked_for_as_a_list_and_null_still_means_all_topics() {
-        let mut fetch = OffsetFetchRequest { group_id: "g".to_owned(), topics: None, ..Default::default() };
+        let mut fetch =
+            OffsetFetchRequest { group_id: "g".to_owned(), topics: None, ..Default::default() };
         raise_request(&mut fetch);
         assert_eq!(fetch.groups.len(), 1);
         assert_eq!((fetch.groups[0].group_id.as_str(), &fetch.groups[0].topics), ("g", &None));
@@ -61,15 +67,19 @@ mod tests {
 
     #[test]
     fn a_groups_error_stands_at_every_partition_in_version_1_and_beside_them_later() {
-        let partition =
-            OffsetFetchResponsePartitions { partition_index: 3, committed_offset: -1, ..Default::default() };
+        let partition = OffsetFetchResponsePartitions {
+            partition_index: 3,
+            committed_offset: -1,
+            ..Default::default()
+        };
         let topic = OffsetFetchResponseTopics {
             name: "t".to_owned(),
             partitions: vec![partition],
             ..Default::default()
         };
         let error_code = ErrorCode::NOT_COORDINATOR;
-        let group = OffsetFetchResponseGroup { group_id: "g".to_owned(), topics: vec![topic], error_code };
+        let group =
+            OffsetFetchResponseGroup { group_id: "g".to_owned(), topics: vec![topic], error_code };
         let fetched = OffsetFetchResponse { groups: vec![group], ..Default::default() };
         for version in [1, 2, 7] {
             let old = lower_response(&fetched, version).unwrap();

@@ -7,9 +7,9 @@ use crate::wire::reader::MAX_STRING;
 
 /// One or more length-prefixed frames under construction, in order.
 ///
-/// Fields are written to one buffer. A chunk of records is kept by reference, together with its position in that
-/// buffer. [`Out::take`] splits the buffer at those positions. The memory of the buffer is reused once all chunks
-/// taken from it have been dropped.
+/// Fields are written to one buffer. A chunk of records is kept by reference, together with its
+/// position in that buffer. [`Out::take`] splits the buffer at those positions. The memory of the
+/// buffer is reused once all chunks taken from it have been dropped.
 #[derive(Debug, Default)]
 pub struct Out {
     fields: BytesMut,
@@ -56,7 +56,8 @@ impl Out {
         }
     }
 
-    /// Returns all bytes written so far in one piece. This copies them, so use it only for tests and small frames.
+    /// Returns all bytes written so far in one piece. This copies them, so use it only for tests
+    /// and small frames.
     pub fn take_joined(&mut self) -> Bytes {
         let mut chunks = Vec::new();
         self.take(&mut chunks);
@@ -75,7 +76,8 @@ impl Out {
 
     /// Writes the frame's length.
     pub(crate) fn end_frame(&mut self, start: FrameStart) -> Result<(), Fault> {
-        let spliced: usize = self.spliced[start.spliced..].iter().map(|(_, chunk)| chunk.len()).sum();
+        let spliced: usize =
+            self.spliced[start.spliced..].iter().map(|(_, chunk)| chunk.len()).sum();
         let length = self.fields.len() - start.fields - 4 + spliced;
         let prefix = i32::try_from(length).map_err(|_| Fault::TooLong(length))?;
         self.fields[start.fields..start.fields + 4].copy_from_slice(&prefix.to_be_bytes());
@@ -93,7 +95,8 @@ impl Out {
         self.spliced.push((self.fields.len(), chunk));
     }
 
-    /// Appends bytes. Unlike those of `BufMut`, this copy is inlined, so that a number needs no call.
+    /// Appends bytes. Unlike those of `BufMut`, this copy is inlined, so that a number needs no
+    /// call.
     #[inline]
     pub(crate) fn put(&mut self, bytes: &[u8]) {
         self.fields.extend_from_slice(bytes);
@@ -109,7 +112,11 @@ impl Out {
     }
 
     /// Writes the length of a string, or null for `None`.
-    pub(crate) fn string_length(&mut self, flexible: bool, length: Option<usize>) -> Result<(), Fault> {
+    pub(crate) fn string_length(
+        &mut self,
+        flexible: bool,
+        length: Option<usize>,
+    ) -> Result<(), Fault> {
         if let Some(length) = length.filter(|l| *l > MAX_STRING) {
             return Err(Fault::TooLong(length));
         }
@@ -121,7 +128,8 @@ impl Out {
         Ok(())
     }
 
-    /// Writes the length of a bytes or records field, or the count of an array. `None` stands for null.
+    /// Writes the length of a bytes or records field, or the count of an array. `None` stands for
+    /// null.
     pub(crate) fn length(&mut self, flexible: bool, length: Option<usize>) -> Result<(), Fault> {
         if let Some(length) = length.filter(|l| *l > i32::MAX as usize) {
             return Err(Fault::TooLong(length));
@@ -134,7 +142,8 @@ impl Out {
         Ok(())
     }
 
-    /// Writes one tagged field: tag, size, contents. The contents are written first and then moved to make room for their size.
+    /// Writes one tagged field: tag, size, contents. The contents are written first and then moved
+    /// to make room for their size.
     pub(crate) fn tagged<E>(
         &mut self,
         tag: u32,
@@ -143,7 +152,11 @@ impl Out {
         self.uvarint(tag);
         let (from, spliced) = (self.fields.len(), self.spliced.len());
         contents(self)?;
-        assert_eq!(spliced, self.spliced.len(), "no tagged field of Kafka's protocol carries records");
+        assert_eq!(
+            spliced,
+            self.spliced.len(),
+            "no tagged field of Kafka's protocol carries records"
+        );
         let end = self.fields.len();
         self.uvarint((end - from) as u32);
         self.fields[from..].rotate_left(end - from);

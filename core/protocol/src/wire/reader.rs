@@ -1,4 +1,5 @@
-//! Reads Kafka's primitive types from a frame. It never panics, checks all lengths, and does not copy byte fields.
+//! Reads Kafka's primitive types from a frame. It never panics, checks all lengths, and does not
+//! copy byte fields.
 
 use bytes::Bytes;
 
@@ -45,7 +46,8 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Reads an unsigned varint of at most 32 bits. It may be padded with zeros up to five bytes, as in Kafka.
+    /// Reads an unsigned varint of at most 32 bits. It may be padded with zeros up to five bytes,
+    /// as in Kafka.
     #[inline]
     pub(crate) fn uvarint(&mut self) -> Result<u32, Fault> {
         let mut value = 0_u32;
@@ -77,7 +79,8 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Reads the length of a bytes or records field, or the count of an array. Returns `None` for null.
+    /// Reads the length of a bytes or records field, or the count of an array. Returns `None` for
+    /// null.
     #[inline]
     pub(crate) fn length(&mut self, flexible: bool) -> Result<Option<usize>, Fault> {
         checked_length(if flexible {
@@ -93,14 +96,15 @@ impl<'a> Reader<'a> {
         Ok(self.frame.slice_ref(taken))
     }
 
-    /// Reads a string. Invalid UTF-8 is replaced with U+FFFD, as in Kafka. Fails if the result is too long to be sent back.
+    /// Reads a string. Invalid UTF-8 is replaced with U+FFFD, as in Kafka. Fails if the result is
+    /// too long to be sent back.
     pub(crate) fn string(&mut self, length: usize) -> Result<String, Fault> {
         let text = String::from_utf8_lossy(self.take(length)?);
         if text.len() > MAX_STRING { Err(Fault::NotUtf8) } else { Ok(text.into_owned()) }
     }
 
-    /// Reads the tagged fields at the end of a structure. `known` reads the fields of this version and returns true
-    /// for them. Fields with other tags are skipped.
+    /// Reads the tagged fields at the end of a structure. `known` reads the fields of this version
+    /// and returns true for them. Fields with other tags are skipped.
     pub(crate) fn tags(
         &mut self,
         known: &mut dyn FnMut(u32, &mut Reader<'a>) -> Result<bool, WireError>,

@@ -1,4 +1,5 @@
-//! The records field of a fetch response: bytes in memory, or a range of a log that still has to be read from disk.
+//! The records field of a fetch response: bytes in memory, or a range of a log that still has to be
+//! read from disk.
 
 use bytes::Bytes;
 
@@ -37,9 +38,12 @@ impl Records {
 }
 
 impl From<control::AbortedTransaction> for AbortedTransaction {
-    /// Returns an aborted transaction as a consumer needs it: it skips the records of the producer from the first offset
-    /// to the marker.
+    /// Returns an aborted transaction as a consumer needs it: it skips the records of the producer
+    /// from the first offset to the marker.
     fn from(aborted: control::AbortedTransaction) -> AbortedTransaction {
-        AbortedTransaction { producer_id: aborted.producer_id.0, first_offset: aborted.first_offset.0 }
+        AbortedTransaction {
+            producer_id: aborted.producer_id.0,
+            first_offset: aborted.first_offset.0,
+        }
     }
 }

@@ -1,13 +1,17 @@
-//! Prints the message tables as text, one line per field, to compare them with Kafka's message definitions.
+//! Prints the message tables as text, one line per field, to compare them with Kafka's message
+//! definitions.
 
 use crate::wire::api::{self, ApiKey};
 use crate::wire::consumer_protocol;
 use crate::wire::field::{At, Field};
-use crate::wire::messages::consumer_protocol::{ConsumerProtocolAssignment, ConsumerProtocolSubscription};
+use crate::wire::messages::consumer_protocol::{
+    ConsumerProtocolAssignment, ConsumerProtocolSubscription,
+};
 use crate::wire::messages::header::{RequestHeader, ResponseHeader};
 
-/// Returns one line for every field of every message, for every version that is accepted or sent, in wire order. A line is
-/// `MESSAGE VERSION PATH TYPE NULL TAG`. Names in the path are joined by dots, arrays end with `[]`, and `-` means "none".
+/// Returns one line for every field of every message, for every version that is accepted or sent,
+/// in wire order. A line is `MESSAGE VERSION PATH TYPE NULL TAG`. Names in the path are joined by
+/// dots, arrays end with `[]`, and `-` means "none".
 pub fn schema_lines() -> Vec<String> {
     let mut lines = Vec::new();
     for &key in ApiKey::ALL {
@@ -22,7 +26,8 @@ pub fn schema_lines() -> Vec<String> {
         lines.extend(plain::<ResponseHeader>("ResponseHeader", version - 1));
     }
     for version in 0..=consumer_protocol::NEWEST {
-        lines.extend(plain::<ConsumerProtocolSubscription>("ConsumerProtocolSubscription", version));
+        lines
+            .extend(plain::<ConsumerProtocolSubscription>("ConsumerProtocolSubscription", version));
         lines.extend(plain::<ConsumerProtocolAssignment>("ConsumerProtocolAssignment", version));
     }
     lines
@@ -51,11 +56,13 @@ pub(crate) struct Row {
 }
 
 impl Rows {
-    /// Adds a field and then, by calling `inside`, the fields of its structure. `inside` is a function pointer, because a generic
-    /// function would be compiled for every field of every message, which made up a sixth of all code.
+    /// Adds a field and then, by calling `inside`, the fields of its structure. `inside` is a
+    /// function pointer, because a generic function would be compiled for every field of every
+    /// message, which made up a sixth of all code.
     pub(crate) fn field(&mut self, row: &Row, inside: fn(&mut Rows, At), at: At) {
         let (outer, brackets) = (self.prefix.len(), if row.array { "[]" } else { "" });
-        let path = format!("{}{}{brackets}", self.prefix, row.name.strip_prefix("r#").unwrap_or(row.name));
+        let path =
+            format!("{}{}{brackets}", self.prefix, row.name.strip_prefix("r#").unwrap_or(row.name));
         let null = if row.nullable { "null" } else { "-" };
         let tag = row.tag.map_or("-".to_owned(), |tag| tag.to_string());
         self.lines.push(format!("{path} {brackets}{} {null} {tag}", row.kind));

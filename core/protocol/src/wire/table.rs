@@ -1,13 +1,17 @@
-//! The macro behind the message tables. Each structure is one table, from which its code is generated.
+//! The macro behind the message tables. Each structure is one table, from which its code is
+//! generated.
 //!
-//! A line is `name: type, versions, null versions, tag number, default value => ignorable;`. Everything after the
-//! versions is optional. Lines with a tag come after those without, in the order of their tags.
+//! A line is `name: type, versions, null versions, tag number, default value => ignorable;`.
+//! Everything after the versions is optional. Lines with a tag come after those without, in the
+//! order of their tags.
 //!
-//! If a version lacks a field that is set, encoding fails, as in Kafka. A field at its default or marked `ignorable`
-//! is dropped instead. `=> dropped` has the same effect as `ignorable`. It marks fields that Kafka's definitions do
-//! not call ignorable, but that Kafka's broker only sets in versions that have them. Old clients can do without them.
+//! If a version lacks a field that is set, encoding fails, as in Kafka. A field at its default or
+//! marked `ignorable` is dropped instead. `=> dropped` has the same effect as `ignorable`. It marks
+//! fields that Kafka's definitions do not call ignorable, but that Kafka's broker only sets in
+//! versions that have them. Old clients can do without them.
 
-/// Generates the structures with Kafka's defaults, their encoding and decoding, and their schema as text.
+/// Generates the structures with Kafka's defaults, their encoding and decoding, and their schema as
+/// text.
 macro_rules! messages {
     ($(
         $(#[$doc:meta])*

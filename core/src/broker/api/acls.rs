@@ -7,9 +7,12 @@ use crate::security::acl::{Acl, check_filter};
 use crate::security::acl_index::Acls;
 use crate::security::state::{SecurityFact, check_size};
 use crate::wire::ErrorCode;
-use crate::wire::messages::create_acls::{AclCreationResult, CreateAclsRequest, CreateAclsResponse};
+use crate::wire::messages::create_acls::{
+    AclCreationResult, CreateAclsRequest, CreateAclsResponse,
+};
 use crate::wire::messages::delete_acls::{
-    DeleteAclsFilter, DeleteAclsFilterResult, DeleteAclsMatchingAcl, DeleteAclsRequest, DeleteAclsResponse,
+    DeleteAclsFilter, DeleteAclsFilterResult, DeleteAclsMatchingAcl, DeleteAclsRequest,
+    DeleteAclsResponse,
 };
 use crate::wire::messages::describe_acls::{
     AclDescription, DescribeAclsRequest, DescribeAclsResource, DescribeAclsResponse,
@@ -18,7 +21,10 @@ use crate::wire::messages::describe_acls::{
 /// The most comparisons of a filter with an ACL for one request.
 const MOST_COMPARISONS: usize = 10_000_000;
 
-pub(super) fn describe(acls: &Acls, request: &DescribeAclsRequest) -> Result<DescribeAclsResponse, ApiError> {
+pub(super) fn describe(
+    acls: &Acls,
+    request: &DescribeAclsRequest,
+) -> Result<DescribeAclsResponse, ApiError> {
     let r = request.clone();
     let filter = DeleteAclsFilter {
         resource_type_filter: r.resource_type_filter,
@@ -37,7 +43,8 @@ pub(super) fn describe(acls: &Acls, request: &DescribeAclsRequest) -> Result<Des
         operation: acl.operation as i8,
         permission_type: acl.permission as i8,
     };
-    let resources = found.chunk_by(|a, b| (a.resource, a.pattern, a.name) == (b.resource, b.pattern, b.name));
+    let resources =
+        found.chunk_by(|a, b| (a.resource, a.pattern, a.name) == (b.resource, b.pattern, b.name));
     let resources = resources.map(|same| DescribeAclsResource {
         resource_type: same[0].resource as i8,
         resource_name: same[0].name.into(),
@@ -58,7 +65,9 @@ pub(super) fn create(
             facts.push(SecurityFact::AclCreated(acl));
             AclCreationResult::default()
         }
-        Err(why) => AclCreationResult { error_code: ErrorCode::INVALID_REQUEST, error_message: Some(why) },
+        Err(why) => {
+            AclCreationResult { error_code: ErrorCode::INVALID_REQUEST, error_message: Some(why) }
+        }
     });
     Ok(CreateAclsResponse { results: results.collect(), ..Default::default() })
 }
@@ -75,10 +84,13 @@ pub(super) fn delete(
             format!("with so many ACLs, a request may have {most} filters"),
         ));
     }
-    let (mut response, mut deleted, mut listed) = (DeleteAclsResponse::default(), BTreeSet::new(), 0);
+    let (mut response, mut deleted, mut listed) =
+        (DeleteAclsResponse::default(), BTreeSet::new(), 0);
     for filter in &request.filters {
-        let mut result =
-            DeleteAclsFilterResult { error_message: check_filter(filter).err(), ..Default::default() };
+        let mut result = DeleteAclsFilterResult {
+            error_message: check_filter(filter).err(),
+            ..Default::default()
+        };
         if result.error_message.is_some() {
             result.error_code = ErrorCode::INVALID_REQUEST;
         }

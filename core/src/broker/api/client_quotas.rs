@@ -11,8 +11,8 @@ use crate::wire::messages::alter_client_quotas::{
     AlterClientQuotasRequest, AlterClientQuotasResponse, QuotaChange, QuotaOp, QuotaResult,
 };
 use crate::wire::messages::describe_client_quotas::{
-    ComponentData, DescribeClientQuotasRequest, DescribeClientQuotasResponse, EntityData, EntryData,
-    ValueData,
+    ComponentData, DescribeClientQuotasRequest, DescribeClientQuotasResponse, EntityData,
+    EntryData, ValueData,
 };
 
 /// The values of `match_type`: one name, the default, or either.
@@ -25,8 +25,9 @@ pub(super) fn describe(
     request: &DescribeClientQuotasRequest,
 ) -> Result<DescribeClientQuotasResponse, ApiError> {
     let Entity(wanted) = filter(&request.components)?;
-    let is_any = ENTITY_TYPES
-        .map(|kind| request.components.iter().any(|c| c.entity_type == kind && c.match_type == ANY));
+    let is_any = ENTITY_TYPES.map(|kind| {
+        request.components.iter().any(|c| c.entity_type == kind && c.match_type == ANY)
+    });
     let matches = |at: usize, name: &Name| match &wanted[at] {
         _ if is_any[at] => *name != Name::Absent,
         Name::Absent if !request.strict => true,
@@ -34,8 +35,13 @@ pub(super) fn describe(
     };
     let mut found: BTreeMap<&Entity, Vec<ValueData>> = BTreeMap::new();
     for (kind, set) in quotas {
-        for (entity, rate) in set.iter().filter(|(entity, _)| (0..3).all(|at| matches(at, &entity.0[at]))) {
-            found.entry(entity).or_default().push(ValueData { key: kind.name().into(), value: rate.0 });
+        for (entity, rate) in
+            set.iter().filter(|(entity, _)| (0..3).all(|at| matches(at, &entity.0[at])))
+        {
+            found
+                .entry(entity)
+                .or_default()
+                .push(ValueData { key: kind.name().into(), value: rate.0 });
         }
     }
     let part = |(kind, name): (&str, Option<&str>)| EntityData {
@@ -83,7 +89,8 @@ pub(super) fn alter(
         let error_message = changes(entry)
             .map(|changes| facts.extend(changes.into_iter().filter(|_| !request.validate_only)))
             .err();
-        let error_code = if error_message.is_some() { ErrorCode::INVALID_REQUEST } else { ErrorCode::NONE };
+        let error_code =
+            if error_message.is_some() { ErrorCode::INVALID_REQUEST } else { ErrorCode::NONE };
         QuotaResult { error_code, error_message, entity: entry.entity.clone() }
     });
     Ok(AlterClientQuotasResponse { entries: results.collect(), ..Default::default() })

@@ -1,4 +1,5 @@
-//! Client metrics (KIP-714): each client gets an instance id, and a subscription that asks for no metrics.
+//! Client metrics (KIP-714): each client gets an instance id, and a subscription that asks for no
+//! metrics.
 
 use crate::broker::cluster::Cluster;
 use crate::wire::Response;
@@ -18,9 +19,14 @@ const NO_INSTANCE: [u8; 16] = [0; 16];
 
 impl Cluster {
     /// Answers GetTelemetrySubscriptions.
-    pub(crate) fn telemetry_subscription(&mut self, request: &GetTelemetrySubscriptionsRequest) -> Response {
+    pub(crate) fn telemetry_subscription(
+        &mut self,
+        request: &GetTelemetrySubscriptionsRequest,
+    ) -> Response {
         let client_instance_id = match request.client_instance_id {
-            NO_INSTANCE => (u128::from(self.draw() | 1) << 64 | u128::from(self.draw())).to_be_bytes(),
+            NO_INSTANCE => {
+                (u128::from(self.draw() | 1) << 64 | u128::from(self.draw())).to_be_bytes()
+            }
             known => known,
         };
         Response::from(GetTelemetrySubscriptionsResponse {
@@ -34,7 +40,8 @@ impl Cluster {
     }
 }
 
-/// Answers PushTelemetry. A client that still has another cluster's subscription is told to ask for the current one.
+/// Answers PushTelemetry. A client that still has another cluster's subscription is told to ask for
+/// the current one.
 pub(crate) fn push_telemetry(request: &PushTelemetryRequest) -> Response {
     let error_code = if request.client_instance_id == NO_INSTANCE {
         ErrorCode::INVALID_REQUEST

@@ -1,4 +1,5 @@
-//! DescribeConfigs, IncrementalAlterConfigs and AlterConfigs: configs of topics, of this broker, and of all brokers.
+//! DescribeConfigs, IncrementalAlterConfigs and AlterConfigs: configs of topics, of this broker,
+//! and of all brokers.
 
 use crate::broker::api::repeated_names::{keep_first, repeated};
 use crate::broker::cluster::Cluster;
@@ -15,8 +16,8 @@ use crate::cluster::view::ControllerView;
 use crate::config::broker_table::broker_def;
 use crate::config::listener_security::split_store_config;
 use crate::config::{
-    AlterOp, BrokerConfig, ConfigEntry, Kind, Settings, Source, Unalterable, alter_broker, alter_topic,
-    describe_broker, describe_topic, validate_overrides,
+    AlterOp, BrokerConfig, ConfigEntry, Kind, Settings, Source, Unalterable, alter_broker,
+    alter_topic, describe_broker, describe_topic, validate_overrides,
 };
 use crate::group::Groups;
 use crate::ids::BrokerId;
@@ -26,8 +27,8 @@ use crate::wire::messages::alter_configs::{
     AlterConfigsRequest, AlterConfigsResourceResponse, AlterConfigsResponse,
 };
 use crate::wire::messages::describe_configs::{
-    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult, DescribeConfigsResponse,
-    DescribeConfigsResult, DescribeConfigsSynonym,
+    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
+    DescribeConfigsResponse, DescribeConfigsResult, DescribeConfigsSynonym,
 };
 use crate::wire::messages::incremental_alter_configs as incremental;
 use crate::wire::resource_type::{BROKER, GROUP, TOPIC};
@@ -46,10 +47,15 @@ type Outcome = (Resource, ErrorCode, Option<String>);
 type Alteration = (String, AlterOp, Option<String>);
 
 impl Cluster {
-    /// Returns the altered configs that are in no table. Their values may be secrets, as Kafka assumes, except for the
-    /// locations and types of stores.
-    fn unknown_configs(&self, of: ConfigOwner, source: Source) -> Vec<DescribeConfigsResourceResult> {
-        let unknown = self.dynamic_configs(of).into_iter().filter(|(name, _)| broker_def(name).is_none());
+    /// Returns the altered configs that are in no table. Their values may be secrets, as Kafka
+    /// assumes, except for the locations and types of stores.
+    fn unknown_configs(
+        &self,
+        of: ConfigOwner,
+        source: Source,
+    ) -> Vec<DescribeConfigsResourceResult> {
+        let unknown =
+            self.dynamic_configs(of).into_iter().filter(|(name, _)| broker_def(name).is_none());
         let shown = unknown.map(|(name, value)| {
             let def = split_store_config(&name).and_then(|(_, rest)| broker_def(rest));
             let is_sensitive = def.is_none_or(|def| def.kind == Kind::Password);
@@ -68,8 +74,8 @@ impl Cluster {
         shown.collect()
     }
 
-    /// Returns the owner of a resource's configs. Describing uses the committed image; altering uses the draft, since a
-    /// new active controller may not know yet what is committed.
+    /// Returns the owner of a resource's configs. Describing uses the committed image; altering
+    /// uses the draft, since a new active controller may not know yet what is committed.
     fn owner(&self, image: &MetadataImage, kind: i8, name: &str) -> Result<ConfigOwner, ApiError> {
         match kind {
             TOPIC => image.topic(name).map(|t| ConfigOwner::Topic(t.id)).ok_or_else(|| {
@@ -92,7 +98,12 @@ impl Cluster {
                 let what = match other {
                     8 => "log levels",
                     16 => "configs of client metrics",
-                    _ => return Err((ErrorCode::INVALID_REQUEST, format!("Unknown resource type {other}"))),
+                    _ => {
+                        return Err((
+                            ErrorCode::INVALID_REQUEST,
+                            format!("Unknown resource type {other}"),
+                        ));
+                    }
                 };
                 Err((ErrorCode::INVALID_REQUEST, format!("This version of Quipu has no {what}.")))
             }
@@ -113,9 +124,10 @@ impl Cluster {
         self.controller.draft().brokers().contains_key(&id).then_some(id)
     }
 
-    /// Adds what follows for partitions from altered configs (KIP-966). With a lower `min.insync.replicas`, leaders
-    /// commit without the eligible leader replicas, so those must not be elected any more. Where unclean elections are
-    /// now allowed, a leaderless partition may get a leader.
+    /// Adds what follows for partitions from altered configs (KIP-966). With a lower
+    /// `min.insync.replicas`, leaders commit without the eligible leader replicas, so those must
+    /// not be elected any more. Where unclean elections are now allowed, a leaderless partition may
+    /// get a leader.
     fn with_what_follows(&self, mut facts: Vec<Fact>) -> Vec<Fact> {
         let of_leaders =
             |fact: &Fact| matches!(fact, Fact::ConfigSet { name, .. } if matters_to_leaders(name));
@@ -129,12 +141,15 @@ impl Cluster {
         let settled = settle_eligible(&ControllerView { image: &after, config: &config });
         settled.iter().for_each(|fact| after.apply(fact));
         facts.extend(settled);
-        facts.extend(elect_leaderless(&ControllerView { image: &after, config: &config }, MAX_PARTITIONS));
+        facts.extend(elect_leaderless(
+            &ControllerView { image: &after, config: &config },
+            MAX_PARTITIONS,
+        ));
         facts
     }
 
-    /// Decides the alterations of each resource separately. A resource that is named twice is refused (Kafka:
-    /// `ControllerApis`).
+    /// Decides the alterations of each resource separately. A resource that is named twice is
+    /// refused (Kafka: `ControllerApis`).
     fn decide_resources(
         &self,
         mut asked: Vec<(Resource, Result<Vec<Alteration>, ApiError>)>,
@@ -168,12 +183,16 @@ impl Cluster {
         replace: bool,
     ) -> Result<Vec<Fact>, ApiError> {
         if (*kind, name.as_str()) == (TOPIC, "") {
-            return Err((ErrorCode::INVALID_REQUEST, "Default topic resources are not allowed.".into()));
+            return Err((
+                ErrorCode::INVALID_REQUEST,
+                "Default topic resources are not allowed.".into(),
+            ));
         }
         if *kind == GROUP {
             return self.alter_group_configs(name, alterations?, replace);
         }
-        let (owner, alterations) = (self.owner(self.controller.draft(), *kind, name)?, alterations?);
+        let (owner, alterations) =
+            (self.owner(self.controller.draft(), *kind, name)?, alterations?);
         let invalid = |why: String| (ErrorCode::INVALID_CONFIG, why);
         if let Some(twice) = repeated(alterations.iter().map(|(name, ..)| name)).first() {
             return Err((
@@ -189,11 +208,12 @@ impl Cluster {
         }
         match owner {
             ConfigOwner::Topic(_) => validate_overrides(&self.config, &after).map_err(invalid)?,
-            // The active controller uses this value to decide who may lead, so leaders must not commit by another one
-            // (KIP-966).
+            // The active controller uses this value to decide who may lead, so leaders must not
+            // commit by another one (KIP-966).
             ConfigOwner::Broker(_) if !self.is_alone() && after.contains_key(MIN_ISR) => {
                 return Err(invalid(format!(
-                    "{MIN_ISR} cannot be altered for one broker of a cluster; alter it for all of them, or for a topic"
+                    "{MIN_ISR} cannot be altered for one broker of a cluster; alter it for all of \
+                     them, or for a topic"
                 )));
             }
             ConfigOwner::Broker(_) | ConfigOwner::Cluster => {}
@@ -218,11 +238,14 @@ impl Cluster {
         })
     }
 
-    /// Returns the configs that are set for a resource, including decisions that are not committed yet.
+    /// Returns the configs that are set for a resource, including decisions that are not committed
+    /// yet.
     fn configs_of(&self, owner: ConfigOwner) -> Configs {
         let draft = self.controller.draft();
         match owner {
-            ConfigOwner::Topic(id) => draft.topic_by_id(id).map(|t| t.configs.clone()).unwrap_or_default(),
+            ConfigOwner::Topic(id) => {
+                draft.topic_by_id(id).map(|t| t.configs.clone()).unwrap_or_default()
+            }
             other => draft.dynamic_configs(other),
         }
     }
@@ -236,7 +259,8 @@ impl Cluster {
         request: DescribeConfigsRequest,
     ) {
         let show = (request.include_synonyms, request.include_documentation);
-        let results = request.resources.into_iter().map(|r| self.describe_resource(parts, r, show)).collect();
+        let results =
+            request.resources.into_iter().map(|r| self.describe_resource(parts, r, show)).collect();
         turn.reply(to, DescribeConfigsResponse { throttle_time_ms: 0, results }.into());
     }
 
@@ -277,7 +301,10 @@ impl Cluster {
         let (entries, unknown) = match self.owner(self.image(), kind, name)? {
             ConfigOwner::Topic(id) => {
                 let topic = self.image().topic_by_id(id);
-                (topic.map(|t| describe_topic(&self.config, &t.configs)).unwrap_or_default(), Vec::new())
+                (
+                    topic.map(|t| describe_topic(&self.config, &t.configs)).unwrap_or_default(),
+                    Vec::new(),
+                )
             }
             ConfigOwner::Broker(id) if id == self.me => {
                 let mut entries = describe_broker(&self.config);
@@ -285,14 +312,17 @@ impl Cluster {
                 let own = self.unknown_configs(ConfigOwner::Broker(id), Source::DynamicBroker);
                 (
                     entries,
-                    [own, self.unknown_configs(ConfigOwner::Cluster, Source::DynamicDefaultBroker)].concat(),
+                    [own, self.unknown_configs(ConfigOwner::Cluster, Source::DynamicDefaultBroker)]
+                        .concat(),
                 )
             }
             ConfigOwner::Broker(_) => return Err(self.not_known_here(name)),
-            // For the default of all brokers, only the configs that were altered for all of them are shown.
+            // For the default of all brokers, only the configs that were altered for all of them
+            // are shown.
             ConfigOwner::Cluster => {
                 let altered = self.dynamic_configs(ConfigOwner::Cluster);
-                let (config, _) = BrokerConfig::new(Settings::new()).altered(&altered, &Configs::new());
+                let (config, _) =
+                    BrokerConfig::new(Settings::new()).altered(&altered, &Configs::new());
                 let mut set = describe_broker(&config);
                 set.retain(|entry| altered.contains_key(entry.name));
                 for entry in &mut set {
@@ -313,7 +343,10 @@ impl Cluster {
         request: incremental::IncrementalAlterConfigsRequest,
     ) {
         let resources = request.resources.into_iter().map(|r| {
-            let asked = r.configs.into_iter().map(|c| Ok((c.name, operation(c.config_operation)?, c.value)));
+            let asked = r
+                .configs
+                .into_iter()
+                .map(|c| Ok((c.name, operation(c.config_operation)?, c.value)));
             (Resource(r.resource_type, r.resource_name), asked.collect())
         });
         let (decided, facts) = self.decide_resources(resources.collect(), false);
@@ -328,7 +361,8 @@ impl Cluster {
                 }
             })
             .collect();
-        let response = incremental::IncrementalAlterConfigsResponse { responses, ..Default::default() };
+        let response =
+            incremental::IncrementalAlterConfigsResponse { responses, ..Default::default() };
         let facts = if request.validate_only { Vec::new() } else { self.with_what_follows(facts) };
         self.decide_and_answer(logs, turn, facts.clone(), to, response.into());
         self.extend_after_cordon(logs, turn, &facts);
@@ -350,7 +384,12 @@ impl Cluster {
         let responses = decided
             .into_iter()
             .map(|(Resource(resource_type, resource_name), error_code, error_message)| {
-                AlterConfigsResourceResponse { error_code, error_message, resource_type, resource_name }
+                AlterConfigsResourceResponse {
+                    error_code,
+                    error_message,
+                    resource_type,
+                    resource_name,
+                }
             })
             .collect();
         let response = AlterConfigsResponse { responses, ..Default::default() };
@@ -366,15 +405,20 @@ fn matters_to_leaders(config: &str) -> bool {
 
 fn difference(of: ConfigOwner, before: &Configs, after: &Configs) -> Vec<Fact> {
     let set = after.iter().filter(|(name, value)| before.get(*name) != Some(value));
-    let set = set.map(|(name, value)| Fact::ConfigSet { of, name: name.clone(), value: Some(value.clone()) });
+    let set = set.map(|(name, value)| Fact::ConfigSet {
+        of,
+        name: name.clone(),
+        value: Some(value.clone()),
+    });
     let unset = before.keys().filter(|name| !after.contains_key(*name));
     let unset = unset.map(|name| Fact::ConfigSet { of, name: name.clone(), value: None });
     set.chain(unset).collect()
 }
 
 fn operation(code: i8) -> Result<AlterOp, ApiError> {
-    AlterOp::from_code(code)
-        .ok_or_else(|| (ErrorCode::INVALID_REQUEST, format!("There is no config operation {code}.")))
+    AlterOp::from_code(code).ok_or_else(|| {
+        (ErrorCode::INVALID_REQUEST, format!("There is no config operation {code}."))
+    })
 }
 
 fn described_config(
@@ -390,7 +434,11 @@ fn described_config(
         read_only: entry.read_only,
         config_source: entry.source.code(),
         is_sensitive: entry.sensitive,
-        synonyms: if synonyms { entry.synonyms.into_iter().map(synonym).collect() } else { Vec::new() },
+        synonyms: if synonyms {
+            entry.synonyms.into_iter().map(synonym).collect()
+        } else {
+            Vec::new()
+        },
         config_type: entry.kind.code(),
         documentation: documentation.then(|| entry.doc.to_string()),
     }

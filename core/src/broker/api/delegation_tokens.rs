@@ -1,4 +1,5 @@
-//! The requests that create, renew, expire and describe delegation tokens (KIP-48, KIP-373). Their responses have no messages.
+//! The requests that create, renew, expire and describe delegation tokens (KIP-48, KIP-373). Their
+//! responses have no messages.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -55,15 +56,25 @@ impl<'a> Tokens<'a> {
         from: &'a Client,
         now: Timestamp,
     ) -> Result<Tokens<'a>, ApiError> {
-        require(from.user.is_some() && !from.has_token, ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED)?;
-        let key =
-            config.token_key.as_ref().ok_or((ErrorCode::DELEGATION_TOKEN_AUTH_DISABLED, String::new()))?;
+        require(
+            from.user.is_some() && !from.has_token,
+            ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED,
+        )?;
+        let key = config
+            .token_key
+            .as_ref()
+            .ok_or((ErrorCode::DELEGATION_TOKEN_AUTH_DISABLED, String::new()))?;
         Ok(Tokens { state, config, key: &key.0, client: from, now })
     }
 
-    /// Returns the end of a period that a client asks for. One that is not positive means the longest.
+    /// Returns the end of a period that a client asks for. One that is not positive means the
+    /// longest.
     fn end(&self, asked_ms: i64, longest_ms: i64) -> Timestamp {
-        Timestamp(self.now.0.saturating_add(if asked_ms > 0 { asked_ms.min(longest_ms) } else { longest_ms }))
+        Timestamp(self.now.0.saturating_add(if asked_ms > 0 {
+            asked_ms.min(longest_ms)
+        } else {
+            longest_ms
+        }))
     }
 
     /// Creates a token, and removes those that have expired.
@@ -94,7 +105,11 @@ impl<'a> Tokens<'a> {
         })
     }
 
-    fn new_token(&self, id: &str, request: &CreateDelegationTokenRequest) -> Result<Token, ApiError> {
+    fn new_token(
+        &self,
+        id: &str,
+        request: &CreateDelegationTokenRequest,
+    ) -> Result<Token, ApiError> {
         let owner = request.owner_principal_name.as_deref().filter(|name| !name.is_empty());
         let is_user = owner.is_none() || request.owner_principal_type.as_deref() == Some(USER);
         require(
@@ -121,21 +136,26 @@ impl<'a> Tokens<'a> {
         })
     }
 
-    /// Returns the name under which the client's own token has its rights and its limits. Fails if the token would get only
-    /// one of two names that both have some.
+    /// Returns the name under which the client's own token has its rights and its limits. Fails if
+    /// the token would get only one of two names that both have some.
     fn own_name(&self) -> Result<&'a str, ApiError> {
         let present = self.client.user_name();
         let is_named = |user: &str| {
             let entities = self.state.quotas.values().flat_map(BTreeMap::keys);
 
             self.config.super_users.contains(user)
-                || self.state.acls.all().any(|acl| acl.principal.strip_prefix("User:") == Some(user))
+                || self
+                    .state
+                    .acls
+                    .all()
+                    .any(|acl| acl.principal.strip_prefix("User:") == Some(user))
                 || entities.flat_map(Entity::parts).any(|part| part == ("user", Some(user)))
         };
 
         match &self.client.former_user {
             Some(former) if !former.is_derivable && is_named(&former.name) => {
-                require(!is_named(present), ErrorCode::POLICY_VIOLATION).map(|()| former.name.as_str())
+                require(!is_named(present), ErrorCode::POLICY_VIOLATION)
+                    .map(|()| former.name.as_str())
             }
             _ => Ok(present),
         }
@@ -156,7 +176,8 @@ impl<'a> Tokens<'a> {
         request: &ExpireDelegationTokenRequest,
         facts: &mut Vec<SecurityFact>,
     ) -> Result<ExpireDelegationTokenResponse, ApiError> {
-        let end = Some(request.expiry_time_period_ms).filter(|ms| *ms >= 0).map(|ms| self.end(0, ms));
+        let end =
+            Some(request.expiry_time_period_ms).filter(|ms| *ms >= 0).map(|ms| self.end(0, ms));
         let expiry_timestamp_ms = self.set_expiry(&request.hmac, end, facts)?.0;
         Ok(ExpireDelegationTokenResponse { expiry_timestamp_ms, ..Default::default() })
     }
@@ -172,12 +193,16 @@ impl<'a> Tokens<'a> {
         let found = self.state.tokens.iter().find(|(_, token)| token.digest == digest);
         let (id, token) = found.ok_or((ErrorCode::DELEGATION_TOKEN_NOT_FOUND, String::new()))?;
         require(
-            self.client.is_user(&token.owner) || token.renewers.iter().any(|user| self.client.is_user(user)),
+            self.client.is_user(&token.owner)
+                || token.renewers.iter().any(|user| self.client.is_user(user)),
             ErrorCode::DELEGATION_TOKEN_OWNER_MISMATCH,
         )?;
         require(end.is_none() || token.expires >= self.now, ErrorCode::DELEGATION_TOKEN_EXPIRED)?;
         let end = end.map(|end| end.min(token.latest));
-        facts.push(SecurityFact::TokenSet(id.clone(), end.map(|expires| Token { expires, ..token.clone() })));
+        facts.push(SecurityFact::TokenSet(
+            id.clone(),
+            end.map(|expires| Token { expires, ..token.clone() }),
+        ));
         Ok(end.unwrap_or(self.now))
     }
 
@@ -188,8 +213,9 @@ impl<'a> Tokens<'a> {
     ) -> DescribeDelegationTokenResponse {
         let owners = request.owners.iter().flatten().filter(|owner| owner.principal_type == USER);
         let owners: BTreeSet<&str> = owners.map(|owner| owner.principal_name.as_str()).collect();
-        let is_wanted =
-            |token: &Token| request.owners.is_none() || token.users().any(|user| owners.contains(user));
+        let is_wanted = |token: &Token| {
+            request.owners.is_none() || token.users().any(|user| owners.contains(user))
+        };
         let is_visible = |id: &str, token: &Token| {
             self.client.user_names().any(|user| token.belongs_to(user))
                 || access.allows(Operation::Describe, ResourceType::DelegationToken, id)
@@ -211,8 +237,10 @@ impl<'a> Tokens<'a> {
     }
 
     fn described(&self, id: &str, token: Token) -> DescribedDelegationToken {
-        let renewer =
-            |principal_name| DescribedDelegationTokenRenewer { principal_type: USER.into(), principal_name };
+        let renewer = |principal_name| DescribedDelegationTokenRenewer {
+            principal_type: USER.into(),
+            principal_name,
+        };
         DescribedDelegationToken {
             principal_type: USER.into(),
             principal_name: token.owner,

@@ -13,14 +13,16 @@ use crate::replica::Role;
 use crate::wire::Response;
 use crate::wire::error::ErrorCode;
 use crate::wire::messages::delete_records::{
-    DeleteRecordsPartitionResult, DeleteRecordsRequest, DeleteRecordsResponse, DeleteRecordsTopicResult,
+    DeleteRecordsPartitionResult, DeleteRecordsRequest, DeleteRecordsResponse,
+    DeleteRecordsTopicResult,
 };
 
 /// The requested offset that stands for the high watermark.
 const HIGH_WATERMARK: i64 = -1;
 
 impl DelayedRequests {
-    /// Answers a deletion with errors, since the disk of this broker could not store the new log start offsets.
+    /// Answers a deletion with errors, since the disk of this broker could not store the new log
+    /// start offsets.
     pub(crate) fn deletion_failed(&mut self, turn: &mut Turn, answer: AnswerId) {
         let Some(Pending { to, mut response, .. }) = self.answers.take(answer) else { return };
         if let Response::DeleteRecords(response) = &mut response {
@@ -33,9 +35,9 @@ impl DelayedRequests {
         turn.reply(to, response);
     }
 
-    /// Handles DeleteRecords. The answer waits until the new log start offsets are durable on this broker and on every
-    /// other in-sync replica, so that deleted records do not come back with another leader (Kafka:
-    /// `DelayedDeleteRecords`).
+    /// Handles DeleteRecords. The answer waits until the new log start offsets are durable on this
+    /// broker and on every other in-sync replica, so that deleted records do not come back with
+    /// another leader (Kafka: `DelayedDeleteRecords`).
     pub(crate) fn delete_records(
         &mut self,
         cluster: &Cluster,
@@ -50,11 +52,18 @@ impl DelayedRequests {
         for (t, topic) in request.topics.into_iter().enumerate() {
             let mut partitions = Vec::with_capacity(topic.partitions.len());
             for (p, asked) in topic.partitions.iter().enumerate() {
-                let done =
-                    logs.delete_before(cluster, turn, &topic.name, asked.partition_index, asked.offset);
+                let done = logs.delete_before(
+                    cluster,
+                    turn,
+                    &topic.name,
+                    asked.partition_index,
+                    asked.offset,
+                );
                 trimmed |= done.is_ok();
                 let part = Part { answer, topic: t, partition: p };
-                others += usize::from(done.is_ok_and(|(log, start)| logs.waits_for_others(log, start, part)));
+                others += usize::from(
+                    done.is_ok_and(|(log, start)| logs.waits_for_others(log, start, part)),
+                );
                 let (error_code, low_watermark) =
                     done.map_or_else(|code| (code, -1), |(_, start)| (ErrorCode::NONE, start.0));
                 partitions.push(DeleteRecordsPartitionResult {
@@ -73,7 +82,8 @@ impl DelayedRequests {
         self.answers.wait(answer, to, response.into(), 1 + others, deadline);
     }
 
-    /// Completes the answers that wait for the low watermark `low` of a partition that this broker leads.
+    /// Completes the answers that wait for the low watermark `low` of a partition that this broker
+    /// leads.
     pub(crate) fn deleted(&mut self, logs: &mut Logs, turn: &mut Turn, log: LogId, low: Offset) {
         while let Some(part) = logs.partitions.get_mut(&log).and_then(|p| p.deleting.pop(low)) {
             if let Some(Pending { response: Response::DeleteRecords(response), .. }) =
@@ -87,8 +97,8 @@ impl DelayedRequests {
 }
 
 impl Logs {
-    /// Lets a part of an answer wait until the other replicas have advanced their log start offsets too. Returns
-    /// whether there are other replicas.
+    /// Lets a part of an answer wait until the other replicas have advanced their log start offsets
+    /// too. Returns whether there are other replicas.
     fn waits_for_others(&mut self, log: LogId, start: Offset, part: Part) -> bool {
         let Some(partition) = self.partitions.get_mut(&log) else { return false };
         let waits = matches!(&partition.role, Role::Leads(leading) if leading.is_shared());
@@ -99,10 +109,15 @@ impl Logs {
         waits
     }
 
-    /// Completes a deletion that has timed out, with an error for each partition whose low watermark is behind. The
-    /// start offsets of those have advanced on this broker, but may go back with another leader. Until now,
-    /// `low_watermark` in the response is the start offset that the partition waits for.
-    pub(crate) fn deletion_timed_out(&self, cluster: &Cluster, response: &mut DeleteRecordsResponse) {
+    /// Completes a deletion that has timed out, with an error for each partition whose low
+    /// watermark is behind. The start offsets of those have advanced on this broker, but may go
+    /// back with another leader. Until now, `low_watermark` in the response is the start offset
+    /// that the partition waits for.
+    pub(crate) fn deletion_timed_out(
+        &self,
+        cluster: &Cluster,
+        response: &mut DeleteRecordsResponse,
+    ) {
         for topic in &mut response.topics {
             for slot in topic.partitions.iter_mut().filter(|slot| slot.error_code.is_none()) {
                 let log = cluster.log_of(&topic.name, slot.partition_index).ok();
@@ -113,7 +128,8 @@ impl Logs {
                 if matches!(self.phase, Phase::Dead(_)) {
                     (slot.error_code, slot.low_watermark) = (ErrorCode::KAFKA_STORAGE_ERROR, -1);
                 } else if low.is_none_or(|low| low < slot.low_watermark) {
-                    (slot.error_code, slot.low_watermark) = (ErrorCode::REQUEST_TIMED_OUT, low.unwrap_or(-1));
+                    (slot.error_code, slot.low_watermark) =
+                        (ErrorCode::REQUEST_TIMED_OUT, low.unwrap_or(-1));
                 }
             }
         }

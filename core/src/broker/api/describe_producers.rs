@@ -1,4 +1,5 @@
-//! DescribeProducers: the producers that a replica knows, each with its last sequence number (KIP-664).
+//! DescribeProducers: the producers that a replica knows, each with its last sequence number
+//! (KIP-664).
 
 use crate::broker::cluster::Cluster;
 use crate::broker::door::Caller;
@@ -7,7 +8,8 @@ use crate::broker::turn::Turn;
 use crate::cluster::topic_names;
 use crate::wire::error::ErrorCode;
 use crate::wire::messages::describe_producers::{
-    DescribeProducersRequest, DescribeProducersResponse, PartitionResponse, ProducerState, TopicResponse,
+    DescribeProducersRequest, DescribeProducersResponse, PartitionResponse, ProducerState,
+    TopicResponse,
 };
 
 impl Logs {
@@ -33,26 +35,36 @@ impl Logs {
 
     /// Returns the producers that a replica knows, whether it leads or follows (Kafka:
     /// `ReplicaManager.activeProducerState`).
-    fn producers_of(&self, cluster: &Cluster, topic: &str, partition_index: i32) -> PartitionResponse {
+    fn producers_of(
+        &self,
+        cluster: &Cluster,
+        topic: &str,
+        partition_index: i32,
+    ) -> PartitionResponse {
         let known = match topic_names::refuse(topic) {
             Some(why) => Err((ErrorCode::INVALID_TOPIC_EXCEPTION, why)),
-            None => cluster.log_of(topic, partition_index).map_err(|code| (code, code.message().to_string())),
+            None => cluster
+                .log_of(topic, partition_index)
+                .map_err(|code| (code, code.message().to_string())),
         };
         let found = known.and_then(|log| self.readable(cluster, log));
         let (error_code, error_message, active_producers) = match found {
             Err((code, why)) => (code, Some(why), Vec::new()),
             Ok(partition) => {
                 let transactions = partition.log.producers().transactions();
-                let producers = partition.log.producers().newest().map(|(id, newest)| ProducerState {
-                    producer_id: id.0,
-                    producer_epoch: i32::from(newest.epoch),
-                    last_sequence: newest.last_sequence.unwrap_or(-1),
-                    last_timestamp: newest.timestamp.0,
-                    coordinator_epoch: transactions
-                        .last_marker_of(id)
-                        .map_or(-1, |last| last.coordinator_epoch),
-                    current_txn_start_offset: transactions.open_of(id).map_or(-1, |open| open.first_offset.0),
-                });
+                let producers =
+                    partition.log.producers().newest().map(|(id, newest)| ProducerState {
+                        producer_id: id.0,
+                        producer_epoch: i32::from(newest.epoch),
+                        last_sequence: newest.last_sequence.unwrap_or(-1),
+                        last_timestamp: newest.timestamp.0,
+                        coordinator_epoch: transactions
+                            .last_marker_of(id)
+                            .map_or(-1, |last| last.coordinator_epoch),
+                        current_txn_start_offset: transactions
+                            .open_of(id)
+                            .map_or(-1, |open| open.first_offset.0),
+                    });
                 (ErrorCode::NONE, None, producers.collect())
             }
         };

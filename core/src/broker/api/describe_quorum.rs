@@ -1,4 +1,5 @@
-//! DescribeQuorum: the leader of the metadata quorum and the progress of the other nodes, which only the leader knows.
+//! DescribeQuorum: the leader of the metadata quorum and the progress of the other nodes, which
+//! only the leader knows.
 
 use crate::broker::cluster::Cluster;
 use crate::broker::door::{Caller, Request};
@@ -32,15 +33,21 @@ impl Cluster {
         let epoch = epoch.map_or(String::new(), |epoch| format!(" in epoch {epoch}"));
         let me = self.me;
         format!(
-            "broker {me} knows no leader of the metadata quorum{epoch}: check that a majority of the voters runs \
-             and that they reach each other"
+            "broker {me} knows no leader of the metadata quorum{epoch}: check that a majority of \
+             the voters runs and that they reach each other"
         )
     }
 
-    /// Answers DescribeQuorum at a broker that cannot start without an operator, and returns any other request. ACLs
-    /// are not known yet, so only clients that they do not apply to get the answer.
-    pub(crate) fn explain_lost_votes(&self, turn: &mut Turn, held: HeldRequest) -> Option<HeldRequest> {
-        // The records were checked without the configs of their topics, so they must not wait to be appended.
+    /// Answers DescribeQuorum at a broker that cannot start without an operator, and returns any
+    /// other request. ACLs are not known yet, so only clients that they do not apply to get the
+    /// answer.
+    pub(crate) fn explain_lost_votes(
+        &self,
+        turn: &mut Turn,
+        held: HeldRequest,
+    ) -> Option<HeldRequest> {
+        // The records were checked without the configs of their topics, so they must not wait to be
+        // appended.
         if self.lost_votes.was_reported && matches!(held.request, Request::Produce(_)) {
             turn.close(held.to.conn, "the broker is starting");
             return None;
@@ -48,7 +55,9 @@ impl Cluster {
 
         let may_know = !self.access(&held.from).is_restricted();
         let asks = matches!(held.request, Request::Api(Api::DescribeQuorum(_)));
-        let Some(report) = self.lost_votes.report().filter(|_| asks && may_know) else { return Some(held) };
+        let Some(report) = self.lost_votes.report().filter(|_| asks && may_know) else {
+            return Some(held);
+        };
 
         let response = DescribeQuorumResponse {
             error_code: ErrorCode::BROKER_NOT_AVAILABLE,
@@ -59,8 +68,8 @@ impl Cluster {
         None
     }
 
-    /// Returns a voter with its client endpoints: brokers accept what controllers decide, and controllers have no
-    /// listeners of their own.
+    /// Returns a voter with its client endpoints: brokers accept what controllers decide, and
+    /// controllers have no listeners of their own.
     fn quorum_node(&self, id: BrokerId) -> DescribeQuorumResponseNode {
         let registered = self.controller.image().brokers().get(&id).map(|r| r.endpoints.as_slice());
         let endpoints = if id == self.me { Some(self.member.endpoints()) } else { registered };
@@ -73,8 +82,8 @@ impl Cluster {
         DescribeQuorumResponseNode { node_id: id.0, listeners }
     }
 
-    /// Handles DescribeQuorum. A broker that does not lead the quorum returns an error for the whole request, as Kafka
-    /// does (`KafkaRaftClient.handleDescribeQuorumRequest`).
+    /// Handles DescribeQuorum. A broker that does not lead the quorum returns an error for the
+    /// whole request, as Kafka does (`KafkaRaftClient.handleDescribeQuorumRequest`).
     pub(crate) fn describe_quorum(
         &self,
         logs: &Logs,
@@ -84,7 +93,11 @@ impl Cluster {
     ) {
         let response = match self.quorum.as_ref().filter(|quorum| quorum.is_leader()) {
             Some(quorum) => DescribeQuorumResponse {
-                topics: request.topics.iter().map(|t| self.quorums_of(logs, turn.now, quorum, t)).collect(),
+                topics: request
+                    .topics
+                    .iter()
+                    .map(|t| self.quorums_of(logs, turn.now, quorum, t))
+                    .collect(),
                 nodes: quorum.voters().ids().into_iter().map(|id| self.quorum_node(id)).collect(),
                 error_message: None,
                 ..Default::default()
@@ -126,9 +139,15 @@ impl Cluster {
     }
 
     /// Returns the state of the quorum, as its leader sees it.
-    fn metadata_quorum(&self, logs: &Logs, now: Now, quorum: &Quorum) -> DescribeQuorumResponsePartition {
+    fn metadata_quorum(
+        &self,
+        logs: &Logs,
+        now: Now,
+        quorum: &Quorum,
+    ) -> DescribeQuorumResponsePartition {
         let log = &logs.partitions[&LogId::METADATA].log;
-        let votes = |id, p: &NodeProgress| quorum.voters().holds(Voter { id, directory: p.directory });
+        let votes =
+            |id, p: &NodeProgress| quorum.voters().holds(Voter { id, directory: p.directory });
         let voter = |id: BrokerId| {
             if id == self.me {
                 return state(id, self.identity.directory_id, log.end(), (now.wall.0, now.wall.0));
@@ -163,7 +182,12 @@ fn replica(now: Now, id: BrokerId, progress: &NodeProgress) -> ReplicaState {
     state(id, progress.directory, progress.end, times)
 }
 
-fn state(id: BrokerId, directory: [u8; 16], end: Offset, (fetched, caught_up): (i64, i64)) -> ReplicaState {
+fn state(
+    id: BrokerId,
+    directory: [u8; 16],
+    end: Offset,
+    (fetched, caught_up): (i64, i64),
+) -> ReplicaState {
     ReplicaState {
         replica_id: id.0,
         replica_directory_id: directory,

@@ -30,10 +30,12 @@ impl Logs {
         if let Some(response) = refused(&request) {
             return turn.reply(to, response.into());
         }
-        let limit =
-            request.response_partition_limit.clamp(1, cluster.config.partitions_per_page.max(1)) as usize;
-        let (first, from_partition) =
-            request.cursor.map_or((String::new(), 0), |c| (c.topic_name, c.partition_index.max(0) as usize));
+        let limit = request
+            .response_partition_limit
+            .clamp(1, cluster.config.partitions_per_page.max(1)) as usize;
+        let (first, from_partition) = request
+            .cursor
+            .map_or((String::new(), 0), |c| (c.topic_name, c.partition_index.max(0) as usize));
         let names = names(cluster, from, request.topics, (&first, limit));
         let mut response = DescribeTopicPartitionsResponse::default();
         let mut left = limit;
@@ -55,8 +57,8 @@ impl Logs {
         turn.reply(to, response.into());
     }
 
-    /// Returns up to `limit` partitions of a topic from `skip` on, and the index of the first partition that is left
-    /// out.
+    /// Returns up to `limit` partitions of a topic from `skip` on, and the index of the first
+    /// partition that is left out.
     fn page(
         &self,
         cluster: &Cluster,
@@ -90,8 +92,9 @@ impl Logs {
         (entry, (until < topic.partitions.len()).then_some(until as i32))
     }
 
-    /// Returns the entry of a partition. A partition without a leader has no error code here: its leader id of -1 shows
-    /// it (Kafka: `KRaftMetadataCache.partitionMetadataForDescribeTopicResponse`).
+    /// Returns the entry of a partition. A partition without a leader has no error code here: its
+    /// leader id of -1 shows it (Kafka:
+    /// `KRaftMetadataCache.partitionMetadataForDescribeTopicResponse`).
     fn page_entry(
         &self,
         cluster: &Cluster,
@@ -113,7 +116,8 @@ impl Logs {
     }
 }
 
-/// Returns the sorted names of the topics from `first` on: those of the request, or else a page of all visible ones.
+/// Returns the sorted names of the topics from `first` on: those of the request, or else a page of
+/// all visible ones.
 fn names(
     cluster: &Cluster,
     from: &Client,
@@ -137,7 +141,8 @@ fn ids(brokers: &[BrokerId]) -> Vec<i32> {
 /// Returns the response to an invalid cursor: an error for every topic in the request.
 fn refused(request: &DescribeTopicPartitionsRequest) -> Option<DescribeTopicPartitionsResponse> {
     let cursor = request.cursor.as_ref()?;
-    let is_asked = |name: &str| request.topics.is_empty() || request.topics.iter().any(|t| t.name == name);
+    let is_asked =
+        |name: &str| request.topics.is_empty() || request.topics.iter().any(|t| t.name == name);
     if cursor.partition_index >= 0 && is_asked(&cursor.topic_name) {
         return None;
     }

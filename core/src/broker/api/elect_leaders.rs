@@ -14,7 +14,8 @@ use crate::cluster::partition_change::Election;
 use crate::ids::LogId;
 use crate::wire::error::ErrorCode;
 use crate::wire::messages::elect_leaders::{
-    ElectLeadersRequest, ElectLeadersResponse, PartitionResult, ReplicaElectionResult, TopicPartitions,
+    ElectLeadersRequest, ElectLeadersResponse, PartitionResult, ReplicaElectionResult,
+    TopicPartitions,
 };
 
 /// The elections of one request: the decided facts, and the results for each topic.
@@ -26,23 +27,38 @@ struct Elections {
 
 impl Elections {
     /// Adds the result of one partition to the topic that was begun last.
-    fn tell(&mut self, partition_id: i32, (error_code, error_message): (ErrorCode, Option<String>)) {
+    fn tell(
+        &mut self,
+        partition_id: i32,
+        (error_code, error_message): (ErrorCode, Option<String>),
+    ) {
         let topic = self.told.last_mut().expect("a topic was begun");
         topic.partition_result.push(PartitionResult { partition_id, error_code, error_message });
     }
 
     fn begin(&mut self, topic: &str) {
-        self.told.push(ReplicaElectionResult { topic: topic.to_string(), partition_result: Vec::new() });
+        self.told
+            .push(ReplicaElectionResult { topic: topic.to_string(), partition_result: Vec::new() });
     }
 }
 
 impl Cluster {
-    /// Decides the election in one partition. An unclean one takes the replica with the most records, if that is known.
-    fn elect_one(&self, topic: &str, partition: i32, election: Election) -> Result<Vec<Fact>, ApiError> {
+    /// Decides the election in one partition. An unclean one takes the replica with the most
+    /// records, if that is known.
+    fn elect_one(
+        &self,
+        topic: &str,
+        partition: i32,
+        election: Election,
+    ) -> Result<Vec<Fact>, ApiError> {
         let view = self.view();
-        let log = view.find(topic, partition).map(|(topic, ..)| LogId { topic: topic.id, partition });
+        let log =
+            view.find(topic, partition).map(|(topic, ..)| LogId { topic: topic.id, partition });
 
-        match log.filter(|_| election == Election::Unclean).and_then(|log| self.elect_with_least_loss(log)) {
+        match log
+            .filter(|_| election == Election::Unclean)
+            .and_then(|log| self.elect_with_least_loss(log))
+        {
             Some(facts) => Ok(facts),
             None => elect(&view, topic, partition, election).map(|fact| vec![fact]),
         }
@@ -68,15 +84,16 @@ impl Cluster {
         elections
     }
 
-    /// Elects leaders in all partitions that need one, and leaves the others out of the results. Elections beyond the
-    /// limit of one decision are refused, and the client asks again.
+    /// Elects leaders in all partitions that need one, and leaves the others out of the results.
+    /// Elections beyond the limit of one decision are refused, and the client asks again.
     fn elect_everywhere(&self, election: Election) -> Elections {
         let (view, mut elections) = (self.view(), Elections::default());
         for (topic, partition, _) in view.image.partitions() {
             let told = match self.elect_one(&topic.name, partition, election) {
-                Ok(_) if elections.facts.len() >= MAX_PARTITIONS => {
-                    (ErrorCode::POLICY_VIOLATION, Some("Too many elections at once; try again.".into()))
-                }
+                Ok(_) if elections.facts.len() >= MAX_PARTITIONS => (
+                    ErrorCode::POLICY_VIOLATION,
+                    Some("Too many elections at once; try again.".into()),
+                ),
                 Ok(facts) => {
                     elections.facts.extend(facts);
                     (ErrorCode::NONE, None)
@@ -106,7 +123,8 @@ impl Cluster {
             1 => Election::Unclean,
             _ => return turn.reply(to, refused(ErrorCode::INVALID_REQUEST)),
         };
-        let named = request.topic_partitions.iter().flatten().map(|t| t.partitions.len()).sum::<usize>();
+        let named =
+            request.topic_partitions.iter().flatten().map(|t| t.partitions.len()).sum::<usize>();
         if named > MAX_PARTITIONS {
             return turn.reply(to, refused(ErrorCode::POLICY_VIOLATION));
         }
@@ -114,13 +132,15 @@ impl Cluster {
             Some(topics) => self.elect_named(topics, election),
             None => self.elect_everywhere(election),
         };
-        let response = ElectLeadersResponse { replica_election_results: told, ..Default::default() };
+        let response =
+            ElectLeadersResponse { replica_election_results: told, ..Default::default() };
         self.decide_and_answer(logs, turn, facts, to, response.into());
     }
 
-    /// Elects leaders for leaderless partitions where that has become possible, and returns partitions to their
-    /// preferred leaders (Kafka: `maybeElectUncleanLeaders`, `maybeBalancePartitionLeaders`). Only the active
-    /// controller does so. Returns whether there may be more to do.
+    /// Elects leaders for leaderless partitions where that has become possible, and returns
+    /// partitions to their preferred leaders (Kafka: `maybeElectUncleanLeaders`,
+    /// `maybeBalancePartitionLeaders`). Only the active controller does so. Returns whether there
+    /// may be more to do.
     pub(crate) fn look_at_leaders(&mut self, logs: &mut Logs, turn: &mut Turn) -> bool {
         if self.active.is_none() {
             return false;
@@ -132,7 +152,9 @@ impl Cluster {
         if view.config.cluster.balance {
             let percent = view.config.cluster.imbalance_percent;
             // A leaderless partition is never one whose leader is replaced.
-            let fit = |broker| !self.has_wrong_clock(broker) && !self.has_disk_trouble(broker, turn.now.mono);
+            let fit = |broker| {
+                !self.has_wrong_clock(broker) && !self.has_disk_trouble(broker, turn.now.mono)
+            };
             facts.extend(rebalance(&view, Some(percent), at_once, fit));
         }
         if facts.is_empty() {
@@ -141,7 +163,7 @@ impl Cluster {
         let back = facts.len() - found;
         turn.info(format!(
             "elected the preferred leaders of {back} partitions, and new leaders for {found} \
-                           partitions without one"
+             partitions without one"
         ));
         self.decide(logs, turn, facts);
         found.max(back) == at_once

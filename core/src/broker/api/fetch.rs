@@ -1,4 +1,5 @@
-//! Fetch: answer from memory and disk. If there are too few bytes, park the fetch until its partitions advance.
+//! Fetch: answer from memory and disk. If there are too few bytes, park the fetch until its
+//! partitions advance.
 
 use std::sync::Arc;
 
@@ -20,8 +21,8 @@ use crate::replica::Role;
 use crate::wire::dialect::Dialect;
 use crate::wire::error::ErrorCode;
 use crate::wire::messages::fetch::{
-    AbortedTransaction, EpochEndOffset, FetchPartition, FetchRequest, FetchResponse, FetchableTopicResponse,
-    LeaderIdAndEpoch, PartitionData,
+    AbortedTransaction, EpochEndOffset, FetchPartition, FetchRequest, FetchResponse,
+    FetchableTopicResponse, LeaderIdAndEpoch, PartitionData,
 };
 use crate::wire::records::Records;
 
@@ -36,7 +37,8 @@ pub(super) struct Plan {
     response: FetchResponse,
     /// The number of bytes found. Records on disk count with the size that is reserved for them.
     bytes: usize,
-    /// True if the client should get the response at once: for an error, a diverging log or a preferred read replica.
+    /// True if the client should get the response at once: for an error, a diverging log or a
+    /// preferred read replica.
     urgent: bool,
     logs: Vec<LogId>,
 }
@@ -53,7 +55,8 @@ pub(super) struct Asked<'a> {
 impl DelayedRequests {
     fn reply_fetch(&mut self, turn: &mut Turn, to: Caller, session: Option<SessionId>, plan: Plan) {
         let mut response = plan.response;
-        response.session_id = session.map_or(0, |session| self.fetches.sessions.told(session, &response));
+        response.session_id =
+            session.map_or(0, |session| self.fetches.sessions.told(session, &response));
         turn.reply(to, response.into());
     }
 
@@ -92,11 +95,14 @@ impl DelayedRequests {
         mut request: FetchRequest,
     ) {
         if let Some(waiting) = self.fetches.sessions.waiting(to.conn, request.session_id) {
-            // The client no longer waits for the parked fetch of this session. The new request follows after it.
+            // The client no longer waits for the parked fetch of this session. The new request
+            // follows after it.
             self.answer_fetch_now(cluster, logs, turn, waiting);
         }
-        let room =
-            Room { slots: cluster.config.fetch_session_slots, partitions: cluster.bounds.session_partitions };
+        let room = Room {
+            slots: cluster.config.fetch_session_slots,
+            partitions: cluster.bounds.session_partitions,
+        };
         let by_id = dialect.fetch_topic_ids;
         let session = refuse(&request).map_or(Ok(()), Err).and_then(|()| {
             self.fetches.sessions.take_up(turn.now.mono, to.conn, (&mut request, by_id), room)
@@ -109,7 +115,8 @@ impl DelayedRequests {
                 return turn.reply(to, FetchResponse { error_code, ..Default::default() }.into());
             }
         };
-        let plan = self.plan(&FetchTopics::of(cluster, turn, from, dialect), logs, &request, session);
+        let plan =
+            self.plan(&FetchTopics::of(cluster, turn, from, dialect), logs, &request, session);
         let wait_ms = i64::from(request.max_wait_ms).min(MAX_WAIT_MS);
         if plan.is_enough(&request) || wait_ms <= 0 || plan.logs.is_empty() {
             return self.reply_fetch(turn, to, session, plan);
@@ -120,15 +127,17 @@ impl DelayedRequests {
             self.fetches.sessions.parks(session, Some(id));
         }
         for log in plan.logs {
-            let partition = logs.partitions.get_mut(&log).expect("a fetch parks at partitions that are here");
+            let partition =
+                logs.partitions.get_mut(&log).expect("a fetch parks at partitions that are here");
             partition.parked.insert(id);
         }
     }
 
-    /// Answers a parked fetch that has lost its session, so that its client names all partitions again. No record would
-    /// wake it.
+    /// Answers a parked fetch that has lost its session, so that its client names all partitions
+    /// again. No record would wake it.
     fn refuse_evicted_fetch(&mut self, logs: &mut Logs, turn: &mut Turn) {
-        let Some(to) = self.fetches.sessions.take_evicted().and_then(|id| self.unpark(logs, id)) else {
+        let Some(to) = self.fetches.sessions.take_evicted().and_then(|id| self.unpark(logs, id))
+        else {
             return;
         };
 
@@ -136,8 +145,8 @@ impl DelayedRequests {
         turn.reply(to, FetchResponse { error_code, ..Default::default() }.into());
     }
 
-    /// Answers a fetch with the records that are available, because it has timed out or its partition is no longer
-    /// served.
+    /// Answers a fetch with the records that are available, because it has timed out or its
+    /// partition is no longer served.
     pub(crate) fn answer_fetch_now(
         &mut self,
         cluster: &Cluster,
@@ -151,7 +160,13 @@ impl DelayedRequests {
         self.answer_fetch(logs, turn, id, plan);
     }
 
-    pub(super) fn answer_fetch(&mut self, logs: &mut Logs, turn: &mut Turn, id: FetchId, plan: Plan) {
+    pub(super) fn answer_fetch(
+        &mut self,
+        logs: &mut Logs,
+        turn: &mut Turn,
+        id: FetchId,
+        plan: Plan,
+    ) {
         let session = self.fetches.get(id).and_then(|parked| parked.session);
         if let Some(to) = self.unpark(logs, id) {
             self.reply_fetch(turn, to, session, plan);
@@ -209,7 +224,8 @@ impl DelayedRequests {
 }
 
 impl Logs {
-    /// Returns the most bytes that a partition adds to a response. An urgent answer counts as enough for any fetch.
+    /// Returns the most bytes that a partition adds to a response. An urgent answer counts as
+    /// enough for any fetch.
     pub(super) fn available_bytes(
         &self,
         cluster: &Cluster,
@@ -218,7 +234,11 @@ impl Logs {
         reader: Reader<'_>,
     ) -> u64 {
         let mut plan = Plan::default();
-        plan.take(log.partition, (log, reader), self.read(cluster, asked, log, reader, (usize::MAX, true)));
+        plan.take(
+            log.partition,
+            (log, reader),
+            self.read(cluster, asked, log, reader, (usize::MAX, true)),
+        );
 
         if plan.urgent { u64::from(u32::MAX) } else { plan.bytes as u64 }
     }
@@ -240,9 +260,12 @@ impl Logs {
         if let Some(nearer) = cluster.nearer_replica(partition, reader.rack, from) {
             return Ok(Read { preferred: Some(nearer), ..Read::of(partition, Slice::Empty, None) });
         }
-        // A log that was just restarted is committed up to its start offset, but nothing of it is on disk yet.
-        let (start, end) = (partition.log.start(), partition.log.high().min(partition.log.flushed()));
-        // An offset between the high watermark and the log end offset is valid: its records are not committed yet.
+        // A log that was just restarted is committed up to its start offset, but nothing of it is
+        // on disk yet.
+        let (start, end) =
+            (partition.log.start(), partition.log.high().min(partition.log.flushed()));
+        // An offset between the high watermark and the log end offset is valid: its records are not
+        // committed yet.
         if from < start || from > partition.log.end() {
             return Err(ErrorCode::OFFSET_OUT_OF_RANGE);
         }
@@ -252,7 +275,13 @@ impl Logs {
         let slice = if left == 0 && !nothing_yet {
             Slice::Empty
         } else {
-            match partition.log.read(LogRange { log, from, below, max_bytes, at_least_one: nothing_yet }) {
+            match partition.log.read(LogRange {
+                log,
+                from,
+                below,
+                max_bytes,
+                at_least_one: nothing_yet,
+            }) {
                 Slice::OnDisk(range) => {
                     let max_bytes = max_bytes.min(cluster.bounds.fetch_from_disk_bytes);
                     Slice::OnDisk(LogRange { max_bytes, ..range })
@@ -260,14 +289,23 @@ impl Logs {
                 held => held,
             }
         };
-        let aborted = if reader.committed { aborted(partition, &slice, from, below) } else { Vec::new() };
+        let aborted =
+            if reader.committed { aborted(partition, &slice, from, below) } else { Vec::new() };
         Ok(Read { aborted, ..Read::of(partition, slice, None) })
     }
 
     /// Returns the partition, if this broker may serve it to this reader.
-    fn found(&self, cluster: &Cluster, log: LogId, reader: Reader<'_>) -> Result<&Replica, ErrorCode> {
-        let found =
-            if reader.rack.is_some() { self.readable(cluster, log) } else { self.usable(cluster, log) };
+    fn found(
+        &self,
+        cluster: &Cluster,
+        log: LogId,
+        reader: Reader<'_>,
+    ) -> Result<&Replica, ErrorCode> {
+        let found = if reader.rack.is_some() {
+            self.readable(cluster, log)
+        } else {
+            self.usable(cluster, log)
+        };
         let compression = cluster.topic_config(log.topic).compression;
         match found.map_err(|(code, _)| code)? {
             _ if matches!(compression, CompressionType::Zstd { .. }) && !reader.knows_zstd => {
@@ -378,7 +416,12 @@ impl Plan {
 }
 
 /// Returns the aborted transactions among records that are held in memory.
-fn aborted(partition: &Replica, slice: &Slice, from: Offset, below: Offset) -> Vec<AbortedTransaction> {
+fn aborted(
+    partition: &Replica,
+    slice: &Slice,
+    from: Offset,
+    below: Offset,
+) -> Vec<AbortedTransaction> {
     match slice {
         Slice::Held(_) => partition.log.aborted(from, below).into_iter().map(Into::into).collect(),
         Slice::Empty | Slice::OnDisk(_) => Vec::new(),
@@ -402,12 +445,13 @@ fn failed(partition_index: i32, error_code: ErrorCode) -> PartitionData {
 /// Returns an error if the request is refused as a whole.
 fn refuse(request: &FetchRequest) -> Option<ErrorCode> {
     let replica = request.replica_id.max(request.replica_state.replica_id);
-    // A client that claims to be a follower could advance the high watermark (CVE-2018-1288); brokers have their own
-    // port.
+    // A client that claims to be a follower could advance the high watermark (CVE-2018-1288);
+    // brokers have their own port.
     (replica >= 0).then_some(ErrorCode::CLUSTER_AUTHORIZATION_FAILED)
 }
 
-/// Checks the leader epoch that a client knows. With another epoch, the client must look up the leader again (KIP-320).
+/// Checks the leader epoch that a client knows. With another epoch, the client must look up the
+/// leader again (KIP-320).
 pub(crate) fn check_epoch(partition: &Replica, known: i32) -> Result<(), ErrorCode> {
     match known {
         -1 => Ok(()),
@@ -417,10 +461,11 @@ pub(crate) fn check_epoch(partition: &Replica, known: i32) -> Result<(), ErrorCo
     }
 }
 
-/// Returns where this log diverges from that of a reader that has fetched up to `from` in epoch `last`, if it does
-/// (KIP-595).
+/// Returns where this log diverges from that of a reader that has fetched up to `from` in epoch
+/// `last`, if it does (KIP-595).
 fn diverges(partition: &Replica, last: i32, from: Offset) -> Option<(LeaderEpoch, Offset)> {
-    // A follower may be behind the reader: an earlier end of its log does not mean that the logs diverge.
+    // A follower may be behind the reader: an earlier end of its log does not mean that the logs
+    // diverge.
     if last < 0 || !matches!(partition.role, Role::Leads(_)) {
         return None;
     }

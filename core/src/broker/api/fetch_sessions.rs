@@ -1,9 +1,9 @@
-//! Fetch sessions (KIP-227): a client names its partitions once. After that, requests and responses contain only
-//! changes.
+//! Fetch sessions (KIP-227): a client names its partitions once. After that, requests and responses
+//! contain only changes.
 //!
-//! A session belongs to the connection on which it was created, and ends with it. A client without a session, because
-//! there is no room or because its connection broke, names all partitions again. Clients do so when they are told that
-//! a session is unknown.
+//! A session belongs to the connection on which it was created, and ends with it. A client without
+//! a session, because there is no room or because its connection broke, names all partitions again.
+//! Clients do so when they are told that a session is unknown.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -54,8 +54,8 @@ pub(crate) struct Session {
     /// True if the client names topics by id.
     by_id: bool,
     partitions: BTreeMap<Place, Known>,
-    /// The last partition that had records. The next response starts with the partition after it, so that each gets its
-    /// turn.
+    /// The last partition that had records. The next response starts with the partition after it,
+    /// so that each gets its turn.
     served: Option<Place>,
     begun: Instant,
     used: Instant,
@@ -109,7 +109,8 @@ impl Told {
 
 impl Known {
     fn ask_again(&mut self, asked: FetchPartition) {
-        // A failed read replaces a response after it was noted here. The client may have read on at another leader.
+        // A failed read replaces a response after it was noted here. The client may have read on at
+        // another leader.
         if asked.current_leader_epoch != self.asked.current_leader_epoch {
             self.told = Told::Nothing;
         }
@@ -118,14 +119,18 @@ impl Known {
 }
 
 impl Session {
-    /// Applies the partitions that a fetch adds, changes and removes. Returns the change in the number of partitions.
+    /// Applies the partitions that a fetch adds, changes and removes. Returns the change in the
+    /// number of partitions.
     fn amend(&mut self, request: &mut FetchRequest) -> isize {
         let before = self.partitions.len() as isize;
         for topic in std::mem::take(&mut request.topics) {
             let name: Arc<str> = topic.topic.into();
             for asked in topic.partitions {
-                let place =
-                    Place { topic_id: topic.topic_id, topic: name.clone(), partition: asked.partition };
+                let place = Place {
+                    topic_id: topic.topic_id,
+                    topic: name.clone(),
+                    partition: asked.partition,
+                };
                 let known = self.partitions.entry(place);
                 known
                     .and_modify(|known| known.ask_again(asked.clone()))
@@ -154,8 +159,9 @@ impl Session {
 }
 
 impl FetchSessions {
-    /// Returns the session of a fetch: an existing one, or a new one if there is room. The partitions in the request
-    /// move into the session. `None` if there is no session: then the request names all partitions.
+    /// Returns the session of a fetch: an existing one, or a new one if there is room. The
+    /// partitions in the request move into the session. `None` if there is no session: then the
+    /// request names all partitions.
     ///
     /// # Errors
     /// Returns the error code on which the client names all partitions again.
@@ -209,19 +215,25 @@ impl FetchSessions {
         Some(id)
     }
 
-    /// Returns whether there is room for a session with `count` partitions. Evicts a session that was not used for a
-    /// long time, or an old one with fewer partitions (Kafka: `FetchSessionCache.tryEvict`).
+    /// Returns whether there is room for a session with `count` partitions. Evicts a session that
+    /// was not used for a long time, or an old one with fewer partitions (Kafka:
+    /// `FetchSessionCache.tryEvict`).
     fn make_room(&mut self, now: Instant, count: usize, room: Room) -> bool {
         let fits = |all: &FetchSessions| {
-            all.sessions.len() < room.slots && all.partitions.saturating_add(count) <= room.partitions
+            all.sessions.len() < room.slots
+                && all.partitions.saturating_add(count) <= room.partitions
         };
         if fits(self) || room.slots == 0 {
             return room.slots > 0;
         }
         let safe = |since: Instant| now < since.after_ms(SAFE_MS);
         let idle = self.sessions.iter().min_by_key(|(_, s)| s.used).filter(|(_, s)| !safe(s.used));
-        let small =
-            || self.sessions.iter().filter(|(_, s)| !safe(s.begun)).min_by_key(|(_, s)| s.partitions.len());
+        let small = || {
+            self.sessions
+                .iter()
+                .filter(|(_, s)| !safe(s.begun))
+                .min_by_key(|(_, s)| s.partitions.len())
+        };
         let gives_way =
             idle.or_else(|| small().filter(|(_, s)| s.partitions.len() < count)).map(|(id, _)| *id);
         if let Some(id) = gives_way {
@@ -253,7 +265,8 @@ impl FetchSessions {
         if session.partitions.is_empty() || self.partitions > room.partitions {
             let is_empty = session.partitions.is_empty();
             self.end(id);
-            // A client whose session exceeds the limit names all partitions again, and gets no session for them.
+            // A client whose session exceeds the limit names all partitions again, and gets no
+            // session for them.
             return if is_empty { Ok(None) } else { Err(ErrorCode::FETCH_SESSION_ID_NOT_FOUND) };
         }
         Ok(Some(id))
@@ -269,7 +282,8 @@ impl FetchSessions {
         self.sessions.get(&SessionId { conn, id })?.parked
     }
 
-    /// Takes the parked fetch whose session [`FetchSessions::take_up`] has evicted. Its partitions are no longer known.
+    /// Takes the parked fetch whose session [`FetchSessions::take_up`] has evicted. Its partitions
+    /// are no longer known.
     pub(crate) fn take_evicted(&mut self) -> Option<FetchId> {
         self.evicted.take()
     }
@@ -281,12 +295,16 @@ impl FetchSessions {
         }
     }
 
-    /// Remembers what a response tells the client. Returns the session id, or 0 if the session has ended.
+    /// Remembers what a response tells the client. Returns the session id, or 0 if the session has
+    /// ended.
     pub(crate) fn told(&mut self, id: SessionId, response: &FetchResponse) -> i32 {
         let Some(session) = self.sessions.get_mut(&id) else { return 0 };
         for topic in &response.responses {
-            let mut place =
-                Place { topic_id: topic.topic_id, topic: topic.topic.as_str().into(), partition: 0 };
+            let mut place = Place {
+                topic_id: topic.topic_id,
+                topic: topic.topic.as_str().into(),
+                partition: 0,
+            };
             for data in &topic.partitions {
                 place.partition = data.partition_index;
                 if let Some(known) = session.partitions.get_mut(&place) {

@@ -1,4 +1,5 @@
-//! Finds and authorizes the topics of a fetch. This happens whenever it is answered: its session outlives ACLs.
+//! Finds and authorizes the topics of a fetch. This happens whenever it is answered: its session
+//! outlives ACLs.
 
 use crate::broker::cluster::Cluster;
 use crate::broker::turn::Turn;
@@ -33,8 +34,8 @@ impl<'a> FetchTopics<'a> {
         }
     }
 
-    /// Returns the id of a topic, which requests name by name or, from version 13 on, by id; and an error code if it
-    /// cannot be read.
+    /// Returns the id of a topic, which requests name by name or, from version 13 on, by id; and an
+    /// error code if it cannot be read.
     pub(crate) fn find(&self, (name, id): (&str, TopicId)) -> (TopicId, Option<ErrorCode>) {
         let (image, by_id) = (self.cluster.image(), self.dialect.fetch_topic_ids);
         let found = if by_id { image.topic_by_id(id) } else { image.topic(name) };

@@ -1,7 +1,8 @@
 //! Wakes parked fetches when a partition advances, with work in proportion to that change.
 //!
-//! The first change plans the whole response, which is enough for most fetches. One that waits on for `min_bytes` then
-//! keeps the bytes of each partition, and is planned again only once their sum may be enough.
+//! The first change plans the whole response, which is enough for most fetches. One that waits on
+//! for `min_bytes` then keeps the bytes of each partition, and is planned again only once their sum
+//! may be enough.
 
 use crate::broker::api::fetch::Reader;
 use crate::broker::api::fetch_topics::FetchTopics;
@@ -14,7 +15,13 @@ use crate::ids::LogId;
 
 impl DelayedRequests {
     /// Answers the fetches parked at a log that has advanced, if they have enough bytes now.
-    pub(crate) fn wake_fetches(&mut self, cluster: &Cluster, logs: &mut Logs, turn: &mut Turn, log: LogId) {
+    pub(crate) fn wake_fetches(
+        &mut self,
+        cluster: &Cluster,
+        logs: &mut Logs,
+        turn: &mut Turn,
+        log: LogId,
+    ) {
         let Some(partition) = logs.partitions.get(&log) else { return };
         let ids: Vec<FetchId> = partition.parked.iter().copied().collect();
 
@@ -35,7 +42,8 @@ impl DelayedRequests {
         }
     }
 
-    /// Counts the bytes of one partition of a parked fetch again. Returns false if the fetch must wait on.
+    /// Counts the bytes of one partition of a parked fetch again. Returns false if the fetch must
+    /// wait on.
     fn may_have_enough(&mut self, cluster: &Cluster, logs: &Logs, id: FetchId, log: LogId) -> bool {
         let Some(parked) = self.fetches.get_mut(id) else { return false };
         let Some(available) = &mut parked.available else { return true };
@@ -50,7 +58,8 @@ impl DelayedRequests {
         let reader = Reader::of(&parked.request, parked.dialect);
         let mut available = Available::default();
 
-        // A fetch is parked only if all of its partitions were found, so both lists have the same order.
+        // A fetch is parked only if all of its partitions were found, so both lists have the same
+        // order.
         for (log, asked) in parked.logs.iter().zip(self.asked(&parked.request, parked.session)) {
             available.add(
                 *log,

@@ -1,4 +1,5 @@
-//! FindCoordinator: the coordinator of a group or a transactional id is the leader of the partition that stores it.
+//! FindCoordinator: the coordinator of a group or a transactional id is the leader of the partition
+//! that stores it.
 
 use crate::broker::Broker;
 use crate::broker::coordinators::state_topics::StateTopic;
@@ -8,7 +9,9 @@ use crate::cluster::api_error::ApiError;
 use crate::cluster::creation_limits::Additions;
 use crate::ids::BrokerId;
 use crate::wire::error::ErrorCode;
-use crate::wire::messages::find_coordinator::{Coordinator, FindCoordinatorRequest, FindCoordinatorResponse};
+use crate::wire::messages::find_coordinator::{
+    Coordinator, FindCoordinatorRequest, FindCoordinatorResponse,
+};
 
 /// The key types of groups and of transactional ids.
 const GROUP_KEY: i8 = 0;
@@ -32,16 +35,30 @@ impl Broker {
                 format!("coordinators of key type {other} are not supported"),
             )),
         };
-        let topic =
-            topic.and_then(|topic| self.cluster.need_state_topic(topic, &mut additions).map(|()| topic));
-        let coordinators =
-            request.coordinator_keys.into_iter().map(|key| self.coordinator(key, from, &topic)).collect();
+        let topic = topic
+            .and_then(|topic| self.cluster.need_state_topic(topic, &mut additions).map(|()| topic));
+        let coordinators = request
+            .coordinator_keys
+            .into_iter()
+            .map(|key| self.coordinator(key, from, &topic))
+            .collect();
         let response = FindCoordinatorResponse { coordinators, ..Default::default() };
         self.cluster.ask_for_topics(turn);
-        self.cluster.decide_and_answer(&mut self.logs, turn, additions.into_facts(), to, response.into());
+        self.cluster.decide_and_answer(
+            &mut self.logs,
+            turn,
+            additions.into_facts(),
+            to,
+            response.into(),
+        );
     }
 
-    fn coordinator(&self, key: String, from: &Client, topic: &Result<StateTopic, ApiError>) -> Coordinator {
+    fn coordinator(
+        &self,
+        key: String,
+        from: &Client,
+        topic: &Result<StateTopic, ApiError>,
+    ) -> Coordinator {
         let found = topic.clone().and_then(|topic| {
             let reached = if self.cluster.is_alone() {
                 self.cluster.reached_by(from).pop()
@@ -75,7 +92,8 @@ impl Broker {
         }
     }
 
-    /// Returns the broker that coordinates a group or a transactional id, or `None` while there is none.
+    /// Returns the broker that coordinates a group or a transactional id, or `None` while there is
+    /// none.
     pub(crate) fn coordinator_of(&self, topic: StateTopic, key: &str) -> Option<BrokerId> {
         let shard = match topic {
             StateTopic::GroupOffsets => self.coordinators.groups.shard_of(key),

@@ -1,4 +1,5 @@
-//! The configs of groups, and their history. Kafka has no request for that, so it is a config that must be asked for by name.
+//! The configs of groups, and their history. Kafka has no request for that, so it is a config that
+//! must be asked for by name.
 
 use crate::broker::cluster::Cluster;
 use crate::cluster::api_error::ApiError;
@@ -7,7 +8,9 @@ use crate::cluster::image::Configs;
 use crate::config::{AlterOp, Kind, Source};
 use crate::group::{Groups, HISTORY};
 use crate::wire::ErrorCode;
-use crate::wire::messages::describe_configs::{DescribeConfigsResource, DescribeConfigsResourceResult};
+use crate::wire::messages::describe_configs::{
+    DescribeConfigsResource, DescribeConfigsResourceResult,
+};
 
 /// The most groups with configs, and the longest id of one. Configs outlive their group.
 const MOST_GROUPS: usize = 100_000;
@@ -42,8 +45,9 @@ impl Cluster {
             .map(|(name, def)| entry(name, config.text(own, name).to_owned(), def.kind()))
             .collect();
         if asked.configuration_keys.iter().flatten().any(|name| name == HISTORY) {
-            let events =
-                groups.history(id).map_err(|code| (code, "Only the coordinator has the history.".into()))?;
+            let events = groups
+                .history(id)
+                .map_err(|code| (code, "Only the coordinator has the history.".into()))?;
             all.push(entry(
                 HISTORY,
                 events.iter().map(|(at, event)| format!("{} {event}\n", at.0)).collect(),
@@ -61,11 +65,14 @@ impl Cluster {
     ) -> Result<Vec<Fact>, ApiError> {
         self.check_consumer_groups()?;
         let all = self.controller.draft().group_configs();
-        if !(1..=MOST_ID_BYTES).contains(&group.len()) || all.len() >= MOST_GROUPS && !all.contains_key(group)
+        if !(1..=MOST_ID_BYTES).contains(&group.len())
+            || all.len() >= MOST_GROUPS && !all.contains_key(group)
         {
             return Err((
                 ErrorCode::INVALID_REQUEST,
-                format!("{MOST_GROUPS} groups can have configs, with ids of 1 to {MOST_ID_BYTES} bytes."),
+                format!(
+                    "{MOST_GROUPS} groups can have configs, with ids of 1 to {MOST_ID_BYTES} bytes."
+                ),
             ));
         }
         let mut configs: Configs = all.get(group).filter(|_| !replace).cloned().unwrap_or_default();

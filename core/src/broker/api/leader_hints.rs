@@ -1,5 +1,5 @@
-//! Leader hints (KIP-951): a client that asks the wrong broker is told the leader and its address, and need not request
-//! metadata first.
+//! Leader hints (KIP-951): a client that asks the wrong broker is told the leader and its address,
+//! and need not request metadata first.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,8 +14,8 @@ use crate::wire::Response;
 use crate::wire::error::ErrorCode;
 use crate::wire::messages::{fetch, produce};
 
-/// The clients that may be told another leader, by connection. Their listener determines the address that they are
-/// told.
+/// The clients that may be told another leader, by connection. Their listener determines the
+/// address that they are told.
 #[derive(Debug, Default)]
 pub(crate) struct LeaderHints {
     clients: BTreeMap<ConnId, Arc<Client>>,
@@ -42,7 +42,8 @@ impl Cluster {
                 let code = partition.error_code;
                 if let Some((leader, epoch)) = self.hint(code, id, partition.index) {
                     let leader_id = leader.map_or(-1, |leader| leader.0);
-                    partition.current_leader = produce::LeaderIdAndEpoch { leader_id, leader_epoch: epoch };
+                    partition.current_leader =
+                        produce::LeaderIdAndEpoch { leader_id, leader_epoch: epoch };
                     leaders.extend(leader);
                 }
             }
@@ -65,7 +66,8 @@ impl Cluster {
                 let code = partition.error_code;
                 if let Some((leader, epoch)) = self.hint(code, id, partition.partition_index) {
                     let leader_id = leader.map_or(-1, |leader| leader.0);
-                    partition.current_leader = fetch::LeaderIdAndEpoch { leader_id, leader_epoch: epoch };
+                    partition.current_leader =
+                        fetch::LeaderIdAndEpoch { leader_id, leader_epoch: epoch };
                     leaders.extend(leader);
                 }
             }
@@ -108,8 +110,8 @@ impl Cluster {
 }
 
 impl Broker {
-    /// Adds the current leaders to this step's replies, for partitions that this broker does not lead. `first` is the
-    /// index of the step's first effect.
+    /// Adds the current leaders to this step's replies, for partitions that this broker does not
+    /// lead. `first` is the index of the step's first effect.
     pub(crate) fn hint_leaders(&self, turn: &mut Turn, first: usize) {
         if self.cluster.is_alone() {
             return;

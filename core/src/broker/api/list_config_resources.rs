@@ -28,13 +28,16 @@ impl Cluster {
             response.error_code = ErrorCode::UNSUPPORTED_VERSION;
             return turn.reply(to, response.into());
         }
-        let wanted = |kind| dialect.list_all_resources && (asked.is_empty() || asked.contains(&kind));
+        let wanted =
+            |kind| dialect.list_all_resources && (asked.is_empty() || asked.contains(&kind));
         if wanted(BROKER) {
             let mut brokers = self.reached_by(from);
             brokers.extend(self.fenced(from));
             brokers.sort_by_key(|(id, ..)| *id);
             brokers.dedup_by_key(|(id, ..)| *id);
-            response.config_resources.extend(brokers.iter().map(|(id, ..)| resource(BROKER, id.to_string())));
+            response
+                .config_resources
+                .extend(brokers.iter().map(|(id, ..)| resource(BROKER, id.to_string())));
         }
         if wanted(GROUP) {
             response
@@ -42,7 +45,8 @@ impl Cluster {
                 .extend(self.image().group_configs().keys().map(|id| resource(GROUP, id.clone())));
         }
         if wanted(TOPIC) {
-            let topics = self.controller.image().topics().map(|topic| resource(TOPIC, topic.name.clone()));
+            let topics =
+                self.controller.image().topics().map(|topic| resource(TOPIC, topic.name.clone()));
             response.config_resources.extend(topics);
         }
         turn.reply(to, response.into());

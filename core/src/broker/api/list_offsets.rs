@@ -24,8 +24,8 @@ use crate::wire::messages::list_offsets::{
     ListOffsetsTopicResponse,
 };
 use crate::wire::messages::offset_for_leader_epoch::{
-    EpochEndOffset, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, OffsetForLeaderPartition,
-    OffsetForLeaderTopicResult,
+    EpochEndOffset, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse,
+    OffsetForLeaderPartition, OffsetForLeaderTopicResult,
 };
 
 const LATEST: i64 = -1;
@@ -53,7 +53,8 @@ const NO_MATCH: Answer = Answer::Now { timestamp: -1, offset: -1, epoch: -1 };
 impl Cluster {
     /// Returns the log of a partition by its topic's name.
     pub(crate) fn log_of(&self, topic: &str, partition: i32) -> Result<LogId, ErrorCode> {
-        let state = self.controller.image().topic(topic).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
+        let state =
+            self.controller.image().topic(topic).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
         let exists = usize::try_from(partition).is_ok_and(|i| i < state.partitions.len());
         if exists {
             Ok(LogId { topic: state.id, partition })
@@ -88,7 +89,8 @@ impl DelayedRequests {
         for (t, topic) in request.topics.into_iter().enumerate() {
             let mut partitions = Vec::with_capacity(topic.partitions.len());
             for (p, asked) in topic.partitions.iter().enumerate() {
-                let again = !twice.is_empty() && twice.contains(&(topic.name.clone(), asked.partition_index));
+                let again = !twice.is_empty()
+                    && twice.contains(&(topic.name.clone(), asked.partition_index));
                 let result = if again {
                     Err(ErrorCode::INVALID_REQUEST)
                 } else {
@@ -160,8 +162,8 @@ impl Logs {
         check_epoch(partition, asked.current_leader_epoch)?;
         let end = if committed { partition.log.stable() } else { partition.log.high() };
         if !partition.knows_end() && !BEHIND_THE_END.contains(&asked.timestamp) {
-            // A new leader may not know the high watermark yet. Offsets that clients have seen must not seem to go back
-            // (KIP-207).
+            // A new leader may not know the high watermark yet. Offsets that clients have seen must
+            // not seem to go back (KIP-207).
             return Err(if dialect.list_offsets_knows_new_leaders {
                 ErrorCode::OFFSET_NOT_AVAILABLE
             } else {
@@ -169,7 +171,8 @@ impl Logs {
             });
         }
         let epoch = |offset| epoch_at(partition, offset);
-        let at = |offset: Offset| Answer::Now { timestamp: -1, offset: offset.0, epoch: epoch(offset) };
+        let at =
+            |offset: Offset| Answer::Now { timestamp: -1, offset: offset.0, epoch: epoch(offset) };
         let answer = match asked.timestamp {
             LATEST => at(end),
             EARLIEST => at(partition.log.start()),
@@ -178,16 +181,20 @@ impl Logs {
             }
             MAX_TIMESTAMP => Answer::Look(Lookup::MaxTimestamp, end, partition.epoch),
             EARLIEST_LOCAL => at(partition.log.start()),
-            // There is no tiered storage, so nothing matches (Kafka: `UnifiedLog.fetchOffsetByTimestamp`).
+            // There is no tiered storage, so nothing matches (Kafka:
+            // `UnifiedLog.fetchOffsetByTimestamp`).
             LATEST_TIERED | EARLIEST_PENDING_UPLOAD => NO_MATCH,
             unknown if unknown < 0 => return Err(ErrorCode::UNSUPPORTED_VERSION),
-            timestamp => Answer::Look(Lookup::AtOrAfter(Timestamp(timestamp)), end, partition.epoch),
+            timestamp => {
+                Answer::Look(Lookup::AtOrAfter(Timestamp(timestamp)), end, partition.epoch)
+            }
         };
         Ok((log, answer))
     }
 
-    /// Checks that this broker still leads the partition in the epoch of the lookup. Otherwise another leader may have
-    /// committed records that the index did not have, and offsets would seem to go back.
+    /// Checks that this broker still leads the partition in the epoch of the lookup. Otherwise
+    /// another leader may have committed records that the index did not have, and offsets would
+    /// seem to go back.
     fn still_leads(&self, cluster: &Cluster, asked: &AskedOffset) -> Result<(), ErrorCode> {
         let partition = self.usable(cluster, asked.log).map_err(|(code, _)| code)?;
         if partition.epoch == asked.epoch { Ok(()) } else { Err(ErrorCode::NOT_LEADER_OR_FOLLOWER) }
@@ -203,19 +210,28 @@ impl Logs {
     ) {
         let mut response = OffsetForLeaderEpochResponse::default();
         for topic in request.topics {
-            let partitions =
-                topic.partitions.iter().map(|asked| self.epoch_end(cluster, &topic.topic, asked)).collect();
+            let partitions = topic
+                .partitions
+                .iter()
+                .map(|asked| self.epoch_end(cluster, &topic.topic, asked))
+                .collect();
             response.topics.push(OffsetForLeaderTopicResult { topic: topic.topic, partitions });
         }
         turn.reply(to, response.into());
     }
 
-    fn epoch_end(&self, cluster: &Cluster, topic: &str, asked: &OffsetForLeaderPartition) -> EpochEndOffset {
+    fn epoch_end(
+        &self,
+        cluster: &Cluster,
+        topic: &str,
+        asked: &OffsetForLeaderPartition,
+    ) -> EpochEndOffset {
         let found = cluster.log_of(topic, asked.partition).and_then(|log| {
             let partition = self.usable(cluster, log).map_err(|(code, _)| code)?;
             check_epoch(partition, asked.current_leader_epoch)?;
-            // This is the log end offset and not the high watermark, as in Kafka: a new leader may not know yet what
-            // was committed, and would tell a consumer that records it has read are gone.
+            // This is the log end offset and not the high watermark, as in Kafka: a new leader may
+            // not know yet what was committed, and would tell a consumer that records it has read
+            // are gone.
             let end = partition.log.end();
             Ok(partition.log.epochs().end_of(LeaderEpoch(asked.leader_epoch), partition.epoch, end))
         });
@@ -223,28 +239,35 @@ impl Logs {
             Ok(end) => (ErrorCode::NONE, end),
             Err(code) => (code, None),
         };
-        let (leader_epoch, end_offset) = end.map_or((-1, -1), |(epoch, offset)| (epoch.0, offset.0));
+        let (leader_epoch, end_offset) =
+            end.map_or((-1, -1), |(epoch, offset)| (epoch.0, offset.0));
         EpochEndOffset { error_code, partition: asked.partition, leader_epoch, end_offset }
     }
 }
 
 /// Returns the partitions that a request names more than once. All their entries get an error.
 fn asked_twice(request: &ListOffsetsRequest) -> BTreeSet<(String, i32)> {
-    let all = request.topics.iter().flat_map(|t| t.partitions.iter().map(|p| (&t.name, p.partition_index)));
+    let all = request
+        .topics
+        .iter()
+        .flat_map(|t| t.partitions.iter().map(|p| (&t.name, p.partition_index)));
     repeated(all).into_iter().map(|(name, index)| (name.clone(), index)).collect()
 }
 
 fn listed(partition_index: i32, result: Result<Answer, ErrorCode>) -> ListOffsetsPartitionResponse {
     let (error_code, (timestamp, offset, leader_epoch)) = match result {
-        Ok(Answer::Now { timestamp, offset, epoch }) => (ErrorCode::NONE, (timestamp, offset, epoch)),
+        Ok(Answer::Now { timestamp, offset, epoch }) => {
+            (ErrorCode::NONE, (timestamp, offset, epoch))
+        }
         Ok(Answer::Look(..)) => (ErrorCode::NONE, (-1, -1, -1)),
         Err(code) => (code, (-1, -1, -1)),
     };
     ListOffsetsPartitionResponse { partition_index, error_code, timestamp, offset, leader_epoch }
 }
 
-/// Returns the epoch of the record at an offset, not the leader's: a consumer commits it with the offset, and must find
-/// the same record by it. At the log end offset, where there is no record yet, returns the leader's epoch.
+/// Returns the epoch of the record at an offset, not the leader's: a consumer commits it with the
+/// offset, and must find the same record by it. At the log end offset, where there is no record
+/// yet, returns the leader's epoch.
 fn epoch_at(partition: &Replica, offset: Offset) -> i32 {
     if offset >= partition.log.end() {
         return partition.epoch.0;

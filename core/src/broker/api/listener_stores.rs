@@ -4,8 +4,8 @@
 //! connection: Broker::store_change ──► loads the stores ──► AlterConfigs ──► commit ──► Effect::ListenerStores
 //! ```
 //!
-//! Only the shell of the broker that is altered can read its files. So it loads them before the request is decided, and
-//! only for a client that may alter the broker.
+//! Only the shell of the broker that is altered can read its files. So it loads them before the
+//! request is decided, and only for a client that may alter the broker.
 
 use crate::broker::Broker;
 use crate::broker::authorization::refusals::refusal;
@@ -83,7 +83,8 @@ impl Broker {
             if !is_own(broker) {
                 let broker = quoted(broker);
                 return StoreChange::Refused(format!(
-                    "Unexpected broker id, expected {}, but received {broker}; only that broker can check its stores",
+                    "Unexpected broker id, expected {}, but received {broker}; only that broker \
+                     can check its stores",
                     cluster.me
                 ));
             }
@@ -113,7 +114,8 @@ impl Cluster {
         name: &str,
         op: AlterOp,
     ) -> Result<(), ApiError> {
-        let is_upgrading = !self.is_alone() && self.controller.draft().level() < FeatureLevel::DYNAMIC_STORES;
+        let is_upgrading =
+            !self.is_alone() && self.controller.draft().level() < FeatureLevel::DYNAMIC_STORES;
 
         let why = match owner {
             _ if op == AlterOp::Delete || split_store_config(name).is_none() => return Ok(()),
@@ -134,7 +136,9 @@ fn alterations(api: &Api) -> Vec<Alteration<'_>> {
 
     match api {
         Api::AlterConfigs(request) => {
-            for resource in request.resources.iter().filter(|resource| resource.resource_type == BROKER) {
+            for resource in
+                request.resources.iter().filter(|resource| resource.resource_type == BROKER)
+            {
                 all.extend(resource.configs.iter().map(|config| Alteration {
                     broker: &resource.resource_name,
                     name: &config.name,
@@ -143,9 +147,12 @@ fn alterations(api: &Api) -> Vec<Alteration<'_>> {
             }
         }
         Api::IncrementalAlterConfigs(request) => {
-            for resource in request.resources.iter().filter(|resource| resource.resource_type == BROKER) {
+            for resource in
+                request.resources.iter().filter(|resource| resource.resource_type == BROKER)
+            {
                 all.extend(resource.configs.iter().map(|config| {
-                    let is_deleted = AlterOp::from_code(config.config_operation) == Some(AlterOp::Delete);
+                    let is_deleted =
+                        AlterOp::from_code(config.config_operation) == Some(AlterOp::Delete);
                     let value = config.value.as_deref().filter(|_| !is_deleted);
 
                     Alteration { broker: &resource.resource_name, name: &config.name, value }
@@ -155,6 +162,8 @@ fn alterations(api: &Api) -> Vec<Alteration<'_>> {
         _ => {}
     }
 
-    all.retain(|alteration| !alteration.broker.is_empty() && split_store_config(alteration.name).is_some());
+    all.retain(|alteration| {
+        !alteration.broker.is_empty() && split_store_config(alteration.name).is_some()
+    });
     all
 }

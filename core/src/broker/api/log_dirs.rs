@@ -1,5 +1,5 @@
-//! DescribeLogDirs and AlterReplicaLogDirs: the only log directory of this broker, with the size of every replica in it
-//! and the free space of its volume.
+//! DescribeLogDirs and AlterReplicaLogDirs: the only log directory of this broker, with the size of
+//! every replica in it and the free space of its volume.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,8 +16,8 @@ use crate::wire::messages::alter_replica_log_dirs::{
     AlterReplicaLogDirsResponse,
 };
 use crate::wire::messages::describe_log_dirs::{
-    DescribeLogDirsPartition, DescribeLogDirsRequest, DescribeLogDirsResponse, DescribeLogDirsResult,
-    DescribeLogDirsTopic,
+    DescribeLogDirsPartition, DescribeLogDirsRequest, DescribeLogDirsResponse,
+    DescribeLogDirsResult, DescribeLogDirsTopic,
 };
 
 impl Logs {
@@ -31,10 +31,16 @@ impl Logs {
     ) {
         let mut topics: BTreeMap<&str, Vec<DescribeLogDirsPartition>> = BTreeMap::new();
         let asked: Option<BTreeSet<(&str, i32)>> = request.topics.as_ref().map(|topics| {
-            topics.iter().flat_map(|t| t.partitions.iter().map(|p| (t.topic.as_str(), *p))).collect()
+            topics
+                .iter()
+                .flat_map(|t| t.partitions.iter().map(|p| (t.topic.as_str(), *p)))
+                .collect()
         });
         for (log, partition) in self.partitions.iter().filter(|(log, _)| **log != LogId::METADATA) {
-            if asked.as_ref().is_none_or(|asked| asked.contains(&(partition.topic.as_str(), log.partition))) {
+            if asked
+                .as_ref()
+                .is_none_or(|asked| asked.contains(&(partition.topic.as_str(), log.partition)))
+            {
                 topics.entry(&partition.topic).or_default().push(entry(*log, partition));
             }
         }
@@ -50,11 +56,15 @@ impl Logs {
             usable_bytes: i64::try_from(self.space.free).unwrap_or(i64::MAX),
             is_cordoned: cluster.image().is_cordoned(cluster.me),
         };
-        turn.reply(to, DescribeLogDirsResponse { results: vec![result], ..Default::default() }.into());
+        turn.reply(
+            to,
+            DescribeLogDirsResponse { results: vec![result], ..Default::default() }.into(),
+        );
     }
 
-    /// Handles AlterReplicaLogDirs. There is one log directory, so every replica on this broker is already in it, and
-    /// any other directory is refused as unknown (Kafka: `ReplicaManager.alterReplicaLogDirs`).
+    /// Handles AlterReplicaLogDirs. There is one log directory, so every replica on this broker is
+    /// already in it, and any other directory is refused as unknown (Kafka:
+    /// `ReplicaManager.alterReplicaLogDirs`).
     pub(crate) fn alter_replica_log_dirs(
         &self,
         cluster: &Cluster,
@@ -66,11 +76,15 @@ impl Logs {
         for dir in request.dirs {
             let is_known = dir.path == cluster.config.settings().log_dir();
             let moved = |topic: &str, partition_index: i32| {
-                let here =
-                    cluster.log_of(topic, partition_index).ok().and_then(|log| self.partitions.get(&log));
+                let here = cluster
+                    .log_of(topic, partition_index)
+                    .ok()
+                    .and_then(|log| self.partitions.get(&log));
                 let error_code = match here {
                     _ if !is_known => ErrorCode::LOG_DIR_NOT_FOUND,
-                    _ if cluster.image().is_cordoned(cluster.me) => ErrorCode::INVALID_REPLICA_ASSIGNMENT,
+                    _ if cluster.image().is_cordoned(cluster.me) => {
+                        ErrorCode::INVALID_REPLICA_ASSIGNMENT
+                    }
                     None => ErrorCode::REPLICA_NOT_AVAILABLE,
                     Some(replica) if replica.offline.is_some() => ErrorCode::KAFKA_STORAGE_ERROR,
                     Some(_) => ErrorCode::NONE,
@@ -78,7 +92,8 @@ impl Logs {
                 AlterReplicaLogDirPartitionResult { partition_index, error_code }
             };
             results.extend(dir.topics.into_iter().map(|topic| AlterReplicaLogDirTopicResult {
-                partitions: topic.partitions.iter().map(|index| moved(&topic.name, *index)).collect(),
+                partitions:
+                    topic.partitions.iter().map(|index| moved(&topic.name, *index)).collect(),
                 topic_name: topic.name,
             }));
         }

@@ -22,9 +22,11 @@ use crate::wire::messages::metadata::{
 
 /// DescribeCluster's endpoint type for brokers.
 const BROKERS: i8 = 1;
-/// All operations on a cluster: create, alter, describe, cluster action, describe and alter configs, idempotent write.
+/// All operations on a cluster: create, alter, describe, cluster action, describe and alter
+/// configs, idempotent write.
 const CLUSTER_OPERATIONS: i32 = bits(&[5, 7, 8, 9, 10, 11, 12]);
-/// All operations on a topic: read, write, create, delete, alter, describe, describe and alter configs.
+/// All operations on a topic: read, write, create, delete, alter, describe, describe and alter
+/// configs.
 pub(crate) const TOPIC_OPERATIONS: i32 = bits(&[3, 4, 5, 6, 7, 8, 10, 11]);
 
 const fn bits(operations: &[u8]) -> i32 {
@@ -56,14 +58,19 @@ impl Cluster {
             ..Default::default()
         };
         if request.endpoint_type == BROKERS {
-            response.brokers = self.reached_by(from).into_iter().map(|at| described(at, false)).collect();
+            response.brokers =
+                self.reached_by(from).into_iter().map(|at| described(at, false)).collect();
             if request.include_fenced_brokers {
-                response.brokers.extend(self.fenced(from).into_iter().map(|at| described(at, true)));
+                response
+                    .brokers
+                    .extend(self.fenced(from).into_iter().map(|at| described(at, true)));
             }
         } else {
             response.error_code = ErrorCode::MISMATCHED_ENDPOINT_TYPE;
-            response.error_message =
-                Some("this listener belongs to a broker; controllers have no listeners for clients".into());
+            response.error_message = Some(
+                "this listener belongs to a broker; controllers have no listeners for clients"
+                    .into(),
+            );
         }
         turn.reply(to, response.into());
     }
@@ -93,7 +100,10 @@ impl Cluster {
         MetadataResponsePartition {
             error_code,
             partition_index: index as i32,
-            leader_id: state.leader.filter(|_| error_code == ErrorCode::NONE).map_or(-1, |leader| leader.0),
+            leader_id: state
+                .leader
+                .filter(|_| error_code == ErrorCode::NONE)
+                .map_or(-1, |leader| leader.0),
             leader_epoch: state.leader_epoch.0,
             replica_nodes: state.replicas.iter().map(|b| b.0).collect(),
             isr_nodes: state.isr.iter().map(|b| b.0).collect(),
@@ -101,8 +111,14 @@ impl Cluster {
         }
     }
 
-    /// Returns an error code if the partition has no leader that can serve, and the ids of its offline replicas.
-    fn partition_health(&self, logs: &Logs, topic: TopicId, partition: i32) -> (ErrorCode, Vec<i32>) {
+    /// Returns an error code if the partition has no leader that can serve, and the ids of its
+    /// offline replicas.
+    fn partition_health(
+        &self,
+        logs: &Logs,
+        topic: TopicId,
+        partition: i32,
+    ) -> (ErrorCode, Vec<i32>) {
         let log = LogId { topic, partition };
         let state = self.image().partition(log);
         let brokers = self.image().brokers();
@@ -138,7 +154,10 @@ impl Broker {
             refused
         } else {
             let asked = request.topics.unwrap_or_default();
-            asked.iter().map(|t| self.asked_topic(t, (from, creates, operations), &mut additions)).collect()
+            asked
+                .iter()
+                .map(|t| self.asked_topic(t, (from, creates, operations), &mut additions))
+                .collect()
         };
         let broker = |(BrokerId(node_id), host, port, rack): Reached| {
             let port = i32::from(port);
@@ -160,9 +179,15 @@ impl Broker {
         }
 
         self.cluster.ask_for_topics(turn);
-        // Topics that are being created are answered with LEADER_NOT_AVAILABLE, once they exist: the next request finds
-        // them.
-        self.cluster.decide_and_answer(&mut self.logs, turn, additions.into_facts(), to, response.into());
+        // Topics that are being created are answered with LEADER_NOT_AVAILABLE, once they exist:
+        // the next request finds them.
+        self.cluster.decide_and_answer(
+            &mut self.logs,
+            turn,
+            additions.into_facts(),
+            to,
+            response.into(),
+        );
     }
 
     fn asked_topic(
@@ -202,14 +227,18 @@ fn described((id, host, port, rack): Reached, is_fenced: bool) -> DescribeCluste
 }
 
 fn asks_for_all(request: &MetadataRequest, dialect: Dialect) -> bool {
-    request.topics.as_ref().is_none_or(|topics| topics.is_empty() && dialect.metadata_empty_means_all)
+    request
+        .topics
+        .as_ref()
+        .is_none_or(|topics| topics.is_empty() && dialect.metadata_empty_means_all)
 }
 
-/// Refuses the whole request if it names a topic by id in a version without ids, as Kafka does. A name that cannot be
-/// null in the response is empty.
+/// Refuses the whole request if it names a topic by id in a version without ids, as Kafka does. A
+/// name that cannot be null in the response is empty.
 fn refuse_ids(request: &MetadataRequest, dialect: Dialect) -> Option<Vec<MetadataResponseTopic>> {
     let asked = request.topics.iter().flatten();
-    if dialect.metadata_topic_ids || asked.clone().all(|t| t.topic_id.is_zero() && t.name.is_some()) {
+    if dialect.metadata_topic_ids || asked.clone().all(|t| t.topic_id.is_zero() && t.name.is_some())
+    {
         return None;
     }
     let refused = |t: &MetadataRequestTopic| {
@@ -218,7 +247,11 @@ fn refuse_ids(request: &MetadataRequest, dialect: Dialect) -> Option<Vec<Metadat
     Some(asked.map(refused).collect())
 }
 
-fn no_topic(name: Option<String>, topic_id: TopicId, error_code: ErrorCode) -> MetadataResponseTopic {
+fn no_topic(
+    name: Option<String>,
+    topic_id: TopicId,
+    error_code: ErrorCode,
+) -> MetadataResponseTopic {
     MetadataResponseTopic { error_code, name, topic_id, ..Default::default() }
 }
 

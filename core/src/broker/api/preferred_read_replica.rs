@@ -6,10 +6,11 @@ use crate::ids::{BrokerId, Offset};
 use crate::replica::Role;
 
 impl Cluster {
-    /// Returns the replica in the consumer's rack that it should read from, if that is not the leader (Kafka:
-    /// `RackAwareReplicaSelector`). That replica is in sync, so it has all committed records, or will soon know that
-    /// they are committed. Its log must not start behind the fetch offset, as that of a former leader that deleted
-    /// records may (Kafka: `ReplicaManager.findPreferredReadReplica`).
+    /// Returns the replica in the consumer's rack that it should read from, if that is not the
+    /// leader (Kafka: `RackAwareReplicaSelector`). That replica is in sync, so it has all committed
+    /// records, or will soon know that they are committed. Its log must not start behind the fetch
+    /// offset, as that of a former leader that deleted records may (Kafka:
+    /// `ReplicaManager.findPreferredReadReplica`).
     pub(super) fn nearer_replica(
         &self,
         partition: &Replica,
@@ -27,8 +28,9 @@ impl Cluster {
             let registered = image.brokers().get(id).filter(|r| r.is_active());
             registered.is_some_and(|r| r.rack.as_deref() == Some(asked))
         };
-        let has =
-            |id: &BrokerId| leading.progress().any(|(of, progress)| of == *id && progress.start() <= from);
+        let has = |id: &BrokerId| {
+            leading.progress().any(|(of, progress)| of == *id && progress.start() <= from)
+        };
         let state = image.partition(partition.log.id())?;
         let in_sync = state.replicas.iter().copied().filter(|id| state.isr.contains(id));
         in_sync.filter(stands_there).find(has)

@@ -1,4 +1,5 @@
-//! Produce: check each batch against its partition and its producer, append it, and answer once it is durable.
+//! Produce: check each batch against its partition and its producer, append it, and answer once it
+//! is durable.
 
 use std::collections::BTreeMap;
 
@@ -66,8 +67,8 @@ struct Placed {
 }
 
 impl Logs {
-    /// Returns the position of a batch that an idempotent producer has sent before, or an error if the batch does not
-    /// follow the producer's last one.
+    /// Returns the position of a batch that an idempotent producer has sent before, or an error if
+    /// the batch does not follow the producer's last one.
     fn known_already(
         &mut self,
         now: Instant,
@@ -75,9 +76,12 @@ impl Logs {
         batch: &BatchHeader,
     ) -> Result<Option<Placed>, Refusal> {
         let partition = &self.partitions[&log];
-        let Some(sequence) = Sequence::of(&partition.topic, log.partition, batch) else { return Ok(None) };
+        let Some(sequence) = Sequence::of(&partition.topic, log.partition, batch) else {
+            return Ok(None);
+        };
         let first = batch.base_sequence;
-        let who = format_args!("producer {} (epoch {})", batch.producer_id, batch.producer_epoch).to_string();
+        let who = format_args!("producer {} (epoch {})", batch.producer_id, batch.producer_epoch)
+            .to_string();
         match partition.log.producers().check(batch) {
             Admission::Next => Ok(None),
             Admission::Midway => match self.gaps.before(now, sequence, first) {
@@ -88,7 +92,9 @@ impl Logs {
                 let appended_at = appended_at(batch, past.timestamp);
                 Ok(Some(Placed { base: past.base_offset, end: past.last_offset + 1, appended_at }))
             }
-            Admission::OutOfOrder { expected } if self.gaps.has_made(now, sequence, expected, first) => {
+            Admission::OutOfOrder { expected }
+                if self.gaps.has_made(now, sequence, expected, first) =>
+            {
                 Err(behind_refused(&who, first, expected))
             }
             Admission::OutOfOrder { expected } => Err((
@@ -124,8 +130,8 @@ impl Logs {
         }
     }
 
-    /// Judges what the connection has checked: a batch, or why it is damaged. That is an error of its own, unless the
-    /// whole request is refused.
+    /// Judges what the connection has checked: a batch, or why it is damaged. That is an error of
+    /// its own, unless the whole request is refused.
     fn judge_checked(
         &mut self,
         cluster: &Cluster,
@@ -136,7 +142,9 @@ impl Logs {
     ) -> Result<Verdict, Refused> {
         let judged = match (batch, terms.refusal) {
             (Ok(batch), _) => Ok(self.judge(cluster, turn, place, terms, batch)),
-            (Err(refused), _) if matches!(refused.kind, RefusedKind::Denied | RefusedKind::Transactional) => {
+            (Err(refused), _)
+                if matches!(refused.kind, RefusedKind::Denied | RefusedKind::Transactional) =>
+            {
                 Err(refused)
             }
             (Err(_), Some(refusal)) => Ok(Err(refusal.clone())),
@@ -150,8 +158,9 @@ impl Logs {
         judged
     }
 
-    /// Appends a batch or refuses it. Remembers the sequence number of a batch that was refused with a retriable error:
-    /// the producer has already sent the batches that follow it ([`crate::replica::gaps`]).
+    /// Appends a batch or refuses it. Remembers the sequence number of a batch that was refused
+    /// with a retriable error: the producer has already sent the batches that follow it
+    /// ([`crate::replica::gaps`]).
     fn judge(
         &mut self,
         cluster: &Cluster,
@@ -187,7 +196,8 @@ impl Logs {
             return Some((ErrorCode::INVALID_TXN_STATE, why));
         }
         if transactional && acks != ALL {
-            let why = "a transaction needs acks=all: with fewer, a failover could lose a part of it";
+            let why =
+                "a transaction needs acks=all: with fewer, a failover could lose a part of it";
             return Some((ErrorCode::INVALID_REQUIRED_ACKS, why.into()));
         }
         self.disk_is_low(cluster).then(|| {
@@ -213,9 +223,11 @@ impl Logs {
             return Err((ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED, why.into()));
         }
         let transactions = self.partitions[&log].log.producers().transactions();
-        if !batch.header().is_transactional() && transactions.open_of(batch.header().producer_id).is_some() {
-            let why =
-                "the batch belongs to no transaction, but its producer has an open one in this partition";
+        if !batch.header().is_transactional()
+            && transactions.open_of(batch.header().producer_id).is_some()
+        {
+            let why = "the batch belongs to no transaction, but its producer has an open one in \
+                       this partition";
             return Err((ErrorCode::INVALID_TXN_STATE, why.into()));
         }
         if let Some(placed) = self.known_already(turn.now.mono, log, batch.header())? {
@@ -245,7 +257,10 @@ impl Logs {
         let state = cluster.image().topic(topic).ok_or_else(unknown)?;
         usize::try_from(index).ok().and_then(|i| state.partitions.get(i)).ok_or_else(unknown)?;
         if topic_names::is_internal(topic) && from.client_id != ADMIN_CLIENT {
-            return Err((ErrorCode::INVALID_TOPIC_EXCEPTION, format!("only brokers write to {topic}")));
+            return Err((
+                ErrorCode::INVALID_TOPIC_EXCEPTION,
+                format!("only brokers write to {topic}"),
+            ));
         }
         let log = LogId { topic: state.id, partition: index };
         let min_isr = cluster.min_isr(log);
@@ -257,7 +272,8 @@ impl Logs {
             Ok(()) => Ok(log),
             Err(TooFew { in_sync, needed }) => {
                 let why = format!(
-                    "{topic}-{index} has {in_sync} in-sync replica(s), min.insync.replicas is {needed}"
+                    "{topic}-{index} has {in_sync} in-sync replica(s), min.insync.replicas is \
+                     {needed}"
                 );
                 Err((ErrorCode::NOT_ENOUGH_REPLICAS, why))
             }
@@ -299,22 +315,35 @@ impl DelayedRequests {
                 });
             }
             let (name, topic_id) = (topic.name, topic.id.unwrap_or_default());
-            response.responses.push(TopicProduceResponse { name, topic_id, partition_responses: results });
+            response.responses.push(TopicProduceResponse {
+                name,
+                topic_id,
+                partition_responses: results,
+            });
         }
         logs.tails.arrive(None);
 
-        // Only a late answer slows a producer down. Otherwise the followers would fall behind until they leave the ISR.
-        let is_overloaded = |(log, ..): &(LogId, _, _)| logs.is_overloaded(cluster, turn.now.mono, *log);
+        // Only a late answer slows a producer down. Otherwise the followers would fall behind until
+        // they leave the ISR.
+        let is_overloaded =
+            |(log, ..): &(LogId, _, _)| logs.is_overloaded(cluster, turn.now.mono, *log);
         let acks = if acks == 1 && waits.iter().any(is_overloaded) { ALL } else { acks };
 
         match acks {
             0 => close_on_error(turn, to, &response),
-            _ => self.answer_when_durable(logs, turn, (to, answer, acks), response, waits, timeout_ms),
+            _ => self.answer_when_durable(
+                logs,
+                turn,
+                (to, answer, acks),
+                response,
+                waits,
+                timeout_ms,
+            ),
         }
     }
 
-    /// Answers once the batches are durable: with acks=1 on this broker's disk, with acks=all on every in-sync
-    /// replica's.
+    /// Answers once the batches are durable: with acks=1 on this broker's disk, with acks=all on
+    /// every in-sync replica's.
     fn answer_when_durable(
         &mut self,
         logs: &mut Logs,
@@ -325,42 +354,52 @@ impl DelayedRequests {
         timeout_ms: i64,
     ) {
         let far = |log: &Log| if acks == ALL { log.high() } else { log.flushed() };
-        let missing: Vec<_> =
-            waits.into_iter().filter(|(log, end, _)| far(&logs.partitions[log].log) < *end).collect();
+        let missing: Vec<_> = waits
+            .into_iter()
+            .filter(|(log, end, _)| far(&logs.partitions[log].log) < *end)
+            .collect();
         if missing.is_empty() {
             return turn.reply(to, response.into());
         }
         let parts = missing.len();
         for (log, _, part) in missing {
-            // A duplicate may end below the offsets that others already wait for. It waits for no less than they do.
+            // A duplicate may end below the offsets that others already wait for. It waits for no
+            // less than they do.
             let partition = logs.partitions.get_mut(&log).expect("it was appended to");
             let end = partition.log.end();
-            if acks == ALL { partition.waiters.push(end, part) } else { partition.local.push(end, part) }
+            if acks == ALL {
+                partition.waiters.push(end, part)
+            } else {
+                partition.local.push(end, part)
+            }
         }
         let deadline = turn.now.mono.after_ms(timeout_ms);
         self.answers.wait(answer, to, response.into(), parts, Some(deadline));
     }
 }
 
-/// Returns the broker's timestamp of a batch for the response, or -1 if timestamps are the producer's.
+/// Returns the broker's timestamp of a batch for the response, or -1 if timestamps are the
+/// producer's.
 fn appended_at(batch: &BatchHeader, stored: Timestamp) -> i64 {
     if batch.is_log_append_time() { stored.0 } else { -1 }
 }
 
-/// Returns the error for a batch behind a gap that this broker has caused. The producer must send both batches again,
-/// and must not get an out-of-order error.
+/// Returns the error for a batch behind a gap that this broker has caused. The producer must send
+/// both batches again, and must not get an out-of-order error.
 fn behind_refused(who: &str, first: i32, missing: i32) -> Refusal {
     let why = format!(
-        "{who} sent sequence {first} after sequence {missing}, which this broker has just refused; send both again, \
-         in order"
+        "{who} sent sequence {first} after sequence {missing}, which this broker has just \
+         refused; send both again, in order"
     );
     (ErrorCode::LEADER_NOT_AVAILABLE, why)
 }
 
 fn refused_batch(index: i32, refused: Refused) -> PartitionProduceResponse {
-    let record_errors = refused.record_errors.iter().map(|(batch_index, message)| {
-        BatchIndexAndErrorMessage { batch_index: *batch_index, batch_index_error_message: message.clone() }
-    });
+    let record_errors =
+        refused.record_errors.iter().map(|(batch_index, message)| BatchIndexAndErrorMessage {
+            batch_index: *batch_index,
+            batch_index_error_message: message.clone(),
+        });
     PartitionProduceResponse {
         index,
         error_code: ErrorCode(refused.code()),
@@ -371,12 +410,16 @@ fn refused_batch(index: i32, refused: Refused) -> PartitionProduceResponse {
     }
 }
 
-/// Closes the connection if a partition failed: a produce request with acks=0 has no response that could contain the
-/// error.
+/// Closes the connection if a partition failed: a produce request with acks=0 has no response that
+/// could contain the error.
 fn close_on_error(turn: &mut Turn, to: Caller, response: &ProduceResponse) {
-    let results =
-        response.responses.iter().flat_map(|t| t.partition_responses.iter().map(move |p| (&t.name, p)));
-    if let Some((topic, failed)) = results.into_iter().find(|(_, p)| p.error_code != ErrorCode::NONE) {
+    let results = response
+        .responses
+        .iter()
+        .flat_map(|t| t.partition_responses.iter().map(move |p| (&t.name, p)));
+    if let Some((topic, failed)) =
+        results.into_iter().find(|(_, p)| p.error_code != ErrorCode::NONE)
+    {
         let why = failed.error_message.as_deref().unwrap_or(failed.error_code.message());
         turn.close(
             to.conn,

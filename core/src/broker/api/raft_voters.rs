@@ -1,6 +1,8 @@
-//! AddRaftVoter and RemoveRaftVoter: an operator gives a broker a vote in the metadata quorum, or removes it (KIP-853).
+//! AddRaftVoter and RemoveRaftVoter: an operator gives a broker a vote in the metadata quorum, or
+//! removes it (KIP-853).
 //!
-//! `quipu.voters` gives a removed voter no vote until it is added again, so its id may stay in the lists for a while.
+//! `quipu.voters` gives a removed voter no vote until it is added again, so its id may stay in the
+//! lists for a while.
 
 use std::collections::BTreeMap;
 
@@ -42,23 +44,31 @@ impl Cluster {
     fn add_voter(&self, broker: BrokerId, directory: DirectoryId) -> Result<Vec<Fact>, ApiError> {
         let image = self.controller.draft();
         let registered = image.brokers().get(&broker).filter(|r| r.is_active());
-        let Some(now) = registered.and_then(|r| r.directory).filter(|now| is_meant(directory, *now)) else {
-            let why =
-                format!("Broker {broker} does not run with that directory: start it first, without a vote.");
+        let Some(now) =
+            registered.and_then(|r| r.directory).filter(|now| is_meant(directory, *now))
+        else {
+            let why = format!(
+                "Broker {broker} does not run with that directory: start it first, without a vote."
+            );
             return Err((ErrorCode::INVALID_REQUEST, why));
         };
         if image.voters().get(&broker) == Some(&now) {
-            return Err((ErrorCode::DUPLICATE_VOTER, format!("Broker {broker} has a vote already.")));
+            return Err((
+                ErrorCode::DUPLICATE_VOTER,
+                format!("Broker {broker} has a vote already."),
+            ));
         }
         if image.voters().contains_key(&broker) {
-            let why =
-                format!("The vote of broker {broker} belongs to another directory: remove that voter first.");
+            let why = format!(
+                "The vote of broker {broker} belongs to another directory: remove that voter first."
+            );
             return Err((ErrorCode::DUPLICATE_VOTER, why));
         }
         self.check_voters_may_change()?;
         if !self.has_all_metadata(broker, now) {
-            let why =
-                format!("Broker {broker} has not caught up with the metadata yet. Try again in a moment.");
+            let why = format!(
+                "Broker {broker} has not caught up with the metadata yet. Try again in a moment."
+            );
             return Err((ErrorCode::REQUEST_TIMED_OUT, why));
         }
         let mut voters = image.voters().clone();
@@ -67,7 +77,11 @@ impl Cluster {
         Ok(allowed.into_iter().chain([self.voters_are(voters)]).collect())
     }
 
-    fn remove_voter(&self, broker: BrokerId, directory: DirectoryId) -> Result<Vec<Fact>, ApiError> {
+    fn remove_voter(
+        &self,
+        broker: BrokerId,
+        directory: DirectoryId,
+    ) -> Result<Vec<Fact>, ApiError> {
         let image = self.controller.draft();
         let mut voters = image.voters().clone();
         if voters.remove(&broker).filter(|now| is_meant(directory, *now)).is_none() {
@@ -79,15 +93,16 @@ impl Cluster {
             return Err((ErrorCode::VOTER_NOT_FOUND, why));
         }
         if voters.is_empty() {
-            let why = format!("Broker {broker} is the only voter. Give another broker a vote first.");
+            let why =
+                format!("Broker {broker} is the only voter. Give another broker a vote first.");
             return Err((ErrorCode::INVALID_REQUEST, why));
         }
         if image.level() < FeatureLevel::RUNS {
             let (_, silent) = self.supported_by_all();
             let who = silent.map_or("a broker".to_string(), |id| format!("broker {id}"));
             let why = format!(
-                "Removing a voter needs feature level {}, which {who} does not support, or the broker is down: \
-                 upgrade it, or unregister it.",
+                "Removing a voter needs feature level {}, which {who} does not support, or the \
+                 broker is down: upgrade it, or unregister it.",
                 FeatureLevel::RUNS
             );
             return Err((ErrorCode::UNSUPPORTED_VERSION, why));
@@ -96,13 +111,14 @@ impl Cluster {
         Ok(vec![Fact::VoterRemoved { broker }, self.voters_are(voters)])
     }
 
-    /// Allows only one voter change at a time: any majority before it and any majority after it have a voter in common.
+    /// Allows only one voter change at a time: any majority before it and any majority after it
+    /// have a voter in common.
     fn check_voters_may_change(&self) -> Result<(), ApiError> {
         if self.voters_may_change() {
             return Ok(());
         }
-        let why = "Another change of the voters is in progress, or the active controller is new. Try again in a \
-                   moment.";
+        let why = "Another change of the voters is in progress, or the active controller is new. \
+                   Try again in a moment.";
         Err((ErrorCode::REQUEST_TIMED_OUT, why.into()))
     }
 
@@ -112,7 +128,13 @@ impl Cluster {
     }
 
     /// Handles AddRaftVoter and RemoveRaftVoter.
-    pub(crate) fn change_voters(&mut self, logs: &mut Logs, turn: &mut Turn, to: Caller, request: &Api) {
+    pub(crate) fn change_voters(
+        &mut self,
+        logs: &mut Logs,
+        turn: &mut Turn,
+        to: Caller,
+        request: &Api,
+    ) {
         match request {
             Api::AddRaftVoter(request) => self.add_raft_voter(logs, turn, to, request),
             Api::RemoveRaftVoter(request) => self.remove_raft_voter(logs, turn, to, request),
@@ -154,13 +176,16 @@ impl Cluster {
 }
 
 impl Broker {
-    /// Resigns as the active controller once the removal of this broker's vote is committed: it counts for no majority.
+    /// Resigns as the active controller once the removal of this broker's vote is committed: it
+    /// counts for no majority.
     pub(crate) fn resign_without_vote(&mut self, turn: &mut Turn) {
         let image = self.cluster.image();
         let has_none = !image.voters().is_empty() && !image.voters().contains_key(&self.cluster.me);
         let leads = self.cluster.quorum.as_ref().is_some_and(|quorum| quorum.is_leader());
         if leads && has_none && self.cluster.controller.draft().voters() == image.voters() {
-            turn.info("this broker is no voter any more: another broker becomes the active controller");
+            turn.info(
+                "this broker is no voter any more: another broker becomes the active controller",
+            );
             self.drive_quorum(turn, |quorum, now, _, out| quorum.resign(now, out));
         }
     }

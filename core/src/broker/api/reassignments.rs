@@ -1,4 +1,5 @@
-//! AlterPartitionReassignments and ListPartitionReassignments: an operator moves replicas (KIP-455).
+//! AlterPartitionReassignments and ListPartitionReassignments: an operator moves replicas
+//! (KIP-455).
 
 use std::collections::BTreeSet;
 
@@ -15,12 +16,12 @@ use crate::ids::BrokerId;
 use crate::time::Instant;
 use crate::wire::error::ErrorCode;
 use crate::wire::messages::alter_partition_reassignments::{
-    AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse, ReassignablePartitionResponse,
-    ReassignableTopic, ReassignableTopicResponse,
+    AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse,
+    ReassignablePartitionResponse, ReassignableTopic, ReassignableTopicResponse,
 };
 use crate::wire::messages::list_partition_reassignments::{
-    ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse, OngoingPartitionReassignment,
-    OngoingTopicReassignment,
+    ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
+    OngoingPartitionReassignment, OngoingTopicReassignment,
 };
 
 /// Partitions, each by its topic's name and its number.
@@ -35,7 +36,8 @@ impl Cluster {
         (twice, seen): (&Named<'a>, &mut Named<'a>),
         facts: &mut Vec<Fact>,
     ) -> ReassignableTopicResponse {
-        let mut told = ReassignableTopicResponse { name: topic.name.clone(), partitions: Vec::new() };
+        let mut told =
+            ReassignableTopicResponse { name: topic.name.clone(), partitions: Vec::new() };
         let silent = self.late_brokers(now);
         for asked in &topic.partitions {
             let named = (topic.name.as_str(), asked.partition_index);
@@ -63,8 +65,8 @@ impl Cluster {
         told
     }
 
-    /// Handles ListPartitionReassignments: returns the committed reassignments that are in progress. Skips partitions
-    /// that do not exist.
+    /// Handles ListPartitionReassignments: returns the committed reassignments that are in
+    /// progress. Skips partitions that do not exist.
     pub(crate) fn list_partition_reassignments(
         &mut self,
         turn: &mut Turn,
@@ -72,16 +74,25 @@ impl Cluster {
         request: &ListPartitionReassignmentsRequest,
     ) {
         let named: Option<Named<'_>> = request.topics.as_ref().map(|topics| {
-            topics.iter().flat_map(|t| t.partition_indexes.iter().map(|p| (t.name.as_str(), *p))).collect()
+            topics
+                .iter()
+                .flat_map(|t| t.partition_indexes.iter().map(|p| (t.name.as_str(), *p)))
+                .collect()
         });
         let ids = |list: &[BrokerId]| list.iter().map(|b| b.0).collect();
         let mut topics: Vec<OngoingTopicReassignment> = Vec::new();
         for (topic, partition, state) in under_way(self.controller.image()) {
-            if named.as_ref().is_some_and(|named| !named.contains(&(topic.name.as_str(), partition))) {
+            if named
+                .as_ref()
+                .is_some_and(|named| !named.contains(&(topic.name.as_str(), partition)))
+            {
                 continue;
             }
             if topics.last().is_none_or(|last| last.name != topic.name) {
-                topics.push(OngoingTopicReassignment { name: topic.name.clone(), partitions: Vec::new() });
+                topics.push(OngoingTopicReassignment {
+                    name: topic.name.clone(),
+                    partitions: Vec::new(),
+                });
             }
             let last = topics.last_mut().expect("a topic was begun");
             last.partitions.push(OngoingPartitionReassignment {
@@ -94,9 +105,10 @@ impl Cluster {
         turn.reply(to, ListPartitionReassignmentsResponse { topics, ..Default::default() }.into());
     }
 
-    /// Handles AlterPartitionReassignments (KIP-455; Kafka: `ReplicationControlManager.alterPartitionReassignments`).
-    /// Each partition is decided separately. A partition that is named twice is refused, since it is unclear which
-    /// entry counts.
+    /// Handles AlterPartitionReassignments (KIP-455; Kafka:
+    /// `ReplicationControlManager.alterPartitionReassignments`). Each partition is decided
+    /// separately. A partition that is named twice is refused, since it is unclear which entry
+    /// counts.
     pub(crate) fn alter_partition_reassignments(
         &mut self,
         logs: &mut Logs,
@@ -111,15 +123,22 @@ impl Cluster {
         };
         if request.topics.iter().map(|t| t.partitions.len()).sum::<usize>() > MAX_PARTITIONS {
             let why = format!("A request moves {MAX_PARTITIONS} partitions at most.");
-            (response.error_code, response.error_message) = (ErrorCode::POLICY_VIOLATION, Some(why));
+            (response.error_code, response.error_message) =
+                (ErrorCode::POLICY_VIOLATION, Some(why));
             return turn.reply(to, response.into());
         }
         let named = request.topics.iter();
-        let named = named.flat_map(|t| t.partitions.iter().map(|p| (t.name.as_str(), p.partition_index)));
+        let named =
+            named.flat_map(|t| t.partitions.iter().map(|p| (t.name.as_str(), p.partition_index)));
         let (twice, mut seen, mut facts) = (repeated(named), Named::new(), Vec::new());
         for topic in &request.topics {
-            let told =
-                self.reassign_topic(turn.now.mono, topic, factor_may_change, (&twice, &mut seen), &mut facts);
+            let told = self.reassign_topic(
+                turn.now.mono,
+                topic,
+                factor_may_change,
+                (&twice, &mut seen),
+                &mut facts,
+            );
             response.responses.push(told);
         }
         self.decide_and_answer(logs, turn, facts, to, response.into());

@@ -1,5 +1,6 @@
-//! Removal of repeated names from requests: everything is answered once, so that a response is never larger than its
-//! content. Otherwise a frame of 8 MiB could ask for one large topic two million times.
+//! Removal of repeated names from requests: everything is answered once, so that a response is
+//! never larger than its content. Otherwise a frame of 8 MiB could ask for one large topic two
+//! million times.
 
 use std::collections::BTreeSet;
 
@@ -95,8 +96,10 @@ mod tests {
         let Request::DeleteGroups(r) = request else { panic!() };
         assert_eq!(r.groups_names, ["b", "a"]);
         let partition = |partition_index| OffsetDeleteRequestPartition { partition_index };
-        let topic =
-            OffsetDeleteRequestTopic { name: "t".into(), partitions: vec![partition(1), partition(1)] };
+        let topic = OffsetDeleteRequestTopic {
+            name: "t".into(),
+            partitions: vec![partition(1), partition(1)],
+        };
         let topics = vec![topic.clone(), topic];
         let mut request = Request::from(OffsetDeleteRequest { topics, ..Default::default() });
         once(&mut request);
@@ -111,13 +114,20 @@ mod tests {
             partition_indexes: vec![1, 0, 1, 1],
             ..Default::default()
         };
-        let group =
-            OffsetFetchRequestGroup { topics: Some(vec![topic.clone(), topic]), ..Default::default() };
-        let mut request =
-            Request::from(OffsetFetchRequest { groups: vec![group.clone(), group], ..Default::default() });
+        let group = OffsetFetchRequestGroup {
+            topics: Some(vec![topic.clone(), topic]),
+            ..Default::default()
+        };
+        let mut request = Request::from(OffsetFetchRequest {
+            groups: vec![group.clone(), group],
+            ..Default::default()
+        });
         once(&mut request);
         let Request::OffsetFetch(r) = request else { panic!() };
         let topics = r.groups[0].topics.as_ref().unwrap();
-        assert_eq!((r.groups.len(), topics.len(), &topics[0].partition_indexes), (1, 1, &vec![1, 0]));
+        assert_eq!(
+            (r.groups.len(), topics.len(), &topics[0].partition_indexes),
+            (1, 1, &vec![1, 0])
+        );
     }
 }

@@ -25,9 +25,12 @@ pub(super) fn describe(state: &SecurityState, request: &Describe) -> Described {
         users.extend(state.credentials.keys().map(|(user, _)| user));
     }
     let results = users.into_iter().map(|user| {
-        let own = state.credentials.range((user.clone(), Scram::Sha256)..=(user.clone(), Scram::Sha512));
         let own =
-            own.map(|((_, scram), c)| CredentialInfo { mechanism: *scram as i8, iterations: c.iterations });
+            state.credentials.range((user.clone(), Scram::Sha256)..=(user.clone(), Scram::Sha512));
+        let own = own.map(|((_, scram), c)| CredentialInfo {
+            mechanism: *scram as i8,
+            iterations: c.iterations,
+        });
         let (error_code, why, credential_infos) = match own.collect::<Vec<_>>() {
             _ if twice.contains(user) => (ErrorCode::DUPLICATE_RESOURCE, Some(TWICE), Vec::new()),
             none if none.is_empty() => (
@@ -60,7 +63,9 @@ pub(super) fn alter(
     )?;
     let deleted = deletions.iter().map(|asked| (&asked.name, delete(state, asked)));
     let mut by_user = BTreeMap::new();
-    for (user, decided) in deleted.chain(upsertions.iter().map(|asked| (&asked.name, upsert(asked)))) {
+    for (user, decided) in
+        deleted.chain(upsertions.iter().map(|asked| (&asked.name, upsert(asked))))
+    {
         by_user
             .entry(user)
             .and_modify(|first| *first = Err((ErrorCode::DUPLICATE_RESOURCE, TWICE.into())))
@@ -78,20 +83,26 @@ pub(super) fn alter(
 }
 
 fn mechanism(code: i8) -> Result<Scram, ApiError> {
-    Scram::from_code(code)
-        .ok_or((ErrorCode::UNSUPPORTED_SASL_MECHANISM, "Use SCRAM-SHA-256 or SCRAM-SHA-512.".into()))
+    Scram::from_code(code).ok_or((
+        ErrorCode::UNSUPPORTED_SASL_MECHANISM,
+        "Use SCRAM-SHA-256 or SCRAM-SHA-512.".into(),
+    ))
 }
 
-fn delete(state: &SecurityState, asked: &ScramCredentialDeletion) -> Result<SecurityFact, ApiError> {
+fn delete(
+    state: &SecurityState,
+    asked: &ScramCredentialDeletion,
+) -> Result<SecurityFact, ApiError> {
     let key = (asked.name.clone(), mechanism(asked.mechanism)?);
     match state.credentials.contains_key(&key) {
         true => Ok(SecurityFact::CredentialSet(key.0, key.1, None)),
         false if key.0.is_empty() => {
             Err((ErrorCode::UNACCEPTABLE_CREDENTIAL, "The user's name is empty.".into()))
         }
-        false => {
-            Err((ErrorCode::RESOURCE_NOT_FOUND, format!("This user has no password for {}.", key.1.name())))
-        }
+        false => Err((
+            ErrorCode::RESOURCE_NOT_FOUND,
+            format!("This user has no password for {}.", key.1.name()),
+        )),
     }
 }
 

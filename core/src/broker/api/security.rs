@@ -1,4 +1,5 @@
-//! Routes the requests about ACLs, SCRAM users, quotas and delegation tokens, and commits and logs their changes.
+//! Routes the requests about ACLs, SCRAM users, quotas and delegation tokens, and commits and logs
+//! their changes.
 
 use crate::broker::api::{acls, client_quotas, delegation_tokens, scram_credentials};
 use crate::broker::audit_log::by;
@@ -26,16 +27,25 @@ impl Cluster {
         api: &Api,
     ) {
         let mut facts = Vec::new();
-        let decided =
-            self.check_available(api).and_then(|()| self.decide_security(turn, from, api, &mut facts));
+        let decided = self
+            .check_available(api)
+            .and_then(|()| self.decide_security(turn, from, api, &mut facts));
         let response = match decided {
             Ok(response) if is_controllers(api) => response,
             Ok(response) => return turn.reply(to, response),
             Err((code, why)) => return turn.reply(to, refusal(api, code, &why)),
         };
         // These lines have no limit, so that no flood of others can hide them.
-        turn.out.extend(facts.iter().map(|fact| Effect::Note(Note::Audit(format!("{fact} {}", by(from))))));
-        self.decide_and_answer(logs, turn, facts.into_iter().map(Fact::Security).collect(), to, response);
+        turn.out.extend(
+            facts.iter().map(|fact| Effect::Note(Note::Audit(format!("{fact} {}", by(from))))),
+        );
+        self.decide_and_answer(
+            logs,
+            turn,
+            facts.into_iter().map(Fact::Security).collect(),
+            to,
+            response,
+        );
     }
 
     fn can_store_security(&self) -> bool {
@@ -73,10 +83,12 @@ impl Cluster {
         api: &Api,
         facts: &mut Vec<SecurityFact>,
     ) -> Result<Response, ApiError> {
-        let new_id =
-            matches!(api, Api::CreateDelegationToken(_)).then(|| base64::encode16(&self.draw_bytes()));
-        let state = if is_controllers(api) { self.controller.draft() } else { self.image() }.security();
-        let tokens = || delegation_tokens::Tokens::open(state, &self.config.security, from, turn.now.wall);
+        let new_id = matches!(api, Api::CreateDelegationToken(_))
+            .then(|| base64::encode16(&self.draw_bytes()));
+        let state =
+            if is_controllers(api) { self.controller.draft() } else { self.image() }.security();
+        let tokens =
+            || delegation_tokens::Tokens::open(state, &self.config.security, from, turn.now.wall);
         Ok(match api {
             Api::DescribeAcls(r) => acls::describe(&state.acls, r)?.into(),
             Api::CreateAcls(r) => acls::create(&state.acls, r, facts)?.into(),
@@ -85,7 +97,9 @@ impl Cluster {
             Api::AlterClientQuotas(r) => client_quotas::alter(&state.quotas, r, facts)?.into(),
             Api::DescribeUserScramCredentials(r) => scram_credentials::describe(state, r).into(),
             Api::AlterUserScramCredentials(r) => scram_credentials::alter(state, r, facts)?.into(),
-            Api::CreateDelegationToken(r) => tokens()?.create(new_id.unwrap_or_default(), r, facts)?.into(),
+            Api::CreateDelegationToken(r) => {
+                tokens()?.create(new_id.unwrap_or_default(), r, facts)?.into()
+            }
             Api::RenewDelegationToken(r) => tokens()?.renew(r, facts)?.into(),
             Api::ExpireDelegationToken(r) => tokens()?.expire(r, facts)?.into(),
             Api::DescribeDelegationToken(r) => tokens()?.describe(r, &self.access(from)).into(),
@@ -97,10 +111,13 @@ impl Cluster {
         (u128::from(self.draw()) << 64 | u128::from(self.draw())).to_be_bytes()
     }
 
-    /// Creates `quipu.scram.initial.users`, as the active controller of a cluster that has never had a SCRAM user.
+    /// Creates `quipu.scram.initial.users`, as the active controller of a cluster that has never
+    /// had a SCRAM user.
     pub(crate) fn create_initial_users(&mut self, logs: &mut Logs, turn: &mut Turn) {
         let is_due = self.can_store_security() && !self.controller.draft().security().had_users;
-        let Some(list) = self.config.security.initial_users.clone().filter(|_| is_due) else { return };
+        let Some(list) = self.config.security.initial_users.clone().filter(|_| is_due) else {
+            return;
+        };
         let users = match initial_users::parse(&list.0, &self.draw_bytes()) {
             Ok(users) => users,
             Err(why) => return turn.warn(format!("quipu.scram.initial.users: {why}")),
@@ -108,7 +125,8 @@ impl Cluster {
         let facts = users.into_iter().map(|user| {
             let credential = user.scram.credential(&user.salted, &user.salt, user.iterations);
             let fact = SecurityFact::CredentialSet(user.name, user.scram, Some(credential));
-            turn.out.push(Effect::Note(Note::Audit(format!("{fact} by quipu.scram.initial.users"))));
+            turn.out
+                .push(Effect::Note(Note::Audit(format!("{fact} by quipu.scram.initial.users"))));
             Fact::Security(fact)
         });
         let facts = facts.collect();

@@ -1,5 +1,5 @@
-//! Topic ids in requests (KIP-516). The other modules know topics by name, so requests get names for ids, and responses
-//! get ids for names.
+//! Topic ids in requests (KIP-516). The other modules know topics by name, so requests get names
+//! for ids, and responses get ids for names.
 
 use crate::broker::cluster::Cluster;
 use crate::broker::door::Produce;
@@ -23,8 +23,8 @@ pub(crate) struct Nameless {
 }
 
 impl Cluster {
-    /// Looks up the names of the topics that a produce request names by id. A topic that does not exist keeps an empty
-    /// name.
+    /// Looks up the names of the topics that a produce request names by id. A topic that does not
+    /// exist keeps an empty name.
     pub(crate) fn name_produced(&self, produce: &mut Produce) {
         for topic in &mut produce.topics {
             if let Some(id) = topic.id {
@@ -33,15 +33,20 @@ impl Cluster {
         }
     }
 
-    /// Looks up the names of the topics in an OffsetCommit or OffsetFetch. Removes and returns the topics that do not
-    /// exist.
+    /// Looks up the names of the topics in an OffsetCommit or OffsetFetch. Removes and returns the
+    /// topics that do not exist.
     pub(crate) fn name_offsets(&self, request: &mut Request) -> Vec<Nameless> {
         let mut nameless = Vec::new();
         match request {
             Request::OffsetCommit(commit) => {
                 commit.topics.retain_mut(|topic: &mut OffsetCommitRequestTopic| {
-                    let partitions = || topic.partitions.iter().map(|p| p.partition_index).collect();
-                    self.name_or_note((&mut topic.name, topic.topic_id), (0, partitions), &mut nameless)
+                    let partitions =
+                        || topic.partitions.iter().map(|p| p.partition_index).collect();
+                    self.name_or_note(
+                        (&mut topic.name, topic.topic_id),
+                        (0, partitions),
+                        &mut nameless,
+                    )
                 })
             }
             Request::OffsetFetch(fetch) => {
@@ -74,9 +79,9 @@ impl Cluster {
         !name.is_empty()
     }
 
-    /// Adds the topic ids to the response of an OffsetCommit or OffsetFetch, and an error for each topic that does not
-    /// exist. A group may still have offsets of a topic that was just deleted. They are left out, as in Kafka, since
-    /// the topic has no id any more.
+    /// Adds the topic ids to the response of an OffsetCommit or OffsetFetch, and an error for each
+    /// topic that does not exist. A group may still have offsets of a topic that was just deleted.
+    /// They are left out, as in Kafka, since the topic has no id any more.
     pub(crate) fn identify_offsets(&self, decision: &mut Decision, nameless: Vec<Nameless>) {
         match decision.replies.first_mut().map(|answer| &mut answer.response) {
             Some(Response::OffsetCommit(committed)) => {
@@ -88,7 +93,8 @@ impl Cluster {
                 }
                 fetched.groups.iter_mut().for_each(|g| g.topics.retain(|t| !t.topic_id.is_zero()));
                 for topic in nameless {
-                    let group = fetched.groups.get_mut(topic.group).filter(|g| g.error_code.is_none());
+                    let group =
+                        fetched.groups.get_mut(topic.group).filter(|g| g.error_code.is_none());
                     group.into_iter().for_each(|group| group.topics.push(unfetched(&topic)));
                 }
             }
@@ -105,7 +111,8 @@ impl Cluster {
     }
 }
 
-/// Returns the error for a batch whose topic was named by id: if no topic has that id, the error is about the id.
+/// Returns the error for a batch whose topic was named by id: if no topic has that id, the error is
+/// about the id.
 pub(crate) fn told_by_id(
     (id, name): (Option<TopicId>, &str),
     (code, why): (ErrorCode, String),

@@ -21,10 +21,12 @@ use crate::peer::message::{ToController, TopicShape};
 use crate::quoted::quoted;
 use crate::wire::error::ErrorCode;
 use crate::wire::messages::create_partitions::{
-    CreatePartitionsRequest, CreatePartitionsResponse, CreatePartitionsTopic, CreatePartitionsTopicResult,
+    CreatePartitionsRequest, CreatePartitionsResponse, CreatePartitionsTopic,
+    CreatePartitionsTopicResult,
 };
 use crate::wire::messages::create_topics::{
-    CreatableTopic, CreatableTopicConfigs, CreatableTopicResult, CreateTopicsRequest, CreateTopicsResponse,
+    CreatableTopic, CreatableTopicConfigs, CreatableTopicResult, CreateTopicsRequest,
+    CreateTopicsResponse,
 };
 use crate::wire::messages::delete_topics::{
     DeletableTopicResult, DeleteTopicState, DeleteTopicsRequest, DeleteTopicsResponse,
@@ -46,9 +48,10 @@ impl Cluster {
             };
             configs.insert(config.name.clone(), value.clone());
         }
-        validate_overrides(&self.config, &configs).map_err(|why| (ErrorCode::INVALID_CONFIG, why))?;
-        // Defaults apply in every version, as in Kafka: KIP-464 begins with version 4, but clients of version 3 use
-        // them too.
+        validate_overrides(&self.config, &configs)
+            .map_err(|why| (ErrorCode::INVALID_CONFIG, why))?;
+        // Defaults apply in every version, as in Kafka: KIP-464 begins with version 4, but clients
+        // of version 3 use them too.
         let defaults = asked.assignments.is_empty();
         let or_default = |given, default| if given == -1 && defaults { default } else { given };
         let topic = NewTopic {
@@ -78,12 +81,14 @@ impl Cluster {
         additions.create(self.controller.draft(), topic, id)
     }
 
-    /// Returns an unused topic id: 128 bits drawn from this run's seed, and none of Kafka's reserved ids.
+    /// Returns an unused topic id: 128 bits drawn from this run's seed, and none of Kafka's
+    /// reserved ids.
     fn draw_topic_id(&mut self) -> TopicId {
         loop {
             let bits = (u128::from(self.draw()) << 64) | u128::from(self.draw());
             let id = TopicId(bits.to_be_bytes());
-            let reserved = id.is_zero() || id == TopicId::METADATA || id.to_string().starts_with('-');
+            let reserved =
+                id.is_zero() || id == TopicId::METADATA || id.to_string().starts_with('-');
             if !reserved && self.controller.draft().topic_by_id(id).is_none() {
                 return id;
             }
@@ -140,8 +145,8 @@ impl Cluster {
         TopicShape { partitions: self.config.num_partitions, factor: self.default_factor() }
     }
 
-    /// Decides the automatic creation of a topic that a client asked about. Returns the error code that the client gets
-    /// meanwhile.
+    /// Decides the automatic creation of a topic that a client asked about. Returns the error code
+    /// that the client gets meanwhile.
     pub(crate) fn auto_create(
         &mut self,
         name: &str,
@@ -171,13 +176,15 @@ impl Cluster {
             self.decide_new(topic, additions)
         });
         match decided {
-            // A topic that exceeds the limit of one request is created by the next one: clients retry.
+            // A topic that exceeds the limit of one request is created by the next one: clients
+            // retry.
             Ok(_) | Err((ErrorCode::POLICY_VIOLATION, _)) => ErrorCode::LEADER_NOT_AVAILABLE,
             Err((code, _)) => code,
         }
     }
 
-    /// Notes a topic that the active controller should create, if that is another broker. Returns whether it is.
+    /// Notes a topic that the active controller should create, if that is another broker. Returns
+    /// whether it is.
     pub(crate) fn wants_from_controller(&mut self, name: &str) -> bool {
         let elsewhere = !self.is_alone() && self.active.is_none();
         if elsewhere {
@@ -196,10 +203,16 @@ impl Cluster {
         let image = self.controller.draft();
         let topic = match (&asked.name, asked.topic_id.is_zero()) {
             (Some(name), true) => image.topic(name).ok_or_else(|| {
-                (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, format!("There is no topic '{}'.", quoted(name)))
+                (
+                    ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+                    format!("There is no topic '{}'.", quoted(name)),
+                )
             }),
             (None, false) => image.topic_by_id(asked.topic_id).ok_or_else(|| {
-                (ErrorCode::UNKNOWN_TOPIC_ID, format!("There is no topic with id {}.", asked.topic_id))
+                (
+                    ErrorCode::UNKNOWN_TOPIC_ID,
+                    format!("There is no topic with id {}.", asked.topic_id),
+                )
             }),
             _ => Err((
                 ErrorCode::INVALID_REQUEST,
@@ -215,17 +228,24 @@ impl Cluster {
         additions: &mut Additions,
     ) -> Result<(), ApiError> {
         let unknown = || {
-            (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, format!("There is no topic '{}'.", quoted(&asked.name)))
+            (
+                ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+                format!("There is no topic '{}'.", quoted(&asked.name)),
+            )
         };
         let topic = self.controller.draft().topic(&asked.name).ok_or_else(unknown)?;
         if topic_names::is_internal(&asked.name) {
             // The partition of a group depends on the number of partitions.
-            let why =
-                format!("The number of partitions of {} cannot change while it stores groups.", asked.name);
+            let why = format!(
+                "The number of partitions of {} cannot change while it stores groups.",
+                asked.name
+            );
             return Err((ErrorCode::INVALID_PARTITIONS, why));
         }
-        let given: Option<Vec<Vec<i32>>> =
-            asked.assignments.as_ref().map(|list| list.iter().map(|a| a.broker_ids.clone()).collect());
+        let given: Option<Vec<Vec<i32>>> = asked
+            .assignments
+            .as_ref()
+            .map(|list| list.iter().map(|a| a.broker_ids.clone()).collect());
         additions.grow(self.controller.draft(), topic, asked.count, given.as_deref()).map(|_| ())
     }
 
@@ -233,7 +253,9 @@ impl Cluster {
     pub(crate) fn additions(&self, logs: &Logs) -> Additions {
         let replicas = (!self.is_controller_only(self.me)).then_some(logs.partitions.len());
 
-        Additions::within(self.memory_bytes.map(|limit_bytes| PartitionMemory { limit_bytes, replicas }))
+        Additions::within(
+            self.memory_bytes.map(|limit_bytes| PartitionMemory { limit_bytes, replicas }),
+        )
     }
 
     /// Handles CreateTopics.
@@ -284,13 +306,16 @@ impl Cluster {
         to: Caller,
         request: DeleteTopicsRequest,
     ) {
-        let found: Vec<_> = request.topics.iter().map(|asked| self.decide_deletion(asked)).collect();
+        let found: Vec<_> =
+            request.topics.iter().map(|asked| self.decide_deletion(asked)).collect();
         let twice = repeated(found.iter().flatten().map(|(_, id)| *id));
         let mut facts = Vec::new();
         let mut response = DeleteTopicsResponse::default();
         for (asked, found) in request.topics.into_iter().zip(found) {
             response.responses.push(
-                match found.and_then(|f| if twice.contains(&f.1) { Err(named_twice()) } else { Ok(f) }) {
+                match found
+                    .and_then(|f| if twice.contains(&f.1) { Err(named_twice()) } else { Ok(f) })
+                {
                     Ok((name, topic_id)) => {
                         facts.push(Fact::TopicDeleted { id: topic_id });
                         DeletableTopicResult { name: Some(name), topic_id, ..Default::default() }

@@ -29,8 +29,8 @@ impl Broker {
         let votes = self.cluster.controller.draft().voters().contains_key(&broker);
         let remaining_vote = votes.then(|| {
             format!(
-                "Broker {broker} still has a vote in the metadata quorum: remove it with `quipu cluster \
-                     remove-voter {broker}`."
+                "Broker {broker} still has a vote in the metadata quorum: remove it with `quipu \
+                 cluster remove-voter {broker}`."
             )
         });
         if let Some(why) = remaining_vote.as_ref().filter(|_| decided.is_ok()) {
@@ -42,7 +42,8 @@ impl Broker {
         };
         let response = UnregisterBrokerResponse { error_code, error_message, ..Default::default() };
         self.cluster.decide_and_answer(&mut self.logs, turn, facts, to, response.into());
-        // The removed broker may have been the only one that does not support the next feature level.
+        // The removed broker may have been the only one that does not support the next feature
+        // level.
         self.cluster.raise_feature_level(&mut self.logs, turn);
     }
 }

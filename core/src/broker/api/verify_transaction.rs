@@ -1,5 +1,6 @@
-//! Before the first write of a transaction to a partition, the transaction's coordinator confirms that the partition
-//! belongs to it, or adds it (KIP-890). Otherwise a late write could begin a transaction that nobody ends.
+//! Before the first write of a transaction to a partition, the transaction's coordinator confirms
+//! that the partition belongs to it, or adds it (KIP-890). Otherwise a late write could begin a
+//! transaction that nobody ends.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,16 +26,17 @@ use crate::wire::messages::add_partitions_to_txn::{
 use crate::wire::messages::txn_offset_commit::TxnOffsetCommitRequest;
 use crate::wire::{ErrorCode, Request as Api, Response};
 
-/// The longest time to wait before the coordinator is asked again while it ends the producer's previous transaction
-/// (Kafka: `add.partitions.to.txn.retry.backoff.ms`). The first times are shorter: the markers need little more than a
-/// write to disk.
+/// The longest time to wait before the coordinator is asked again while it ends the producer's
+/// previous transaction (Kafka: `add.partitions.to.txn.retry.backoff.ms`). The first times are
+/// shorter: the markers need little more than a write to disk.
 const LONGEST_WAIT_MS: i64 = 20;
 /// How often it is asked again. Then the client has to retry.
 const MOST_RETRIES: u32 = 12;
 
 impl Logs {
-    /// Returns whether a batch would begin a transaction in its partition, and with it the offset of the producer's last
-    /// marker there. Returns `None` also for batches that will be refused for another reason.
+    /// Returns whether a batch would begin a transaction in its partition, and with it the offset
+    /// of the producer's last marker there. Returns `None` also for batches that will be refused
+    /// for another reason.
     fn begins_transaction(
         &self,
         cluster: &Cluster,
@@ -48,7 +50,9 @@ impl Logs {
         let begins = batch.is_transactional()
             && !is_open
             && !matches!(producers.check(batch), Admission::Duplicate(_));
-        begins.then(|| producers.transactions().last_marker_of(batch.producer_id).map(|last| last.offset))
+        begins.then(|| {
+            producers.transactions().last_marker_of(batch.producer_id).map(|last| last.offset)
+        })
     }
 }
 
@@ -62,7 +66,8 @@ impl Broker {
         produce: Produce,
     ) {
         if produce.transactional_id.is_some() && self.cluster.check_transactions().is_ok() {
-            return self.write_in_transaction(turn, TxnWrite::Produce { to, from, dialect, produce });
+            return self
+                .write_in_transaction(turn, TxnWrite::Produce { to, from, dialect, produce });
         }
         let (cluster, logs) = (&self.cluster, &mut self.logs);
         self.waiting.produce(cluster, logs, turn, (to, &from), produce, &Refusals::new());
@@ -84,38 +89,46 @@ impl Broker {
         self.write_in_transaction(turn, TxnWrite::Offsets { to, from, dialect, request });
     }
 
-    /// Handles a write in a transaction: at once, or after the transaction's coordinator has confirmed it.
+    /// Handles a write in a transaction: at once, or after the transaction's coordinator has
+    /// confirmed it.
     fn write_in_transaction(&mut self, turn: &mut Turn, write: TxnWrite) {
         if let Some(write) = self.waiting.unverified.queue(write) {
             self.ask_coordinator(turn, write, 0);
         }
     }
 
-    /// Asks the coordinator about a write, if necessary. `attempts` is how often it was asked before.
+    /// Asks the coordinator about a write, if necessary. `attempts` is how often it was asked
+    /// before.
     fn ask_coordinator(&mut self, turn: &mut Turn, write: TxnWrite, attempts: u32) {
         let question = match &write {
             TxnWrite::Produce { produce, .. } => self.question_about_records(produce),
             TxnWrite::Offsets { request, .. } => self.question_about_offsets(request),
         };
-        let Some(question) = question else { return self.finish_write(turn, write, &Refusals::new()) };
+        let Some(question) = question else {
+            return self.finish_write(turn, write, &Refusals::new());
+        };
         let id = write.transactional_id().to_owned();
         let request = request(id.clone(), &question, !write.dialect().txn_adds_partitions);
         self.waiting.unverified.wait(write, question, attempts);
         let coordinator = self.coordinator_of(StateTopic::Transactions, &id);
         let is_sent = coordinator.is_some_and(|coordinator| {
-            self.cluster.ask_broker(turn, coordinator, &request, Purpose::Verify(id.clone())).is_ok()
+            self.cluster
+                .ask_broker(turn, coordinator, &request, Purpose::Verify(id.clone()))
+                .is_ok()
         });
         if !is_sent {
             self.write_verified(turn, &id, None);
         }
     }
 
-    /// Returns what the coordinator must confirm before these records are appended, or `None` if they continue
-    /// transactions that are open.
+    /// Returns what the coordinator must confirm before these records are appended, or `None` if
+    /// they continue transactions that are open.
     fn question_about_records(&self, produce: &Produce) -> Option<Question> {
         let (mut partitions, mut producer) = (BTreeMap::new(), None);
         for (topic, index, header) in headers(produce) {
-            if let Some(marker) = self.logs.begins_transaction(&self.cluster, (topic, index), header) {
+            if let Some(marker) =
+                self.logs.begins_transaction(&self.cluster, (topic, index), header)
+            {
                 producer = producer.or(Some((header.producer_id, header.producer_epoch)));
                 partitions.insert((topic.to_owned(), index), marker);
             }
@@ -123,8 +136,8 @@ impl Broker {
         Some(Question { producer: producer?, partitions })
     }
 
-    /// Returns what the coordinator must confirm before these offsets are written: that the partition which stores the
-    /// group belongs to the transaction.
+    /// Returns what the coordinator must confirm before these offsets are written: that the
+    /// partition which stores the group belongs to the transaction.
     fn question_about_offsets(&self, request: &TxnOffsetCommitRequest) -> Option<Question> {
         let producer = (ProducerId(request.producer_id), request.producer_epoch);
         let partitions = [self.offsets_place(&request.group_id, producer.0)].into();
@@ -133,20 +146,22 @@ impl Broker {
 
     fn offsets_place(&self, group: &str, producer: ProducerId) -> (Place, Option<Offset>) {
         let (topic, shard) = (StateTopic::GroupOffsets, self.coordinators.groups.shard_of(group));
-        let log = self.cluster.shard_log(topic, shard).and_then(|log| self.logs.partitions.get(&log));
+        let log =
+            self.cluster.shard_log(topic, shard).and_then(|log| self.logs.partitions.get(&log));
         let last = log.and_then(|p| p.log.producers().transactions().last_marker_of(producer));
         ((topic.name().to_owned(), shard), last.map(|last| last.offset))
     }
 
-    /// Continues a write after the response of the transaction's coordinator, or without one. Then the writes behind it
-    /// follow.
+    /// Continues a write after the response of the transaction's coordinator, or without one. Then
+    /// the writes behind it follow.
     pub(crate) fn write_verified(&mut self, turn: &mut Turn, id: &str, response: Option<Response>) {
         let Some(verification) = self.waiting.unverified.take(id) else { return };
         let answers = match response {
             Some(Response::AddPartitionsToTxn(response)) => codes(response),
             _ => BTreeMap::new(),
         };
-        let adds = verification.write.as_ref().is_some_and(|write| write.dialect().txn_adds_partitions);
+        let adds =
+            verification.write.as_ref().is_some_and(|write| write.dialect().txn_adds_partitions);
         let ends = answers.values().any(|code| *code == ErrorCode::CONCURRENT_TRANSACTIONS);
         if adds && ends && verification.attempts < MOST_RETRIES {
             // The producer's previous transaction gets its markers now.
@@ -174,7 +189,8 @@ impl Broker {
         }
     }
 
-    /// Returns the partitions of a write that the coordinator has not confirmed, each with the error.
+    /// Returns the partitions of a write that the coordinator has not confirmed, each with the
+    /// error.
     fn judge_write(
         &self,
         write: &TxnWrite,
@@ -184,7 +200,8 @@ impl Broker {
         let (id, epoch) = question.producer;
         // Partitions whose transaction has ended meanwhile, or whose batch has another producer.
         let mut stale = Vec::new();
-        // Partitions that needed no confirmation before. Meanwhile their transaction has ended, or this broker leads them.
+        // Partitions that needed no confirmation before. Meanwhile their transaction has ended, or
+        // this broker leads them.
         let mut unasked = Vec::new();
         match write {
             TxnWrite::Produce { produce, .. } => {
@@ -203,7 +220,9 @@ impl Broker {
             }
             TxnWrite::Offsets { request, .. } => {
                 let (place, now) = self.offsets_place(&request.group_id, id);
-                stale.extend(Some(place).filter(|place| question.partitions.get(place) != Some(&now)));
+                stale.extend(
+                    Some(place).filter(|place| question.partitions.get(place) != Some(&now)),
+                );
             }
         }
         let judged = question.partitions.keys().chain(&unasked).filter_map(|place| {
@@ -216,7 +235,14 @@ impl Broker {
     fn finish_write(&mut self, turn: &mut Turn, write: TxnWrite, refused: &Refusals) {
         match write {
             TxnWrite::Produce { to, from, produce, .. } => {
-                self.waiting.produce(&self.cluster, &mut self.logs, turn, (to, &from), produce, refused);
+                self.waiting.produce(
+                    &self.cluster,
+                    &mut self.logs,
+                    turn,
+                    (to, &from),
+                    produce,
+                    refused,
+                );
             }
             TxnWrite::Offsets { to, from, dialect, request } => match refused.values().next() {
                 Some((code, _)) => {
@@ -224,7 +250,9 @@ impl Broker {
                         crate::group::refusal(&Api::TxnOffsetCommit(request), offsets_error(*code));
                     turn.reply(to, response);
                 }
-                None => self.group_request(turn, to, (&from, dialect), Api::TxnOffsetCommit(request)),
+                None => {
+                    self.group_request(turn, to, (&from, dialect), Api::TxnOffsetCommit(request))
+                }
             },
         }
     }
@@ -233,8 +261,10 @@ impl Broker {
 /// Returns the headers of all valid batches in a request, with their partitions.
 fn headers(produce: &Produce) -> impl Iterator<Item = (&str, i32, &BatchHeader)> {
     produce.topics.iter().flat_map(|topic| {
-        let batches =
-            topic.partitions.iter().filter_map(|(index, batch)| Some((*index, batch.as_ref().ok()?)));
+        let batches = topic
+            .partitions
+            .iter()
+            .filter_map(|(index, batch)| Some((*index, batch.as_ref().ok()?)));
         batches.map(|(index, batch)| (topic.name.as_str(), index, batch.header()))
     })
 }
@@ -244,7 +274,8 @@ fn request(transactional_id: String, question: &Question, verify_only: bool) -> 
     for (name, index) in question.partitions.keys() {
         match topics.last_mut().filter(|last| last.name == *name) {
             Some(last) => last.partitions.push(*index),
-            None => topics.push(AddPartitionsToTxnTopic { name: name.clone(), partitions: vec![*index] }),
+            None => topics
+                .push(AddPartitionsToTxnTopic { name: name.clone(), partitions: vec![*index] }),
         }
     }
     let transaction = AddPartitionsToTxnTransaction {
@@ -259,18 +290,23 @@ fn request(transactional_id: String, question: &Question, verify_only: bool) -> 
 
 /// Returns the error code of each partition in the coordinator's response.
 fn codes(response: AddPartitionsToTxnResponse) -> BTreeMap<Place, ErrorCode> {
-    let topics =
-        response.results_by_transaction.into_iter().flat_map(|transaction| transaction.topic_results);
+    let topics = response
+        .results_by_transaction
+        .into_iter()
+        .flat_map(|transaction| transaction.topic_results);
     let partitions = topics.flat_map(|topic| {
         let name = topic.name;
         let results = topic.results_by_partition.into_iter();
-        results.map(move |result| ((name.clone(), result.partition_index), result.partition_error_code))
+        results.map(move |result| {
+            ((name.clone(), result.partition_index), result.partition_error_code)
+        })
     });
     partitions.collect()
 }
 
-/// Returns the error for a write, or `None` if it belongs to the open transaction. Errors of the coordinator that pass
-/// by themselves become one that every producer retries (Kafka: `AddPartitionsToTxnManager`).
+/// Returns the error for a write, or `None` if it belongs to the open transaction. Errors of the
+/// coordinator that pass by themselves become one that every producer retries (Kafka:
+/// `AddPartitionsToTxnManager`).
 fn judge(answer: Option<ErrorCode>, is_stale: bool) -> Option<ApiError> {
     let (code, why) = match answer {
         Some(ErrorCode::NONE) if !is_stale => return None,

@@ -1,5 +1,5 @@
-//! WriteTxnMarkers: the end of a transaction is written to its partitions. The request comes from the transaction's
-//! coordinator, or from an operator who aborts a transaction that hangs.
+//! WriteTxnMarkers: the end of a transaction is written to its partitions. The request comes from
+//! the transaction's coordinator, or from an operator who aborts a transaction that hangs.
 
 use crate::broker::Broker;
 use crate::broker::coordinators::state_topics::StateTopic;
@@ -19,7 +19,12 @@ use crate::wire::messages::write_txn_markers::{
 
 impl Broker {
     /// Handles WriteTxnMarkers. The response waits until the markers are committed.
-    pub(crate) fn write_txn_markers(&mut self, turn: &mut Turn, to: Caller, request: WriteTxnMarkersRequest) {
+    pub(crate) fn write_txn_markers(
+        &mut self,
+        turn: &mut Turn,
+        to: Caller,
+        request: WriteTxnMarkersRequest,
+    ) {
         let answer = self.waiting.answers.reserve();
         let (mut response, mut waits) = (WriteTxnMarkersResponse::default(), Vec::new());
         for marker in request.markers {
@@ -27,7 +32,8 @@ impl Broker {
             let mut topics = Vec::new();
             for topic in marker.topics {
                 let write = |index: i32| {
-                    let written = self.write_marker(turn, (&topic.name, index), parsed, raises_epoch);
+                    let written =
+                        self.write_marker(turn, (&topic.name, index), parsed, raises_epoch);
                     waits.extend(written.ok());
                     let error_code = written.err().unwrap_or(ErrorCode::NONE);
                     WritableTxnMarkerPartitionResult { partition_index: index, error_code }
@@ -35,7 +41,9 @@ impl Broker {
                 let partitions = topic.partition_indexes.into_iter().map(write).collect();
                 topics.push(WritableTxnMarkerTopicResult { name: topic.name, partitions });
             }
-            response.markers.push(WritableTxnMarkerResult { producer_id: marker.producer_id, topics });
+            response
+                .markers
+                .push(WritableTxnMarkerResult { producer_id: marker.producer_id, topics });
         }
         waits.retain(|(log, end)| self.logs.partitions[log].log.high() < *end);
         if waits.is_empty() {
@@ -48,7 +56,8 @@ impl Broker {
         }
     }
 
-    /// Appends a marker to a partition. Returns the log, and the offset up to which it must be committed.
+    /// Appends a marker to a partition. Returns the log, and the offset up to which it must be
+    /// committed.
     fn write_marker(
         &mut self,
         turn: &mut Turn,
@@ -74,7 +83,9 @@ impl Broker {
             // The first marker may not be committed yet.
             MarkerCheck::Repeated => return Ok((log, partition.log.end())),
             MarkerCheck::Fenced { .. } => return Err(ErrorCode::INVALID_PRODUCER_EPOCH),
-            MarkerCheck::CoordinatorFenced { .. } => return Err(ErrorCode::TRANSACTION_COORDINATOR_FENCED),
+            MarkerCheck::CoordinatorFenced { .. } => {
+                return Err(ErrorCode::TRANSACTION_COORDINATOR_FENCED);
+            }
         }
         let batch = partition.log.marker(marker, turn.now.wall);
         let end = self.logs.append(&self.cluster, turn, log, batch).end;

@@ -21,7 +21,8 @@ const MOST_DENIALS: usize = 100;
 pub(super) enum Stop {
     /// They do not apply.
     Waived,
-    /// Nothing is left for a handler. This is the response, without the parts that were refused before.
+    /// Nothing is left for a handler. This is the response, without the parts that were refused
+    /// before.
     Answered(Box<Response>),
     /// The table has no valid entry for this API.
     Unlisted,
@@ -61,12 +62,16 @@ impl<'a> Check<'a> {
             return Err(Stop::Unlisted);
         };
         let is_whole = resource == ResourceType::TransactionalId;
-        if is_whole && produce.transactional_id.take_if(|id| self.denies(operation, resource, id)).is_none() {
+        if is_whole
+            && produce.transactional_id.take_if(|id| self.denies(operation, resource, id)).is_none()
+        {
             return Ok(());
         }
         let kind = if is_whole { RefusedKind::Transactional } else { RefusedKind::Denied };
         for topic in &mut produce.topics {
-            if is_whole || self.denies_part(operation, (resource, &topic.name, topic.id.unwrap_or_default()))
+            if is_whole
+                || self
+                    .denies_part(operation, (resource, &topic.name, topic.id.unwrap_or_default()))
             {
                 let refused = Refused::batch(kind, advice(operation, resource));
                 topic.partitions.iter_mut().for_each(|(_, batch)| *batch = Err(refused.clone()));
@@ -113,7 +118,12 @@ impl<'a> Check<'a> {
         Ok(())
     }
 
-    fn whole(&mut self, api: &Api, operation: Operation, resource: ResourceType) -> Result<(), Stop> {
+    fn whole(
+        &mut self,
+        api: &Api,
+        operation: Operation,
+        resource: ResourceType,
+    ) -> Result<(), Stop> {
         match parts::subject(api, resource, self.client).map_err(|()| Stop::Unlisted)? {
             Some(name) if self.denies(operation, resource, &name) => {
                 Err(Stop::Answered(self.refusal(api, operation, resource).into()))
@@ -125,18 +135,27 @@ impl<'a> Check<'a> {
     fn subscription(&mut self, api: &Api) -> Result<(), Stop> {
         let is_denied = |name: &String| self.denies(Operation::Describe, ResourceType::Topic, name);
         let is_any_denied = match api {
-            Api::ConsumerGroupHeartbeat(r) => r.subscribed_topic_names.iter().flatten().any(is_denied),
+            Api::ConsumerGroupHeartbeat(r) => {
+                r.subscribed_topic_names.iter().flatten().any(is_denied)
+            }
             Api::ShareGroupHeartbeat(r) => r.subscribed_topic_names.iter().flatten().any(is_denied),
             Api::StreamsGroupHeartbeat(r) => r.topics().any(is_denied),
             _ => return Err(Stop::Unlisted),
         };
         match is_any_denied {
-            true => Err(Stop::Answered(self.refusal(api, Operation::Describe, ResourceType::Topic).into())),
+            true => Err(Stop::Answered(
+                self.refusal(api, Operation::Describe, ResourceType::Topic).into(),
+            )),
             false => Ok(()),
         }
     }
 
-    fn each(&mut self, api: &mut Api, operation: Operation, resource: ResourceType) -> Result<(), Stop> {
+    fn each(
+        &mut self,
+        api: &mut Api,
+        operation: Operation,
+        resource: ResourceType,
+    ) -> Result<(), Stop> {
         if operation == Operation::Delete && matches!(api, Api::DeleteTopics(_)) {
             self.take_missing(api);
         }
@@ -157,7 +176,9 @@ impl<'a> Check<'a> {
             Api::AddPartitionsToTxn(_) => has_refused,
             // A request without topics asks for all of them, or about its group.
             Api::DescribeTopicPartitions(_) => is_all && has_refused,
-            Api::OffsetDelete(_) | Api::AlterShareGroupOffsets(_) | Api::DeleteShareGroupOffsets(_) => false,
+            Api::OffsetDelete(_)
+            | Api::AlterShareGroupOffsets(_)
+            | Api::DeleteShareGroupOffsets(_) => false,
             _ => is_all,
         };
         if is_answered {
@@ -167,7 +188,8 @@ impl<'a> Check<'a> {
         }
     }
 
-    /// Answers for topics that do not exist, unless the client may delete them: then the controller knows better.
+    /// Answers for topics that do not exist, unless the client may delete them: then the controller
+    /// knows better.
     fn take_missing(&mut self, api: &mut Api) {
         for (by_id, code) in
             [(true, ErrorCode::UNKNOWN_TOPIC_ID), (false, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)]
@@ -187,12 +209,16 @@ impl<'a> Check<'a> {
 
     /// Handlers look ids up in the committed metadata or in the draft.
     fn topic(&self, id: TopicId) -> Option<&'a Topic> {
-        self.cluster.image().topic_by_id(id).or_else(|| self.cluster.controller.draft().topic_by_id(id))
+        self.cluster
+            .image()
+            .topic_by_id(id)
+            .or_else(|| self.cluster.controller.draft().topic_by_id(id))
     }
 
     /// An unknown id is not denied: the handler says that it is unknown.
     fn denies_part(&mut self, operation: Operation, (resource, name, id): Part<'_>) -> bool {
-        let name = if id.is_zero() { Some(name) } else { self.topic(id).map(|topic| topic.name.as_str()) };
+        let name =
+            if id.is_zero() { Some(name) } else { self.topic(id).map(|topic| topic.name.as_str()) };
         name.is_some_and(|name| self.denies(operation, resource, name))
     }
 
@@ -232,5 +258,7 @@ pub(crate) fn denial(operation: Operation, resource: ResourceType, name: &str) -
 
 /// Returns the message for the client. It names no resource: the client may know only its id.
 fn advice(operation: Operation, resource: ResourceType) -> String {
-    format!("Authorization failed: this needs an ACL that allows {operation:?} on the {resource:?}.")
+    format!(
+        "Authorization failed: this needs an ACL that allows {operation:?} on the {resource:?}."
+    )
 }

@@ -1,4 +1,5 @@
-//! Where every request of a client is authorized before its handler, and its response is amended after it.
+//! Where every request of a client is authorized before its handler, and its response is amended
+//! after it.
 
 use std::sync::Arc;
 
@@ -15,17 +16,19 @@ use crate::security::authorizer::is_restricted;
 use crate::wire::messages::fetch::FetchResponse;
 use crate::wire::{ApiKey, ErrorCode, Response};
 
-const STALE: &str = "this broker has not reached the controller for quipu.acl.max.staleness.ms, so its ACLs may be \
-    out of date; check that a majority of the voters runs";
+const STALE: &str = "this broker has not reached the controller for quipu.acl.max.staleness.ms, \
+                     so its ACLs may be out of date; check that a majority of the voters runs";
 
 impl Broker {
-    /// Takes out of a request what its client may not do. Returns false if the request is done with.
+    /// Takes out of a request what its client may not do. Returns false if the request is done
+    /// with.
     pub(crate) fn authorize(&mut self, turn: &mut Turn, held: &mut HeldRequest) -> bool {
         let HeldRequest { to, from, dialect, request } = held;
         if !is_restricted(from, &self.cluster.config.security) {
             return true;
         }
-        // The answer to a forwarded request waits for a commit, which a stale controller does not get.
+        // The answer to a forwarded request waits for a commit, which a stale controller does not
+        // get.
         if self.cluster.has_stale_acls(turn.now.mono) && !is_forwarded(*to) {
             turn.close(to.conn, STALE);
             return false;
@@ -39,10 +42,14 @@ impl Broker {
             })
         });
         *dialect = check.dialect;
-        check.denials.iter().for_each(|what| self.audit_log.denied(turn, &format!("{what}: {key}"), from));
+        check
+            .denials
+            .iter()
+            .for_each(|what| self.audit_log.denied(turn, &format!("{what}: {key}"), from));
         let viewer = (check.is_reduced || key == ApiKey::Fetch).then(|| Arc::clone(from));
         if viewer.is_some() || !check.refused.is_empty() {
-            self.amendments.insert(*to, Amendment { viewer, refused: check.refused, throttle_ms: 0 });
+            self.amendments
+                .insert(*to, Amendment { viewer, refused: check.refused, throttle_ms: 0 });
         }
         match checked {
             Ok(()) | Err(Stop::Waived) => return true,
@@ -60,11 +67,14 @@ impl Broker {
         let mut denials = Vec::new();
         for effect in &mut turn.out[first..] {
             let Effect::Reply { to, response } = effect else { continue };
-            let Some(Amendment { viewer, refused, throttle_ms }) = self.amendments.remove(to) else {
+            let Some(Amendment { viewer, refused, throttle_ms }) = self.amendments.remove(to)
+            else {
                 continue;
             };
             match (viewer, &*response) {
-                (Some(from), Response::Fetch(fetched)) => denials.extend(self.denied_reads(fetched, &from)),
+                (Some(from), Response::Fetch(fetched)) => {
+                    denials.extend(self.denied_reads(fetched, &from))
+                }
                 (Some(from), _) => visibility::reduce(response, &self.cluster.access(&from)),
                 (None, _) => {}
             }
@@ -75,16 +85,23 @@ impl Broker {
     }
 
     /// Returns the lines of the audit log for a fetch.
-    fn denied_reads(&self, fetched: &FetchResponse, from: &Arc<Client>) -> Vec<(String, Arc<Client>)> {
+    fn denied_reads(
+        &self,
+        fetched: &FetchResponse,
+        from: &Arc<Client>,
+    ) -> Vec<(String, Arc<Client>)> {
         let is_denied = |code| code == ErrorCode::TOPIC_AUTHORIZATION_FAILED;
         let denied = fetched
             .responses
             .iter()
             .filter(|t| t.partitions.first().is_some_and(|p| is_denied(p.error_code)));
-        let names = denied
-            .map(|t| self.cluster.image().topic_by_id(t.topic_id).map_or(&t.topic, |topic| &topic.name));
+        let names = denied.map(|t| {
+            self.cluster.image().topic_by_id(t.topic_id).map_or(&t.topic, |topic| &topic.name)
+        });
         names
-            .map(|name| (denial(Operation::Read, ResourceType::Topic, name) + ": Fetch", Arc::clone(from)))
+            .map(|name| {
+                (denial(Operation::Read, ResourceType::Topic, name) + ": Fetch", Arc::clone(from))
+            })
             .collect()
     }
 }

@@ -1,7 +1,8 @@
 //! A bound on the age of a broker's ACLs (`quipu.acl.max.staleness.ms`).
 //!
-//! A broker that is cut off would apply a deleted ACL for ever. So it has the controller write the time of its own clock
-//! into the metadata log. When it applies that record, it has applied every change that was committed before that time.
+//! A broker that is cut off would apply a deleted ACL for ever. So it has the controller write the
+//! time of its own clock into the metadata log. When it applies that record, it has applied every
+//! change that was committed before that time.
 
 use crate::broker::cluster::Cluster;
 use crate::broker::door::Client;
@@ -32,11 +33,13 @@ impl Cluster {
         can_have_acls && self.member.lease.is_some_and(|since| since.after_ms(ms) <= now)
     }
 
-    /// Asks for a new lease after a quarter of its time. The first one begins before the broker registers, since it serves
-    /// only once it has applied its registration.
+    /// Asks for a new lease after a quarter of its time. The first one begins before the broker
+    /// registers, since it serves only once it has applied its registration.
     pub(crate) fn renew_lease(&mut self, turn: &mut Turn) {
         self.member.lease.get_or_insert(turn.now.mono);
-        if self.is_lease_older(turn.now.mono, self.config.security.staleness_ms / 4) && self.is_registered() {
+        if self.is_lease_older(turn.now.mono, self.config.security.staleness_ms / 4)
+            && self.is_registered()
+        {
             self.tell_controller(turn, ToController::Lease(self.member.run, turn.now.mono));
         }
     }

@@ -1,4 +1,5 @@
-//! The quota on partitions that a client creates and deletes (KIP-599). The active controller counts for the whole cluster.
+//! The quota on partitions that a client creates and deletes (KIP-599). The active controller
+//! counts for the whole cluster.
 
 use std::sync::Arc;
 
@@ -16,8 +17,8 @@ use crate::wire::{ErrorCode, Request as Api};
 const EXCEEDED: &str = "controller_mutation_rate is used up; try again after the throttle time.";
 
 impl Broker {
-    /// Counts the mutations of a request. Once the quota is used up, further topics are taken out of it. Old clients do
-    /// not know that error, and are only throttled.
+    /// Counts the mutations of a request. Once the quota is used up, further topics are taken out
+    /// of it. Old clients do not know that error, and are only throttled.
     pub(crate) fn limit_mutations(
         &mut self,
         turn: &Turn,
@@ -28,23 +29,27 @@ impl Broker {
         let counts = quotas.contains_key(&QuotaType::Mutation).then(|| self.cluster.mutations(api));
         let Some(mut counts) = counts.flatten().map(Vec::into_iter) else { return };
         self.mutations.set(Arc::clone(quotas), self.cluster.config.security.mutation_window);
-        let mut charge =
-            |count: i64| self.mutations.charge(turn.now.mono, QuotaType::Mutation, from, count as f64);
+        let mut charge = |count: i64| {
+            self.mutations.charge(turn.now.mono, QuotaType::Mutation, from, count as f64)
+        };
         let mut throttle_ms = charge(0);
         let taken = parts::take(api, &mut |_| {
             // The handler refuses any other count.
-            let count =
-                counts.next().filter(|count| (0..=MAX_PARTITIONS as i64).contains(count)).unwrap_or(0);
+            let count = counts
+                .next()
+                .filter(|count| (0..=MAX_PARTITIONS as i64).contains(count))
+                .unwrap_or(0);
             let is_refused = throttle_ms > 0 && count > 0 && dialect.refuses_mutations;
             throttle_ms = charge(if is_refused { 0 } else { count });
             is_refused
         });
         let amendment = self.amendments.entry(to).or_default();
         let parts = taken.and_then(|taken| taken.parts);
-        amendment.throttle_ms = if parts.is_some() || !dialect.refuses_mutations { throttle_ms } else { 0 };
-        amendment
-            .refused
-            .extend(parts.map(|parts| refusal(&parts, ErrorCode::THROTTLING_QUOTA_EXCEEDED, EXCEEDED)));
+        amendment.throttle_ms =
+            if parts.is_some() || !dialect.refuses_mutations { throttle_ms } else { 0 };
+        amendment.refused.extend(
+            parts.map(|parts| refusal(&parts, ErrorCode::THROTTLING_QUOTA_EXCEEDED, EXCEEDED)),
+        );
     }
 }
 
@@ -55,18 +60,21 @@ impl Cluster {
         let size = |name: &str| draft.topic(name).map(|topic| topic.partitions.len() as i64);
         Some(match api {
             Api::CreateTopics(r) if !r.validate_only => {
-                let counts =
-                    r.topics.iter().map(|t| match (size(&t.name), t.assignments.len(), t.num_partitions) {
+                let counts = r.topics.iter().map(|t| {
+                    match (size(&t.name), t.assignments.len(), t.num_partitions) {
                         (Some(_), ..) => 0,
                         (None, 0, -1) => self.config.num_partitions.into(),
                         (None, 0, count) => count.into(),
                         (None, count, _) => count as i64,
-                    });
+                    }
+                });
                 counts.collect()
             }
-            Api::CreatePartitions(r) if !r.validate_only => {
-                r.topics.iter().map(|t| size(&t.name).map_or(0, |now| i64::from(t.count) - now)).collect()
-            }
+            Api::CreatePartitions(r) if !r.validate_only => r
+                .topics
+                .iter()
+                .map(|t| size(&t.name).map_or(0, |now| i64::from(t.count) - now))
+                .collect(),
             Api::DeleteTopics(r) => {
                 let names = r
                     .topics

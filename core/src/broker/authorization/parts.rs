@@ -1,10 +1,13 @@
-//! Finds the resources that a request names, takes parts out of it, and puts their results into the response.
+//! Finds the resources that a request names, takes parts out of it, and puts their results into the
+//! response.
 
 use crate::caller::Client;
 use crate::ids::TopicId;
 use crate::security::acl::CLUSTER;
 use crate::security::acl::ResourceType::{self, Cluster, Group, Topic, TransactionalId, User};
-use crate::wire::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchResponse};
+use crate::wire::messages::offset_fetch::{
+    OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchResponse,
+};
 use crate::wire::{Request as Api, Response, resource_type};
 
 /// The resource of one part: its type, its name, and the id of a topic if the request names it so.
@@ -20,11 +23,16 @@ pub(super) struct Taken {
     pub(super) is_all: bool,
 }
 
-/// Returns the one resource of a type that a request of `user` is about, or `None` if it needs none.
+/// Returns the one resource of a type that a request of `user` is about, or `None` if it needs
+/// none.
 ///
 /// # Errors
 /// Fails if this API has no such resource.
-pub(super) fn subject(api: &Api, resource: ResourceType, client: &Client) -> Result<Option<String>, ()> {
+pub(super) fn subject(
+    api: &Api,
+    resource: ResourceType,
+    client: &Client,
+) -> Result<Option<String>, ()> {
     let name = match (resource, api) {
         (Cluster, _) => CLUSTER,
         (Group, Api::JoinGroup(r)) => &r.group_id,
@@ -48,8 +56,10 @@ pub(super) fn subject(api: &Api, resource: ResourceType, client: &Client) -> Res
         (TransactionalId, Api::TxnOffsetCommit(r)) => &r.transactional_id,
         (TransactionalId, Api::InitProducerId(r)) => return Ok(r.transactional_id.clone()),
         (User, Api::CreateDelegationToken(r)) => {
-            let other =
-                r.owner_principal_name.as_deref().filter(|owner| !owner.is_empty() && !client.is_user(owner));
+            let other = r
+                .owner_principal_name
+                .as_deref()
+                .filter(|owner| !owner.is_empty() && !client.is_user(owner));
             return Ok(other.map(|owner| format!("User:{owner}")));
         }
         _ => return Err(()),
@@ -57,7 +67,8 @@ pub(super) fn subject(api: &Api, resource: ResourceType, client: &Client) -> Res
     Ok(Some(name.to_owned()))
 }
 
-/// Generates [`take`] and [`merge`] from the list in each request, the list in its response, and the resource of an item.
+/// Generates [`take`] and [`merge`] from the list in each request, the list in its response, and
+/// the resource of an item.
 macro_rules! lists {
     ($($api:ident: $list:ident => $results:ident, |$request:pat_param, $item:ident| $part:expr;)*) => {
         /// Takes parts out of a request. Returns `None` if this API has no parts.
@@ -146,10 +157,14 @@ fn configured(kind: i8, name: &str) -> Part<'_> {
 }
 
 /// Something is always left: the list of brokers.
-fn take_metadata(request: &mut crate::wire::messages::metadata::MetadataRequest, takes: Takes<'_>) -> Taken {
+fn take_metadata(
+    request: &mut crate::wire::messages::metadata::MetadataRequest,
+    takes: Takes<'_>,
+) -> Taken {
     let Some(mut kept) = request.topics.take() else { return Taken { parts: None, is_all: false } };
     let mut parts = request.clone();
-    let taken = kept.extract_if(.., |t| takes((Topic, t.name.as_deref().unwrap_or_default(), t.topic_id)));
+    let taken =
+        kept.extract_if(.., |t| takes((Topic, t.name.as_deref().unwrap_or_default(), t.topic_id)));
     let has_any = !parts.topics.insert(taken.collect()).is_empty();
     request.topics = Some(kept);
     Taken { parts: has_any.then(|| parts.into()), is_all: false }
@@ -160,7 +175,8 @@ fn take_offsets(request: &mut OffsetFetchRequest, takes: Takes<'_>) -> Taken {
         request.groups.extract_if(.., |group| takes(named(Group, &group.group_id))).collect();
     for OffsetFetchRequestGroup { group_id, topics, .. } in &mut request.groups {
         let Some(topics) = topics else { continue };
-        let taken: Vec<_> = topics.extract_if(.., |t| takes((Topic, &t.name, t.topic_id))).collect();
+        let taken: Vec<_> =
+            topics.extract_if(.., |t| takes((Topic, &t.name, t.topic_id))).collect();
         if !taken.is_empty() {
             groups.push(OffsetFetchRequestGroup {
                 group_id: group_id.clone(),
@@ -169,7 +185,8 @@ fn take_offsets(request: &mut OffsetFetchRequest, takes: Takes<'_>) -> Taken {
             });
         }
     }
-    let parts = (!groups.is_empty()).then(|| OffsetFetchRequest { groups, ..Default::default() }.into());
+    let parts =
+        (!groups.is_empty()).then(|| OffsetFetchRequest { groups, ..Default::default() }.into());
     Taken { parts, is_all: request.groups.is_empty() }
 }
 

@@ -1,8 +1,10 @@
-//! The response that refuses a request, with the error wherever its API has a place for one (Kafka: `getErrorResponse`).
+//! The response that refuses a request, with the error wherever its API has a place for one (Kafka:
+//! `getErrorResponse`).
 
 use crate::wire::{ErrorCode, Request as Api, Response};
 
-/// Generates [`refusal`]. Each row gets the request and an empty response. The names at the top are for all rows.
+/// Generates [`refusal`]. Each row gets the request and an empty response. The names at the top are
+/// for all rows.
 macro_rules! refusals {
     ($r:ident, $out:ident, $code:ident, $why:ident; $($($api:ident)|+ => $fill:expr;)*) => {
         /// Returns the response that refuses all parts of a request.
@@ -21,7 +23,11 @@ macro_rules! refusals {
 }
 
 /// Adds a result for each item.
-fn each<T: Default, I: IntoIterator>(results: &mut Vec<T>, items: I, fill: impl Fn(&mut T, I::Item)) {
+fn each<T: Default, I: IntoIterator>(
+    results: &mut Vec<T>,
+    items: I,
+    fill: impl Fn(&mut T, I::Item),
+) {
     results.extend(items.into_iter().map(|item| {
         let mut result = T::default();
         fill(&mut result, item);

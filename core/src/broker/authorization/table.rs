@@ -9,7 +9,8 @@ use Need::*;
 /// One condition. Those of an API are checked in order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Need {
-    /// The whole request is refused without this on the cluster, or on the group or transactional id that it is about.
+    /// The whole request is refused without this on the cluster, or on the group or transactional
+    /// id that it is about.
     Whole(Operation, ResourceType),
     /// Each resource of this type in the request's list is refused without this.
     Each(Operation, ResourceType),
@@ -25,7 +26,8 @@ pub(super) enum Need {
     BrokersVersions,
     /// The response is reduced to what the client may describe: see `visibility.rs`.
     Visible,
-    /// The handler decides, since the resources are in its state: a session, a share group's topics, or the tokens.
+    /// The handler decides, since the resources are in its state: a session, a share group's
+    /// topics, or the tokens.
     ByHandler,
 }
 
@@ -69,7 +71,11 @@ const NEEDS: &[(K, &[Need])] = &[
     (K::DeleteAcls, OPERATES),
     (
         K::DescribeConfigs,
-        &[Each(DescribeConfigs, Topic), Each(DescribeConfigs, Group), Each(DescribeConfigs, Cluster)],
+        &[
+            Each(DescribeConfigs, Topic),
+            Each(DescribeConfigs, Group),
+            Each(DescribeConfigs, Cluster),
+        ],
     ),
     (K::AlterConfigs, CONFIGURES),
     (K::AlterReplicaLogDirs, OPERATES),

@@ -15,23 +15,35 @@ pub(super) fn reduce(response: &mut Response, access: &Access<'_>) {
     };
     match response {
         Response::Metadata(r) => {
-            r.topics.retain(|t| t.error_code.is_err() || sees(Topic, t.name.as_deref().unwrap_or_default()));
-            r.topics.iter_mut().for_each(|t| narrow_topic(&mut t.topic_authorized_operations, &t.name));
+            r.topics.retain(|t| {
+                t.error_code.is_err() || sees(Topic, t.name.as_deref().unwrap_or_default())
+            });
+            r.topics
+                .iter_mut()
+                .for_each(|t| narrow_topic(&mut t.topic_authorized_operations, &t.name));
             narrow_cluster(&mut r.cluster_authorized_operations, access);
         }
         // The handler has left out the other topics: its cursor would name them.
         Response::DescribeTopicPartitions(r) => {
-            r.topics.iter_mut().for_each(|t| narrow_topic(&mut t.topic_authorized_operations, &t.name));
+            r.topics
+                .iter_mut()
+                .for_each(|t| narrow_topic(&mut t.topic_authorized_operations, &t.name));
         }
-        Response::DescribeCluster(r) => narrow_cluster(&mut r.cluster_authorized_operations, access),
+        Response::DescribeCluster(r) => {
+            narrow_cluster(&mut r.cluster_authorized_operations, access)
+        }
         Response::OffsetFetch(r) => {
             // A topic without a name is an unknown id of the request.
-            r.groups.iter_mut().for_each(|g| g.topics.retain(|t| t.name.is_empty() || sees(Topic, &t.name)));
+            r.groups
+                .iter_mut()
+                .for_each(|g| g.topics.retain(|t| t.name.is_empty() || sees(Topic, &t.name)));
         }
         Response::ListGroups(r) => r.groups.retain(|g| sees(Group, &g.group_id)),
         Response::CreateTopics(r) => r.topics.iter_mut().for_each(|t| hide_configs(t, access)),
         Response::DescribeTransactions(r) => {
-            r.transaction_states.iter_mut().for_each(|state| state.topics.retain(|t| sees(Topic, &t.topic)));
+            r.transaction_states
+                .iter_mut()
+                .for_each(|state| state.topics.retain(|t| sees(Topic, &t.topic)));
         }
         Response::ListTransactions(r) => {
             r.transaction_states.retain(|t| sees(TransactionalId, &t.transactional_id))
@@ -68,7 +80,8 @@ fn narrow_cluster(operations: &mut i32, access: &Access<'_>) {
 
 fn hide_configs(topic: &mut CreatableTopicResult, access: &Access<'_>) {
     if topic.error_code.is_none() && !access.allows(DescribeConfigs, Topic, &topic.name) {
-        (topic.num_partitions, topic.replication_factor, topic.configs) = (-1, -1, Some(Vec::new()));
+        (topic.num_partitions, topic.replication_factor, topic.configs) =
+            (-1, -1, Some(Vec::new()));
         topic.topic_config_error_code = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
     }
 }

@@ -1,7 +1,8 @@
 //! Requests for a transactional id whose last transaction is still ending.
 //!
-//! Kafka answers them with CONCURRENT_TRANSACTIONS, and the client tries again after a while. Here they first wait until
-//! the markers are written, which mostly takes less time than the client's pause.
+//! Kafka answers them with CONCURRENT_TRANSACTIONS, and the client tries again after a while. Here
+//! they first wait until the markers are written, which mostly takes less time than the client's
+//! pause.
 
 use std::collections::BTreeMap;
 
@@ -53,8 +54,8 @@ impl ConcurrentTransactions {
         });
     }
 
-    /// Lets a request wait, if its response in `outcome` says that a transaction is ending and no other request of its id
-    /// waits. Then its response is dropped.
+    /// Lets a request wait, if its response in `outcome` says that a transaction is ending and no
+    /// other request of its id waits. Then its response is dropped.
     fn hold(&mut self, asked: Asked, id: &Id, until: Instant, outcome: &mut Outcome) {
         let replies = &mut outcome.decision.replies;
         let is_first = !self.waiting.contains_key(id);
@@ -77,7 +78,8 @@ impl ConcurrentTransactions {
 }
 
 impl Broker {
-    /// Handles a request for the transaction coordinator. If the last transaction of its id is still ending, it waits.
+    /// Handles a request for the transaction coordinator. If the last transaction of its id is
+    /// still ending, it waits.
     pub(crate) fn transaction_request(
         &mut self,
         turn: &mut Turn,
@@ -126,8 +128,9 @@ impl Broker {
     }
 }
 
-/// Returns the transactional id of a client's request that needs the end of the transaction before. A broker that adds
-/// partitions must ask again: in the meantime, its own partitions may have got the markers.
+/// Returns the transactional id of a client's request that needs the end of the transaction before.
+/// A broker that adds partitions must ask again: in the meantime, its own partitions may have got
+/// the markers.
 fn transactional_id(request: &Request) -> Option<&str> {
     let id = match request {
         Request::InitProducerId(r) => r.transactional_id.as_deref()?,

@@ -42,8 +42,12 @@ impl GroupTopics for TopicsFor<'_> {
 
     fn is_in_rack(&self, (topic, partition): (TopicId, i32), rack: &str) -> bool {
         let image = self.0.image();
-        let replicas =
-            image.partition(LogId { topic, partition }).into_iter().flat_map(|state| &state.replicas);
-        replicas.filter_map(|id| image.brokers().get(id)).any(|broker| broker.rack.as_deref() == Some(rack))
+        let replicas = image
+            .partition(LogId { topic, partition })
+            .into_iter()
+            .flat_map(|state| &state.replicas);
+        replicas
+            .filter_map(|id| image.brokers().get(id))
+            .any(|broker| broker.rack.as_deref() == Some(rack))
     }
 }

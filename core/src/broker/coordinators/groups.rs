@@ -43,21 +43,27 @@ impl Broker {
         if let Err((code, why)) = self.check_heartbeat(turn, &request) {
             return turn.reply(to, refusal(&request, code, &why));
         }
-        let nameless =
-            if dialect.offsets_topic_ids { self.cluster.name_offsets(&mut request) } else { Vec::new() };
+        let nameless = if dialect.offsets_topic_ids {
+            self.cluster.name_offsets(&mut request)
+        } else {
+            Vec::new()
+        };
         if let Some(topic) = self.cluster.image().topic(topic_names::GROUP_OFFSETS) {
             let limit = self.cluster.topic_config(topic.id).max_message_bytes;
             self.coordinators.groups.limit_facts(limit as usize);
         }
         self.coordinators.groups.configure(self.cluster.image().group_configs());
         let topics = TopicsFor(&self.cluster, from);
-        let mut decision = self.coordinators.groups.handle(turn.now, to, from, dialect, request, &topics);
+        let mut decision =
+            self.coordinators.groups.handle(turn.now, to, from, dialect, request, &topics);
         if dialect.offsets_topic_ids {
             self.cluster.identify_offsets(&mut decision, nameless);
         }
         let missing = decision.missing_topics.take();
         self.carry_out(turn, StateTopic::GroupOffsets, decision);
-        missing.into_iter().for_each(|(group, topics)| self.create_streams_topics(turn, from, group, topics));
+        missing
+            .into_iter()
+            .for_each(|(group, topics)| self.create_streams_topics(turn, from, group, topics));
     }
 
     /// Checks what the group coordinator cannot know about a heartbeat.
@@ -95,7 +101,9 @@ impl Broker {
 }
 
 fn check_names(request: &StreamsGroupHeartbeatRequest) -> Result<(), ApiError> {
-    let internal = |name| topic_names::is_internal(name).then(|| format!("A topology cannot use {name}."));
-    let why = request.topics().find_map(|name| topic_names::refuse(name).or_else(|| internal(name)));
+    let internal =
+        |name| topic_names::is_internal(name).then(|| format!("A topology cannot use {name}."));
+    let why =
+        request.topics().find_map(|name| topic_names::refuse(name).or_else(|| internal(name)));
     why.map_or(Ok(()), |why| Err((ErrorCode::STREAMS_INVALID_TOPOLOGY, why)))
 }

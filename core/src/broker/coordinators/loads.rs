@@ -34,7 +34,8 @@ pub(crate) enum Purpose {
     Replay(Offset),
     /// To answer another broker's fetch of the metadata.
     Serve(ServingRecords),
-    /// To answer a follower's fetch. The number names the answer that waits for the records from this offset on.
+    /// To answer a follower's fetch. The number names the answer that waits for the records from
+    /// this offset on.
     Follower(u64, Offset),
     /// To continue the copy of this log, which ends at this offset, with records of its old log.
     OldRecords(LogId, Offset),
@@ -42,9 +43,16 @@ pub(crate) enum Purpose {
 
 impl Loads {
     /// Reads the first piece of these offsets, to replay them.
-    pub(crate) fn begin(&mut self, turn: &mut Turn, bounds: &Bounds, log: LogId, offsets: Range<Offset>) {
+    pub(crate) fn begin(
+        &mut self,
+        turn: &mut Turn,
+        bounds: &Bounds,
+        log: LogId,
+        offsets: Range<Offset>,
+    ) {
         let Range { start: from, end: upto } = offsets;
-        let range = LogRange { log, from, below: upto, max_bytes: bounds.replay_bytes, at_least_one: true };
+        let range =
+            LogRange { log, from, below: upto, max_bytes: bounds.replay_bytes, at_least_one: true };
 
         self.read(turn, range, Purpose::Replay(upto));
     }
@@ -82,10 +90,11 @@ impl Loads {
         self.retries.extract_if(.., |_, at| *at <= now).map(|(log, _)| log).collect()
     }
 
-    /// Cancels the reads of a log: their results are ignored. Reads for followers continue, since the other partitions
-    /// in the same answer wait for them.
+    /// Cancels the reads of a log: their results are ignored. Reads for followers continue, since
+    /// the other partitions in the same answer wait for them.
     pub(crate) fn cancel(&mut self, log: LogId) {
-        self.under_way.retain(|_, load| load.log != log || matches!(load.purpose, Purpose::Follower(..)));
+        self.under_way
+            .retain(|_, load| load.log != log || matches!(load.purpose, Purpose::Follower(..)));
         self.retries.remove(&log);
     }
 }

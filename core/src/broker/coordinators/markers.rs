@@ -14,8 +14,8 @@ use crate::wire::messages::write_txn_markers::{
 };
 use crate::wire::{ErrorCode, Response};
 
-/// The markers that wait until the decision about their transaction is committed, by the log that stores it. Each has
-/// the end of the decision.
+/// The markers that wait until the decision about their transaction is committed, by the log that
+/// stores it. Each has the end of the decision.
 #[derive(Debug, Default)]
 pub(crate) struct UndecidedMarkers(BTreeMap<LogId, VecDeque<(Offset, Markers)>>);
 
@@ -29,21 +29,23 @@ impl UndecidedMarkers {
         next.map(|(_, markers)| markers)
     }
 
-    /// Forgets the markers of a shard that this broker no longer leads. The next coordinator sends them.
+    /// Forgets the markers of a shard that this broker no longer leads. The next coordinator sends
+    /// them.
     pub(crate) fn forget(&mut self, log: LogId) {
         self.0.remove(&log);
     }
 }
 
 impl Cluster {
-    /// Splits markers by the leaders of their partitions. Under `None` are the partitions without a leader. Deleted
-    /// partitions are left out.
+    /// Splits markers by the leaders of their partitions. Under `None` are the partitions without a
+    /// leader. Deleted partitions are left out.
     fn by_leader(&self, markers: &Markers) -> BTreeMap<Option<BrokerId>, Partitions> {
         let mut parts: BTreeMap<Option<BrokerId>, Partitions> = BTreeMap::new();
         for (name, indexes) in &markers.partitions {
             let Some(topic) = self.image().topic(name) else { continue };
             for index in indexes {
-                let state = usize::try_from(*index).ok().and_then(|index| topic.partitions.get(index));
+                let state =
+                    usize::try_from(*index).ok().and_then(|index| topic.partitions.get(index));
                 if let Some(state) = state {
                     let part = parts.entry(state.leader).or_default();
                     part.entry(name.clone()).or_default().insert(*index);
@@ -55,9 +57,12 @@ impl Cluster {
 }
 
 impl Broker {
-    /// Sends markers once the decision about their transaction, which has just been appended, is committed.
+    /// Sends markers once the decision about their transaction, which has just been appended, is
+    /// committed.
     pub(crate) fn send_markers_once_committed(&mut self, turn: &mut Turn, markers: Markers) {
-        let Some(log) = self.cluster.shard_log(StateTopic::Transactions, markers.shard) else { return };
+        let Some(log) = self.cluster.shard_log(StateTopic::Transactions, markers.shard) else {
+            return;
+        };
         let Some(partition) = self.logs.partitions.get(&log) else { return };
         let end = partition.log.end();
         if partition.log.high() >= end {
@@ -93,7 +98,9 @@ impl Broker {
             let part = Markers { partitions, ..markers.clone() };
             let request = request(&part, coordinator_epoch).into();
             let is_sent = leader.is_some_and(|leader| {
-                self.cluster.ask_broker(turn, leader, &request, Purpose::Markers(part.clone())).is_ok()
+                self.cluster
+                    .ask_broker(turn, leader, &request, Purpose::Markers(part.clone()))
+                    .is_ok()
             });
             if !is_sent {
                 self.markers_written(turn, &part, &part.partitions);
@@ -102,14 +109,20 @@ impl Broker {
     }
 
     /// Handles a leader's response to markers. Without one, they are sent again.
-    pub(crate) fn markers_answered(&mut self, turn: &mut Turn, sent: &Markers, response: Option<Response>) {
+    pub(crate) fn markers_answered(
+        &mut self,
+        turn: &mut Turn,
+        sent: &Markers,
+        response: Option<Response>,
+    ) {
         let Some(Response::WriteTxnMarkers(response)) = response else {
             return self.markers_written(turn, sent, &sent.partitions);
         };
         let mut written = Partitions::new();
         for topic in response.markers.into_iter().flat_map(|marker| marker.topics) {
             // A producer with a newer epoch has begun after the end of this transaction.
-            let is_done = |code| matches!(code, ErrorCode::NONE | ErrorCode::INVALID_PRODUCER_EPOCH);
+            let is_done =
+                |code| matches!(code, ErrorCode::NONE | ErrorCode::INVALID_PRODUCER_EPOCH);
             let done = topic.partitions.iter().filter(|part| is_done(part.error_code));
             written.entry(topic.name).or_default().extend(done.map(|part| part.partition_index));
         }

@@ -30,8 +30,8 @@ use crate::wire::{ErrorCode, Response};
 
 /// The coordinators on this broker.
 pub(crate) struct Coordinators {
-    /// The shards led here whose logs were not completely on disk when this broker began to lead, with their log end
-    /// offsets at that time.
+    /// The shards led here whose logs were not completely on disk when this broker began to lead,
+    /// with their log end offsets at that time.
     pub(crate) shards_behind: BTreeMap<LogId, Offset>,
     pub(crate) groups: Groups,
     pub(crate) transactions: Transactions,
@@ -42,7 +42,8 @@ pub(crate) struct Coordinators {
     pub(crate) share_verdicts: BTreeMap<LogId, VecDeque<(Offset, Served, Verdict)>>,
     /// The requests that waited for a shard that this broker has resigned from in this step.
     pub(crate) share_askers_left: Vec<Served>,
-    /// The streams groups whose topics are being created, by the number of the request, and the last such number.
+    /// The streams groups whose topics are being created, by the number of the request, and the
+    /// last such number.
     pub(crate) creations: (BTreeMap<u64, String>, u64),
     pub(crate) loads: Loads,
     pub(crate) producer_ids: ProducerIds,
@@ -53,7 +54,10 @@ impl Coordinators {
     pub(crate) fn new(config: &BrokerConfig, seed: u64) -> Coordinators {
         Coordinators {
             groups: Groups::new(groups::config(config, seed), config.groups.offsets_partitions),
-            transactions: Transactions::new(transactions::config(config), config.transactions.partitions),
+            transactions: Transactions::new(
+                transactions::config(config),
+                config.transactions.partitions,
+            ),
             concurrent_transactions: ConcurrentTransactions::default(),
             undecided_markers: UndecidedMarkers::default(),
             shares: ShareCoordinator::new(config.groups.share.partitions),
@@ -74,8 +78,8 @@ impl Coordinators {
     }
 }
 
-/// Replaces a response that reports something that was not committed. Returns `None` if it is not from a coordinator,
-/// and not about markers.
+/// Replaces a response that reports something that was not committed. Returns `None` if it is not
+/// from a coordinator, and not about markers.
 pub(super) fn taken_back(response: Response, error: ErrorCode) -> Option<Response> {
     match response {
         Response::InitProducerId(_)
@@ -89,7 +93,8 @@ pub(super) fn taken_back(response: Response, error: ErrorCode) -> Option<Respons
     }
 }
 
-/// The coordinator of the transaction sends all markers again. Those that were written are not written twice.
+/// The coordinator of the transaction sends all markers again. Those that were written are not
+/// written twice.
 fn markers_not_written(mut response: WriteTxnMarkersResponse) -> WriteTxnMarkersResponse {
     let topics = response.markers.iter_mut().flat_map(|marker| &mut marker.topics);
     for partition in topics.flat_map(|topic| &mut topic.partitions) {

@@ -58,7 +58,8 @@ impl Cluster {
 }
 
 impl Broker {
-    /// Handles InitProducerId. The transaction coordinator answers requests with a transactional id.
+    /// Handles InitProducerId. The transaction coordinator answers requests with a transactional
+    /// id.
     pub(crate) fn init_producer_id(
         &mut self,
         turn: &mut Turn,

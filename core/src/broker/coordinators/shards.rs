@@ -1,5 +1,6 @@
-//! The shards of all coordinators: this broker loads those whose partitions it leads, and appends their facts there.
-//! Answers wait until the facts are committed, for `offsets.commit.timeout.ms` at most.
+//! The shards of all coordinators: this broker loads those whose partitions it leads, and appends
+//! their facts there. Answers wait until the facts are committed, for `offsets.commit.timeout.ms`
+//! at most.
 
 use std::time::Duration;
 
@@ -20,7 +21,8 @@ use crate::record::iter::Record;
 use crate::share::coordinator::ShareCoordinator;
 use crate::wire::ErrorCode;
 
-/// The size in bytes at which a batch ends, so that batches are not much larger than those that clients may send.
+/// The size in bytes at which a batch ends, so that batches are not much larger than those that
+/// clients may send.
 const FULL_BATCH_BYTES: usize = 512 << 10;
 /// The sequence number of batches that a coordinator writes for a producer.
 const NO_SEQUENCE: i32 = -1;
@@ -39,7 +41,8 @@ impl Coordinators {
         }
     }
 
-    /// Checks that the state of a shard can change: while the shard is loading, a marker would be lost.
+    /// Checks that the state of a shard can change: while the shard is loading, a marker would be
+    /// lost.
     pub(crate) fn check_shard(&mut self, topic: StateTopic, shard: i32) -> Result<(), ErrorCode> {
         self.of(topic).shard_logs().check_shard(shard)
     }
@@ -55,8 +58,9 @@ impl Coordinators {
         self.loads.cancel(log);
         self.shards_behind.remove(&log);
         self.undecided_markers.forget(log);
-        self.share_askers_left
-            .extend(self.share_verdicts.remove(&log).into_iter().flatten().map(|(_, asker, _)| asker));
+        self.share_askers_left.extend(
+            self.share_verdicts.remove(&log).into_iter().flatten().map(|(_, asker, _)| asker),
+        );
         let answers = self.of(topic).resign(log.partition);
         answers.into_iter().for_each(|answer| turn.reply(answer.to, answer.response));
     }
@@ -68,11 +72,14 @@ impl Broker {
         StateTopic::named(&self.logs.partitions.get(&log)?.topic)
     }
 
-    /// Sets the number of a coordinator's shards to the number of partitions that its topic has, whatever is configured
-    /// today, since the shard of an id depends on it.
+    /// Sets the number of a coordinator's shards to the number of partitions that its topic has,
+    /// whatever is configured today, since the shard of an id depends on it.
     pub(crate) fn count_shards(&mut self, topic: StateTopic) {
         let known = self.cluster.image().topic(topic.name());
-        let Some(count) = known.map(|t| t.partitions.len() as i32).filter(|count| *count > 0) else { return };
+        let Some(count) = known.map(|t| t.partitions.len() as i32).filter(|count| *count > 0)
+        else {
+            return;
+        };
         match topic {
             StateTopic::GroupOffsets => {
                 let config = groups::config(&self.cluster.config, self.cluster.seed);
@@ -85,8 +92,8 @@ impl Broker {
         }
     }
 
-    /// Counts the shards again of each topic that a snapshot of the metadata has replaced. `before` is the previous
-    /// metadata.
+    /// Counts the shards again of each topic that a snapshot of the metadata has replaced. `before`
+    /// is the previous metadata.
     pub(crate) fn count_replaced_shards(&mut self, before: &MetadataImage) {
         for topic in StateTopic::ALL {
             let id = |image: &MetadataImage| image.topic(topic.name()).map(|known| known.id);
@@ -96,19 +103,21 @@ impl Broker {
         }
     }
 
-    /// Becomes the coordinator of the shard in a log, if the log has one. The shard answers requests once its log is
-    /// replayed.
+    /// Becomes the coordinator of the shard in a log, if the log has one. The shard answers
+    /// requests once its log is replayed.
     pub(crate) fn lead_shard(&mut self, turn: &mut Turn, log: LogId) {
         let Some(topic) = self.state_topic(log) else { return };
         let Ok(partition) = self.logs.usable(&self.cluster, log) else { return };
-        let (start, end, flushed) = (partition.log.start(), partition.log.end(), partition.log.flushed());
+        let (start, end, flushed) =
+            (partition.log.start(), partition.log.end(), partition.log.flushed());
         let shards = self.coordinators.of(topic).shard_logs();
         // The shard may already be loading, if it had to wait for the disk.
         if !shards.is_loading(log.partition) {
             shards.lead(log.partition);
         }
         if flushed < end {
-            // Only records on disk are read back, and the previous coordinator may have relied on the rest.
+            // Only records on disk are read back, and the previous coordinator may have relied on
+            // the rest.
             self.coordinators.shards_behind.insert(log, end);
             return;
         }
@@ -132,7 +141,11 @@ impl Broker {
         let Some(topic) = self.state_topic(log) else { return };
         let (shards, header) = (self.coordinators.of(topic).shard_logs(), batch.header());
         if let Some(marker) = Marker::read(batch) {
-            shards.end_transaction(log.partition, marker.producer_id, marker.outcome == Outcome::Commit);
+            shards.end_transaction(
+                log.partition,
+                marker.producer_id,
+                marker.outcome == Outcome::Commit,
+            );
         } else if let Some(key) = record.key {
             let transaction = header.is_transactional().then_some(header.producer_id);
             shards.replay(log.partition, &Fact { key, value: record.value }, transaction);
@@ -149,8 +162,8 @@ impl Broker {
         let skipped = coordinator.shard_logs().skipped(log.partition);
         if skipped > 0 {
             turn.warn(format!(
-                "{}-{}: {skipped} records were skipped, because they are damaged or of a type that this version of \
-                 Quipu does not support; what they store is not in effect",
+                "{}-{}: {skipped} records were skipped, because they are damaged or of a type \
+                 that this version of Quipu does not support; what they store is not in effect",
                 topic.name(),
                 log.partition
             ));
@@ -223,17 +236,27 @@ impl Broker {
     ) {
         let log = self.cluster.shard_log(topic, shard).expect("facts of a shard that is led here");
         let mut batch = match transaction {
-            Some((id, epoch)) => BatchBuilder::new().producer(id, epoch, NO_SEQUENCE).transactional(),
+            Some((id, epoch)) => {
+                BatchBuilder::new().producer(id, epoch, NO_SEQUENCE).transactional()
+            }
             None => BatchBuilder::new(),
         };
-        facts.iter().for_each(|fact| batch.push(turn.now.wall, Some(&fact.key), fact.value.as_deref()));
+        facts
+            .iter()
+            .for_each(|fact| batch.push(turn.now.wall, Some(&fact.key), fact.value.as_deref()));
         self.logs.append(&self.cluster, turn, log, batch.build());
         let shards = self.coordinators.of(topic).shard_logs();
         facts.iter().for_each(|fact| shards.apply(shard, fact, transaction.map(|(id, _)| id)));
     }
 
-    fn answer_after(&mut self, turn: &mut Turn, topic: StateTopic, Answer { to, response, after }: Answer) {
-        let behind = |log: &LogId| self.logs.partitions.get(log).is_some_and(|p| p.log.high() < p.log.end());
+    fn answer_after(
+        &mut self,
+        turn: &mut Turn,
+        topic: StateTopic,
+        Answer { to, response, after }: Answer,
+    ) {
+        let behind =
+            |log: &LogId| self.logs.partitions.get(log).is_some_and(|p| p.log.high() < p.log.end());
         let logs: Vec<LogId> = after
             .into_iter()
             .filter_map(|shard| self.cluster.shard_log(topic, shard))

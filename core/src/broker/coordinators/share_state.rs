@@ -9,14 +9,16 @@ use crate::ids::{LogId, Offset};
 use crate::peer::message::PeerMessage;
 use crate::share::coordinator::{Context, Question, Verdict};
 
-/// The most answers that wait for one shard. Beyond that, nothing more is appended to a log that does not commit.
+/// The most answers that wait for one shard. Beyond that, nothing more is appended to a log that
+/// does not commit.
 const MOST_UNCOMMITTED: usize = 5_000;
 
 impl Broker {
     /// Has `__share_group_state` created, unless it exists.
     pub(crate) fn need_share_state(&mut self, turn: &mut Turn) {
         let mut additions = Additions::default();
-        if let Err((_, why)) = self.cluster.need_state_topic(StateTopic::ShareState, &mut additions) {
+        if let Err((_, why)) = self.cluster.need_state_topic(StateTopic::ShareState, &mut additions)
+        {
             turn.warn(format!("share groups get no records: {why}"));
         }
         self.cluster.ask_for_topics(turn);
@@ -42,7 +44,11 @@ impl Broker {
         };
         let id = self.cluster.await_response(turn, to, Purpose::ShareState(asker));
         id.map(|id| {
-            self.cluster.tell(turn, to, PeerMessage::ShareState { id, group: group.into(), question })
+            self.cluster.tell(
+                turn,
+                to,
+                PeerMessage::ShareState { id, group: group.into(), question },
+            )
         })
         .is_ok()
     }
@@ -58,15 +64,19 @@ impl Broker {
         if !self.logs.is_ready() || !self.cluster.is_new_request(asker.to, &asker.id) {
             return;
         }
-        let log = self.cluster.shard_log(StateTopic::ShareState, self.coordinators.shares.shard_of(group));
+        let log = self
+            .cluster
+            .shard_log(StateTopic::ShareState, self.coordinators.shares.shard_of(group));
         let has_room = |log: &LogId| {
             self.coordinators.share_verdicts.get(log).is_none_or(|all| all.len() < MOST_UNCOMMITTED)
         };
-        let Some(shard) = log.filter(has_room).and_then(|log| self.logs.usable(&self.cluster, log).ok())
+        let Some(shard) =
+            log.filter(has_room).and_then(|log| self.logs.usable(&self.cluster, log).ok())
         else {
             return self.cluster.respond(turn, &asker, encoded(&Verdict::Unavailable));
         };
-        let leader_epoch = &|log| self.cluster.image().partition(log).map(|state| state.leader_epoch.0);
+        let leader_epoch =
+            &|log| self.cluster.image().partition(log).map(|state| state.leader_epoch.0);
         let (log, fresh_epoch) = (shard.log.id(), shard.log.end().0 as i32 & i32::MAX);
         let (decision, verdict) = self.coordinators.shares.ask(
             &Context { now: turn.now.wall, fresh_epoch, leader_epoch },
@@ -76,7 +86,11 @@ impl Broker {
         self.carry_out(turn, StateTopic::ShareState, decision);
         let shard = &self.logs.partitions[&log].log;
         if shard.high() < shard.end() && verdict != Verdict::Unavailable {
-            self.coordinators.share_verdicts.entry(log).or_default().push_back((shard.end(), asker, verdict));
+            self.coordinators.share_verdicts.entry(log).or_default().push_back((
+                shard.end(),
+                asker,
+                verdict,
+            ));
         } else {
             self.cluster.respond(turn, &asker, encoded(&verdict));
         }
@@ -96,18 +110,27 @@ impl Broker {
     }
 
     /// Handles an answer. The frame is empty if none has come.
-    pub(crate) fn share_state_answered(&mut self, turn: &mut Turn, asker: ShareAsker, frame: &[u8]) {
+    pub(crate) fn share_state_answered(
+        &mut self,
+        turn: &mut Turn,
+        asker: ShareAsker,
+        frame: &[u8],
+    ) {
         let verdict = postcard::from_bytes(frame).unwrap_or(Verdict::Unavailable);
         match asker {
-            ShareAsker::Leader(log, group, number) => self.share_stored(turn, &(log, group), number, verdict),
+            ShareAsker::Leader(log, group, number) => {
+                self.share_stored(turn, &(log, group), number, verdict)
+            }
             ShareAsker::Operator(number) => self.offsets_answered(turn, number, verdict),
         }
     }
 
     /// Deletes the state of deleted topics, in one shard or in all.
     pub(crate) fn prune_share_state(&mut self, turn: &mut Turn, shard: Option<i32>) {
-        let decision =
-            self.coordinators.shares.prune(shard, |id| self.cluster.image().topic_by_id(id).is_none());
+        let decision = self
+            .coordinators
+            .shares
+            .prune(shard, |id| self.cluster.image().topic_by_id(id).is_none());
         self.carry_out(turn, StateTopic::ShareState, decision);
     }
 }

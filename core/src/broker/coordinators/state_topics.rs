@@ -1,7 +1,10 @@
-//! The topics in which coordinators store their state. They are created when a client first needs them.
+//! The topics in which coordinators store their state. They are created when a client first needs
+//! them.
 
 use crate::broker::cluster::Cluster;
-use crate::broker::metadata::replication_factor::{OFFSETS_FACTOR, SHARES_FACTOR, TRANSACTIONS_FACTOR};
+use crate::broker::metadata::replication_factor::{
+    OFFSETS_FACTOR, SHARES_FACTOR, TRANSACTIONS_FACTOR,
+};
 use crate::cluster::api_error::ApiError;
 use crate::cluster::creation_limits::Additions;
 use crate::cluster::image::{Configs, MetadataImage};
@@ -94,7 +97,9 @@ impl Cluster {
                 (OFFSETS_FACTOR, groups.offsets_replication_factor),
                 groups.offsets_segment_bytes,
             ),
-            StateTopic::ShareState => (s.partitions, (SHARES_FACTOR, s.replication_factor), s.segment_bytes),
+            StateTopic::ShareState => {
+                (s.partitions, (SHARES_FACTOR, s.replication_factor), s.segment_bytes)
+            }
             StateTopic::Transactions => (
                 transactions.partitions,
                 (TRANSACTIONS_FACTOR, transactions.replication_factor),
@@ -104,7 +109,8 @@ impl Cluster {
         let replication_factor = self
             .factor_on_first_use(factor_config, factor)
             .map_err(|(_, why)| (ErrorCode::COORDINATOR_NOT_AVAILABLE, why))?;
-        // `segment.bytes` has a lower limit that the configs of these topics do not have. A smaller value would be ignored.
+        // `segment.bytes` has a lower limit that the configs of these topics do not have. A smaller
+        // value would be ignored.
         let segment_bytes = segment_bytes.to_string();
         let is_small = validate_topic("segment.bytes", &segment_bytes).is_err();
         let segment_config = if is_small { "internal.segment.bytes" } else { "segment.bytes" };
@@ -114,7 +120,8 @@ impl Cluster {
             (segment_config.to_string(), segment_bytes),
         ]);
         if topic != StateTopic::GroupOffsets {
-            let min_isr = if topic == StateTopic::ShareState { s.min_isr } else { transactions.min_isr };
+            let min_isr =
+                if topic == StateTopic::ShareState { s.min_isr } else { transactions.min_isr };
             configs.insert("min.insync.replicas".to_string(), min_isr.to_string());
         }
         let name = topic.name().to_string();

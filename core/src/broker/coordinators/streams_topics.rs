@@ -1,4 +1,5 @@
-//! Creates the internal topics of a streams group, as if its member had sent CreateTopics: with its ACLs and its quota.
+//! Creates the internal topics of a streams group, as if its member had sent CreateTopics: with its
+//! ACLs and its quota.
 
 use std::sync::Arc;
 
@@ -38,8 +39,8 @@ impl Broker {
         self.route(turn, HeldRequest { to, from: Arc::new(from.clone()), dialect, request });
     }
 
-    /// Takes the results out of this step's effects, and tells the groups why they have failed. `first` is the index of the
-    /// step's first effect.
+    /// Takes the results out of this step's effects, and tells the groups why they have failed.
+    /// `first` is the index of the step's first effect.
     pub(crate) fn take_creation_results(&mut self, turn: &mut Turn, first: usize) {
         if self.coordinators.creations.1 == 0 {
             return;
@@ -58,10 +59,9 @@ impl Broker {
                 continue;
             };
             let Some(group) = self.coordinators.creations.0.remove(&to.seq) else { continue };
-            let failed = created
-                .topics
-                .iter()
-                .find(|t| ![ErrorCode::NONE, ErrorCode::TOPIC_ALREADY_EXISTS].contains(&t.error_code));
+            let failed = created.topics.iter().find(|t| {
+                ![ErrorCode::NONE, ErrorCode::TOPIC_ALREADY_EXISTS].contains(&t.error_code)
+            });
             let why = failed.map(|t| {
                 format!(
                     "{} cannot be created: {}",

@@ -30,7 +30,8 @@ impl Broker {
             let limit = self.cluster.topic_config(topic.id).max_message_bytes;
             self.coordinators.transactions.limit_facts(limit as usize);
         }
-        let (transactions, topics) = (&mut self.coordinators.transactions, Topics(self.cluster.image()));
+        let (transactions, topics) =
+            (&mut self.coordinators.transactions, Topics(self.cluster.image()));
         match request {
             Request::InitProducerId(r) => transactions.init_producer_id(turn.now, to, dialect, r),
             Request::AddPartitionsToTxn(r) => {
@@ -48,10 +49,14 @@ impl Broker {
         }
     }
 
-    /// Appends and applies the facts of an outcome. Its answers and markers wait until the facts are committed.
+    /// Appends and applies the facts of an outcome. Its answers and markers wait until the facts
+    /// are committed.
     pub(crate) fn carry_out_transactions(&mut self, turn: &mut Turn, outcome: Outcome) {
         self.carry_out(turn, StateTopic::Transactions, outcome.decision);
-        outcome.markers.into_iter().for_each(|markers| self.send_markers_once_committed(turn, markers));
+        outcome
+            .markers
+            .into_iter()
+            .for_each(|markers| self.send_markers_once_committed(turn, markers));
     }
 
     /// Gives new producer ids to the transactional ids that wait for one.
@@ -60,7 +65,8 @@ impl Broker {
             let Some(id) = self.coordinators.producer_ids.take() else {
                 return self.ask_for_producer_ids(turn);
             };
-            let outcome = self.coordinators.transactions.producer_id_given(turn.now, ProducerId(id));
+            let outcome =
+                self.coordinators.transactions.producer_id_given(turn.now, ProducerId(id));
             self.carry_out_transactions(turn, outcome);
         }
     }

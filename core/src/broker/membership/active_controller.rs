@@ -1,4 +1,5 @@
-//! The active controller: it handles the messages of brokers, decides what follows, and fences silent brokers.
+//! The active controller: it handles the messages of brokers, decides what follows, and fences
+//! silent brokers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,7 +33,8 @@ pub(crate) const TOPICS_AT_ONCE: usize = 1000;
 #[derive(Debug)]
 pub(crate) struct Active {
     pub(super) liveness: Liveness,
-    /// The broker's configs with the dynamic configs of all brokers, and without the dynamic configs of this one.
+    /// The broker's configs with the dynamic configs of all brokers, and without the dynamic
+    /// configs of this one.
     config: BrokerConfig,
     /// The newest report of each broker, and the run that sent it.
     pub(crate) reports: BTreeMap<BrokerId, (u64, Report)>,
@@ -42,7 +44,8 @@ pub(crate) struct Active {
     pub(super) returning: BTreeMap<BrokerId, membership::RegistrationRequest>,
     /// True if internal topics may get more replicas once a reassignment has ended.
     pub(crate) extends_later: bool,
-    /// The time until which new internal topics wait for voters that have not registered, if it has not passed.
+    /// The time until which new internal topics wait for voters that have not registered, if it has
+    /// not passed.
     pub(crate) awaits_voters_until: Option<Instant>,
     /// The reports about partitions without a leader.
     pub(super) comparisons: LogComparisons,
@@ -62,8 +65,12 @@ impl Cluster {
     }
 
     fn common_config(&self) -> BrokerConfig {
-        let altered =
-            self.controller.draft().broker_configs(ConfigOwner::Cluster).cloned().unwrap_or_default();
+        let altered = self
+            .controller
+            .draft()
+            .broker_configs(ConfigOwner::Cluster)
+            .cloned()
+            .unwrap_or_default();
         self.config.altered(&altered, &Configs::new()).0
     }
 
@@ -73,10 +80,15 @@ impl Cluster {
         ControllerView { image: self.controller.draft(), config }
     }
 
-    fn asked_isr(&self, leader: (BrokerId, Incarnation), log: LogId, proposal: &Proposal) -> AlterPartition {
+    fn asked_isr(
+        &self,
+        leader: (BrokerId, Incarnation),
+        log: LogId,
+        proposal: &Proposal,
+    ) -> AlterPartition {
         let brokers = self.controller.draft().brokers();
-        // A leader may keep a replica in the ISR that it has not heard from in its epoch. Then the registered run is
-        // meant.
+        // A leader may keep a replica in the ISR that it has not heard from in its epoch. Then the
+        // registered run is meant.
         let run = |broker: &BrokerId| brokers.get(broker).map_or(0, |r| r.incarnation);
         let member = |(broker, seen): &(BrokerId, Option<Incarnation>)| IsrMember {
             broker: *broker,
@@ -155,7 +167,8 @@ impl Cluster {
         }
     }
 
-    /// Decides the ISR changes that leaders propose, all on the same state: a second proposal for a partition is stale.
+    /// Decides the ISR changes that leaders propose, all on the same state: a second proposal for a
+    /// partition is stale.
     fn decide_isr(
         &mut self,
         logs: &mut Logs,
@@ -170,10 +183,13 @@ impl Cluster {
                 continue;
             }
             let asked = self.asked_isr((from, run), log, &proposal);
-            let decided = self.deciding(logs, turn.now.mono, |view, _, _| alter_partition(view, &asked));
+            let decided =
+                self.deciding(logs, turn.now.mono, |view, _, _| alter_partition(view, &asked));
             match decided {
                 Some(Ok((fact, _))) => facts.extend(fact),
-                Some(Err((code, _))) => refused.push((log, proposal.partition_epoch, not_changed(code))),
+                Some(Err((code, _))) => {
+                    refused.push((log, proposal.partition_epoch, not_changed(code)))
+                }
                 None => {}
             }
         }
@@ -204,7 +220,13 @@ impl Cluster {
         self.decide_some(logs, turn, facts);
     }
 
-    fn make_topics(&mut self, logs: &mut Logs, turn: &mut Turn, names: &[String], shape: TopicShape) {
+    fn make_topics(
+        &mut self,
+        logs: &mut Logs,
+        turn: &mut Turn,
+        names: &[String],
+        shape: TopicShape,
+    ) {
         let mut additions = self.additions(logs);
         for name in names.iter().take(TOPICS_AT_ONCE) {
             self.auto_create(name, shape, &mut additions);
@@ -216,27 +238,31 @@ impl Cluster {
         self.decide_some(logs, turn, additions.into_facts());
     }
 
-    /// Fences the brokers that were silent for too long, in one decision. If only silent replicas would remain in an
-    /// ISR, it waits until one of them is heard from or has been silent for too long as well. Otherwise a controller
-    /// that is cut off would leave each partition to the replica that it heard from last, which may have lost its disk
-    /// meanwhile.
+    /// Fences the brokers that were silent for too long, in one decision. If only silent replicas
+    /// would remain in an ISR, it waits until one of them is heard from or has been silent for too
+    /// long as well. Otherwise a controller that is cut off would leave each partition to the
+    /// replica that it heard from last, which may have lost its disk meanwhile.
     pub(crate) fn wake_active(&mut self, logs: &mut Logs, turn: &mut Turn) {
         let now = turn.now.mono;
         if self.after_grace(now) > now {
             return;
         }
 
-        let expired = self.deciding(logs, now, |view, liveness, _| liveness.expired(view.image, now));
+        let expired =
+            self.deciding(logs, now, |view, liveness, _| liveness.expired(view.image, now));
         let expired = expired.unwrap_or_default();
         if expired.is_empty() {
             return;
         }
-        // The earlier runs of returning brokers have ended, too. They must not be left as the only ones in sync.
-        let ended: BTreeSet<(BrokerId, u64)> = expired.iter().copied().chain(self.ended_runs()).collect();
+        // The earlier runs of returning brokers have ended, too. They must not be left as the only
+        // ones in sync.
+        let ended: BTreeSet<(BrokerId, u64)> =
+            expired.iter().copied().chain(self.ended_runs()).collect();
         let ended: Vec<(BrokerId, u64)> = ended.into_iter().collect();
         let leaving: Vec<BrokerId> = ended.iter().map(|(broker, _)| *broker).collect();
         let silent = self.silent_brokers(now);
-        // Other replicas may have the records that this broker has lost. They stay in the ISR until it has left.
+        // Other replicas may have the records that this broker has lost. They stay in the ISR until
+        // it has left.
         let has_to_leave_first = self.lost_tail && !self.is_registered();
         if has_to_leave_first || self.view().leaves_only_silent(&leaving, &silent) {
             return self.active.iter_mut().for_each(|active| active.liveness.wait(now));
@@ -264,14 +290,21 @@ impl Cluster {
 }
 
 impl Broker {
-    /// Handles a broker's message to the active controller. Any other broker ignores it, and the sender finds the right
-    /// one.
-    pub(crate) fn controller_asked(&mut self, turn: &mut Turn, from: BrokerId, message: ToController) {
+    /// Handles a broker's message to the active controller. Any other broker ignores it, and the
+    /// sender finds the right one.
+    pub(crate) fn controller_asked(
+        &mut self,
+        turn: &mut Turn,
+        from: BrokerId,
+        message: ToController,
+    ) {
         if self.cluster.active.is_none() {
             return;
         }
         match message {
-            ToController::Register(request) => self.cluster.register(&mut self.logs, turn, from, &request),
+            ToController::Register(request) => {
+                self.cluster.register(&mut self.logs, turn, from, &request)
+            }
             ToController::Heartbeat(beat) => self.heartbeat(turn, from, beat),
             ToController::Report(beat, report) => self.reported(turn, from, beat, report),
             ToController::ProducerIds(run) => {
@@ -343,12 +376,22 @@ impl Broker {
     }
 
     /// Handles a heartbeat with a report.
-    fn reported(&mut self, turn: &mut Turn, from: BrokerId, beat: heartbeats::Heartbeat, report: Report) {
-        let registered = self.cluster.controller.draft().brokers().get(&from).map(|r| r.incarnation);
-        if let Some(active) = self.cluster.active.as_mut().filter(|_| registered == Some(beat.incarnation)) {
+    fn reported(
+        &mut self,
+        turn: &mut Turn,
+        from: BrokerId,
+        beat: heartbeats::Heartbeat,
+        report: Report,
+    ) {
+        let registered =
+            self.cluster.controller.draft().brokers().get(&from).map(|r| r.incarnation);
+        if let Some(active) =
+            self.cluster.active.as_mut().filter(|_| registered == Some(beat.incarnation))
+        {
             active.clocks.reported(from, report.clock, turn.now.mono);
             let (mark, clock) = (report.mark, report.clock);
-            let said = |(run, report): &(u64, Report)| (*run, report.supports, report.voters.clone());
+            let said =
+                |(run, report): &(u64, Report)| (*run, report.supports, report.voters.clone());
             let now = (beat.incarnation, report);
             let is_news = active.reports.get(&from).map(said) != Some(said(&now));
             active.reports.insert(from, now);
@@ -367,7 +410,11 @@ impl Broker {
             }
             if let Some(verdict) = self.cluster.judge_clock(&mut self.logs, turn, from) {
                 let run = Incarnation(beat.incarnation);
-                self.cluster.tell_as_controller(turn, from, FromController::Clock(run, verdict, clock));
+                self.cluster.tell_as_controller(
+                    turn,
+                    from,
+                    FromController::Clock(run, verdict, clock),
+                );
             }
         }
         self.heartbeat(turn, from, beat);

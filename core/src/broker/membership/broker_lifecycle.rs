@@ -1,4 +1,5 @@
-//! The broker as a member of its cluster: it registers, sends heartbeats, and hands over leadership before it stops.
+//! The broker as a member of its cluster: it registers, sends heartbeats, and hands over leadership
+//! before it stops.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,8 +22,8 @@ use crate::time::{Instant, Timestamp};
 
 /// The first version of the brokers' protocol whose heartbeats contain reports.
 const REPORTS: u16 = 3;
-/// How long a shutdown waits until other brokers lead the partitions that this one led, in milliseconds. Docker kills a
-/// container after 10 s, and the disk needs some of that time.
+/// How long a shutdown waits until other brokers lead the partitions that this one led, in
+/// milliseconds. Docker kills a container after 10 s, and the disk needs some of that time.
 const HANDOVER_MS: i64 = 7_000;
 
 /// The state of this broker's membership in its cluster.
@@ -34,7 +35,8 @@ pub(crate) struct Member {
     pub(crate) runs: Vec<u64>,
     /// The marks of the data directory.
     pub(crate) marks: Marks,
-    /// How often the election state was written to this directory. It is the number of the next run.
+    /// How often the election state was written to this directory. It is the number of the next
+    /// run.
     pub(crate) writes: u32,
     endpoints: Vec<Endpoint>,
     peer: PeerAddress,
@@ -49,7 +51,8 @@ pub(crate) struct Member {
     pub(crate) refused: String,
     /// The brokers whose addresses refuse connections and that have sent nothing since.
     pub(crate) absent: BTreeSet<BrokerId>,
-    /// The last leader of the metadata quorum other than this broker, and when its last message arrived.
+    /// The last leader of the metadata quorum other than this broker, and when its last message
+    /// arrived.
     pub(crate) led_by: Option<(BrokerId, Instant)>,
     /// When the active controller last changed, or sent a message.
     pub(crate) controller_heard: Option<Instant>,
@@ -57,11 +60,13 @@ pub(crate) struct Member {
     pub(crate) has_withdrawn: bool,
     /// The earliest time for the next request that other replicas lead.
     pub(crate) next_hand_over: Instant,
-    /// The broker has all ACLs that were committed before this time. A single broker needs no lease.
+    /// The broker has all ACLs that were committed before this time. A single broker needs no
+    /// lease.
     pub(crate) lease: Option<Instant>,
     /// The latest verdict on this broker's wall clock.
     pub(crate) clock: Option<Judged>,
-    /// The new id of the data directory, while it is being written: the directory is an older copy of another one.
+    /// The new id of the data directory, while it is being written: the directory is an older copy
+    /// of another one.
     pub(crate) next_directory: Option<DirectoryId>,
 }
 
@@ -82,7 +87,12 @@ impl Member {
             writes: run,
             endpoints: if config.cluster.is_controller_only { Vec::new() } else { vec![client] },
             peer,
-            others: config.voters.iter().filter(|(id, _)| **id != config.node_id).map(own).collect(),
+            others: config
+                .voters
+                .iter()
+                .filter(|(id, _)| **id != config.node_id)
+                .map(own)
+                .collect(),
             next_beat: None,
             leaves_by: None,
             taken_out: None,
@@ -98,7 +108,8 @@ impl Member {
         }
     }
 
-    /// Returns whether the broker is waiting for others to take over its partitions, so that it can stop.
+    /// Returns whether the broker is waiting for others to take over its partitions, so that it can
+    /// stop.
     pub(crate) fn is_leaving(&self) -> bool {
         self.leaves_by.is_some()
     }
@@ -132,8 +143,9 @@ impl Cluster {
         known.is_some_and(|r| r.incarnation == self.member.run.0 && !r.fenced)
     }
 
-    /// Returns whether the addresses of so many voters refuse connections that no majority is left, as when a whole
-    /// cluster is stopped. The last brokers would wait for the others in vain, and longer than many supervisors allow.
+    /// Returns whether the addresses of so many voters refuse connections that no majority is left,
+    /// as when a whole cluster is stopped. The last brokers would wait for the others in vain, and
+    /// longer than many supervisors allow.
     fn is_left_alone(&self) -> bool {
         let Some(voters) = self.quorum.as_ref().map(Quorum::voters) else { return false };
         let there = voters.nodes().filter(|id| !self.member.absent.contains(id)).count();
@@ -158,9 +170,9 @@ impl Cluster {
         ToController::Report(beat, Report { supports: self.supports, voters, clock, mark })
     }
 
-    /// Handles the removal of this run from the cluster. It does not register again: an operator who unregisters a
-    /// running broker does not want it back before somebody restarts it (Kafka: `BrokerLifecycleManager` registers
-    /// once).
+    /// Handles the removal of this run from the cluster. It does not register again: an operator
+    /// who unregisters a running broker does not want it back before somebody restarts it (Kafka:
+    /// `BrokerLifecycleManager` registers once).
     pub(crate) fn was_unregistered(&mut self, turn: &mut Turn) {
         turn.warn("this broker was unregistered: it leaves the cluster until it is started again");
         self.member.taken_out = Some(self.member.run);
@@ -168,7 +180,13 @@ impl Cluster {
 
     pub(crate) fn registration(&self) -> RegistrationRequest {
         RegistrationRequest {
-            cluster_id: self.config.cluster.id.as_ref().unwrap_or(&self.identity.cluster_id).clone(),
+            cluster_id: self
+                .config
+                .cluster
+                .id
+                .as_ref()
+                .unwrap_or(&self.identity.cluster_id)
+                .clone(),
             broker: self.me,
             incarnation: self.member.run.0,
             directory: self.identity.directory_id,
@@ -186,8 +204,9 @@ impl Cluster {
 }
 
 impl Broker {
-    /// Sets the endpoints that the broker registers for clients. Without them, clients are told port 9092 of the host
-    /// that the other brokers connect to. A dedicated controller registers none.
+    /// Sets the endpoints that the broker registers for clients. Without them, clients are told
+    /// port 9092 of the host that the other brokers connect to. A dedicated controller registers
+    /// none.
     #[must_use]
     pub fn reached_at(mut self, endpoints: Vec<Endpoint>) -> Broker {
         if !self.cluster.config.cluster.is_controller_only {
@@ -201,14 +220,15 @@ impl Broker {
         let now = turn.now.mono;
         if self.cluster.member.leaves_by.is_some_and(|at| at <= now) {
             turn.warn(
-                "the other brokers have not taken over all partitions that this broker leads; it stops \
-                       nevertheless",
+                "the other brokers have not taken over all partitions that this broker leads; it \
+                 stops nevertheless",
             );
             return self.stop_at_once(turn);
         }
         if self.cluster.member.is_leaving() && self.cluster.is_left_alone() {
             turn.info(
-                "too few other brokers run to take over the partitions of this broker: it stops at once",
+                "too few other brokers run to take over the partitions of this broker: it stops \
+                 at once",
             );
             return self.stop_at_once(turn);
         }
@@ -289,11 +309,15 @@ impl Broker {
         }
     }
 
-    /// Asks other brokers to take over before this one stops. Returns whether that is needed and was not requested
-    /// before.
+    /// Asks other brokers to take over before this one stops. Returns whether that is needed and
+    /// was not requested before.
     pub(crate) fn hands_over(&mut self, turn: &mut Turn) -> bool {
         let first = !self.cluster.member.is_leaving();
-        if self.cluster.is_alone() || !self.logs.is_ready() || !first || !self.cluster.is_registered() {
+        if self.cluster.is_alone()
+            || !self.logs.is_ready()
+            || !first
+            || !self.cluster.is_registered()
+        {
             return false;
         }
         self.cluster.member.leaves_by = Some(turn.now.mono.after_ms(HANDOVER_MS));
@@ -301,15 +325,16 @@ impl Broker {
         true
     }
 
-    /// Starts a new run after this broker has lost records that followers may have, in an epoch in which it still
-    /// leads. The active controller gives the new run new leader epochs, so that an offset never holds two different
-    /// records in one epoch.
+    /// Starts a new run after this broker has lost records that followers may have, in an epoch in
+    /// which it still leads. The active controller gives the new run new leader epochs, so that an
+    /// offset never holds two different records in one epoch.
     pub(crate) fn begin_new_run(&mut self, turn: &mut Turn) {
         if self.cluster.controller.draft().level() >= FeatureLevel::RUNS {
             // Writing the election state again gives the new run a number of its own.
             self.drive_quorum(turn, |quorum, _, _, out| quorum.keep_again(out));
         }
-        self.cluster.member.run = Incarnation(incarnation(self.cluster.member.writes, self.cluster.draw()));
+        self.cluster.member.run =
+            Incarnation(incarnation(self.cluster.member.writes, self.cluster.draw()));
         self.cluster.member.marks = Marks::new(self.cluster.member.run.0);
         self.cluster.tell_identity(turn);
         self.replication.new_run(self.cluster.member.run);

@@ -1,5 +1,5 @@
-//! Requests from one broker to another: to the coordinators of transactions and of share state, and to the leaders of
-//! partitions.
+//! Requests from one broker to another: to the coordinators of transactions and of share state, and
+//! to the leaders of partitions.
 
 use bytes::Bytes;
 
@@ -13,10 +13,13 @@ use crate::ids::{BrokerId, ConnId};
 use crate::peer::message::{PeerMessage, RequestId};
 use crate::replica::messages::Incarnation;
 use crate::wire::dialect::Dialect;
-use crate::wire::frame::{RequestHeader, decode_request, decode_response, encode_request, encode_response};
+use crate::wire::frame::{
+    RequestHeader, decode_request, decode_response, encode_request, encode_response,
+};
 use crate::wire::{ApiKey, Out, Request as Api};
 
-/// The versions of the requests. They belong to version 3 of the brokers' protocol, whatever clients use by now.
+/// The versions of the requests. They belong to version 3 of the brokers' protocol, whatever
+/// clients use by now.
 const VERSIONS: [(ApiKey, i16); 3] =
     [(ApiKey::ListOffsets, 7), (ApiKey::AddPartitionsToTxn, 5), (ApiKey::WriteTxnMarkers, 2)];
 /// The connection id of requests from other brokers. No client has it.
@@ -68,7 +71,8 @@ impl Cluster {
         Ok(RequestId { run: self.member.run, number, settled })
     }
 
-    /// Returns whether a request arrives for the first time, and was not left in the network by an earlier run.
+    /// Returns whether a request arrives for the first time, and was not left in the network by an
+    /// earlier run.
     pub(crate) fn is_new_request(&mut self, from: BrokerId, id: &RequestId) -> bool {
         self.is_current_run(from, id.run) && self.requests.is_new(from, id)
     }
@@ -84,13 +88,13 @@ impl Cluster {
         if of == self.me { run == self.member.run } else { registered == Some(run.0) }
     }
 
-    /// Sends this step's replies to requests of brokers back to them. `first` is the index of the step's first effect.
+    /// Sends this step's replies to requests of brokers back to them. `first` is the index of the
+    /// step's first effect.
     pub(crate) fn return_responses(&mut self, turn: &mut Turn, first: usize) {
         if self.requests.served.is_empty() {
             return;
         }
-        let is_brokers =
-            |effect: &mut Effect| matches!(effect, Effect::Reply { to, .. } if to.conn == OF_BROKERS);
+        let is_brokers = |effect: &mut Effect| matches!(effect, Effect::Reply { to, .. } if to.conn == OF_BROKERS);
         let replies: Vec<Effect> = turn.out.extract_if(first.., is_brokers).collect();
         for reply in replies {
             let Effect::Reply { to: Caller { seq, .. }, response } = reply else { continue };
@@ -117,11 +121,14 @@ impl Broker {
         }
         let (header, api) = match decode_request(&Bytes::from(frame)) {
             Ok(read) => read,
-            Err(why) => return turn.warn(format!("a request of broker {from} cannot be read: {why}")),
+            Err(why) => {
+                return turn.warn(format!("a request of broker {from} cannot be read: {why}"));
+            }
         };
         let seq = self.cluster.requests.next_number();
         self.cluster.requests.served.insert(seq, Served { to: from, id });
-        let (to, dialect) = (Caller { conn: OF_BROKERS, seq }, Dialect::of(api.key(), header.version));
+        let (to, dialect) =
+            (Caller { conn: OF_BROKERS, seq }, Dialect::of(api.key(), header.version));
         match api {
             Api::AddPartitionsToTxn(_) => self.transaction_request(turn, to, dialect, api),
             Api::WriteTxnMarkers(markers) => self.write_txn_markers(turn, to, markers),
@@ -158,11 +165,14 @@ impl Broker {
         }
     }
 
-    /// Gives up the requests to a broker after the link to it broke. They may be lost, and are sent again.
+    /// Gives up the requests to a broker after the link to it broke. They may be lost, and are sent
+    /// again.
     pub(crate) fn broker_requests_lost(&mut self, turn: &mut Turn, broker: BrokerId) {
         let waiting = &mut self.cluster.requests.waiting;
-        let lost: Vec<Waiting> =
-            waiting.extract_if(.., |_, waiting| waiting.to == broker).map(|(_, waiting)| waiting).collect();
+        let lost: Vec<Waiting> = waiting
+            .extract_if(.., |_, waiting| waiting.to == broker)
+            .map(|(_, waiting)| waiting)
+            .collect();
         lost.into_iter()
             .for_each(|waiting| self.continue_after_response(turn, waiting.purpose, Bytes::new()));
     }
@@ -173,14 +183,19 @@ impl Broker {
         if !self.logs.is_ready() {
             return;
         }
-        let response = |key| decode_response(key, version(key), &frame).ok().map(|(_, response)| response);
+        let response =
+            |key| decode_response(key, version(key), &frame).ok().map(|(_, response)| response);
         match purpose {
             Purpose::Verify(transactional_id) => {
                 self.write_verified(turn, &transactional_id, response(ApiKey::AddPartitionsToTxn))
             }
-            Purpose::Markers(sent) => self.markers_answered(turn, &sent, response(ApiKey::WriteTxnMarkers)),
+            Purpose::Markers(sent) => {
+                self.markers_answered(turn, &sent, response(ApiKey::WriteTxnMarkers))
+            }
             Purpose::ShareState(asker) => self.share_state_answered(turn, asker, &frame),
-            Purpose::ShareLag(number) => self.ends_listed(turn, number, response(ApiKey::ListOffsets)),
+            Purpose::ShareLag(number) => {
+                self.ends_listed(turn, number, response(ApiKey::ListOffsets))
+            }
         }
     }
 }

@@ -1,5 +1,5 @@
-//! Checks of the wall clock: a broker deletes nothing by a clock that the other brokers do not agree with, and a broker
-//! with a wrong clock leads no partition that another replica can lead.
+//! Checks of the wall clock: a broker deletes nothing by a clock that the other brokers do not
+//! agree with, and a broker with a wrong clock leads no partition that another replica can lead.
 
 use crate::broker::cluster::Cluster;
 use crate::broker::logs::Logs;
@@ -14,8 +14,9 @@ use crate::time::{Instant, Now, Timestamp};
 /// The number of heartbeat intervals for which a verdict is valid.
 const VERDICT_BEATS: i64 = 20;
 
-/// The latest verdict on this broker's clock: when it arrived by the monotonic clock, and what the wall clock showed when
-/// the broker reported it. A verdict from before a jump therefore proves nothing, however late it arrives.
+/// The latest verdict on this broker's clock: when it arrived by the monotonic clock, and what the
+/// wall clock showed when the broker reported it. A verdict from before a jump therefore proves
+/// nothing, however late it arrives.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Judged {
     verdict: ClockVerdict,
@@ -23,7 +24,8 @@ pub(crate) struct Judged {
 }
 
 impl Judged {
-    /// Returns whether the wall clock has moved against the monotonic clock since the verdict, as after a jump.
+    /// Returns whether the wall clock has moved against the monotonic clock since the verdict, as
+    /// after a jump.
     fn has_jumped(&self, now: Now, most_ms: i64) -> bool {
         let passed = now.mono.since(self.at.mono).as_millis() as i64;
         let shown = now.wall.0.saturating_sub(self.at.wall.0);
@@ -32,20 +34,28 @@ impl Judged {
 }
 
 impl Cluster {
-    /// Handles the active controller's verdict on this broker's clock, which showed `clock` in the broker's report.
-    pub(crate) fn clock_judged(&mut self, turn: &mut Turn, verdict: ClockVerdict, clock: Timestamp) {
+    /// Handles the active controller's verdict on this broker's clock, which showed `clock` in the
+    /// broker's report.
+    pub(crate) fn clock_judged(
+        &mut self,
+        turn: &mut Turn,
+        verdict: ClockVerdict,
+        clock: Timestamp,
+    ) {
         let before = self.member.clock.map(|judged| judged.verdict);
         self.member.clock = Some(Judged { verdict, at: Now { wall: clock, ..turn.now } });
-        let changed = before.map(|v| std::mem::discriminant(&v)) != Some(std::mem::discriminant(&verdict));
+        let changed =
+            before.map(|v| std::mem::discriminant(&v)) != Some(std::mem::discriminant(&verdict));
         match verdict {
             ClockVerdict::Wrong { ahead_ms } if changed => turn.warn(format!(
-                "the clock of this machine is {}: this broker deletes no records by their age, and other replicas lead where they can. \
-                 Set the clock, for example with NTP",
+                "the clock of this machine is {}: this broker deletes no records by their age, \
+                 and other replicas lead where they can. Set the clock, for example with NTP",
                 shown(ahead_ms)
             )),
             ClockVerdict::Unknown if changed => turn.warn(
-                "the clocks of the brokers differ, and no majority of them agrees: no broker deletes records by their age. Set the \
-                 clocks of all machines, for example with NTP",
+                "the clocks of the brokers differ, and no majority of them agrees: no broker \
+                 deletes records by their age. Set the clocks of all machines, for example with \
+                 NTP",
             ),
             ClockVerdict::Right { .. } if changed && before.is_some() => {
                 turn.info("the clock of this machine agrees with the other brokers again");
@@ -54,9 +64,9 @@ impl Cluster {
         }
     }
 
-    /// Returns whether records, producers and offsets may be deleted by their age now. A standalone broker trusts its
-    /// clock, since it has no other to compare with. So does a cluster during an upgrade, while its active controller
-    /// may not compare clocks yet.
+    /// Returns whether records, producers and offsets may be deleted by their age now. A standalone
+    /// broker trusts its clock, since it has no other to compare with. So does a cluster during an
+    /// upgrade, while its active controller may not compare clocks yet.
     pub(crate) fn clock_is_trusted(&self, now: Now) -> bool {
         let is_compared =
             self.member.clock.is_some() || self.controller.image().level() > FeatureLevel::FIRST;
@@ -72,8 +82,8 @@ impl Cluster {
         })
     }
 
-    /// Returns how many milliseconds this clock is ahead of the other brokers. `None` before the first verdict,
-    /// `Some(None)` if no majority of the clocks agrees.
+    /// Returns how many milliseconds this clock is ahead of the other brokers. `None` before the
+    /// first verdict, `Some(None)` if no majority of the clocks agrees.
     pub(crate) fn clock_ahead_ms(&self) -> Option<Option<i64>> {
         Some(match self.member.clock?.verdict {
             ClockVerdict::Right { ahead_ms } | ClockVerdict::Wrong { ahead_ms } => Some(ahead_ms),
@@ -93,34 +103,43 @@ impl Cluster {
     fn leaders_to_move(&self, broker: BrokerId, now: Instant) -> Vec<Fact> {
         let view = self.view();
         let successor = |state: &PartitionState| {
-            let mut others = state.isr.iter().filter(|id| **id != broker && view.image.is_active(**id));
-            others.find(|id| !self.has_wrong_clock(**id) && !self.has_disk_trouble(**id, now)).copied()
+            let mut others =
+                state.isr.iter().filter(|id| **id != broker && view.image.is_active(**id));
+            others
+                .find(|id| !self.has_wrong_clock(**id) && !self.has_disk_trouble(**id, now))
+                .copied()
         };
         let led = view.image.partitions().filter(|(.., state)| state.leader == Some(broker));
         let moved = led.filter_map(|(topic, partition, state)| {
-            let change =
-                PartitionChange { leader: Some(Some(successor(state)?)), ..PartitionChange::default() };
+            let change = PartitionChange {
+                leader: Some(Some(successor(state)?)),
+                ..PartitionChange::default()
+            };
             Some(Fact::PartitionChanged { topic: topic.id, partition, change })
         });
         moved.take(self.bounds.elections_at_once).collect()
     }
 
-    /// Returns the active controller's verdict on the clock of a broker that has reported it. Once in each heartbeat
-    /// interval, this compares all clocks and moves leadership away from brokers with a wrong clock.
+    /// Returns the active controller's verdict on the clock of a broker that has reported it. Once
+    /// in each heartbeat interval, this compares all clocks and moves leadership away from brokers
+    /// with a wrong clock.
     pub(crate) fn judge_clock(
         &mut self,
         logs: &mut Logs,
         turn: &mut Turn,
         broker: BrokerId,
     ) -> Option<ClockVerdict> {
-        let (interval, most) = (self.config.cluster.heartbeat_ms, self.config.cluster.clock_offset_ms);
+        let (interval, most) =
+            (self.config.cluster.heartbeat_ms, self.config.cluster.clock_offset_ms);
         let active = self.active.as_mut()?;
         if active.clocks.are_due(turn.now.mono, interval) {
             let brokers = self.controller.draft().brokers();
             let live = brokers.iter().filter(|(_, r)| r.is_active());
             let live: Vec<BrokerId> = live.map(|(id, _)| *id).collect();
             active.clocks.compare(live.iter().copied(), brokers.len(), turn.now.mono, most);
-            for wrong in live.into_iter().filter(|id| self.has_wrong_clock(*id)).collect::<Vec<BrokerId>>() {
+            for wrong in
+                live.into_iter().filter(|id| self.has_wrong_clock(*id)).collect::<Vec<BrokerId>>()
+            {
                 self.move_leaders_from(logs, turn, wrong);
             }
         }
@@ -131,7 +150,8 @@ impl Cluster {
         let moved = self.leaders_to_move(broker, turn.now.mono);
         if !moved.is_empty() {
             turn.warn(format!(
-                "the clock of broker {broker} is wrong: other replicas lead {} partitions that it led",
+                "the clock of broker {broker} is wrong: other replicas lead {} partitions that it \
+                 led",
                 moved.len()
             ));
             self.decide(logs, turn, moved);

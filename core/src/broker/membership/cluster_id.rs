@@ -1,5 +1,5 @@
-//! The cluster that this broker belongs to: the one that its metadata log names, or the one that it was as a standalone
-//! broker.
+//! The cluster that this broker belongs to: the one that its metadata log names, or the one that it
+//! was as a standalone broker.
 
 use crate::broker::Broker;
 use crate::broker::cluster::Cluster;
@@ -36,7 +36,8 @@ impl Cluster {
         }
     }
 
-    /// Joins a cluster permanently. The cluster id that the directory had before was made up by this broker.
+    /// Joins a cluster permanently. The cluster id that the directory had before was made up by
+    /// this broker.
     fn join_cluster(&mut self, turn: &mut Turn, cluster: String) {
         let news = !self.belongs || self.identity.cluster_id != cluster;
         self.belongs = true;
@@ -52,10 +53,11 @@ impl Cluster {
 
     /// Determines the cluster at startup, once the metadata log is replayed.
     ///
-    /// For a voter, it is enough that the log names a cluster, even if it is not known yet whether that was committed:
-    /// only all voters together form a cluster, and none of them votes for another first leader once its log contains
-    /// this. Nobody waits for the log of a broker without a vote. Such a broker must have taken part in the cluster,
-    /// and it does so only by committed metadata.
+    /// For a voter, it is enough that the log names a cluster, even if it is not known yet whether
+    /// that was committed: only all voters together form a cluster, and none of them votes for
+    /// another first leader once its log contains this. Nobody waits for the log of a broker
+    /// without a vote. Such a broker must have taken part in the cluster, and it does so only by
+    /// committed metadata.
     pub(crate) fn find_cluster(&mut self, logs: &Logs, turn: &mut Turn) {
         let formed = self.controller.draft().cluster_id().map(str::to_owned);
         let log = &logs.partitions[&LogId::METADATA].log;
@@ -65,10 +67,12 @@ impl Cluster {
                 self.join_cluster(turn, cluster)
             }
             Some(_) => {}
-            // This broker was a cluster of its own, and its clients know it as that: others may join it, but it joins
-            // no other cluster. An observer's log is the beginning of another cluster's, unless the observer wrote it
-            // itself.
-            None if self.is_alone() || has_decided && (self.config.is_voter() || self.was_alone()) => {
+            // This broker was a cluster of its own, and its clients know it as that: others may
+            // join it, but it joins no other cluster. An observer's log is the beginning of another
+            // cluster's, unless the observer wrote it itself.
+            None if self.is_alone()
+                || has_decided && (self.config.is_voter() || self.was_alone()) =>
+            {
                 self.join_cluster(turn, self.identity.cluster_id.clone());
             }
             None => {}
@@ -79,15 +83,16 @@ impl Cluster {
     pub(crate) fn check_cluster_id(&self) -> Result<(), String> {
         match (self.cluster_id(), &self.config.cluster.id) {
             (Some(found), Some(given)) if found != given => Err(format!(
-                "the data directory belongs to the cluster {found}, but quipu.cluster.id (CLUSTER_ID, \
-                 KAFKA_KRAFT_CLUSTER_ID) is {given}. Use this cluster's own volume, or correct or remove the setting"
+                "the data directory belongs to the cluster {found}, but quipu.cluster.id \
+                 (CLUSTER_ID, KAFKA_KRAFT_CLUSTER_ID) is {given}. Use this cluster's own volume, \
+                 or correct or remove the setting"
             )),
             _ => Ok(()),
         }
     }
 
-    /// Returns whether this directory belonged to a cluster member: it has a snapshot, a registration, or other logs
-    /// than the metadata log.
+    /// Returns whether this directory belonged to a cluster member: it has a snapshot, a
+    /// registration, or other logs than the metadata log.
     fn has_taken_part(&self, logs: &Logs) -> bool {
         let registered = self.controller.draft().brokers().get(&self.me);
         self.image().cluster_id().is_some()
@@ -97,7 +102,8 @@ impl Cluster {
 }
 
 impl Broker {
-    /// Returns how this broker introduces itself to its peers. It names no cluster yet: [`Effect::Cluster`] does.
+    /// Returns how this broker introduces itself to its peers. It names no cluster yet:
+    /// [`Effect::Cluster`] does.
     pub fn me(&self) -> Me {
         let incarnation = self.cluster.member.run.0;
         let (directory, address) =

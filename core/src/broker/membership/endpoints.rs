@@ -1,5 +1,5 @@
-//! The addresses that clients get for brokers, the controller and group coordinators, and the addresses between
-//! brokers.
+//! The addresses that clients get for brokers, the controller and group coordinators, and the
+//! addresses between brokers.
 
 use std::collections::BTreeMap;
 
@@ -16,9 +16,9 @@ use crate::time::Instant;
 pub(crate) type Reached = (BrokerId, String, u16, Option<String>);
 
 impl Cluster {
-    /// Returns the active brokers, with their addresses for the client's listener. A standalone broker returns only
-    /// itself. If no broker is active, returns all registered ones, since a client without any address cannot ask
-    /// again.
+    /// Returns the active brokers, with their addresses for the client's listener. A standalone
+    /// broker returns only itself. If no broker is active, returns all registered ones, since a
+    /// client without any address cannot ask again.
     pub(crate) fn reached_by(&self, from: &Client) -> Vec<Reached> {
         if self.is_alone() {
             let (host, port) = from.advertised.clone();
@@ -34,7 +34,8 @@ impl Cluster {
     }
 
     fn told_of(&self, from: &Client, wanted: impl Fn(BrokerId, bool) -> bool) -> Vec<Reached> {
-        let brokers = self.controller.image().brokers().iter().filter(|(id, r)| wanted(**id, r.fenced));
+        let brokers =
+            self.controller.image().brokers().iter().filter(|(id, r)| wanted(**id, r.fenced));
         let told = brokers.filter_map(|(id, registration)| {
             let at = self.endpoint_for(from, &registration.endpoints)?;
             Some((*id, at.host.clone(), at.port, registration.rack.clone()))
@@ -42,12 +43,14 @@ impl Cluster {
         told.collect()
     }
 
-    /// Returns the endpoint with the name of the listener that this client uses (Kafka: `listener.name`), or the first
-    /// one if there is none of that name.
+    /// Returns the endpoint with the name of the listener that this client uses (Kafka:
+    /// `listener.name`), or the first one if there is none of that name.
     fn endpoint_for<'a>(&self, from: &Client, endpoints: &'a [Endpoint]) -> Option<&'a Endpoint> {
         let mine = self.member.endpoints().iter();
         let name = mine
-            .filter(|e| (e.host.as_str(), e.port) == (from.advertised.0.as_str(), from.advertised.1))
+            .filter(|e| {
+                (e.host.as_str(), e.port) == (from.advertised.0.as_str(), from.advertised.1)
+            })
             .map(|e| e.listener.as_str())
             .next();
         endpoints.iter().find(|e| Some(e.listener.as_str()) == name).or(endpoints.first())
@@ -59,8 +62,8 @@ impl Cluster {
             matches!(fact, Fact::BrokerRegistered { .. } | Fact::BrokerUnregistered { .. });
     }
 
-    /// Publishes the addresses of the other brokers if they have changed. The addresses of voters come from the
-    /// configs, all others from the registrations.
+    /// Publishes the addresses of the other brokers if they have changed. The addresses of voters
+    /// come from the configs, all others from the registrations.
     pub(crate) fn tell_addresses(&mut self, turn: &mut Turn) {
         let registered = self.controller.image().brokers().iter();
         let at = registered.filter_map(|(id, r)| Some((*id, r.peer.as_ref()?)));
@@ -78,21 +81,27 @@ impl Cluster {
         self.image().brokers().get(&node).is_some_and(Registration::is_controller_only)
     }
 
-    /// Returns the controller id for clients. It may be any broker, since any broker accepts requests for the
-    /// controller.
+    /// Returns the controller id for clients. It may be any broker, since any broker accepts
+    /// requests for the controller.
     pub(crate) fn controller_told(&self) -> i32 {
-        let active =
-            self.known_controller().filter(|id| self.alive.contains_key(id) && !self.is_controller_only(*id));
+        let active = self
+            .known_controller()
+            .filter(|id| self.alive.contains_key(id) && !self.is_controller_only(*id));
         active.unwrap_or(self.me).0
     }
 }
 
 impl Broker {
-    /// Returns the brokers for a Metadata response: the active ones, and those that were active a moment ago.
+    /// Returns the brokers for a Metadata response: the active ones, and those that were active a
+    /// moment ago.
     pub(crate) fn listed(&self, now: Instant, from: &Client) -> Vec<Reached> {
-        let listed = self
-            .cluster
-            .told_of(from, |broker, fenced| !fenced || self.waiting.metadata.was_there(broker, now));
-        if self.cluster.is_alone() || listed.is_empty() { self.cluster.reached_by(from) } else { listed }
+        let listed = self.cluster.told_of(from, |broker, fenced| {
+            !fenced || self.waiting.metadata.was_there(broker, now)
+        });
+        if self.cluster.is_alone() || listed.is_empty() {
+            self.cluster.reached_by(from)
+        } else {
+            listed
+        }
     }
 }

@@ -1,8 +1,10 @@
-//! The active controller fences the brokers that ask for it, once other brokers are shown to do better.
+//! The active controller fences the brokers that ask for it, once other brokers are shown to do
+//! better.
 //!
-//! All disks of a cluster may be slow at once, and fencing would then only add elections to the wait. So the controller
-//! first appends a record that changes nothing. A broker that has applied it is alive, and has written to its disk
-//! since the request. A controller that asks to be fenced itself resigns, and its successor decides.
+//! All disks of a cluster may be slow at once, and fencing would then only add elections to the
+//! wait. So the controller first appends a record that changes nothing. A broker that has applied
+//! it is alive, and has written to its disk since the request. A controller that asks to be fenced
+//! itself resigns, and its successor decides.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,8 +16,9 @@ use crate::cluster::heartbeats::{self, Heartbeat};
 use crate::ids::{BrokerId, Offset};
 use crate::time::Instant;
 
-/// The controller looks at the requests this often within `quipu.disk.timeout.ms`, and grants them at the second look
-/// that finds other brokers working. Disks that recover at about the same time therefore cause no failover.
+/// The controller looks at the requests this often within `quipu.disk.timeout.ms`, and grants them
+/// at the second look that finds other brokers working. Disks that recover at about the same time
+/// therefore cause no failover.
 const LOOKS: u32 = 10;
 
 /// The requests to be fenced that are not granted yet.
@@ -40,9 +43,13 @@ impl FenceRequests {
 }
 
 impl Broker {
-    /// Handles the part of a heartbeat that asks for fencing, and returns the heartbeat without a request that is not
-    /// granted. Returns `None` if this controller has resigned.
-    pub(crate) fn weigh_fence_request(&mut self, turn: &mut Turn, beat: Heartbeat) -> Option<Heartbeat> {
+    /// Handles the part of a heartbeat that asks for fencing, and returns the heartbeat without a
+    /// request that is not granted. Returns `None` if this controller has resigned.
+    pub(crate) fn weigh_fence_request(
+        &mut self,
+        turn: &mut Turn,
+        beat: Heartbeat,
+    ) -> Option<Heartbeat> {
         if !self.cluster.is_unfenced_run(beat.broker, beat.incarnation) {
             let requests = &mut self.cluster.active.as_mut()?.fence_requests;
             requests.asking.retain(|id, run| (*id, *run) != (beat.broker, beat.incarnation));
@@ -58,13 +65,19 @@ impl Broker {
             self.cluster.grant_fence_requests(&mut self.logs, turn);
         }
 
-        Some(Heartbeat { wants_fence: !self.cluster.is_unfenced_run(beat.broker, beat.incarnation), ..beat })
+        Some(Heartbeat {
+            wants_fence: !self.cluster.is_unfenced_run(beat.broker, beat.incarnation),
+            ..beat
+        })
     }
 
-    /// Resigns as the active controller without a proof, if a majority of the voters has had the time to report a stall
-    /// too, and has not. They cannot get the proof if it, or a record before it, is not in this broker's memory.
+    /// Resigns as the active controller without a proof, if a majority of the voters has had the
+    /// time to report a stall too, and has not. They cannot get the proof if it, or a record before
+    /// it, is not in this broker's memory.
     pub(crate) fn resign_if_only_this_disk_hangs(&mut self, turn: &mut Turn) {
-        let (Some(active), Some(quorum)) = (&self.cluster.active, &self.cluster.quorum) else { return };
+        let (Some(active), Some(quorum)) = (&self.cluster.active, &self.cluster.quorum) else {
+            return;
+        };
         let now = turn.now.mono;
         let timeout = self.cluster.config.disk_timeout;
         if self.disk_busy_for(now) < timeout * 2 + timeout / LOOKS {
@@ -72,8 +85,9 @@ impl Broker {
         }
 
         let late = self.cluster.late_brokers(now);
-        let seems_well =
-            |id: &BrokerId| *id != self.cluster.me && !late.contains(id) && !active.fence_requests.asks(*id);
+        let seems_well = |id: &BrokerId| {
+            *id != self.cluster.me && !late.contains(id) && !active.fence_requests.asks(*id)
+        };
         if quorum.voters().are_majority(quorum.voters().nodes().filter(seems_well).count()) {
             self.resign_for_disk(turn);
         }
@@ -93,7 +107,9 @@ impl Cluster {
     }
 
     fn note_fence_request(&mut self, logs: &mut Logs, turn: &mut Turn, beat: Heartbeat) {
-        let Some(requests) = self.active.as_mut().map(|active| &mut active.fence_requests) else { return };
+        let Some(requests) = self.active.as_mut().map(|active| &mut active.fence_requests) else {
+            return;
+        };
         if !beat.wants_fence {
             requests.asking.remove(&beat.broker);
             if beat.applied >= requests.proof {
@@ -118,18 +134,24 @@ impl Cluster {
     /// Returns the runs that ask to be fenced and are not yet.
     fn asking_runs(&self) -> Vec<(BrokerId, u64)> {
         let asking = self.active.iter().flat_map(|active| &active.fence_requests.asking);
-        asking.map(|(id, run)| (*id, *run)).filter(|(id, run)| self.is_unfenced_run(*id, *run)).collect()
+        asking
+            .map(|(id, run)| (*id, *run))
+            .filter(|(id, run)| self.is_unfenced_run(*id, *run))
+            .collect()
     }
 
     /// Returns whether a node has shown that it works, and is still active.
     fn is_working(&self, node: BrokerId) -> bool {
-        let has_shown =
-            self.active.as_ref().is_some_and(|active| active.fence_requests.working.contains(&node));
+        let has_shown = self
+            .active
+            .as_ref()
+            .is_some_and(|active| active.fence_requests.working.contains(&node));
         has_shown && self.controller.draft().brokers().get(&node).is_some_and(|known| !known.fenced)
     }
 
-    /// Looks at the requests if that is due. Returns whether this look and the one before it have found a broker that
-    /// works, and no partition that would be left to replicas of which nothing is known.
+    /// Looks at the requests if that is due. Returns whether this look and the one before it have
+    /// found a broker that works, and no partition that would be left to replicas of which nothing
+    /// is known.
     fn others_can_take_over(&mut self, now: Instant) -> bool {
         if self.active.as_ref().is_none_or(|active| now < active.fence_requests.next_look) {
             return false;
@@ -150,20 +172,23 @@ impl Cluster {
         std::mem::replace(&mut requests.was_possible, is_possible) && is_possible
     }
 
-    /// Returns whether this controller asks to be fenced, and the voters that work can elect another one.
+    /// Returns whether this controller asks to be fenced, and the voters that work can elect
+    /// another one.
     fn should_resign(&self) -> bool {
         let (Some(active), Some(quorum)) = (&self.active, &self.quorum) else { return false };
         let working = quorum.voters().nodes().filter(|id| self.is_working(*id)).count();
         active.fence_requests.asks(self.me) && quorum.voters().are_majority(working)
     }
 
-    /// Fences all brokers that ask in one decision, so that none of them remains as the only in-sync replica.
+    /// Fences all brokers that ask in one decision, so that none of them remains as the only
+    /// in-sync replica.
     fn grant_fence_requests(&mut self, logs: &mut Logs, turn: &mut Turn) {
         let asking = self.asking_runs();
         for (broker, _) in &asking {
             turn.warn(format!(
-                "broker {broker} is fenced at its own request: its disk does not work, or it receives nothing from \
-                 this controller; other replicas become leaders of its partitions"
+                "broker {broker} is fenced at its own request: its disk does not work, or it \
+                 receives nothing from this controller; other replicas become leaders of its \
+                 partitions"
             ));
         }
 

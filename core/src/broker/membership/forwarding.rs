@@ -1,5 +1,5 @@
-//! Forwarding (KIP-590): any broker accepts admin requests that only the active controller can decide or answer, and
-//! forwards them to it.
+//! Forwarding (KIP-590): any broker accepts admin requests that only the active controller can
+//! decide or answer, and forwards them to it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,14 +22,16 @@ use crate::quorum::Quorum;
 use crate::time::Instant;
 use crate::wire::Request as Api;
 use crate::wire::dialect::Dialect;
-use crate::wire::frame::{RequestHeader, decode_request, decode_response, encode_request, encode_response};
+use crate::wire::frame::{
+    RequestHeader, decode_request, decode_response, encode_request, encode_response,
+};
 use crate::wire::{ApiKey, ErrorCode, Out};
 
-/// How long a client waits for the decision, in milliseconds. Then its connection is closed, so that the client asks
-/// again and finds out.
+/// How long a client waits for the decision, in milliseconds. Then its connection is closed, so
+/// that the client asks again and finds out.
 const PATIENCE_MS: i64 = 30_000;
-/// The most requests that may have been decided since the oldest waiting one was sent. The active controller remembers
-/// them until then.
+/// The most requests that may have been decided since the oldest waiting one was sent. The active
+/// controller remembers them until then.
 const MOST_REMEMBERED: u64 = 100_000;
 /// The size in bytes of the largest frame that is forwarded.
 const LARGEST_FRAME: usize = 2 << 20;
@@ -66,10 +68,12 @@ pub(crate) struct Forwards {
     waiting: BTreeMap<u64, Waiting>,
     served: BTreeMap<u64, Served>,
     seen: SeenRequests,
-    /// The requests of this broker's own clients that it decides as the active controller and has not answered yet.
+    /// The requests of this broker's own clients that it decides as the active controller and has
+    /// not answered yet.
     undecided: BTreeMap<Caller, (Arc<Client>, Api)>,
-    /// The outcomes of requests that this broker forwarded before it became the active controller itself, by their
-    /// numbers. They are known only at the end of a step, so the next wake answers them.
+    /// The outcomes of requests that this broker forwarded before it became the active controller
+    /// itself, by their numbers. They are known only at the end of a step, so the next wake answers
+    /// them.
     own_outcomes: Vec<(u64, ForwardOutcome)>,
 }
 
@@ -83,7 +87,8 @@ impl Forwards {
         self.waiting.keys().next().copied().unwrap_or(self.next)
     }
 
-    /// Returns the earliest deadline of the waiting requests: that of the oldest, since all wait equally long.
+    /// Returns the earliest deadline of the waiting requests: that of the oldest, since all wait
+    /// equally long.
     pub(crate) fn next_deadline(&self) -> Option<Instant> {
         if !self.own_outcomes.is_empty() {
             return Some(Instant(0));
@@ -101,7 +106,8 @@ impl Forwards {
 impl Cluster {
     /// Returns whether a request is for the active controller, and this broker is not that.
     pub(crate) fn is_for_controller(&self, api: &Api) -> bool {
-        // If no leader of the quorum is known, this broker answers DescribeQuorum itself, and says so.
+        // If no leader of the quorum is known, this broker answers DescribeQuorum itself, and says
+        // so.
         let has_leader = self.quorum.as_ref().is_some_and(Quorum::has_leader);
         let answered_here = matches!(api, Api::DescribeQuorum(_)) && !has_leader;
         !self.is_alone() && self.active.is_none() && is_controllers(api) && !answered_here
@@ -109,28 +115,34 @@ impl Cluster {
 
     /// Remembers a client's request that is decided here, until it is answered.
     pub(crate) fn remember_undecided(&mut self, to: Caller, from: &Arc<Client>, api: &Api) {
-        let decides = !self.is_alone() && self.active.is_some() && is_controllers(api) && !is_forwarded(to);
+        let decides =
+            !self.is_alone() && self.active.is_some() && is_controllers(api) && !is_forwarded(to);
         if decides && self.forwards.undecided.len() < self.bounds.forwarded_requests {
             self.forwards.undecided.insert(to, (Arc::clone(from), api.clone()));
         }
     }
 
-    /// Answers the requests that this broker has decided itself, and closes the connections of those that have timed out.
+    /// Answers the requests that this broker has decided itself, and closes the connections of
+    /// those that have timed out.
     pub(crate) fn wake_forwards(&mut self, turn: &mut Turn) {
         for (correlation, outcome) in std::mem::take(&mut self.forwards.own_outcomes) {
             self.forwarded(turn, correlation, outcome);
         }
 
         let now = turn.now.mono;
-        while let Some(oldest) = self.forwards.waiting.first_entry().filter(|w| w.get().deadline <= now) {
+        while let Some(oldest) =
+            self.forwards.waiting.first_entry().filter(|w| w.get().deadline <= now)
+        {
             let waiting = oldest.remove();
-            let why = "the active controller has not answered: check that a majority of the voters runs";
+            let why =
+                "the active controller has not answered: check that a majority of the voters runs";
             turn.close(waiting.to.conn, format!("{}: {why}", waiting.key.name()));
         }
     }
 
-    /// Returns whether this broker is the active controller that the request was sent to, and the sender's run is the
-    /// registered one. A request to an earlier controller may have been decided already, and its result altered since.
+    /// Returns whether this broker is the active controller that the request was sent to, and the
+    /// sender's run is the registered one. A request to an earlier controller may have been decided
+    /// already, and its result altered since.
     fn is_asked_in_time(&self, by: BrokerId, id: &ForwardId) -> bool {
         let known = self.controller.draft().brokers().get(&by);
         self.active.is_some()
@@ -151,7 +163,9 @@ impl Cluster {
             }
             return;
         }
-        let Some(Waiting { to, key, .. }) = self.forwards.waiting.remove(&correlation) else { return };
+        let Some(Waiting { to, key, .. }) = self.forwards.waiting.remove(&correlation) else {
+            return;
+        };
         let read = match outcome {
             ForwardOutcome::Answer(frame) => decode_response(key, newest(key), &Bytes::from(frame))
                 .map(|(_, response)| response)
@@ -164,15 +178,16 @@ impl Cluster {
             Err(why) => turn.close(
                 to.conn,
                 format!(
-                    "{}: the active controller cannot answer, {why}; do all brokers run the same version?",
+                    "{}: the active controller cannot answer, {why}; do all brokers run the same \
+                     version?",
                     key.name()
                 ),
             ),
         }
     }
 
-    /// Sends this step's replies to forwarded requests back to the brokers that forwarded them. `first` is the index of
-    /// the step's first effect.
+    /// Sends this step's replies to forwarded requests back to the brokers that forwarded them.
+    /// `first` is the index of the step's first effect.
     pub(crate) fn return_forwarded(&mut self, turn: &mut Turn, first: usize) {
         if !self.forwards.undecided.is_empty() {
             for effect in &turn.out[first..] {
@@ -189,20 +204,30 @@ impl Cluster {
                 Effect::Reply { to, response } if is_forwarded(*to) => {
                     let mut out = Out::new();
                     let written = encode_response(&mut out, 0, newest(response.key()), response);
-                    let unwritten =
-                        |why| ForwardOutcome::Unanswerable(format!("its answer has no frame: {why}"));
-                    (to.seq, written.map_or_else(unwritten, |()| ForwardOutcome::Answer(joined(out))))
+                    let unwritten = |why| {
+                        ForwardOutcome::Unanswerable(format!("its answer has no frame: {why}"))
+                    };
+                    (
+                        to.seq,
+                        written.map_or_else(unwritten, |()| ForwardOutcome::Answer(joined(out))),
+                    )
                 }
                 _ => continue,
             };
-            let Some(Served { to, correlation }) = self.forwards.served.remove(&seq) else { continue };
+            let Some(Served { to, correlation }) = self.forwards.served.remove(&seq) else {
+                continue;
+            };
             *effect = Effect::Send { to, message: PeerMessage::Forwarded { correlation, outcome } };
         }
 
         // A broker has no link to itself.
-        let is_own = |effect: &mut Effect| matches!(effect, Effect::Send { to, .. } if *to == self.me);
+        let is_own =
+            |effect: &mut Effect| matches!(effect, Effect::Send { to, .. } if *to == self.me);
         for effect in turn.out.extract_if(first.., is_own) {
-            if let Effect::Send { message: PeerMessage::Forwarded { correlation, outcome }, .. } = effect {
+            if let Effect::Send {
+                message: PeerMessage::Forwarded { correlation, outcome }, ..
+            } = effect
+            {
                 self.forwards.own_outcomes.push((correlation, outcome));
             }
         }
@@ -217,8 +242,8 @@ impl Cluster {
     ) {
         let key = api.key();
         if self.forwards.is_full(self.bounds.forwarded_requests) {
-            // Closing the connection would also drop the answers to its earlier requests. A client that sends them all
-            // again would never get one.
+            // Closing the connection would also drop the answers to its earlier requests. A client
+            // that sends them all again would never get one.
             let why = "too many requests wait for the active controller; try again later";
             return turn.reply(to, refusal(api, ErrorCode::NOT_CONTROLLER, why));
         }
@@ -236,18 +261,23 @@ impl Cluster {
             Ok(frame) => turn.close(
                 to.conn,
                 format!(
-                    "a {} request of {} bytes is too large to be forwarded to the active controller",
+                    "a {} request of {} bytes is too large to be forwarded to the active \
+                     controller",
                     key.name(),
                     frame.len()
                 ),
             ),
-            Err(why) => turn.close(to.conn, format!("a {} request cannot be forwarded: {why}", key.name())),
+            Err(why) => {
+                turn.close(to.conn, format!("a {} request cannot be forwarded: {why}", key.name()))
+            }
         }
     }
 
     /// Sends a request of this broker itself to the active controller. Nothing waits for an answer.
     pub(crate) fn forward_own(&mut self, turn: &mut Turn, api: &Api) {
-        let Some((controller, epoch)) = self.known_controller().zip(self.quorum_epoch()) else { return };
+        let Some((controller, epoch)) = self.known_controller().zip(self.quorum_epoch()) else {
+            return;
+        };
         let Ok(frame) = framed(api, &format!("broker-{}", self.me)) else { return };
 
         self.forwards.next += 1;
@@ -272,7 +302,8 @@ impl Cluster {
                 || controller == self.me);
         let reads_former_user = self.image().level() >= FeatureLevel::FORMER_USERS;
 
-        let unsent = self.forwards.waiting.iter_mut().filter(|(_, w)| w.asked != Some((controller, epoch)));
+        let unsent =
+            self.forwards.waiting.iter_mut().filter(|(_, w)| w.asked != Some((controller, epoch)));
         let unsent: Vec<PeerMessage> = unsent
             .map(|(correlation, waiting)| {
                 waiting.asked = Some((controller, epoch));
@@ -298,7 +329,8 @@ impl Cluster {
         unsent.into_iter().for_each(|message| self.tell(turn, controller, message));
     }
 
-    /// Returns the undecided requests of other brokers, which send them to the next active controller.
+    /// Returns the undecided requests of other brokers, which send them to the next active
+    /// controller.
     pub(crate) fn give_up_forwarded(&mut self, turn: &mut Turn) {
         for Served { to, correlation } in std::mem::take(&mut self.forwards.served).into_values() {
             let outcome = ForwardOutcome::NotController;
@@ -308,9 +340,9 @@ impl Cluster {
 }
 
 impl Broker {
-    /// Keeps the undecided requests of this broker's clients when another broker becomes the active controller. Their
-    /// decisions may still be committed, so their answers wait until this log matches that of the next leader. Returns
-    /// the parts that wait in vain.
+    /// Keeps the undecided requests of this broker's clients when another broker becomes the active
+    /// controller. Their decisions may still be committed, so their answers wait until this log
+    /// matches that of the next leader. Returns the parts that wait in vain.
     pub(crate) fn keep_undecided(&mut self, now: Instant) -> Vec<Part> {
         let Broker {
             logs: Logs { partitions, .. },
@@ -320,7 +352,9 @@ impl Broker {
         } = self;
         let metadata = partitions.get_mut(&LogId::METADATA).expect("the quorum looks at it");
         let waits_on = |part: &Part| {
-            answers.get(part.answer).is_some_and(|pending| forwards.undecided.contains_key(&pending.to))
+            answers
+                .get(part.answer)
+                .is_some_and(|pending| forwards.undecided.contains_key(&pending.to))
         };
         let given_up = metadata.waiters.take_if(|part| !waits_on(part));
         for part in metadata.waiters.iter() {
@@ -329,16 +363,24 @@ impl Broker {
         given_up
     }
 
-    /// Forwards a request whose decision was truncated, and so never committed, to the next active controller.
+    /// Forwards a request whose decision was truncated, and so never committed, to the next active
+    /// controller.
     pub(crate) fn forward_undecided(&mut self, turn: &mut Turn, part: Part) {
         let undecided = self.waiting.answers.get(part.answer).map(|pending| pending.to);
-        let undecided = undecided.and_then(|to| Some((to, self.cluster.forwards.undecided.remove(&to)?)));
+        let undecided =
+            undecided.and_then(|to| Some((to, self.cluster.forwards.undecided.remove(&to)?)));
         match undecided {
             Some((to, (from, api))) => {
                 self.waiting.answers.take(part.answer);
                 self.cluster.forward(turn, (to, &from, Dialect::default()), &api);
             }
-            None => self.waiting.part_failed(&mut self.logs, turn, part, ErrorCode::NOT_CONTROLLER, DEPOSED),
+            None => self.waiting.part_failed(
+                &mut self.logs,
+                turn,
+                part,
+                ErrorCode::NOT_CONTROLLER,
+                DEPOSED,
+            ),
         }
     }
 
@@ -362,7 +404,9 @@ impl Broker {
         }
         let (header, api) = match read_forwarded(frame) {
             Ok(read) => read,
-            Err(why) => return self.cluster.tell(turn, to, refused(ForwardOutcome::Unanswerable(why))),
+            Err(why) => {
+                return self.cluster.tell(turn, to, refused(ForwardOutcome::Unanswerable(why)));
+            }
         };
         if self.cluster.static_cordon_reported(&mut self.logs, turn, to, &api) {
             return;
@@ -372,10 +416,20 @@ impl Broker {
         let key = api.key();
         self.cluster.forwards.served.insert(seq, Served { to, correlation });
         let client_id = header.client_id.unwrap_or_default();
-        let from = Client { client_id, host, user, former_user, has_token, advertised: (String::new(), 0) };
+        let from = Client {
+            client_id,
+            host,
+            user,
+            former_user,
+            has_token,
+            advertised: (String::new(), 0),
+        };
         let dialect = Dialect { refuses_mutations, ..Dialect::of(key, header.version) };
         let to = Caller { conn: FROM_BROKERS, seq };
-        self.route(turn, HeldRequest { to, from: from.into(), dialect, request: Request::Api(api) });
+        self.route(
+            turn,
+            HeldRequest { to, from: from.into(), dialect, request: Request::Api(api) },
+        );
     }
 }
 

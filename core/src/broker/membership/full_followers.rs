@@ -1,7 +1,7 @@
 //! A follower that finds no room for a log has the controller take it out of that ISR.
 //!
-//! Its leader would notice only after `replica.lag.time.max.ms`, and separately for each partition: producers would wait
-//! that long at the first write to each one.
+//! Its leader would notice only after `replica.lag.time.max.ms`, and separately for each partition:
+//! producers would wait that long at the first write to each one.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,8 @@ use crate::peer::message::ToController;
 use crate::replica::messages::Incarnation;
 
 impl Cluster {
-    /// Reports the logs that this broker follows in sync but cannot append to. This is repeated with each heartbeat.
+    /// Reports the logs that this broker follows in sync but cannot append to. This is repeated
+    /// with each heartbeat.
     pub(crate) fn report_no_room(&mut self, logs: &Logs, turn: &mut Turn) {
         if self.image().level() < FeatureLevel::FULL_FOLLOWERS {
             return;
@@ -51,8 +52,8 @@ impl Cluster {
 
         if !facts.is_empty() {
             turn.warn(format!(
-                "broker {from} leaves the in-sync replicas of {} partitions: it cannot write their logs. Check the \
-                 free space on its disk, and its limit on open files",
+                "broker {from} leaves the in-sync replicas of {} partitions: it cannot write \
+                 their logs. Check the free space on its disk, and its limit on open files",
                 facts.len()
             ));
             self.decide(logs, turn, facts);

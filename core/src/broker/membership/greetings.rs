@@ -1,5 +1,5 @@
-//! The greetings of the other brokers: cluster, directory, run, and the newest protocol version that both sides
-//! support.
+//! The greetings of the other brokers: cluster, directory, run, and the newest protocol version
+//! that both sides support.
 //!
 //! ```text
 //! a broker on an older copy of its directory greets ──► it is ignored, and told why ──► it takes a new directory id, and catches up
@@ -43,8 +43,8 @@ impl Greetings {
 }
 
 impl Cluster {
-    /// Returns whether a broker runs on an older copy of its directory. Such a directory lacks the broker's latest
-    /// votes and acknowledged records, so the broker's messages do not count.
+    /// Returns whether a broker runs on an older copy of its directory. Such a directory lacks the
+    /// broker's latest votes and acknowledged records, so the broker's messages do not count.
     pub(crate) fn is_older_copy(&self, broker: BrokerId) -> bool {
         self.greetings.newest.get(&broker).is_some_and(|speaker| {
             let Speaker { directory, incarnation, runs, .. } = speaker;
@@ -108,15 +108,16 @@ impl Cluster {
     fn judge_greeting(&mut self, turn: &mut Turn, broker: BrokerId) {
         if self.is_older_copy(broker) {
             turn.warn(format!(
-                "broker {broker} was started on an older copy of its data directory: it neither votes nor leads \
-                 until it has caught up. If the newer directory still exists, stop broker {broker} and start it \
-                 there"
+                "broker {broker} was started on an older copy of its data directory: it neither \
+                 votes nor leads until it has caught up. If the newer directory still exists, \
+                 stop broker {broker} and start it there"
             ));
             self.tell_of_later_run(turn, broker);
         } else if let Some(quorum) = &mut self.quorum {
             quorum.greeted(turn.now.mono);
         }
-        let cluster = self.greetings.newest.get(&broker).and_then(|speaker| speaker.cluster.clone());
+        let cluster =
+            self.greetings.newest.get(&broker).and_then(|speaker| speaker.cluster.clone());
         if let Some(cluster) = cluster {
             self.check_cluster_of_peer(turn, broker, &cluster);
         }
@@ -133,11 +134,17 @@ impl Cluster {
 }
 
 impl Broker {
-    /// Handles the message that another broker knows a later run of this directory. The directory gets a new id, so
-    /// that all brokers treat it as what it is: a replica that has some of the records, and has promised nothing.
-    pub(crate) fn runs_on_older_copy(&mut self, turn: &mut Turn, directory: DirectoryId, incarnation: u64) {
-        let is_known =
-            incarnation == self.cluster.member.run.0 || self.cluster.member.runs.contains(&incarnation);
+    /// Handles the message that another broker knows a later run of this directory. The directory
+    /// gets a new id, so that all brokers treat it as what it is: a replica that has some of the
+    /// records, and has promised nothing.
+    pub(crate) fn runs_on_older_copy(
+        &mut self,
+        turn: &mut Turn,
+        directory: DirectoryId,
+        incarnation: u64,
+    ) {
+        let is_known = incarnation == self.cluster.member.run.0
+            || self.cluster.member.runs.contains(&incarnation);
         if directory != self.cluster.identity.directory_id
             || is_known
             || self.cluster.member.next_directory.is_some()
@@ -146,18 +153,23 @@ impl Broker {
         }
         let leads = self.cluster.quorum.as_ref().is_some_and(|quorum| quorum.is_leader());
         if leads || self.logs.is_ready() {
-            let why = "this data directory is an older copy: the broker has run on a newer one since. Start it on \
-                       the newer directory, or empty this one: the broker then copies all data from the others";
+            let why = "this data directory is an older copy: the broker has run on a newer one \
+                       since. Start it on the newer directory, or empty this one: the broker then \
+                       copies all data from the others";
             return self.die(turn, why.into());
         }
         turn.warn(
-            "this data directory is an older copy: the broker has run on a newer one since. From now on it counts \
-             as another directory, which neither votes nor leads until it has caught up. If the newer directory \
-             still exists, stop this broker and start it there",
+            "this data directory is an older copy: the broker has run on a newer one since. From \
+             now on it counts as another directory, which neither votes nor leads until it has \
+             caught up. If the newer directory still exists, stop this broker and start it there",
         );
         let [a, b] = [self.cluster.draw(), self.cluster.draw()].map(u64::to_be_bytes);
         let directory_id: DirectoryId = [a, b].concat().try_into().expect("sixteen bytes");
         self.cluster.member.next_directory = Some(directory_id);
-        self.logs.lanes.store_and_wait(turn, StoreOp::Directory { directory_id }, Waiting::Directory);
+        self.logs.lanes.store_and_wait(
+            turn,
+            StoreOp::Directory { directory_id },
+            Waiting::Directory,
+        );
     }
 }

@@ -1,7 +1,9 @@
-//! A leader whose disk is full, or that keeps failing to read a log, has the controller elect another in-sync replica.
+//! A leader whose disk is full, or that keeps failing to read a log, has the controller elect
+//! another in-sync replica.
 //!
-//! It is not fenced, since it can still follow, and serve reads and deletions where it has the only replica. Leadership
-//! never goes to a broker with such a request of its own, so it stays where it is once all disks are full.
+//! It is not fenced, since it can still follow, and serve reads and deletions where it has the only
+//! replica. Leadership never goes to a broker with such a request of its own, so it stays where it
+//! is once all disks are full.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,11 +20,12 @@ use crate::time::Instant;
 
 /// How often a broker repeats its request, in milliseconds.
 const REPEAT_MS: i64 = 1_000;
-/// How long a broker that could not read a log is given no leadership, in milliseconds. It stops reading once another
-/// replica leads, so nothing shows when the failure is over.
+/// How long a broker that could not read a log is given no leadership, in milliseconds. It stops
+/// reading once another replica leads, so nothing shows when the failure is over.
 const UNREADABLE_MS: i64 = 60_000;
 
-/// The brokers that have asked for a hand-over, each with the time until which it is given no leadership.
+/// The brokers that have asked for a hand-over, each with the time until which it is given no
+/// leadership.
 pub(crate) type Relieved = BTreeMap<BrokerId, Instant>;
 
 impl Cluster {
@@ -42,7 +45,10 @@ impl Cluster {
         let requests = if logs.disk_is_low(self) {
             vec![HandOver::DiskFull]
         } else {
-            failing.chunks(self.bounds.reports_at_once).map(|some| HandOver::Failing(some.to_vec())).collect()
+            failing
+                .chunks(self.bounds.reports_at_once)
+                .map(|some| HandOver::Failing(some.to_vec()))
+                .collect()
         };
 
         for request in requests {
@@ -69,11 +75,14 @@ impl Cluster {
         let (wanted, relieved_ms, why) = match request {
             HandOver::DiskFull => {
                 let led = image.partitions().filter(|(.., state)| state.leader == Some(from));
-                let logs = led.map(|(topic, partition, _)| LogId { topic: topic.id, partition }).collect();
+                let logs =
+                    led.map(|(topic, partition, _)| LogId { topic: topic.id, partition }).collect();
 
                 (logs, REPEAT_MS + self.config.cluster.session_ms, "its disk is full")
             }
-            HandOver::Failing(logs) => (BTreeSet::from_iter(logs), UNREADABLE_MS, "it cannot read them"),
+            HandOver::Failing(logs) => {
+                (BTreeSet::from_iter(logs), UNREADABLE_MS, "it cannot read them")
+            }
         };
         if let Some(active) = &mut self.active {
             active.relieved.insert(from, now.after_ms(relieved_ms));
@@ -105,10 +114,18 @@ impl Cluster {
         })
     }
 
-    /// Returns an in-sync replica that can do better. One with a wrong clock comes last: it can at least take writes.
-    fn successor(&self, state: &PartitionState, late: &[BrokerId], now: Instant) -> Option<BrokerId> {
+    /// Returns an in-sync replica that can do better. One with a wrong clock comes last: it can at
+    /// least take writes.
+    fn successor(
+        &self,
+        state: &PartitionState,
+        late: &[BrokerId],
+        now: Instant,
+    ) -> Option<BrokerId> {
         let is_fit = |id: &BrokerId| {
-            self.controller.draft().is_active(*id) && !late.contains(id) && !self.has_disk_trouble(*id, now)
+            self.controller.draft().is_active(*id)
+                && !late.contains(id)
+                && !self.has_disk_trouble(*id, now)
         };
         state.isr.iter().copied().filter(is_fit).min_by_key(|id| self.has_wrong_clock(*id))
     }

@@ -1,8 +1,9 @@
 //! The runs of a broker that the cluster may know, as the broker's directory stores them.
 //!
-//! Each run is stored beside the election state before it registers. A long run also marks its directory from time to
-//! time, and marks are stored like runs. A directory that lacks the newest one that the cluster knows is an older copy.
-//! Marks count up from their run, so that every controller can tell a late report of a mark from a new one.
+//! Each run is stored beside the election state before it registers. A long run also marks its
+//! directory from time to time, and marks are stored like runs. A directory that lacks the newest
+//! one that the cluster knows is an older copy. Marks count up from their run, so that every
+//! controller can tell a late report of a mark from a new one.
 
 use bytes::Bytes;
 
@@ -13,8 +14,8 @@ use crate::cluster::features::FeatureLevel;
 use crate::quorum::{ElectionState, Quorum};
 use crate::time::Instant;
 
-/// The most runs that are stored. The cluster soon knows a registered run, and only the newest of those counts. The
-/// others are runs that ended before they knew whether they were registered.
+/// The most runs that are stored. The cluster soon knows a registered run, and only the newest of
+/// those counts. The others are runs that ended before they knew whether they were registered.
 const MOST_RUNS: usize = 200;
 
 /// The marks of the current run.
@@ -48,14 +49,15 @@ pub(crate) fn encode(election: &ElectionState, runs: &[u64]) -> Bytes {
 /// Decodes the stored runs. There are none before feature level 2.
 pub(crate) fn decode(kept: &Result<Option<Bytes>, String>) -> Vec<u64> {
     let Ok(Some(bytes)) = kept else { return Vec::new() };
-    let election = ElectionState::decode(bytes).map(|election| election.encode().len()).unwrap_or_default();
+    let election =
+        ElectionState::decode(bytes).map(|election| election.encode().len()).unwrap_or_default();
     let runs = bytes.get(election..).filter(|rest| !rest.is_empty());
     runs.and_then(|rest| postcard::from_bytes(rest).ok()).unwrap_or_default()
 }
 
 impl Cluster {
-    /// Handles the end of a write of the election state: a run that waited for it registers, and a new mark is
-    /// reported.
+    /// Handles the end of a write of the election state: a run that waited for it registers, and a
+    /// new mark is reported.
     pub(crate) fn runs_kept(&mut self, turn: &mut Turn) {
         if self.quorum.as_ref().is_some_and(Quorum::is_kept)
             && let Some(mark) = self.member.marks.next.take()

@@ -1,5 +1,5 @@
-//! The active controller's comparisons of logs: it collects the reports about partitions without a leader, and elects
-//! the replica that [`Comparison`] chooses.
+//! The active controller's comparisons of logs: it collects the reports about partitions without a
+//! leader, and elects the replica that [`Comparison`] chooses.
 
 use std::collections::BTreeMap;
 
@@ -16,8 +16,8 @@ use crate::time::Instant;
 /// The most partitions that one line of the log names.
 const NAMED_AT_ONCE: usize = 5;
 
-/// The reports about partitions without a leader. Brokers repeat them with each heartbeat, so a new controller starts
-/// without any.
+/// The reports about partitions without a leader. Brokers repeat them with each heartbeat, so a new
+/// controller starts without any.
 #[derive(Debug, Default)]
 pub(crate) struct LogComparisons(BTreeMap<LogId, Collected>);
 
@@ -38,7 +38,8 @@ struct Collected {
 enum Outcome {
     /// This replica leads. The others have not returned in time to be compared with it.
     Elect(BrokerId, Vec<BrokerId>),
-    /// The partition stays without a leader until these brokers return. The operator has not been told yet.
+    /// The partition stays without a leader until these brokers return. The operator has not been
+    /// told yet.
     Explain(Vec<BrokerId>),
     Wait,
 }
@@ -46,8 +47,12 @@ enum Outcome {
 impl LogComparisons {
     fn add(&mut self, from: BrokerId, run: Incarnation, report: LogReport) {
         let leader_epoch = report.leader_epoch;
-        let empty =
-            || Collected { leader_epoch, reports: BTreeMap::new(), waits_since: None, is_explained: false };
+        let empty = || Collected {
+            leader_epoch,
+            reports: BTreeMap::new(),
+            waits_since: None,
+            is_explained: false,
+        };
 
         let collected = self.0.entry(report.log).or_insert_with(empty);
         if collected.leader_epoch != leader_epoch {
@@ -58,7 +63,8 @@ impl LogComparisons {
 }
 
 impl Cluster {
-    /// Handles a broker's reports about its logs, and elects leaders where enough replicas have reported.
+    /// Handles a broker's reports about its logs, and elects leaders where enough replicas have
+    /// reported.
     pub(crate) fn compare_logs(
         &mut self,
         logs: &mut Logs,
@@ -80,7 +86,9 @@ impl Cluster {
                     self.warn_of_shorter_logs(turn, log, leader);
                     facts.extend(elect_chosen(&self.view(), log, leader, Choice::Compared));
                 }
-                Outcome::Explain(absent) => blocked.entry(absent).or_default().push(self.partition_name(log)),
+                Outcome::Explain(absent) => {
+                    blocked.entry(absent).or_default().push(self.partition_name(log))
+                }
                 Outcome::Wait => {}
             }
         }
@@ -96,7 +104,8 @@ impl Cluster {
         }
     }
 
-    /// Returns the facts of an unclean election of the replica with the most records, if replicas have reported.
+    /// Returns the facts of an unclean election of the replica with the most records, if replicas
+    /// have reported.
     pub(crate) fn elect_with_least_loss(&self, log: LogId) -> Option<Vec<Fact>> {
         let leader = self.comparison(log)?.least_loss()?;
 
@@ -104,18 +113,30 @@ impl Cluster {
     }
 
     /// Stores the reports that are up to date, and returns their partitions, each once.
-    fn collect_reports(&mut self, from: BrokerId, run: Incarnation, reports: Vec<LogReport>) -> Vec<LogId> {
+    fn collect_reports(
+        &mut self,
+        from: BrokerId,
+        run: Incarnation,
+        reports: Vec<LogReport>,
+    ) -> Vec<LogId> {
         let image = self.controller.draft();
-        let is_registered = image.brokers().get(&from).is_some_and(|known| known.incarnation == run.0);
-        let Some(active) = self.active.as_mut().filter(|_| is_registered) else { return Vec::new() };
+        let is_registered =
+            image.brokers().get(&from).is_some_and(|known| known.incarnation == run.0);
+        let Some(active) = self.active.as_mut().filter(|_| is_registered) else {
+            return Vec::new();
+        };
 
         let is_leaderless = |log: LogId, epoch: LeaderEpoch| {
-            image.partition(log).is_some_and(|state| state.leader.is_none() && state.leader_epoch == epoch)
+            image
+                .partition(log)
+                .is_some_and(|state| state.leader.is_none() && state.leader_epoch == epoch)
         };
         active.comparisons.0.retain(|log, collected| is_leaderless(*log, collected.leader_epoch));
 
-        let current = reports.into_iter().filter(|report| is_leaderless(report.log, report.leader_epoch));
-        let current: BTreeMap<LogId, LogReport> = current.map(|report| (report.log, report)).collect();
+        let current =
+            reports.into_iter().filter(|report| is_leaderless(report.log, report.leader_epoch));
+        let current: BTreeMap<LogId, LogReport> =
+            current.map(|report| (report.log, report)).collect();
         let reported = current.keys().copied().collect();
         current.into_values().for_each(|report| active.comparisons.add(from, run, report));
 
@@ -126,10 +147,14 @@ impl Cluster {
     fn comparison(&self, log: LogId) -> Option<Comparison<'_>> {
         let image = self.controller.draft();
         let collected = self.active.as_ref()?.comparisons.0.get(&log)?;
-        let state = image.partition(log).filter(|state| state.leader_epoch == collected.leader_epoch)?;
+        let state =
+            image.partition(log).filter(|state| state.leader_epoch == collected.leader_epoch)?;
 
         let may_lead = |broker: &BrokerId, run: &Incarnation| {
-            image.brokers().get(broker).is_some_and(|known| known.is_active() && known.incarnation == run.0)
+            image
+                .brokers()
+                .get(broker)
+                .is_some_and(|known| known.is_active() && known.incarnation == run.0)
         };
         let reports = collected.reports.iter().filter(|(broker, (run, _))| may_lead(broker, run));
         let reports = reports.map(|(broker, (_, report))| (*broker, report)).collect();
@@ -137,8 +162,8 @@ impl Cluster {
         Some(Comparison { state, reports, unclean_epoch: image.unclean_election(log) })
     }
 
-    /// Decides whether a partition gets a leader now. Absent replicas get at least one session to return. After
-    /// that, only a doubtful log still waits for them.
+    /// Decides whether a partition gets a leader now. Absent replicas get at least one session to
+    /// return. After that, only a doubtful log still waits for them.
     fn judge_logs(&mut self, now: Instant, log: LogId) -> Outcome {
         let may_have = |broker, checkpoint| self.may_have_records_since(broker, checkpoint);
         let verdict = self.comparison(log).map_or(Verdict::Nobody, |logs| logs.verdict(may_have));
@@ -147,7 +172,9 @@ impl Cluster {
             Verdict::Elect(leader) => return Outcome::Elect(leader, Vec::new()),
             Verdict::Nobody => return Outcome::Wait,
             Verdict::Likely(best, absent) => (best, absent, true),
-            Verdict::Doubtful(best, absent) => (best, absent, self.view().allows_unclean(log.topic)),
+            Verdict::Doubtful(best, absent) => {
+                (best, absent, self.view().allows_unclean(log.topic))
+            }
         };
 
         let wait_ms = self.config.cluster.session_ms.max(self.config.cluster.replica_crash_wait_ms);
@@ -166,8 +193,14 @@ impl Cluster {
     }
 
     /// Returns whether a registered broker may have been in sync after a place in the metadata log.
-    fn may_have_records_since(&self, broker: BrokerId, checkpoint: Option<MetadataPosition>) -> bool {
-        let Some(registration) = self.controller.draft().brokers().get(&broker) else { return false };
+    fn may_have_records_since(
+        &self,
+        broker: BrokerId,
+        checkpoint: Option<MetadataPosition>,
+    ) -> bool {
+        let Some(registration) = self.controller.draft().brokers().get(&broker) else {
+            return false;
+        };
         let away_since = self.controller.away_since(broker).filter(|_| !registration.is_active());
 
         away_since.zip(checkpoint).is_none_or(|(away_since, checkpoint)| away_since > checkpoint)
@@ -181,8 +214,9 @@ impl Cluster {
         for (broker, report) in reports {
             if report.condition.is_truncated() && report.end < end {
                 turn.warn(format!(
-                    "{}: the log of broker {broker} was truncated to offset {} after a crash. Broker {leader} has the \
-                     records up to offset {end}: it becomes the leader, and broker {broker} copies them",
+                    "{}: the log of broker {broker} was truncated to offset {} after a crash. \
+                     Broker {leader} has the records up to offset {end}: it becomes the leader, \
+                     and broker {broker} copies them",
                     self.partition_name(log),
                     report.end
                 ));
@@ -200,9 +234,10 @@ impl Cluster {
 /// Explains why partitions stay without a leader, and what to do.
 fn why_leaderless(partitions: &[String], absent: &[BrokerId]) -> String {
     format!(
-        "no leader is elected for {}: the replicas that are back have crashed, and may have lost acknowledged \
-         records that are still on {}. Start the missing brokers. If they are gone for good, `quipu cluster \
-         elect --unclean -t TOPIC` elects the replica with the most records",
+        "no leader is elected for {}: the replicas that are back have crashed, and may have lost \
+         acknowledged records that are still on {}. Start the missing brokers. If they are gone \
+         for good, `quipu cluster elect --unclean -t TOPIC` elects the replica with the most \
+         records",
         first_few(partitions),
         any_of(absent)
     )
@@ -212,7 +247,8 @@ fn why_leaderless(partitions: &[String], absent: &[BrokerId]) -> String {
 fn why_uncompared(partitions: &[String], absent: &[BrokerId]) -> String {
     format!(
         "a leader is elected for {} without the log of {}, which has not returned in time \
-         (quipu.replica.crash.wait.ms). If that log has more records, its broker reports them when it returns",
+         (quipu.replica.crash.wait.ms). If that log has more records, its broker reports them \
+         when it returns",
         first_few(partitions),
         any_of(absent)
     )

@@ -26,8 +26,8 @@ impl Cluster {
         }
     }
 
-    /// Sends a message to the active controller. If there is none, the message is dropped, and a sender that needs an
-    /// answer retries.
+    /// Sends a message to the active controller. If there is none, the message is dropped, and a
+    /// sender that needs an answer retries.
     pub(crate) fn tell_controller(&mut self, turn: &mut Turn, message: ToController) {
         if let Some(to) = self.known_controller() {
             self.tell(turn, to, PeerMessage::ToController(message));
@@ -35,19 +35,27 @@ impl Cluster {
     }
 
     /// Sends a message as the active controller.
-    pub(crate) fn tell_as_controller(&mut self, turn: &mut Turn, to: BrokerId, message: FromController) {
+    pub(crate) fn tell_as_controller(
+        &mut self,
+        turn: &mut Turn,
+        to: BrokerId,
+        message: FromController,
+    ) {
         self.tell(turn, to, PeerMessage::FromController(message));
     }
 }
 
 impl Broker {
-    /// Handles a message from another broker. A broker that is stopping or has lost its disk ignores it, so that
-    /// nothing is appended after the last checkpoint.
+    /// Handles a message from another broker. A broker that is stopping or has lost its disk
+    /// ignores it, so that nothing is appended after the last checkpoint.
     pub(crate) fn peer_message(&mut self, turn: &mut Turn, from: BrokerId, message: PeerMessage) {
-        if !matches!(self.logs.phase, Phase::Stopping | Phase::Dead(_)) && !self.cluster.is_older_copy(from) {
+        if !matches!(self.logs.phase, Phase::Stopping | Phase::Dead(_))
+            && !self.cluster.is_older_copy(from)
+        {
             self.cluster.member.absent.remove(&from);
             self.peer(turn, from, message);
-            let leads = self.cluster.quorum.as_ref().is_some_and(|quorum| quorum.leader() == Some(from));
+            let leads =
+                self.cluster.quorum.as_ref().is_some_and(|quorum| quorum.leader() == Some(from));
             if leads {
                 self.cluster.member.controller_heard = Some(turn.now.mono);
             }
@@ -68,9 +76,9 @@ impl Broker {
         }
     }
 
-    /// Handles a broken link to another broker. The last messages on it may be lost, and waiting for them to time out
-    /// would take long. So leaders are asked again, a follower is told to ask again, and pending ISR proposals are sent
-    /// again.
+    /// Handles a broken link to another broker. The last messages on it may be lost, and waiting
+    /// for them to time out would take long. So leaders are asked again, a follower is told to ask
+    /// again, and pending ISR proposals are sent again.
     pub(crate) fn peer_link_broken(&mut self, turn: &mut Turn, broker: BrokerId) {
         if matches!(self.logs.phase, Phase::Stopping | Phase::Dead(_)) {
             return;
@@ -93,7 +101,9 @@ impl Broker {
     pub(crate) fn peer(&mut self, turn: &mut Turn, from: BrokerId, message: PeerMessage) {
         match message {
             PeerMessage::Quorum(message) => {
-                self.drive_quorum(turn, |quorum, now, log, out| quorum.receive(now, from, message, log, out));
+                self.drive_quorum(turn, |quorum, now, log, out| {
+                    quorum.receive(now, from, message, log, out)
+                });
             }
             PeerMessage::ToController(message) => self.controller_asked(turn, from, message),
             PeerMessage::FromController(message) => self.controller_answered(turn, message),
@@ -101,7 +111,9 @@ impl Broker {
             // The records would pile up in memory. They are fetched again once the disk responds.
             PeerMessage::ReplicaAnswer(_) if self.disk_hangs(turn.now.mono) => {}
             PeerMessage::ReplicaAnswer(answer) => self.leader_answers(turn, from, answer),
-            PeerMessage::ReplicaFlushed(flushed) => self.logs.follower_flushed(turn, from, &flushed),
+            PeerMessage::ReplicaFlushed(flushed) => {
+                self.logs.follower_flushed(turn, from, &flushed)
+            }
             PeerMessage::Forward { id, frame } => {
                 self.serve_forwarded(turn, (from, id), frame, Origin::default())
             }
@@ -122,7 +134,9 @@ impl Broker {
                 self.serve_share_state(turn, Served { to: from, id }, &group, question)
             }
             PeerMessage::Request { id, frame } => self.serve_broker(turn, (from, id), frame),
-            PeerMessage::Response { run, number, frame } => self.broker_responded(turn, (run, number), frame),
+            PeerMessage::Response { run, number, frame } => {
+                self.broker_responded(turn, (run, number), frame)
+            }
         }
     }
 }

@@ -9,13 +9,15 @@ use crate::peer::message::RequestId;
 use crate::time::Instant;
 use crate::transaction::Markers;
 
-/// How long a broker waits for a response, in milliseconds. The request or the response may be lost with a connection.
+/// How long a broker waits for a response, in milliseconds. The request or the response may be lost
+/// with a connection.
 pub(crate) const PATIENCE_MS: i64 = 3_000;
 
 /// What a broker does with a response.
 #[derive(Clone, Debug)]
 pub(crate) enum Purpose {
-    /// It continues the write of this transactional id that waits for the transaction's coordinator.
+    /// It continues the write of this transactional id that waits for the transaction's
+    /// coordinator.
     Verify(String),
     /// It reports to the coordinator which partitions have their markers.
     Markers(Markers),
@@ -59,7 +61,8 @@ pub(crate) struct BrokerRequests {
 }
 
 impl BrokerRequests {
-    /// Returns the earliest deadline of the waiting requests: that of the oldest, since all wait equally long.
+    /// Returns the earliest deadline of the waiting requests: that of the oldest, since all wait
+    /// equally long.
     pub(crate) fn next_deadline(&self) -> Option<Instant> {
         self.waiting.values().next().map(|waiting| waiting.deadline)
     }
@@ -76,8 +79,8 @@ impl BrokerRequests {
         Some(oldest.remove().purpose)
     }
 
-    /// Returns whether a request is new and its sender still waits for the response. A marker that arrives twice could
-    /// otherwise end the next transaction of a producer that keeps its epoch.
+    /// Returns whether a request is new and its sender still waits for the response. A marker that
+    /// arrives twice could otherwise end the next transaction of a producer that keeps its epoch.
     pub(crate) fn is_new(&mut self, from: BrokerId, id: &RequestId) -> bool {
         let number = RequestNumber { number: id.number, settled: id.settled };
         self.seen.is_new(from, (LeaderEpoch(0), id.run), number)

@@ -1,5 +1,5 @@
-//! The active controller's handling of registrations. A broker that returns after a crash leaves the ISR together with
-//! the others that have crashed, so that all of them stay eligible to lead.
+//! The active controller's handling of registrations. A broker that returns after a crash leaves
+//! the ISR together with the others that have crashed, so that all of them stay eligible to lead.
 
 use crate::broker::cluster::Cluster;
 use crate::broker::logs::Logs;
@@ -25,12 +25,14 @@ impl Cluster {
         if self.is_older_copy(from) {
             return self.tell_of_later_run(turn, from);
         }
-        // The request was sent before the broker took a new directory id, since this directory is an older copy.
+        // The request was sent before the broker took a new directory id, since this directory is
+        // an older copy.
         if self.greeted_directory(from).is_some_and(|directory| directory != request.directory) {
             return;
         }
         if request.lost_tail {
-            // Other replicas may have the records that this broker lost, and must not leave the ISR before it does.
+            // Other replicas may have the records that this broker lost, and must not leave the ISR
+            // before it does.
             self.decide_registration(logs, turn, from, request);
             return self.let_return(logs, turn);
         }
@@ -45,8 +47,8 @@ impl Cluster {
         self.decide_registration(logs, turn, from, request);
     }
 
-    /// Registers the returning brokers. If only silent replicas would remain in an ISR without them, they wait until
-    /// those are heard from or fenced.
+    /// Registers the returning brokers. If only silent replicas would remain in an ISR without
+    /// them, they wait until those are heard from or fenced.
     pub(super) fn let_return(&mut self, logs: &mut Logs, turn: &mut Turn) {
         let ended = self.ended_runs();
         let leaving: Vec<BrokerId> = ended.iter().map(|(broker, _)| *broker).collect();
@@ -76,8 +78,8 @@ impl Cluster {
             .collect()
     }
 
-    /// Returns the brokers that may be gone. A broker that waits to return is alive. The registered run of this broker
-    /// is gone if it is an earlier one.
+    /// Returns the brokers that may be gone. A broker that waits to return is alive. The registered
+    /// run of this broker is gone if it is an earlier one.
     pub(super) fn silent_brokers(&self, now: Instant) -> Vec<BrokerId> {
         let Some(active) = &self.active else { return Vec::new() };
 
@@ -87,9 +89,11 @@ impl Cluster {
         silent
     }
 
-    /// Returns whether a broker that is not fenced registers as another run, with the same directory.
+    /// Returns whether a broker that is not fenced registers as another run, with the same
+    /// directory.
     fn is_another_run(&self, request: &membership::RegistrationRequest) -> bool {
-        let known = self.controller.draft().brokers().get(&request.broker).filter(|known| !known.fenced);
+        let known =
+            self.controller.draft().brokers().get(&request.broker).filter(|known| !known.fenced);
         known.is_some_and(|known| {
             known.directory == Some(request.directory) && known.incarnation != request.incarnation
         })
@@ -113,7 +117,11 @@ impl Cluster {
                 turn.cluster_changed(format!("broker {from} registers"));
                 self.decide(logs, turn, facts);
                 if !request.lost_tail {
-                    let held = self.controller.draft().returned(from, request.directory, self.runs_of(from));
+                    let held = self.controller.draft().returned(
+                        from,
+                        request.directory,
+                        self.runs_of(from),
+                    );
                     self.decide_some(logs, turn, held);
                 }
             }

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::ids::{BrokerId, LeaderEpoch};
 use crate::replica::messages::Incarnation;
 
-/// The numbers of the requests that each broker has sent, in its newest run and, if they are forwarded ones, the newest
-/// epoch of the metadata quorum.
+/// The numbers of the requests that each broker has sent, in its newest run and, if they are
+/// forwarded ones, the newest epoch of the metadata quorum.
 #[derive(Debug, Default)]
 pub(crate) struct SeenRequests {
     of: BTreeMap<BrokerId, Numbers>,
@@ -29,8 +29,14 @@ struct Numbers {
 }
 
 impl SeenRequests {
-    /// Returns whether a request is new and its sender still waits for it. `of` must be the current epoch and run.
-    pub(crate) fn is_new(&mut self, by: BrokerId, of: (LeaderEpoch, Incarnation), id: RequestNumber) -> bool {
+    /// Returns whether a request is new and its sender still waits for it. `of` must be the current
+    /// epoch and run.
+    pub(crate) fn is_new(
+        &mut self,
+        by: BrokerId,
+        of: (LeaderEpoch, Incarnation),
+        id: RequestNumber,
+    ) -> bool {
         let none = || Numbers { of, settled: 0, heard: BTreeSet::new() };
         let numbers = self.of.entry(by).or_insert_with(none);
         if numbers.of != of {
@@ -62,6 +68,10 @@ mod tests {
         assert!(!is_new(1, 1, 1, 5, 1));
         assert!(is_new(1, 2, 1, 5, 4), "a new epoch: nothing of before was answered");
         assert!(is_new(1, 2, 2, 1, 1), "a new run");
-        assert_eq!(heard.of[&BrokerId(1)].heard.len(), 1, "no more is remembered than is waited for");
+        assert_eq!(
+            heard.of[&BrokerId(1)].heard.len(),
+            1,
+            "no more is remembered than is waited for"
+        );
     }
 }

@@ -1,8 +1,9 @@
-//! A broker that runs but cannot do its work asks to be fenced: its disk is stalled or takes no metadata, or it
-//! receives nothing from the active controller.
+//! A broker that runs but cannot do its work asks to be fenced: its disk is stalled or takes no
+//! metadata, or it receives nothing from the active controller.
 //!
-//! Such a broker cannot apply the metadata that names its successors, and would go on telling clients that it leads.
-//! So once it is fenced it closes their connections, and they fail over as from a broker that is down.
+//! Such a broker cannot apply the metadata that names its successors, and would go on telling
+//! clients that it leads. So once it is fenced it closes their connections, and they fail over as
+//! from a broker that is down.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -23,7 +24,8 @@ use crate::wire::Request as Api;
 
 /// The reason for closing a client's connection.
 const WITHDRAWN: &str = "this broker is fenced until its disk works again";
-const STRANDED: &str = "this broker cannot reach the controller to register again, so its metadata is stale";
+const STRANDED: &str =
+    "this broker cannot reach the controller to register again, so its metadata is stale";
 
 impl Logs {
     /// Returns whether the disk takes no writes, so that the broker's metadata stands still.
@@ -40,15 +42,17 @@ impl Cluster {
         heard.map_or(Duration::ZERO, |at| now.since(at.after_ms(self.config.cluster.heartbeat_ms)))
     }
 
-    /// Returns whether the active controller has been silent for so long that this broker's metadata may be stale. Its
-    /// own heartbeats may still arrive, as over a link that works in one direction.
+    /// Returns whether the active controller has been silent for so long that this broker's
+    /// metadata may be stale. Its own heartbeats may still arrive, as over a link that works in one
+    /// direction.
     pub(crate) fn is_deaf(&self, now: Instant) -> bool {
         let session = Duration::from_millis(self.config.cluster.session_ms.unsigned_abs());
         self.controller_silence(now) >= session.max(self.config.disk_timeout)
     }
 
-    /// Sends a heartbeat to all voters. A broker that cannot store its election state sends nothing in the quorum, so
-    /// it may never learn of a new controller. The other voters ignore the heartbeat.
+    /// Sends a heartbeat to all voters. A broker that cannot store its election state sends nothing
+    /// in the quorum, so it may never learn of a new controller. The other voters ignore the
+    /// heartbeat.
     pub(crate) fn tell_voters(&mut self, turn: &mut Turn, heartbeat: &ToController) {
         let voters = self.quorum.as_ref().map(|quorum| quorum.voters().ids()).unwrap_or_default();
         for voter in voters {
@@ -58,7 +62,8 @@ impl Cluster {
 }
 
 impl Broker {
-    /// Handles the active controller's answer to a heartbeat of this run. `None` says that the run is not registered.
+    /// Handles the active controller's answer to a heartbeat of this run. `None` says that the run
+    /// is not registered.
     pub(crate) fn standing_told(&mut self, turn: &mut Turn, standing: Option<BrokerControlState>) {
         let is_fenced = matches!(standing, None | Some(BrokerControlState::Fenced));
         let withdraws = is_fenced && self.logs.cannot_write();
@@ -67,7 +72,9 @@ impl Broker {
             return;
         }
 
-        turn.warn(format!("{WITHDRAWN}: other brokers lead its partitions, and it serves no clients"));
+        turn.warn(format!(
+            "{WITHDRAWN}: other brokers lead its partitions, and it serves no clients"
+        ));
         let held = std::mem::take(&mut self.waiting.held).into_iter().map(|held| held.to);
         let clients = self.waiting.answers.callers().chain(held).filter(|to| is_client(*to));
         for conn in clients.map(|to| to.conn).collect::<BTreeSet<ConnId>>() {
@@ -75,8 +82,8 @@ impl Broker {
         }
     }
 
-    /// Closes the connection of a request if the broker has withdrawn, and returns whether it did. Tools may still ask
-    /// what is wrong.
+    /// Closes the connection of a request if the broker has withdrawn, and returns whether it did.
+    /// Tools may still ask what is wrong.
     pub(crate) fn turns_away(&self, turn: &mut Turn, to: Caller, request: &Request) -> bool {
         if self.is_stranded(turn.now.mono, request) && is_client(to) {
             turn.close(to.conn, STRANDED);
@@ -94,8 +101,9 @@ impl Broker {
         !is_served
     }
 
-    /// Returns whether a request asks for leaders while this broker has ended its run and cannot register the next one.
-    /// It would answer that its partitions have none, and clients keep asking a broker that answers.
+    /// Returns whether a request asks for leaders while this broker has ended its run and cannot
+    /// register the next one. It would answer that its partitions have none, and clients keep
+    /// asking a broker that answers.
     fn is_stranded(&self, now: Instant, request: &Request) -> bool {
         matches!(request, Request::Api(Api::Metadata(_)))
             && self.logs.is_ready()

@@ -1,4 +1,5 @@
-//! The effects of committed facts on this broker: logs are created and removed, configs and rules are applied.
+//! The effects of committed facts on this broker: logs are created and removed, configs and rules
+//! are applied.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -30,8 +31,11 @@ impl Cluster {
     /// Publishes the current rules by which connections check record batches, and the quotas.
     pub(crate) fn publish_rules(&mut self, turn: &mut Turn) {
         let image = self.controller.image();
-        let by_id: BTreeMap<TopicId, TopicRules> =
-            self.topic_configs.iter().map(|(id, c)| (*id, c.rules(self.config.validation))).collect();
+        let by_id: BTreeMap<TopicId, TopicRules> = self
+            .topic_configs
+            .iter()
+            .map(|(id, c)| (*id, c.rules(self.config.validation)))
+            .collect();
         let named = by_id
             .iter()
             .filter_map(|(id, rules)| Some((image.topic_by_id(*id)?.name.clone(), rules.clone())));
@@ -43,8 +47,10 @@ impl Cluster {
             itself: self.itself(),
         };
         turn.out.push(Effect::Rules(Arc::new(rules)));
-        turn.out
-            .push(Effect::Quotas(Arc::clone(&image.security().quotas), self.config.security.quota_window));
+        turn.out.push(Effect::Quotas(
+            Arc::clone(&image.security().quotas),
+            self.config.security.quota_window,
+        ));
     }
 
     /// Handles the effects that a fact also has before this broker is ready.
@@ -63,7 +69,9 @@ impl Cluster {
                 Some(name) => self.topic_changes.changed(Some(name)),
                 None => self.topic_changes.all_changed(),
             },
-            Fact::PartitionsAdded { .. } | Fact::GroupConfigured { .. } => self.topic_changes.changed(None),
+            Fact::PartitionsAdded { .. } | Fact::GroupConfigured { .. } => {
+                self.topic_changes.changed(None)
+            }
             Fact::Security(SecurityFact::AclCreated(_) | SecurityFact::AclDeleted(_)) => {
                 self.topic_changes.all_changed()
             }
@@ -99,10 +107,14 @@ impl Broker {
             | Fact::LeaderElected { .. }
             | Fact::FeatureLevelRaised { .. }
             | Fact::ProducerIdsGranted { .. } => {}
-            Fact::VoterRemoved { .. } | Fact::VoterAllowed { .. } | Fact::DirectoryMarked { .. } => {}
+            Fact::VoterRemoved { .. }
+            | Fact::VoterAllowed { .. }
+            | Fact::DirectoryMarked { .. } => {}
             Fact::Security(_) | Fact::LeaseGranted { .. } | Fact::GroupConfigured { .. } => {}
             Fact::CompactionWatermarkRaised { .. } => {}
-            Fact::TopicCreated { id, name, replicas: r, .. } => self.begin_topic(turn, *id, name, r.len()),
+            Fact::TopicCreated { id, name, replicas: r, .. } => {
+                self.begin_topic(turn, *id, name, r.len())
+            }
             Fact::PartitionsAdded { id, .. } => {
                 self.settle_partitions(turn, *id, 0..self.cluster.partition_count(*id));
             }
@@ -136,8 +148,8 @@ impl Broker {
         self.settle_partitions(turn, id, 0..partitions);
     }
 
-    /// Applies all differences after a snapshot has replaced the committed image, in the order in which the facts would
-    /// have. `before` is the previous image.
+    /// Applies all differences after a snapshot has replaced the committed image, in the order in
+    /// which the facts would have. `before` is the previous image.
     pub(crate) fn apply_snapshot(&mut self, turn: &mut Turn, before: &MetadataImage) {
         if let Some(cluster) = self.cluster.image().cluster_id().map(str::to_owned) {
             self.cluster.learn_cluster_id(turn, cluster);
@@ -149,8 +161,8 @@ impl Broker {
             .brokers()
             .get(&self.cluster.me)
             .is_some_and(|r| self.cluster.is(self.cluster.me, r.incarnation));
-        // If another run of this broker is registered, an earlier registration arrived late, and this run registers
-        // again.
+        // If another run of this broker is registered, an earlier registration arrived late, and
+        // this run registers again.
         if was_registered && !self.cluster.image().brokers().contains_key(&self.cluster.me) {
             self.cluster.was_unregistered(turn);
         }
@@ -161,7 +173,8 @@ impl Broker {
         let gone = before.topics().filter(|topic| image.topic_by_id(topic.id).is_none());
         let mut gone: Vec<(bool, TopicId)> =
             gone.map(|topic| (StateTopic::named(&topic.name).is_none(), topic.id)).collect();
-        // Groups forget the offsets that they committed in a deleted topic. Groups whose own log is deleted go first.
+        // Groups forget the offsets that they committed in a deleted topic. Groups whose own log is
+        // deleted go first.
         gone.sort_unstable();
         gone.into_iter().for_each(|(_, id)| {
             self.remove_topic(turn, id, before.topic_by_id(id).map(|topic| topic.name.clone()))
@@ -170,20 +183,27 @@ impl Broker {
         self.brokers_changed(turn);
         self.count_replaced_shards(before);
         let all = self.cluster.image().partitions();
-        let all: Vec<LogId> = all.map(|(topic, partition, _)| LogId { topic: topic.id, partition }).collect();
+        let all: Vec<LogId> =
+            all.map(|(topic, partition, _)| LogId { topic: topic.id, partition }).collect();
         all.into_iter().for_each(|log| self.settle_partition(turn, log));
     }
 
-    /// Applies the whole image when this broker is unfenced for the first time, and answers clients from then on
-    /// (Kafka: `BrokerServer.startup` awaits `initialUnfenceFuture`). Before that, it has no cluster to tell clients
-    /// about, and some clients permanently forget the brokers that a response does not name.
+    /// Applies the whole image when this broker is unfenced for the first time, and answers clients
+    /// from then on (Kafka: `BrokerServer.startup` awaits `initialUnfenceFuture`). Before that, it
+    /// has no cluster to tell clients about, and some clients permanently forget the brokers that a
+    /// response does not name.
     fn start_once_unfenced(&mut self, turn: &mut Turn) {
         if matches!(self.logs.phase, Phase::Starting { .. }) && self.cluster.takes_part() {
             self.started(turn);
         }
     }
 
-    fn settle_partitions(&mut self, turn: &mut Turn, topic: TopicId, range: std::ops::Range<usize>) {
+    fn settle_partitions(
+        &mut self,
+        turn: &mut Turn,
+        topic: TopicId,
+        range: std::ops::Range<usize>,
+    ) {
         for index in range {
             self.settle_partition(turn, LogId { topic, partition: index as i32 });
         }
@@ -200,8 +220,11 @@ impl Broker {
         if self.cluster.topic_configs.remove(&id).is_some() {
             self.cluster.rules_stale = true;
         }
-        // A coordinator need not have a replica of the topic. The same decision may have deleted its own topic, too.
-        if let Some(name) = name.filter(|_| self.cluster.shard_log(StateTopic::GroupOffsets, 0).is_some()) {
+        // A coordinator need not have a replica of the topic. The same decision may have deleted
+        // its own topic, too.
+        if let Some(name) =
+            name.filter(|_| self.cluster.shard_log(StateTopic::GroupOffsets, 0).is_some())
+        {
             self.group_topic_deleted(turn, &name);
         }
         if self
@@ -228,7 +251,8 @@ impl Broker {
         self.logs.touched.extend(self.logs.logs_of(id));
     }
 
-    /// Applies the broker's configs, and with them those of every topic, when they have changed or are first known.
+    /// Applies the broker's configs, and with them those of every topic, when they have changed or
+    /// are first known.
     pub(crate) fn reconfigure(&mut self, turn: &mut Turn) {
         let (cluster, own) = (
             self.cluster.dynamic_configs(ConfigOwner::Cluster),
@@ -244,8 +268,9 @@ impl Broker {
         self.cluster.default_topic_config = Arc::new(self.cluster.config.topic_defaults().clone());
         let image = self.cluster.image();
         let own = image.topics().filter(|t| !t.configs.is_empty());
-        self.cluster.topic_configs =
-            own.map(|t| (t.id, Arc::new(TopicConfig::resolve(&self.cluster.config, &t.configs)))).collect();
+        self.cluster.topic_configs = own
+            .map(|t| (t.id, Arc::new(TopicConfig::resolve(&self.cluster.config, &t.configs))))
+            .collect();
         self.cluster.rules_stale = true;
         self.throttle_changed();
         self.logs.touched.extend(self.logs.partitions.keys());

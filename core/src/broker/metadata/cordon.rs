@@ -1,5 +1,5 @@
-//! A broker's part in its cordon (KIP-1066): it checks the paths that clients name, since only it knows its data
-//! directory, and it tells the active controller when its static configs cordon it.
+//! A broker's part in its cordon (KIP-1066): it checks the paths that clients name, since only it
+//! knows its data directory, and it tells the active controller when its static configs cordon it.
 
 use crate::broker::Broker;
 use crate::broker::cluster::Cluster;
@@ -24,14 +24,15 @@ impl Cluster {
         cordons(self.config.settings().static_cordon())
     }
 
-    /// Returns the fact that a single broker decides at its start, if its static cordon has changed.
+    /// Returns the fact that a single broker decides at its start, if its static cordon has
+    /// changed.
     pub(crate) fn own_static_cordon(&self) -> Option<Fact> {
         self.controller.draft().record_static_cordon(self.me, self.has_static_cordon())
     }
 
-    /// Asks the active controller to record the static cordon, if the metadata says otherwise. The request is one that
-    /// a controller of any release reads. It follows the registration and precedes each heartbeat, so the cordon is
-    /// recorded before the broker is unfenced.
+    /// Asks the active controller to record the static cordon, if the metadata says otherwise. The
+    /// request is one that a controller of any release reads. It follows the registration and
+    /// precedes each heartbeat, so the cordon is recorded before the broker is unfenced.
     pub(crate) fn report_static_cordon(&mut self, turn: &mut Turn) {
         let is_cordoned = self.has_static_cordon();
         if self.image().has_static_cordon(self.me) == is_cordoned {
@@ -48,12 +49,15 @@ impl Cluster {
             resource_name: self.me.to_string(),
             configs: vec![config],
         };
-        let request =
-            incremental::IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false };
+        let request = incremental::IncrementalAlterConfigsRequest {
+            resources: vec![resource],
+            validate_only: false,
+        };
         self.forward_own(turn, &request.into());
     }
 
-    /// Records a broker's static cordon if a forwarded request reports it. Returns false for any other request.
+    /// Records a broker's static cordon if a forwarded request reports it. Returns false for any
+    /// other request.
     pub(crate) fn static_cordon_reported(
         &mut self,
         logs: &mut Logs,
@@ -70,14 +74,16 @@ impl Cluster {
         true
     }
 
-    /// Returns why a client may not give a config of a resource this value, as far as cordons are concerned.
+    /// Returns why a client may not give a config of a resource this value, as far as cordons are
+    /// concerned.
     fn wrong_cordon(&self, resource: &str, name: &str, value: Option<&str>) -> Option<String> {
         match (name, value) {
             (STATIC_CORDON, _) => {
                 Some(format!("{STATIC_CORDON} cannot be altered; alter {CORDONED_LOG_DIRS}"))
             }
             (CORDONED_LOG_DIRS, Some(_)) if resource.is_empty() => Some(format!(
-                "Cannot update these configs at default cluster level, broker id must be specified: [{name}]"
+                "Cannot update these configs at default cluster level, broker id must be \
+                 specified: [{name}]"
             )),
             (CORDONED_LOG_DIRS, Some(value)) if resource.parse() == Ok(self.me.0) => {
                 self.config.settings().check_cordon(value).err()
@@ -94,17 +100,19 @@ impl Cluster {
         let mut refused = Vec::new();
         request.resources.retain(|resource| {
             let why =
-                resource.configs.iter().filter(|_| resource.resource_type == BROKER).find_map(|config| {
-                    let adds = matches!(
-                        AlterOp::from_code(config.config_operation),
-                        Some(AlterOp::Set | AlterOp::Append)
-                    );
-                    self.wrong_cordon(
-                        &resource.resource_name,
-                        &config.name,
-                        config.value.as_deref().filter(|_| adds),
-                    )
-                });
+                resource.configs.iter().filter(|_| resource.resource_type == BROKER).find_map(
+                    |config| {
+                        let adds = matches!(
+                            AlterOp::from_code(config.config_operation),
+                            Some(AlterOp::Set | AlterOp::Append)
+                        );
+                        self.wrong_cordon(
+                            &resource.resource_name,
+                            &config.name,
+                            config.value.as_deref().filter(|_| adds),
+                        )
+                    },
+                );
             let Some(why) = why else { return true };
 
             refused.push(incremental::AlterConfigsResourceResponse {
@@ -126,9 +134,15 @@ impl Cluster {
         let mut refused = Vec::new();
         request.resources.retain(|resource| {
             let why =
-                resource.configs.iter().filter(|_| resource.resource_type == BROKER).find_map(|config| {
-                    self.wrong_cordon(&resource.resource_name, &config.name, config.value.as_deref())
-                });
+                resource.configs.iter().filter(|_| resource.resource_type == BROKER).find_map(
+                    |config| {
+                        self.wrong_cordon(
+                            &resource.resource_name,
+                            &config.name,
+                            config.value.as_deref(),
+                        )
+                    },
+                );
             let Some(why) = why else { return true };
 
             refused.push(replacing::AlterConfigsResourceResponse {
@@ -144,20 +158,22 @@ impl Cluster {
 }
 
 impl Broker {
-    /// Refuses the resources of a request whose cordon is wrong, before the rest goes to the active controller (Kafka:
-    /// `ConfigAdminManager.preprocess`).
+    /// Refuses the resources of a request whose cordon is wrong, before the rest goes to the active
+    /// controller (Kafka: `ConfigAdminManager.preprocess`).
     pub(crate) fn refuse_wrong_cordons(&mut self, to: Caller, api: &mut Api) {
         let refused = match api {
             Api::IncrementalAlterConfigs(request) => {
                 let responses = self.cluster.take_wrong_incremental(request);
                 (!responses.is_empty()).then(|| {
-                    incremental::IncrementalAlterConfigsResponse { responses, ..Default::default() }.into()
+                    incremental::IncrementalAlterConfigsResponse { responses, ..Default::default() }
+                        .into()
                 })
             }
             Api::AlterConfigs(request) => {
                 let responses = self.cluster.take_wrong_replacing(request);
-                (!responses.is_empty())
-                    .then(|| replacing::AlterConfigsResponse { responses, ..Default::default() }.into())
+                (!responses.is_empty()).then(|| {
+                    replacing::AlterConfigsResponse { responses, ..Default::default() }.into()
+                })
             }
             _ => None,
         };

@@ -1,4 +1,5 @@
-//! How far a voter trusts its own metadata log after a crash, by the signs of a loss that its start has found.
+//! How far a voter trusts its own metadata log after a crash, by the signs of a loss that its start
+//! has found.
 
 use std::collections::BTreeSet;
 
@@ -15,8 +16,9 @@ impl Broker {
     pub(super) fn distrust_after_crash(&self, turn: &mut Turn, quorum: &mut Quorum) {
         if self.logs.reports.has_lost_metadata() {
             turn.warn(
-                "this broker has lost its metadata, so it votes for no controller before it has heard from all other \
-                 voters. If one of them is gone for good, start a broker that has the metadata once with --recover-quorum",
+                "this broker has lost its metadata, so it votes for no controller before it has \
+                 heard from all other voters. If one of them is gone for good, start a broker \
+                 that has the metadata once with --recover-quorum",
             );
             quorum.know_cluster();
             return quorum.distrust_log(None, BTreeSet::new());
@@ -30,7 +32,8 @@ impl Broker {
             Some(_) => quorum.distrust_log(Some(patience), BTreeSet::new()),
             None if self.logs.reports.has_crashed() => {
                 let image = self.cluster.controller.draft();
-                let gone = quorum.voters().nodes().filter(|voter| !image.is_active(*voter)).collect();
+                let gone =
+                    quorum.voters().nodes().filter(|voter| !image.is_active(*voter)).collect();
 
                 quorum.distrust_log(Some(patience), gone);
             }
@@ -44,20 +47,22 @@ impl Broker {
 
         if let Some(committed) = self.lost_committed_metadata() {
             turn.warn(format!(
-                "the metadata log ends at offset {}, but this broker has a partition that was created at offset {}. It \
-                 votes for a controller without that metadata only after it has heard from all other voters",
+                "the metadata log ends at offset {}, but this broker has a partition that was \
+                 created at offset {}. It votes for a controller without that metadata only after \
+                 it has heard from all other voters",
                 self.cluster.metadata_found, committed.end
             ));
             quorum.lacks_committed(committed);
         }
     }
 
-    /// Returns a committed end of the metadata log that the log no longer reaches. Each partition with records stores
-    /// how far the metadata was committed when it was created.
+    /// Returns a committed end of the metadata log that the log no longer reaches. Each partition
+    /// with records stores how far the metadata was committed when it was created.
     fn lost_committed_metadata(&self) -> Option<Tip> {
         let Phase::Starting { logs } = &self.logs.phase else { return None };
         let (end, epoch) = logs.values().filter_map(|log| log.known_at).max()?;
 
-        (end > self.cluster.metadata_found && !self.cluster.is_alone()).then_some(Tip { epoch, end })
+        (end > self.cluster.metadata_found && !self.cluster.is_alone())
+            .then_some(Tip { epoch, end })
     }
 }

@@ -1,4 +1,5 @@
-//! Decisions of the active controller: it appends them to the metadata log, and answers once they are committed.
+//! Decisions of the active controller: it appends them to the metadata log, and answers once they
+//! are committed.
 
 use crate::broker::cluster::Cluster;
 use crate::broker::logs::DecisionAnswer;
@@ -12,8 +13,8 @@ use crate::record::build::BatchBuilder;
 use crate::wire::Response;
 
 impl Cluster {
-    /// Appends facts to the metadata log, and returns its end. The next decision takes the facts into account at once,
-    /// all other brokers do once they are committed.
+    /// Appends facts to the metadata log, and returns its end. The next decision takes the facts
+    /// into account at once, all other brokers do once they are committed.
     pub(crate) fn decide(&mut self, logs: &mut Logs, turn: &mut Turn, facts: Vec<Fact>) -> Offset {
         let values: Vec<Vec<u8>> = facts.iter().map(Fact::encode).collect();
         let records: Vec<_> = values.into_iter().map(|v| (None, Some(v.into()))).collect();
@@ -31,10 +32,11 @@ impl Cluster {
 
     /// Decides facts, and answers once they are committed.
     ///
-    /// An answer without new facts reports earlier decisions, and a controller must know that they still hold: see
-    /// [`Broker::confirm_office`]. A standalone broker only waits until all earlier decisions are committed (Kafka:
-    /// `QuorumController`, whose answers wait for the highest pending offset). Metadata and FindCoordinator do not
-    /// wait: they report only committed metadata, and are most needed when nothing can be committed.
+    /// An answer without new facts reports earlier decisions, and a controller must know that they
+    /// still hold: see [`Broker::confirm_office`]. A standalone broker only waits until all earlier
+    /// decisions are committed (Kafka: `QuorumController`, whose answers wait for the highest
+    /// pending offset). Metadata and FindCoordinator do not wait: they report only committed
+    /// metadata, and are most needed when nothing can be committed.
     pub(crate) fn decide_and_answer(
         &mut self,
         logs: &mut Logs,
@@ -56,11 +58,13 @@ impl Cluster {
         logs.answers.push_back(DecisionAnswer { to, response, end });
     }
 
-    /// Returns what the active controller of a cluster appends if it has nothing to decide: its own election once more.
+    /// Returns what the active controller of a cluster appends if it has nothing to decide: its own
+    /// election once more.
     ///
-    /// Another controller may have been elected without this one knowing it, and may have made decisions that make
-    /// "there is nothing to do" untrue. Once this fact is committed, there was no other controller when the request
-    /// arrived. An earlier decision that is still pending does not prove that: a majority may have had it before.
+    /// Another controller may have been elected without this one knowing it, and may have made
+    /// decisions that make "there is nothing to do" untrue. Once this fact is committed, there was
+    /// no other controller when the request arrived. An earlier decision that is still pending does
+    /// not prove that: a majority may have had it before.
     pub(crate) fn confirm_office(&self, logs: &Logs) -> Option<Fact> {
         let epoch = logs.partitions[&LogId::METADATA].epoch;
         let leads = self.active.is_some() && !self.is_alone();

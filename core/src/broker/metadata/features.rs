@@ -1,5 +1,5 @@
-//! The feature level of the metadata: raising it, refusing a level that a broker cannot read, and telling clients of it
-//! (KIP-584).
+//! The feature level of the metadata: raising it, refusing a level that a broker cannot read, and
+//! telling clients of it (KIP-584).
 
 use crate::broker::Broker;
 use crate::broker::cluster::Cluster;
@@ -19,8 +19,8 @@ use crate::wire::messages::update_features::{
 };
 
 impl Cluster {
-    /// Returns the newest level that all brokers with a report support, and a registered broker without a report, if
-    /// there is one.
+    /// Returns the newest level that all brokers with a report support, and a registered broker
+    /// without a report, if there is one.
     pub(crate) fn supported_by_all(&self) -> (FeatureLevel, Option<BrokerId>) {
         let Some(active) = &self.active else { return (FeatureLevel::FIRST, None) };
         let (mut level, mut silent) = (self.supports, None);
@@ -33,14 +33,15 @@ impl Cluster {
         (level, silent)
     }
 
-    /// Checks that all brokers of the cluster support transactions. Clients retry the error: a new cluster enables them as
-    /// soon as its brokers are registered.
+    /// Checks that all brokers of the cluster support transactions. Clients retry the error: a new
+    /// cluster enables them as soon as its brokers are registered.
     pub(crate) fn check_transactions(&self) -> Result<(), ApiError> {
         if self.is_alone() || self.image().level() >= FeatureLevel::TRANSACTIONS {
             return Ok(());
         }
         let why = format!(
-            "transactions need quipu.feature.level {}, which is set once all brokers run a release that has it",
+            "transactions need quipu.feature.level {}, which is set once all brokers run a \
+             release that has it",
             FeatureLevel::TRANSACTIONS
         );
         Err((ErrorCode::COORDINATOR_NOT_AVAILABLE, why))
@@ -61,8 +62,8 @@ impl Cluster {
     pub(crate) fn check_feature_level(&self, fact: &Fact) -> Result<(), String> {
         match fact {
             Fact::FeatureLevelRaised { level } if *level > self.supports => Err(format!(
-                "the metadata of this cluster has feature level {level}, but this release supports only levels up \
-                 to {}: start the release that the other brokers run",
+                "the metadata of this cluster has feature level {level}, but this release \
+                 supports only levels up to {}: start the release that the other brokers run",
                 self.supports
             )),
             _ => Ok(()),
@@ -78,7 +79,8 @@ impl Cluster {
         }
     }
 
-    /// Returns why a feature cannot have the requested level (Kafka: `FeatureControlManager.updateFeature`).
+    /// Returns why a feature cannot have the requested level (Kafka:
+    /// `FeatureControlManager.updateFeature`).
     fn refuse_update(
         &self,
         FeatureUpdateKey { feature, max_version_level: asked, .. }: &FeatureUpdateKey,
@@ -97,33 +99,38 @@ impl Cluster {
             }
             Some(Feature { level, .. }) => {
                 format!(
-                    "It is at {level}, and is raised automatically once every broker supports the next version."
+                    "It is at {level}, and is raised automatically once every broker supports the \
+                     next version."
                 )
             }
         };
         Some(format!("Invalid update version {asked} for feature {}. {why}", quoted(feature)))
     }
 
-    /// Raises the feature level, as the active controller, once every registered broker supports a later one.
+    /// Raises the feature level, as the active controller, once every registered broker supports a
+    /// later one.
     pub(crate) fn raise_feature_level(&mut self, logs: &mut Logs, turn: &mut Turn) {
         let (level, blocked_by) = self.supported_by_all();
         let now = self.controller.draft().level();
         if level > now && blocked_by.is_none() {
-            turn.info(format!("every broker supports feature level {level}: it is raised from {now}"));
+            turn.info(format!(
+                "every broker supports feature level {level}: it is raised from {now}"
+            ));
             self.decide(logs, turn, vec![Fact::FeatureLevelRaised { level }]);
         }
     }
 
-    /// Raises the feature level of a new cluster before its first broker registers, if all voters run this release.
-    /// Otherwise a broker that dies between its registration and its first report would hold the level back, and with
-    /// it the comparison of logs after a crash.
+    /// Raises the feature level of a new cluster before its first broker registers, if all voters
+    /// run this release. Otherwise a broker that dies between its registration and its first report
+    /// would hold the level back, and with it the comparison of logs after a crash.
     pub(crate) fn set_first_feature_level(&mut self, logs: &mut Logs, turn: &mut Turn) {
         if self.is_alone() || !self.controller.draft().brokers().is_empty() {
             return;
         }
 
         let protocol = self.supports.oldest_protocol();
-        let is_current = |voter: &BrokerId| *voter == self.me || self.greetings.reads(*voter, protocol);
+        let is_current =
+            |voter: &BrokerId| *voter == self.me || self.greetings.reads(*voter, protocol);
         if self.config.voters.keys().all(is_current) && self.greetings.all_read(protocol) {
             self.raise_feature_level(logs, turn);
         }
@@ -136,8 +143,9 @@ impl Cluster {
         turn.out.push(Effect::OldestProtocol(oldest));
     }
 
-    /// Handles UpdateFeatures. Operators cannot set any level: the active controller raises the only one that can
-    /// change. A request for the current levels succeeds, and any other is refused with the reason.
+    /// Handles UpdateFeatures. Operators cannot set any level: the active controller raises the
+    /// only one that can change. A request for the current levels succeeds, and any other is
+    /// refused with the reason.
     pub(crate) fn update_features(
         &mut self,
         logs: &mut Logs,
@@ -150,7 +158,8 @@ impl Cluster {
             Some(why) => UpdateFeaturesResponse {
                 error_code: ErrorCode::INVALID_UPDATE_VERSION,
                 error_message: Some(format!(
-                    "The update failed for all features since the following feature had an error: {why}"
+                    "The update failed for all features since the following feature had an error: \
+                     {why}"
                 )),
                 ..Default::default()
             },
@@ -165,8 +174,8 @@ impl Cluster {
 }
 
 impl Broker {
-    /// Limits the feature level that the broker supports, as in an earlier release. For tests of clusters with two
-    /// releases.
+    /// Limits the feature level that the broker supports, as in an earlier release. For tests of
+    /// clusters with two releases.
     #[must_use]
     pub fn supporting(mut self, level: FeatureLevel) -> Broker {
         self.cluster.supports = level;

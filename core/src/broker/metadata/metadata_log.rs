@@ -19,23 +19,27 @@ use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset};
 use crate::log::{ForReplica, Log};
 use crate::peer::message::PeerMessage;
 use crate::quorum::messages::{Body, Message, QuorumAnswer};
-use crate::quorum::{Config, ElectionState, Output, Quorum, QuorumTimeouts, ServingRecords, Voter, Voters};
+use crate::quorum::{
+    Config, ElectionState, Output, Quorum, QuorumTimeouts, ServingRecords, Voter, Voters,
+};
 use crate::record::{Batch, Records};
 use crate::storage::ops::StoreOp;
 use crate::time::Instant;
 use crate::wire::error::ErrorCode;
 
-/// How long a voter that could form a cluster alone waits first. Brokers of an older cluster connect to it at least
-/// once a second.
+/// How long a voter that could form a cluster alone waits first. Brokers of an older cluster
+/// connect to it at least once a second.
 const LEADS_AFTER: Duration = Duration::from_millis(1_500);
 
 impl Cluster {
-    /// Returns whether this broker is standalone. The only voter of a cluster that others may join is not.
+    /// Returns whether this broker is standalone. The only voter of a cluster that others may join
+    /// is not.
     pub(crate) fn is_alone(&self) -> bool {
         self.config.is_alone()
     }
 
-    /// Returns whether no other broker can know more about the cluster than this one, or none has to be asked.
+    /// Returns whether no other broker can know more about the cluster than this one, or none has
+    /// to be asked.
     fn has_no_others(&self) -> bool {
         let image = self.controller.draft();
         let has_formed = !image.voters().is_empty();
@@ -43,7 +47,8 @@ impl Cluster {
         self.is_alone() || is_only_one || self.options.new_cluster || self.options.recover_quorum
     }
 
-    /// Returns the voters that the metadata log names last. If it names none, returns those in the configs.
+    /// Returns the voters that the metadata log names last. If it names none, returns those in the
+    /// configs.
     fn voters(&self) -> Voters {
         let formed = self.controller.draft().voters();
         if let Some(recovering) = self.recovering_voters() {
@@ -58,7 +63,8 @@ impl Cluster {
         }
     }
 
-    /// Passes the voters to the quorum after the metadata log names other ones, or has committed them.
+    /// Passes the voters to the quorum after the metadata log names other ones, or has committed
+    /// them.
     pub(crate) fn voters_changed(&mut self) {
         let voters = self.voters();
         let is_leaving = self.controller.is_losing_vote(self.me, self.identity.directory_id);
@@ -68,9 +74,9 @@ impl Cluster {
         }
     }
 
-    /// Checks the leader epoch of a batch. No checksum covers it, but each epoch of the metadata log begins with the
-    /// record that opens it, so damage is detected. Otherwise a node could win elections by a damaged epoch, and make
-    /// others truncate committed records.
+    /// Checks the leader epoch of a batch. No checksum covers it, but each epoch of the metadata
+    /// log begins with the record that opens it, so damage is detected. Otherwise a node could win
+    /// elections by a damaged epoch, and make others truncate committed records.
     pub(crate) fn check_epoch(&self, batch: &Batch, facts: &[Fact]) -> Result<(), String> {
         let opened = facts.iter().rev().find_map(|fact| match fact {
             Fact::LeaderElected { epoch, .. } => Some(*epoch),
@@ -83,7 +89,8 @@ impl Cluster {
         }
         let (at, wants) = (batch.header().base_offset, wants.unwrap_or_default());
         Err(format!(
-            "the batch at offset {at} is damaged: its leader epoch is {has}, but the log is in epoch {wants}"
+            "the batch at offset {at} is damaged: its leader epoch is {has}, but the log is in \
+             epoch {wants}"
         ))
     }
 
@@ -92,7 +99,9 @@ impl Cluster {
         let newest = logs.partitions[&LogId::METADATA].epoch;
         let kept = match std::mem::replace(&mut self.election_kept, Ok(None)) {
             Ok(Some(bytes)) => ElectionState::decode(&bytes),
-            Ok(None) if self.is_alone() || newest == LeaderEpoch::default() => Ok(ElectionState::default()),
+            Ok(None) if self.is_alone() || newest == LeaderEpoch::default() => {
+                Ok(ElectionState::default())
+            }
             Ok(None) => Err("quorum-state is empty, but there is a metadata log".to_string()),
             Err(why) => Err(why),
         };
@@ -100,18 +109,24 @@ impl Cluster {
             Ok(election) => election,
             // A standalone broker has promised nothing to other nodes.
             Err(why) if self.is_alone() => {
-                turn.warn(format!("the election state is lost: {why}. A quorum of one continues without it"));
+                turn.warn(format!(
+                    "the election state is lost: {why}. A quorum of one continues without it"
+                ));
                 ElectionState::default()
             }
             Err(why) => {
                 return Err(format!(
-                    "the votes of this broker are lost: {why}. Voting again could elect two leaders. Empty the data \
-                     directory, and the broker joins as a new one"
+                    "the votes of this broker are lost: {why}. Voting again could elect two \
+                     leaders. Empty the data directory, and the broker joins as a new one"
                 ));
             }
         };
         let is_behind = election.epoch < newest;
-        Ok(if is_behind { ElectionState { epoch: newest, voted: None, leader: None } } else { election })
+        Ok(if is_behind {
+            ElectionState { epoch: newest, voted: None, leader: None }
+        } else {
+            election
+        })
     }
 
     fn seat<'a>(&'a mut self, logs: &'a Logs) -> Option<(&'a mut Quorum, &'a Log)> {
@@ -129,11 +144,19 @@ impl Cluster {
     ) {
         logs.partitions.get_mut(&LogId::METADATA).expect("the quorum looks at it").epoch = epoch;
         if self.is_alone() {
-            assert!(matches!(logs.phase, Phase::Starting { .. }), "elected again while {:?}", logs.phase);
+            assert!(
+                matches!(logs.phase, Phase::Starting { .. }),
+                "elected again while {:?}",
+                logs.phase
+            );
             let incarnation = self.draw();
             self.create_initial_users(logs, turn);
             let started = Fact::BrokerStarted { broker: self.me, incarnation };
-            self.decide(logs, turn, self.own_static_cordon().into_iter().chain([started]).collect());
+            self.decide(
+                logs,
+                turn,
+                self.own_static_cordon().into_iter().chain([started]).collect(),
+            );
             return;
         }
         let cluster_id = self.identity.cluster_id.clone();
@@ -162,8 +185,9 @@ impl Broker {
         if self.logs.reports.has_lost_metadata()
             && (self.cluster.is_alone() || self.cluster.options.recover_quorum)
         {
-            let why = "this broker has lost its metadata, and has not finished copying it. Start it with --voters and \
-                       without --recover-quorum, beside a broker that has the metadata";
+            let why = "this broker has lost its metadata, and has not finished copying it. Start \
+                       it with --voters and without --recover-quorum, beside a broker that has \
+                       the metadata";
             return self.refuse(turn, why.into());
         }
         self.cluster.find_cluster(&self.logs, turn);
@@ -177,13 +201,19 @@ impl Broker {
             Ok(election) => election,
             Err(why) => return self.die(turn, why),
         };
-        // A snapshot contains only committed metadata. The log reaches its end, or has restarted there.
+        // A snapshot contains only committed metadata. The log reaches its end, or has restarted
+        // there.
         let known = self.cluster.controller.position().0;
         self.logs.metadata_log().raise_high(known);
         let leads_after = if self.cluster.has_no_others() { Duration::ZERO } else { LEADS_AFTER };
         let listed = self.cluster.config.voters.keys().copied().collect();
-        let config =
-            Config { me, times: times(&self.cluster.config), seed: self.cluster.draw(), listed, leads_after };
+        let config = Config {
+            me,
+            times: times(&self.cluster.config),
+            seed: self.cluster.draw(),
+            listed,
+            leads_after,
+        };
         let mut quorum = Quorum::new(config, self.cluster.voters(), election, turn.now.mono);
         if let Some(newest) = self.cluster.snapshots.newest() {
             quorum.set_snapshot(newest);
@@ -213,7 +243,9 @@ impl Broker {
             tell(quorum, now, log, &mut out);
         }
         while !out.is_empty() {
-            std::mem::take(&mut out).into_iter().for_each(|output| self.carry_out_quorum(turn, output));
+            std::mem::take(&mut out)
+                .into_iter()
+                .for_each(|output| self.carry_out_quorum(turn, output));
             let voters = self.cluster.voters();
             if let Some((quorum, log)) = self.cluster.seat(&self.logs) {
                 quorum.set_voters(voters);
@@ -227,7 +259,11 @@ impl Broker {
             Output::Keep(write, election) => {
                 let state = incarnations::encode(&election, &self.cluster.member.runs);
                 self.cluster.member.writes = self.cluster.member.writes.saturating_add(1);
-                self.logs.lanes.store_and_wait(turn, StoreOp::Election { state }, Waiting::Election(write));
+                self.logs.lanes.store_and_wait(
+                    turn,
+                    StoreOp::Election { state },
+                    Waiting::Election(write),
+                );
             }
             Output::Send(to, message) => say(turn, to, message),
             Output::Serve(serving) => self.answer_metadata_fetch(turn, serving),
@@ -235,7 +271,9 @@ impl Broker {
             Output::KeepSnapshot(of, bytes) => self.keep_fetched_snapshot(turn, of, bytes),
             Output::BeginAt(of) => self.begin_at_snapshot(turn, of),
             Output::Warn(why) => turn.warn(why),
-            Output::Lead { epoch, forms } => self.cluster.lead_metadata(&mut self.logs, turn, epoch, forms),
+            Output::Lead { epoch, forms } => {
+                self.cluster.lead_metadata(&mut self.logs, turn, epoch, forms)
+            }
             Output::Take(batches) => self.take_metadata(turn, &batches),
             Output::Cut(to) => self.cut_metadata(turn, to),
             Output::Commit(high) => {
@@ -251,7 +289,8 @@ impl Broker {
         }
     }
 
-    /// Handles another leader of the quorum, or none: requests that wait here for a decision wait in vain.
+    /// Handles another leader of the quorum, or none: requests that wait here for a decision wait
+    /// in vain.
     fn metadata_leader(&mut self, turn: &mut Turn, epoch: LeaderEpoch, leader: Option<BrokerId>) {
         if leader == Some(self.cluster.me) {
             return;
@@ -274,22 +313,32 @@ impl Broker {
             self.logs.propose_again();
         }
         for part in waiting {
-            self.waiting.part_failed(&mut self.logs, turn, part, ErrorCode::NOT_CONTROLLER, DEPOSED);
+            self.waiting.part_failed(
+                &mut self.logs,
+                turn,
+                part,
+                ErrorCode::NOT_CONTROLLER,
+                DEPOSED,
+            );
         }
     }
 
-    /// Appends the leader's batches. Batches that do not continue this log are skipped: the next fetch requests them
-    /// again.
+    /// Appends the leader's batches. Batches that do not continue this log are skipped: the next
+    /// fetch requests them again.
     fn take_metadata(&mut self, turn: &mut Turn, batches: &[Batch]) {
         for batch in batches {
             let facts = match facts_of(batch) {
                 Ok(facts) => facts,
-                Err(why) => return self.die(turn, format!("the leader's metadata cannot be read: {why}")),
+                Err(why) => {
+                    return self.die(turn, format!("the leader's metadata cannot be read: {why}"));
+                }
             };
             if let Err(why) = self.cluster.check_epoch(batch, &facts) {
                 return turn.warn(format!("ignored a response of the quorum leader: {why}"));
             }
-            if let Err(why) = facts.iter().try_for_each(|fact| self.cluster.check_feature_level(fact)) {
+            if let Err(why) =
+                facts.iter().try_for_each(|fact| self.cluster.check_feature_level(fact))
+            {
                 return self.refuse(turn, why);
             }
             let end = batch.header().next_offset();
@@ -301,12 +350,15 @@ impl Broker {
                         self.cluster.voters_changed();
                     }
                 }
-                Err(why) => return turn.warn(format!("ignored a response of the quorum leader: {why}")),
+                Err(why) => {
+                    return turn.warn(format!("ignored a response of the quorum leader: {why}"));
+                }
             }
         }
     }
 
-    /// Truncates the records that the leader's log does not have. None of them is committed, as far as this broker knows.
+    /// Truncates the records that the leader's log does not have. None of them is committed, as far
+    /// as this broker knows.
     fn cut_metadata(&mut self, turn: &mut Turn, to: Offset) {
         let is_reported = self.logs.keep_diverged_tail(&self.cluster, turn, LogId::METADATA, to);
         self.cluster.metadata_found = self.cluster.metadata_found.min(to);
@@ -321,7 +373,8 @@ impl Broker {
         self.cluster.voters_changed();
         if !is_reported {
             turn.info(format!(
-                "the metadata log is truncated from offset {end} to {to}: the records after it were never committed"
+                "the metadata log is truncated from offset {end} to {to}: the records after it \
+                 were never committed"
             ));
         }
         undecided.into_iter().for_each(|part| self.forward_undecided(turn, part));
@@ -336,11 +389,14 @@ impl Broker {
         }
         match log.read_for_replica(serving.from, self.cluster.bounds.metadata_fetch_bytes) {
             ForReplica::Held(batches) => serve(turn, serving, batches),
-            ForReplica::OnDisk(range) => self.coordinators.loads.read(turn, range, Purpose::Serve(serving)),
+            ForReplica::OnDisk(range) => {
+                self.coordinators.loads.read(turn, range, Purpose::Serve(serving))
+            }
         }
     }
 
-    /// Answers another node's fetch with records from disk. If this broker does not lead any more, the epoch shows it.
+    /// Answers another node's fetch with records from disk. If this broker does not lead any more,
+    /// the epoch shows it.
     pub(crate) fn metadata_read(
         &mut self,
         turn: &mut Turn,
@@ -349,9 +405,8 @@ impl Broker {
     ) {
         match result {
             Ok(batches) => serve(turn, serving, batches),
-            Err(why) => {
-                turn.warn(format!("the metadata log cannot be read for broker {}: {why}", serving.to))
-            }
+            Err(why) => turn
+                .warn(format!("the metadata log cannot be read for broker {}: {why}", serving.to)),
         }
     }
 }

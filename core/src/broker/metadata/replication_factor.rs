@@ -1,5 +1,5 @@
-//! The replication factor of automatically created topics, and more replicas for internal topics after the cluster has
-//! grown.
+//! The replication factor of automatically created topics, and more replicas for internal topics
+//! after the cluster has grown.
 
 use std::collections::BTreeMap;
 
@@ -24,26 +24,36 @@ pub(crate) const SHARES_FACTOR: &str = "share.coordinator.state.topic.replicatio
 pub(crate) const TRANSACTIONS_FACTOR: &str = "transaction.state.log.replication.factor";
 
 impl Cluster {
-    /// Returns the replication factor of a topic that is created automatically. A configured factor is kept: until
-    /// enough brokers are registered, the topic is not created, and clients ask again. A factor that nobody has
-    /// configured is lowered to the size of the cluster, so that small clusters work without configuration.
-    pub(crate) fn factor_on_first_use(&self, config: &'static str, factor: i16) -> Result<i16, ApiError> {
+    /// Returns the replication factor of a topic that is created automatically. A configured factor
+    /// is kept: until enough brokers are registered, the topic is not created, and clients ask
+    /// again. A factor that nobody has configured is lowered to the size of the cluster, so that
+    /// small clusters work without configuration.
+    pub(crate) fn factor_on_first_use(
+        &self,
+        config: &'static str,
+        factor: i16,
+    ) -> Result<i16, ApiError> {
         let image = self.controller.draft();
         let nodes = image.brokers();
         let is_broker = |id: &BrokerId| {
             !image.is_cordoned(*id) && nodes.get(id).is_none_or(|node| !node.is_controller_only())
         };
-        let registered = nodes.keys().copied().filter(is_broker).count().clamp(1, i16::MAX as usize) as i16;
+        let registered =
+            nodes.keys().copied().filter(is_broker).count().clamp(1, i16::MAX as usize) as i16;
         if self.is_alone() {
             // No other broker can join a standalone one.
             return Ok(factor.min(1));
         }
-        let voters = self.quorum.as_ref().map_or(0, |q| q.voters().nodes().filter(is_broker).count()) as i16;
-        // A voter that does not register is down, or was unregistered. Topics get its replicas later if it comes.
-        let awaits_voters = self.active.as_ref().is_none_or(|active| active.awaits_voters_until.is_some());
+        let voters =
+            self.quorum.as_ref().map_or(0, |q| q.voters().nodes().filter(is_broker).count()) as i16;
+        // A voter that does not register is down, or was unregistered. Topics get its replicas
+        // later if it comes.
+        let awaits_voters =
+            self.active.as_ref().is_none_or(|active| active.awaits_voters_until.is_some());
         let expected = if awaits_voters { voters.max(registered) } else { registered };
 
-        let is_configured = config == DEFAULT_FACTOR || self.config.settings().get(config).is_some();
+        let is_configured =
+            config == DEFAULT_FACTOR || self.config.settings().get(config).is_some();
         let wanted = if is_configured { factor } else { factor.min(expected) };
         if wanted <= registered {
             return Ok(wanted);
@@ -52,7 +62,8 @@ impl Cluster {
             true => " and not cordoned: start more brokers, or remove cordoned.log.dirs",
             false => ": start the other brokers",
         };
-        let why = format!("{config} is {wanted}, but only {registered} brokers are registered{remedy}");
+        let why =
+            format!("{config} is {wanted}, but only {registered} brokers are registered{remedy}");
         Err((ErrorCode::LEADER_NOT_AVAILABLE, why))
     }
 
@@ -63,12 +74,13 @@ impl Cluster {
         }
     }
 
-    /// Returns the changes that give a topic's partitions more replicas, and whether some have to wait for a
-    /// reassignment that is in progress.
+    /// Returns the changes that give a topic's partitions more replicas, and whether some have to
+    /// wait for a reassignment that is in progress.
     fn more_replicas(&self, topic: &str, factor: usize) -> (Vec<Fact>, bool) {
         let view = self.view();
         let Some(topic) = view.image.topic(topic) else { return (Vec::new(), false) };
-        let brokers = view.image.brokers().iter().filter(|(_, r)| r.is_active() && !r.is_controller_only());
+        let brokers =
+            view.image.brokers().iter().filter(|(_, r)| r.is_active() && !r.is_controller_only());
         let open = brokers.filter(|(id, _)| !view.image.is_cordoned(**id));
         let mut load: BTreeMap<BrokerId, usize> = open.map(|(id, _)| (*id, 0)).collect();
         for id in topic.partitions.iter().flat_map(|state| &state.replicas) {
@@ -86,7 +98,12 @@ impl Cluster {
                 continue;
             }
             let target = with_more(state, wanted, &mut load);
-            facts.extend(view.change((topic, partition as i32, state), target, None, Movement::default()));
+            facts.extend(view.change(
+                (topic, partition as i32, state),
+                target,
+                None,
+                Movement::default(),
+            ));
         }
         (facts, waits)
     }
@@ -100,14 +117,18 @@ impl Cluster {
         }
     }
 
-    /// Adds replicas to the partitions of internal topics when a new broker makes that possible, as after the first
-    /// broker of a cluster has created them alone.
+    /// Adds replicas to the partitions of internal topics when a new broker makes that possible, as
+    /// after the first broker of a cluster has created them alone.
     pub(crate) fn extend_internal_topics(&mut self, logs: &mut Logs, turn: &mut Turn) {
         let config = self.view().config;
         let mut extends_later = false;
         for (topic, name, factor) in [
             (topic_names::GROUP_OFFSETS, OFFSETS_FACTOR, config.groups.offsets_replication_factor),
-            (topic_names::TRANSACTION_STATE, TRANSACTIONS_FACTOR, config.transactions.replication_factor),
+            (
+                topic_names::TRANSACTION_STATE,
+                TRANSACTIONS_FACTOR,
+                config.transactions.replication_factor,
+            ),
             (topic_names::SHARE_STATE, SHARES_FACTOR, config.groups.share.replication_factor),
         ] {
             let (facts, waits) = self.more_replicas(topic, usize::try_from(factor).unwrap_or(1));
@@ -127,11 +148,17 @@ impl Cluster {
 }
 
 /// Returns a partition's replicas, with more of them on the brokers that have the fewest.
-fn with_more(state: &PartitionState, wanted: usize, load: &mut BTreeMap<BrokerId, usize>) -> Target {
+fn with_more(
+    state: &PartitionState,
+    wanted: usize,
+    load: &mut BTreeMap<BrokerId, usize>,
+) -> Target {
     let mut target = Target::of(state);
     while target.replicas.len() < wanted {
         let others = load.iter().filter(|(id, _)| !target.replicas.contains(id));
-        let Some(next) = others.min_by_key(|(id, count)| (**count, **id)).map(|(id, _)| *id) else { break };
+        let Some(next) = others.min_by_key(|(id, count)| (**count, **id)).map(|(id, _)| *id) else {
+            break;
+        };
         load.entry(next).and_modify(|count| *count += 1);
         target.replicas.push(next);
         target.adding.push(next);

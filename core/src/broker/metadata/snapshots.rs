@@ -1,9 +1,10 @@
 //! Snapshots of the metadata in a cluster: each broker stores its own and trims its log behind it.
 //!
-//! A broker that has fallen behind takes the leader's snapshot. A snapshot is on disk before anything relies on it:
-//! before the log is trimmed behind it, and before the log of a broker that has fallen behind restarts at its end. So a
-//! start finds either the old log, or a snapshot that the log does not reach, and then restarts the log there
-//! (`start`). Until the restart is on disk, nothing in that log counts for any majority.
+//! A broker that has fallen behind takes the leader's snapshot. A snapshot is on disk before
+//! anything relies on it: before the log is trimmed behind it, and before the log of a broker that
+//! has fallen behind restarts at its end. So a start finds either the old log, or a snapshot that
+//! the log does not reach, and then restarts the log there (`start`). Until the restart is on disk,
+//! nothing in that log counts for any majority.
 
 use bytes::Bytes;
 
@@ -29,8 +30,8 @@ use crate::wire::error::ErrorCode;
 
 /// The sizes in bytes of the smallest and the largest piece of a snapshot in one answer.
 const PIECES: (u64, u64) = (256, 1 << 20);
-/// A piece is this fraction of the bytes appended between two snapshots. With Kafka's default, that gives the largest
-/// piece.
+/// A piece is this fraction of the bytes appended between two snapshots. With Kafka's default, that
+/// gives the largest piece.
 const PIECES_BETWEEN: u64 = 20;
 
 /// A snapshot that other nodes can fetch.
@@ -79,8 +80,10 @@ impl Cluster {
         let whole = newest.bytes.len() as u64;
         let answer = if newest.of == serving.of && serving.from < whole {
             let most = (self.config.snapshot_bytes / PIECES_BETWEEN).clamp(PIECES.0, PIECES.1);
-            let range = serving.from as usize..serving.from.saturating_add(most).min(whole) as usize;
-            let (of, from, crc, bytes) = (newest.of, serving.from, newest.crc, newest.bytes[range].to_vec());
+            let range =
+                serving.from as usize..serving.from.saturating_add(most).min(whole) as usize;
+            let (of, from, crc, bytes) =
+                (newest.of, serving.from, newest.crc, newest.bytes[range].to_vec());
             QuorumAnswer::Piece(Piece { of, from, whole, crc, bytes })
         } else {
             QuorumAnswer::Snapshot(newest.of)
@@ -93,8 +96,8 @@ impl Cluster {
     pub(crate) fn keep_own_snapshot(&mut self, logs: &mut Logs, turn: &mut Turn) {
         let (end, epoch) = self.controller.position();
         let nothing_new = self.snapshots.newest().is_some_and(|newest| end <= newest.end);
-        // The disk keeps the snapshot that it received last. Of two that are being written, that could be the older
-        // one.
+        // The disk keeps the snapshot that it received last. Of two that are being written, that
+        // could be the older one.
         if end == Offset(0) || nothing_new || self.snapshots.on_its_way.is_some() {
             return;
         }
@@ -103,11 +106,18 @@ impl Cluster {
         logs.tasks.snapshot_made();
     }
 
-    fn store_snapshot(&mut self, logs: &mut Logs, turn: &mut Turn, kept: Kept, image: Option<MetadataImage>) {
+    fn store_snapshot(
+        &mut self,
+        logs: &mut Logs,
+        turn: &mut Turn,
+        kept: Kept,
+        image: Option<MetadataImage>,
+    ) {
         let is_fetched = image.is_some();
         self.snapshots.on_its_way = Some((kept, image));
 
-        // The restart at a fetched snapshot advances the metadata's recovery point, which must not pass the partitions'.
+        // The restart at a fetched snapshot advances the metadata's recovery point, which must not
+        // pass the partitions'.
         if is_fetched && logs.lanes.layout != LaneLayout::Single {
             logs.move_recovery_point(turn, Waiting::BeforeSnapshot);
         } else {
@@ -119,17 +129,22 @@ impl Cluster {
     pub(crate) fn write_snapshot(&self, logs: &mut Logs, turn: &mut Turn) {
         let Some((Kept { of, bytes, .. }, _)) = &self.snapshots.on_its_way else { return };
 
-        let op =
-            StoreOp::Snapshot { log: LogId::METADATA, at: of.end, epoch: of.epoch, bytes: bytes.clone() };
+        let op = StoreOp::Snapshot {
+            log: LogId::METADATA,
+            at: of.end,
+            epoch: of.epoch,
+            bytes: bytes.clone(),
+        };
         logs.lanes.store_and_wait(turn, op, Waiting::Snapshot);
     }
 }
 
 impl Logs {
-    /// Trims the log up to the end of the snapshot before the newest. A node that is no further behind than the newest
-    /// needs no snapshot.
+    /// Trims the log up to the end of the snapshot before the newest. A node that is no further
+    /// behind than the newest needs no snapshot.
     fn trim_metadata(&mut self, turn: &mut Turn, to: Offset) {
-        let log = &mut self.partitions.get_mut(&LogId::METADATA).expect("the metadata log is open").log;
+        let log =
+            &mut self.partitions.get_mut(&LogId::METADATA).expect("the metadata log is open").log;
         // Only whole segments are deleted.
         log.roll_next();
         if log.raise_start(to) {
@@ -152,7 +167,9 @@ impl Broker {
             }
 
             self.cluster.snapshots.taken = Some((kept, image)).filter(|_| done);
-            self.drive_quorum(turn, |quorum, now, log, out| quorum.snapshot_kept(now, of, done, log, out));
+            self.drive_quorum(turn, |quorum, now, log, out| {
+                quorum.snapshot_kept(now, of, done, log, out)
+            });
             // The quorum has not taken the snapshot if a leader with more metadata came first.
             self.cluster.snapshots.taken = None;
             return;
@@ -173,12 +190,17 @@ impl Broker {
         let image = MetadataImage::decode(&bytes);
         let busy = self.cluster.snapshots.on_its_way.is_some();
         match image {
-            Ok(image) if !busy => {
-                self.cluster.store_snapshot(&mut self.logs, turn, Kept::new(of, bytes.into()), Some(image))
-            }
+            Ok(image) if !busy => self.cluster.store_snapshot(
+                &mut self.logs,
+                turn,
+                Kept::new(of, bytes.into()),
+                Some(image),
+            ),
             other => {
                 if let Err(why) = other {
-                    turn.warn(format!("the leader's snapshot of the metadata cannot be used: {why}"));
+                    turn.warn(format!(
+                        "the leader's snapshot of the metadata cannot be used: {why}"
+                    ));
                 }
                 self.drive_quorum(turn, |quorum, now, log, out| {
                     quorum.snapshot_kept(now, of, false, log, out)
@@ -187,9 +209,11 @@ impl Broker {
         }
     }
 
-    /// Restarts the metadata log at the end of the fetched snapshot, whose image is the committed one from now on.
+    /// Restarts the metadata log at the end of the fetched snapshot, whose image is the committed
+    /// one from now on.
     pub(crate) fn begin_at_snapshot(&mut self, turn: &mut Turn, of: Tip) {
-        let Some((kept, image)) = self.cluster.snapshots.taken.take_if(|(kept, _)| kept.of == of) else {
+        let Some((kept, image)) = self.cluster.snapshots.taken.take_if(|(kept, _)| kept.of == of)
+        else {
             return;
         };
         let Logs { partitions, tails, .. } = &mut self.logs;
@@ -202,8 +226,8 @@ impl Broker {
         let op = StoreOp::Restart { log: LogId::METADATA, at: of.end, epoch: Some(of.epoch) };
         self.logs.lanes.append(turn, op, of.end, cuts);
         turn.info(format!(
-            "the metadata log ended at offset {end}, but its leader has already deleted the records that follow: \
-             the log restarts at offset {}, the end of the leader's snapshot",
+            "the metadata log ended at offset {end}, but its leader has already deleted the \
+             records that follow: the log restarts at offset {}, the end of the leader's snapshot",
             of.end
         ));
         self.cluster.snapshots.newest = Some(kept);
@@ -217,7 +241,13 @@ impl Broker {
         self.logs.moved.insert(LogId::METADATA);
         // It is unknown whether the snapshot contains the decisions that these requests wait for.
         for part in undecided {
-            self.waiting.part_failed(&mut self.logs, turn, part, ErrorCode::NOT_CONTROLLER, DEPOSED);
+            self.waiting.part_failed(
+                &mut self.logs,
+                turn,
+                part,
+                ErrorCode::NOT_CONTROLLER,
+                DEPOSED,
+            );
         }
     }
 }

@@ -1,4 +1,5 @@
-//! The latest changes of topics, so that a pattern subscription matches only the names that have changed.
+//! The latest changes of topics, so that a pattern subscription matches only the names that have
+//! changed.
 
 use std::collections::VecDeque;
 
@@ -35,7 +36,8 @@ impl TopicChanges {
         self.version += 1;
     }
 
-    /// Returns the topics that were created or deleted after a version, or `None` if others may be concerned, too.
+    /// Returns the topics that were created or deleted after a version, or `None` if others may be
+    /// concerned, too.
     pub(crate) fn names_since(&self, version: u64) -> Option<Vec<&str>> {
         let changes = usize::try_from(self.version.checked_sub(version)?).ok()?;
         let first = self.latest.len().checked_sub(changes)?;

@@ -1,9 +1,10 @@
-//! A quorum that cannot elect a leader although voters run: too many have lost their votes, or one withholds its vote
-//! after a crash.
+//! A quorum that cannot elect a leader although voters run: too many have lost their votes, or one
+//! withholds its vote after a crash.
 //!
-//! A vote belongs to a data directory. A voter on an empty directory, or on an older copy of its own, gets its vote back
-//! only from a leader. Backups that were taken one broker after the other are such copies: each knows later runs of the
-//! brokers before it. No broker can tell that from voters whose newer directories still exist, so an operator decides.
+//! A vote belongs to a data directory. A voter on an empty directory, or on an older copy of its
+//! own, gets its vote back only from a leader. Backups that were taken one broker after the other
+//! are such copies: each knows later runs of the brokers before it. No broker can tell that from
+//! voters whose newer directories still exist, so an operator decides.
 
 use crate::broker::cluster::Cluster;
 use crate::broker::logs::Logs;
@@ -11,11 +12,12 @@ use crate::broker::turn::Turn;
 use crate::cluster::registration::DirectoryId;
 use crate::ids::{BrokerId, LogId, Offset};
 
-/// How long the votes must be missing before it is reported, in milliseconds. A broker that was away may know outdated
-/// voters until it has found the leader.
+/// How long the votes must be missing before it is reported, in milliseconds. A broker that was
+/// away may know outdated voters until it has found the leader.
 const PATIENCE_MS: i64 = 2_000;
 
-/// The same for a vote that is withheld. It is longer than the default of `quipu.voter.crash.wait.ms`.
+/// The same for a vote that is withheld. It is longer than the default of
+/// `quipu.voter.crash.wait.ms`.
 const CRASH_PATIENCE_MS: i64 = 10_000;
 
 impl Cluster {
@@ -24,7 +26,8 @@ impl Cluster {
         let lost_votes = self.voters_without_majority().map(|(lost, kept)| {
             (self.way_out(&lost, &kept, logs.partitions[&LogId::METADATA].log.end()), PATIENCE_MS)
         });
-        let withheld_vote = || self.why_vote_is_withheld(logs).map(|report| (report, CRASH_PATIENCE_MS));
+        let withheld_vote =
+            || self.why_vote_is_withheld(logs).map(|report| (report, CRASH_PATIENCE_MS));
 
         let Some((report, patience_ms)) = lost_votes.or_else(withheld_vote) else {
             self.lost_votes.since = None;
@@ -47,38 +50,44 @@ impl Cluster {
     /// Explains which voters this broker waits for after its crash, if it does.
     fn why_vote_is_withheld(&self, logs: &Logs) -> Option<String> {
         let quorum = self.quorum.as_ref().filter(|quorum| !quorum.has_leader())?;
-        let awaited: Vec<String> = quorum.awaited_voters().iter().map(ToString::to_string).collect();
+        let awaited: Vec<String> =
+            quorum.awaited_voters().iter().map(ToString::to_string).collect();
         let remedy = match quorum.has_wait_limit() {
-            true => "restart the running brokers with a lower quipu.voter.crash.wait.ms".to_string(),
+            true => {
+                "restart the running brokers with a lower quipu.voter.crash.wait.ms".to_string()
+            }
             false => format!(
-                "stop the running brokers, and start broker {} once with --recover-quorum: it has the longest \
-                 metadata log. Changes that it lacks are undone, deletions too",
+                "stop the running brokers, and start broker {} once with --recover-quorum: it has \
+                 the longest metadata log. Changes that it lacks are undone, deletions too",
                 quorum.longest_log(&logs.partitions.get(&LogId::METADATA)?.log)
             ),
         };
 
         (!awaited.is_empty()).then(|| {
             format!(
-                "the metadata quorum cannot elect a leader: broker {} may have lost committed metadata in a crash, so it \
-                 does not vote before it has seen the logs of these voters: {}. Start them. If they are gone for good, \
-                 {remedy}",
+                "the metadata quorum cannot elect a leader: broker {} may have lost committed \
+                 metadata in a crash, so it does not vote before it has seen the logs of these \
+                 voters: {}. Start them. If they are gone for good, {remedy}",
                 self.me,
                 awaited.join(", ")
             )
         })
     }
 
-    /// Returns the voters that have lost their votes and the others, if the others are no majority and none leads.
+    /// Returns the voters that have lost their votes and the others, if the others are no majority
+    /// and none leads.
     fn voters_without_majority(&self) -> Option<(Vec<BrokerId>, Vec<BrokerId>)> {
         let voters = self.quorum.as_ref().filter(|quorum| !quorum.has_leader())?.voters();
-        let has_lost_vote =
-            |id: &BrokerId| voters.directory(*id).is_some_and(|votes| self.runs_elsewhere(*id, votes));
+        let has_lost_vote = |id: &BrokerId| {
+            voters.directory(*id).is_some_and(|votes| self.runs_elsewhere(*id, votes))
+        };
 
         let (lost, kept): (Vec<_>, Vec<_>) = voters.nodes().partition(has_lost_vote);
         (!lost.is_empty() && !voters.are_majority(kept.len())).then_some((lost, kept))
     }
 
-    /// Returns true if a broker is known to run on another directory than this one, or on an older copy of it.
+    /// Returns true if a broker is known to run on another directory than this one, or on an older
+    /// copy of it.
     fn runs_elsewhere(&self, broker: BrokerId, directory: DirectoryId) -> bool {
         if broker == self.me {
             return self.identity.directory_id != directory;
@@ -92,16 +101,18 @@ impl Cluster {
         let newest = match kept {
             [only] => format!("broker {only}"),
             _ => format!(
-                "the broker with the longest metadata log (that of broker {} ends at offset {metadata_end})",
+                "the broker with the longest metadata log (that of broker {} ends at offset \
+                 {metadata_end})",
                 self.me
             ),
         };
 
         format!(
-            "the metadata quorum cannot elect a leader: these voters run on empty data directories or on older \
-             copies, which have no vote: {}. Start those brokers on their newest directories. If these are lost, as after \
-             restoring backups: stop all brokers, start {newest} once with --recover-quorum, run `quipu cluster elect \
-             --unclean --all`, and start the others (\"Backups\" in docs/operating.md)",
+            "the metadata quorum cannot elect a leader: these voters run on empty data \
+             directories or on older copies, which have no vote: {}. Start those brokers on their \
+             newest directories. If these are lost, as after restoring backups: stop all brokers, \
+             start {newest} once with --recover-quorum, run `quipu cluster elect --unclean \
+             --all`, and start the others (\"Backups\" in docs/operating.md)",
             lost.join(", ")
         )
     }

@@ -1,10 +1,11 @@
-//! Changes of the voters in the metadata quorum: a voter that returns with an empty disk gets its vote back.
+//! Changes of the voters in the metadata quorum: a voter that returns with an empty disk gets its
+//! vote back.
 //!
-//! A vote belongs to a directory. If that directory is lost, nobody knows what was promised from it. So the broker
-//! first loses its vote. It gets one for its new directory when that is decided and the broker has caught up. Each of
-//! these steps changes one voter, so that any majority before it and any majority after it have a voter in common. The
-//! next step waits until the previous one is committed (the Raft dissertation, 4.1; KIP-853, `RemoveRaftVoter` and
-//! `AddRaftVoter`).
+//! A vote belongs to a directory. If that directory is lost, nobody knows what was promised from
+//! it. So the broker first loses its vote. It gets one for its new directory when that is decided
+//! and the broker has caught up. Each of these steps changes one voter, so that any majority before
+//! it and any majority after it have a voter in common. The next step waits until the previous one
+//! is committed (the Raft dissertation, 4.1; KIP-853, `RemoveRaftVoter` and `AddRaftVoter`).
 
 use std::collections::BTreeMap;
 
@@ -19,9 +20,11 @@ use crate::quorum::Quorum;
 type Electorate = BTreeMap<BrokerId, DirectoryId>;
 
 impl Cluster {
-    /// Warns if a broker is configured with other voters than this one: which of them count would depend on who leads.
+    /// Warns if a broker is configured with other voters than this one: which of them count would
+    /// depend on who leads.
     pub(crate) fn compare_voter_lists(&self, turn: &mut Turn, broker: BrokerId) {
-        let Some((_, report)) = self.active.as_ref().and_then(|active| active.reports.get(&broker)) else {
+        let Some((_, report)) = self.active.as_ref().and_then(|active| active.reports.get(&broker))
+        else {
             return;
         };
         let words = |ids: &mut dyn Iterator<Item = &BrokerId>| {
@@ -29,8 +32,8 @@ impl Cluster {
         };
         if !report.voters.iter().eq(self.config.voters.keys()) {
             turn.warn(format!(
-                "quipu.voters (--voters) is {} at broker {broker}, but {} at broker {}: give all brokers the same \
-                 list. Until then, no other broker gets a vote",
+                "quipu.voters (--voters) is {} at broker {broker}, but {} at broker {}: give all \
+                 brokers the same list. Until then, no other broker gets a vote",
                 words(&mut report.voters.iter()),
                 words(&mut self.config.voters.keys()),
                 self.me
@@ -38,18 +41,20 @@ impl Cluster {
         }
     }
 
-    /// Returns the directory for which a broker may get a vote now. `None` if it has not caught up, or while the voters
-    /// may not change.
+    /// Returns the directory for which a broker may get a vote now. `None` if it has not caught up,
+    /// or while the voters may not change.
     fn may_vote(&self, broker: BrokerId) -> Option<DirectoryId> {
-        let registered = self.controller.image().brokers().get(&broker).filter(|r| r.is_active())?;
+        let registered =
+            self.controller.image().brokers().get(&broker).filter(|r| r.is_active())?;
         let directory = registered.directory?;
-        let may =
-            self.is_to_vote(broker) && self.voters_may_change() && self.has_all_metadata(broker, directory);
+        let may = self.is_to_vote(broker)
+            && self.voters_may_change()
+            && self.has_all_metadata(broker, directory);
         may.then_some(directory)
     }
 
-    /// Returns whether every broker names this one in `quipu.voters`, and no operator has removed its vote. Brokers of
-    /// an earlier release do not report their lists.
+    /// Returns whether every broker names this one in `quipu.voters`, and no operator has removed
+    /// its vote. Brokers of an earlier release do not report their lists.
     fn is_to_vote(&self, broker: BrokerId) -> bool {
         let names = |voters: &[BrokerId]| voters.contains(&broker);
         let reports = self.active.iter().flat_map(|active| active.reports.iter());
@@ -59,8 +64,8 @@ impl Cluster {
             && live.all(|(_, (_, report))| names(&report.voters))
     }
 
-    /// Returns whether the voters may change now: no other change may be pending. Only a leader that has committed
-    /// something in its epoch knows that.
+    /// Returns whether the voters may change now: no other change may be pending. Only a leader
+    /// that has committed something in its epoch knows that.
     pub(crate) fn voters_may_change(&self) -> bool {
         let (image, draft) = (self.controller.image(), self.controller.draft());
         let leads = self.quorum.as_ref().filter(|quorum| quorum.is_leader()).map(Quorum::epoch);
@@ -88,8 +93,8 @@ impl Cluster {
     }
 }
 
-/// Returns the voters after the next step towards this vote, and a description of the step. `None` if there is nothing
-/// to do.
+/// Returns the voters after the next step towards this vote, and a description of the step. `None`
+/// if there is nothing to do.
 fn next_electorate(
     voters: &Electorate,
     broker: BrokerId,
@@ -100,7 +105,8 @@ fn next_electorate(
         Some(known) if known == directory => None,
         Some(_) => Some((
             next,
-            "has returned with another log directory: the vote of the previous directory is removed",
+            "has returned with another log directory: the vote of the previous directory is \
+             removed",
         )),
         None => {
             next.insert(broker, directory);

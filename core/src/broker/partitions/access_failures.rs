@@ -30,7 +30,8 @@ impl Logs {
         if !failure.lasts && failing_for >= cluster.config.disk_timeout {
             failure.lasts = true;
             turn.warn(format!(
-                "{}-{} could not be {} for {} ms: {why}. Check the disk, its free space and the limit on open files",
+                "{}-{} could not be {} for {} ms: {why}. Check the disk, its free space and the \
+                 limit on open files",
                 partition.topic,
                 log.partition,
                 if access == Access::Write { "written" } else { "read" },
@@ -41,13 +42,20 @@ impl Logs {
     }
 
     /// Notes that the disk has returned an error for a read of a log.
-    pub(crate) fn read_failed(&mut self, cluster: &Cluster, turn: &mut Turn, log: LogId, why: &str) {
+    pub(crate) fn read_failed(
+        &mut self,
+        cluster: &Cluster,
+        turn: &mut Turn,
+        log: LogId,
+        why: &str,
+    ) {
         self.access_failed(cluster, turn, log, Access::Read, why);
     }
 
     /// Returns the partitions whose logs keep failing on this broker, as `topic-partition`.
     pub(crate) fn failing_partitions(&self) -> Vec<String> {
-        let name = |log: LogId| Some(format!("{}-{}", self.partitions.get(&log)?.topic, log.partition));
+        let name =
+            |log: LogId| Some(format!("{}-{}", self.partitions.get(&log)?.topic, log.partition));
         self.failing.lasting().into_iter().filter_map(name).collect()
     }
 }

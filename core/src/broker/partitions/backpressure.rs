@@ -3,8 +3,9 @@
 use crate::broker::Broker;
 use crate::broker::door::{Backpressure, Request};
 
-/// The part of the followers' backlog that producers get while in-sync replicas wait for the disk: a quarter. With up to
-/// five replicas, a broker has to copy at most four times as much as it leads.
+/// The part of the followers' backlog that producers get while in-sync replicas wait for the disk:
+/// a quarter. With up to five replicas, a broker has to copy at most four times as much as it
+/// leads.
 const PRODUCERS_SHARE: usize = 4;
 
 impl Broker {
@@ -19,7 +20,8 @@ impl Broker {
         let own_bytes = queued_bytes.saturating_sub(lanes.fetched.bytes());
         let share = self.follower_backlog_bytes().div_ceil(PRODUCERS_SHARE);
 
-        // A follower that has paused for its disk gets new records only a round trip after the disk is done.
+        // A follower that has paused for its disk gets new records only a round trip after the disk
+        // is done.
         let copies_much = lanes.fetched_in_sync.recent_bytes() >= share;
         let own_limit = if copies_much { share } else { 2 * self.round_bytes() };
 
@@ -39,7 +41,8 @@ impl Broker {
         self.logs.lanes.speed.scale(bounds.follower_backlog_bytes, bounds.round_bytes)
     }
 
-    /// Returns the bytes that a lane may take into [one round](crate::storage::lanes::round_length).
+    /// Returns the bytes that a lane may take into [one
+    /// round](crate::storage::lanes::round_length).
     pub fn round_bytes(&self) -> usize {
         self.logs.lanes.speed.round_bytes(self.cluster.bounds.round_bytes)
     }
@@ -53,14 +56,16 @@ impl Broker {
 }
 
 impl Request {
-    /// Returns the least back-pressure at which the connection of this request waits. Requests for the state of the
-    /// cluster never do: clients and operators need them most when a disk hangs.
+    /// Returns the least back-pressure at which the connection of this request waits. Requests for
+    /// the state of the cluster never do: clients and operators need them most when a disk hangs.
     pub fn waits_at(&self) -> Option<Backpressure> {
         use crate::wire::Request::{DescribeCluster, DescribeConfigs, DescribeQuorum, Metadata};
 
         match self {
             Request::Produce(_) => Some(Backpressure::Producers),
-            Request::Api(Metadata(_) | DescribeCluster(_) | DescribeConfigs(_) | DescribeQuorum(_)) => None,
+            Request::Api(
+                Metadata(_) | DescribeCluster(_) | DescribeConfigs(_) | DescribeQuorum(_),
+            ) => None,
             Request::Api(_) => Some(Backpressure::Writers),
         }
     }

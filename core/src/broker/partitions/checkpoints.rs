@@ -1,5 +1,6 @@
-//! Checkpoints: before the recovery point advances, the state that a recovery would have to read or rebuild is written
-//! for a few logs at a time. Appends continue in between, however many logs there are.
+//! Checkpoints: before the recovery point advances, the state that a recovery would have to read or
+//! rebuild is written for a few logs at a time. Appends continue in between, however many logs
+//! there are.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -12,21 +13,25 @@ use crate::ids::{LaneId, LogId};
 use crate::storage::lanes::RECORDS_LANE;
 use crate::storage::ops::{StoreOp, Stored, TIDIED_AT_ONCE};
 
-/// The bytes of a log that a recovery may have to read again to rebuild its producers: as many as one read returns
-/// anyway. A producer snapshot is only written for logs to which more was appended.
+/// The bytes of a log that a recovery may have to read again to rebuild its producers: as many as
+/// one read returns anyway. A producer snapshot is only written for logs to which more was
+/// appended.
 const REPLAYED_BYTES: usize = 4 << 10;
 
 /// The logs that a checkpoint has to handle, and the progress of the one under way.
 #[derive(Debug, Default)]
 pub(crate) struct Checkpoints {
-    /// Logs whose producers may have changed since they were last stored, with the bytes appended since.
+    /// Logs whose producers may have changed since they were last stored, with the bytes appended
+    /// since.
     dirty: BTreeMap<LogId, usize>,
-    /// Logs that the next checkpoint handles, and whether anything was appended since the last one handled them.
+    /// Logs that the next checkpoint handles, and whether anything was appended since the last one
+    /// handled them.
     busy: BTreeMap<LogId, bool>,
     /// The bytes appended since the last request to advance the recovery point.
     bytes: u64,
     step: Step,
-    /// True if the recovery point must advance soon, for example because logs that this broker follows were trimmed.
+    /// True if the recovery point must advance soon, for example because logs that this broker
+    /// follows were trimmed.
     is_wanted: bool,
     /// True while a checkpoint is under way that stores the start offsets of those logs.
     keeping_starts: bool,
@@ -80,8 +85,8 @@ impl Checkpoints {
         self.is_wanted = true;
     }
 
-    /// Ends the checkpoint that stores the start offsets of followed logs. If the disk was full, a later one stores
-    /// them.
+    /// Ends the checkpoint that stores the start offsets of followed logs. If the disk was full, a
+    /// later one stores them.
     pub(crate) fn starts_kept(&mut self) {
         self.keeping_starts = false;
     }
@@ -92,12 +97,17 @@ impl Checkpoints {
             Step::Tidying(last) => Bound::Excluded(last),
             _ => Bound::Unbounded,
         };
-        self.busy.range((after, Bound::Unbounded)).take(TIDIED_AT_ONCE).map(|(log, _)| *log).collect()
+        self.busy
+            .range((after, Bound::Unbounded))
+            .take(TIDIED_AT_ONCE)
+            .map(|(log, _)| *log)
+            .collect()
     }
 }
 
 impl Logs {
-    /// Continues a checkpoint with the next logs. After the last of them, the recovery point advances.
+    /// Continues a checkpoint with the next logs. After the last of them, the recovery point
+    /// advances.
     pub(crate) fn checkpoint_next_logs(&mut self, turn: &mut Turn) {
         let mut logs = self.tasks.checkpoints.next();
         let last = logs.last().copied().filter(|_| logs.len() == TIDIED_AT_ONCE);
@@ -128,13 +138,15 @@ impl Logs {
         self.move_recovery_point(turn, Waiting::Moved);
     }
 
-    /// Advances the recovery point to the current end of the logs, with the producers as they were last stored.
+    /// Advances the recovery point to the current end of the logs, with the producers as they were
+    /// last stored.
     pub(crate) fn move_recovery_point(&mut self, turn: &mut Turn, who: Waiting) {
         (self.tasks.checkpoints.bytes, self.tasks.checkpoints.is_wanted) = (0, false);
         self.lanes.store_and_wait(turn, StoreOp::Checkpoint { clean: false }, who);
     }
 
-    /// Stores the current producers of all logs that have changed, so that recovery need not read further back.
+    /// Stores the current producers of all logs that have changed, so that recovery need not read
+    /// further back.
     pub(crate) fn snapshot_producers(&mut self, turn: &mut Turn) {
         for log in std::mem::take(&mut self.tasks.checkpoints.dirty).into_keys() {
             self.snapshot_producers_of(turn, log);
@@ -149,8 +161,9 @@ impl Logs {
         self.lanes.store(turn, StoreOp::Producers { log, at, table });
     }
 
-    /// Stores the start offsets of followed logs that were trimmed, since deletions at their leaders wait for that.
-    /// Only one such checkpoint is under way at a time. The next one stores what is trimmed in the meantime.
+    /// Stores the start offsets of followed logs that were trimmed, since deletions at their
+    /// leaders wait for that. Only one such checkpoint is under way at a time. The next one stores
+    /// what is trimmed in the meantime.
     pub(crate) fn keep_starts(&mut self, turn: &mut Turn) {
         let ready = self.is_ready();
         if self.tasks.checkpoints.is_wanted && !self.tasks.checkpoints.keeping_starts && ready {
@@ -159,7 +172,8 @@ impl Logs {
         }
     }
 
-    /// Lets the disk continue to free deleted files, if no other operation is under way that does so.
+    /// Lets the disk continue to free deleted files, if no other operation is under way that does
+    /// so.
     pub(crate) fn free_more(&mut self, turn: &mut Turn, lane: LaneId, stored: &Stored) {
         if stored.more && self.lanes.get(lane).is_idle(stored.done) && self.is_ready() {
             self.lanes.store_in(turn, lane, StoreOp::Tidy { logs: Vec::new() });
@@ -168,19 +182,22 @@ impl Logs {
 }
 
 impl Cluster {
-    /// Begins a checkpoint, if anything was appended since the last one or a log start offset is not stored yet.
+    /// Begins a checkpoint, if anything was appended since the last one or a log start offset is
+    /// not stored yet.
     pub(crate) fn checkpoint(&mut self, logs: &mut Logs, turn: &mut Turn) {
         // On a standalone broker, nobody waits for a start offset to be stored.
         let unkept = !self.is_alone() && logs.lanes.has_trims();
-        if logs.tasks.checkpoints.step != Step::None || logs.tasks.checkpoints.busy.is_empty() && !unkept {
+        if logs.tasks.checkpoints.step != Step::None
+            || logs.tasks.checkpoints.busy.is_empty() && !unkept
+        {
             return;
         }
         self.keep_snapshot_when_much(logs, turn);
         logs.checkpoint_next_logs(turn);
     }
 
-    /// Begins a checkpoint early if much was appended. While a checkpoint that has many logs to handle is under way,
-    /// only the recovery point advances.
+    /// Begins a checkpoint early if much was appended. While a checkpoint that has many logs to
+    /// handle is under way, only the recovery point advances.
     pub(crate) fn checkpoint_when_much(&mut self, logs: &mut Logs, turn: &mut Turn) {
         if logs.tasks.checkpoints.bytes < self.bounds.checkpoint_bytes as u64 || !logs.is_ready() {
             return;

@@ -1,5 +1,5 @@
-//! From append to answer: batches go to the disk, completed writes advance the high watermark, and that answers
-//! requests.
+//! From append to answer: batches go to the disk, completed writes advance the high watermark, and
+//! that answers requests.
 
 use crate::broker::Broker;
 use crate::broker::cluster::Cluster;
@@ -54,10 +54,15 @@ impl Logs {
 
     /// Lets a part of an answer wait until everything below `offset` is committed.
     pub(crate) fn wait_at(&mut self, log: LogId, offset: Offset, part: Part) {
-        self.partitions.get_mut(&log).expect("a wait at a partition that is here").waiters.push(offset, part);
+        self.partitions
+            .get_mut(&log)
+            .expect("a wait at a partition that is here")
+            .waiters
+            .push(offset, part);
     }
 
-    /// Appends a batch to a partition and sends it to the disk. The caller has checked that the partition is usable.
+    /// Appends a batch to a partition and sends it to the disk. The caller has checked that the
+    /// partition is usable.
     pub(crate) fn append(
         &mut self,
         cluster: &Cluster,
@@ -66,7 +71,8 @@ impl Logs {
         mut batch: Batch,
     ) -> Appended {
         let shape = cluster.shape(log);
-        let partition = self.partitions.get_mut(&log).expect("an append to a partition that is here");
+        let partition =
+            self.partitions.get_mut(&log).expect("an append to a partition that is here");
         let context = AppendContext { epoch: partition.epoch, shape, at: turn.now.wall };
         let before = partition.log.end();
         partition.appended_at = cluster.controller.position().0;
@@ -92,7 +98,8 @@ impl Logs {
         batch: &Batch,
     ) -> Result<(), String> {
         let shape = cluster.shape(log);
-        let partition = self.partitions.get_mut(&log).expect("an append to a partition that is here");
+        let partition =
+            self.partitions.get_mut(&log).expect("an append to a partition that is here");
         let appended = partition.log.follow(batch, shape, turn.now.wall, &mut self.tails)?;
         partition.appended_at = cluster.controller.position().0;
         let (cuts, start) = (partition.log.cuts(), partition.log.start());
@@ -113,9 +120,10 @@ impl DelayedRequests {
         }
     }
 
-    /// Handles a part of an answer that will never be complete. Responses to produce and DeleteRecords requests contain
-    /// the error. Clients of a group are told to look up its coordinator. Other responses have no field for the error,
-    /// so the connection is closed, and the client finds out by asking again.
+    /// Handles a part of an answer that will never be complete. Responses to produce and
+    /// DeleteRecords requests contain the error. Clients of a group are told to look up its
+    /// coordinator. Other responses have no field for the error, so the connection is closed, and
+    /// the client finds out by asking again.
     pub(crate) fn part_failed(
         &mut self,
         logs: &mut Logs,
@@ -129,8 +137,8 @@ impl DelayedRequests {
             let slot = &mut response.responses[part.topic].partition_responses[part.partition];
             slot.error_code = code;
             slot.error_message = Some(why.to_string());
-            // The offset is kept if the batch may still be in the log: it tells the client so, as Kafka's
-            // DelayedProduce does.
+            // The offset is kept if the batch may still be in the log: it tells the client so, as
+            // Kafka's DelayedProduce does.
             if code != ErrorCode::NOT_LEADER_OR_FOLLOWER {
                 slot.base_offset = -1;
             }
@@ -148,7 +156,8 @@ impl DelayedRequests {
                 Some(refusal) => turn.reply(to, refusal),
                 // The broker that forwarded the request is told separately.
                 None if crate::broker::membership::forwarding::is_forwarded(to) => {}
-                None => turn.close(to.conn, format!("a {} request cannot be answered: {why}", key.name())),
+                None => turn
+                    .close(to.conn, format!("a {} request cannot be answered: {why}", key.name())),
             }
         }
     }
@@ -194,8 +203,10 @@ impl Broker {
     }
 
     fn flushed(&mut self, turn: &mut Turn, append: Append) {
-        // A write from before a truncation says nothing about the records that are at these offsets now.
-        let current = self.logs.partitions.get_mut(&append.log).filter(|p| p.log.cuts() == append.cuts);
+        // A write from before a truncation says nothing about the records that are at these offsets
+        // now.
+        let current =
+            self.logs.partitions.get_mut(&append.log).filter(|p| p.log.cuts() == append.cuts);
         let Some(partition) = current else { return };
         partition.log.flushed_to(append.end);
         self.logs.failing.end(append.log, Access::Write);
@@ -219,7 +230,8 @@ impl Broker {
         }
     }
 
-    /// Handles new durable records in a log that this broker leads. Requests with acks=1 wait for nothing else.
+    /// Handles new durable records in a log that this broker leads. Requests with acks=1 wait for
+    /// nothing else.
     fn locally_durable(&mut self, turn: &mut Turn, log: LogId) {
         while let Some(partition) = self.logs.partitions.get_mut(&log)
             && let Some(part) = partition.local.pop(partition.log.flushed())
@@ -230,9 +242,14 @@ impl Broker {
         self.shard_flushed(turn, log, flushed);
     }
 
-    /// Handles the end of an operation that something waits for. `kept`: the recovery point has advanced. `metadata`:
-    /// no operation on the metadata log has failed.
-    fn operation_done(&mut self, turn: &mut Turn, waiting: Waiting, (kept, metadata): (bool, bool)) {
+    /// Handles the end of an operation that something waits for. `kept`: the recovery point has
+    /// advanced. `metadata`: no operation on the metadata log has failed.
+    fn operation_done(
+        &mut self,
+        turn: &mut Turn,
+        waiting: Waiting,
+        (kept, metadata): (bool, bool),
+    ) {
         match waiting {
             // The disk is full: a start after a crash would find the old log start offsets.
             Waiting::Answer(answer) if !kept => self.waiting.deletion_failed(turn, answer),
@@ -268,7 +285,8 @@ impl Broker {
         if log == LogId::METADATA {
             self.metadata_committed(turn, high);
         }
-        while let Some(part) = self.logs.partitions.get_mut(&log).and_then(|p| p.waiters.pop(high)) {
+        while let Some(part) = self.logs.partitions.get_mut(&log).and_then(|p| p.waiters.pop(high))
+        {
             self.waiting.part_is_done(turn, part);
         }
         self.decisions_committed(turn, log, high);
@@ -285,11 +303,11 @@ impl Broker {
     }
 }
 
-/// Returns how much earlier the segments of a log roll, in milliseconds, so that those of one topic do not all roll at
-/// the same moment.
+/// Returns how much earlier the segments of a log roll, in milliseconds, so that those of one topic
+/// do not all roll at the same moment.
 fn jitter_ms(log: LogId, config: &TopicConfig) -> i64 {
-    let [a, b] =
-        [0, 8].map(|at| u64::from_be_bytes(log.topic.0[at..at + 8].try_into().expect("eight bytes")));
+    let [a, b] = [0, 8]
+        .map(|at| u64::from_be_bytes(log.topic.0[at..at + 8].try_into().expect("eight bytes")));
     let most = config.segment_jitter_ms.min(config.segment_ms).max(0) as u64;
     (mix(a ^ mix(b ^ log.partition as u64)) % (most + 1)) as i64
 }

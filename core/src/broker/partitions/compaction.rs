@@ -1,5 +1,5 @@
-//! Log compaction: the broker chooses the log with the largest share of new records, and has its cleaner compact it step
-//! by step (Kafka: `LogCleaner`, `LogCleanerManager`).
+//! Log compaction: the broker chooses the log with the largest share of new records, and has its
+//! cleaner compact it step by step (Kafka: `LogCleaner`, `LogCleanerManager`).
 //!
 //! ```text
 //! timer ──► dirtiest log ──► Effect::Clean(order) ──► Input::Cleaned: more ─────► after a pause: next step
@@ -7,8 +7,8 @@
 //!                                                     done ──► StoreOp::Compacted ──► checkpoint
 //! ```
 //!
-//! Every replica compacts its own log, at its own time. A replaced segment stays on disk until a checkpoint, so the
-//! cleaner waits for one whenever it has written half a segment or more.
+//! Every replica compacts its own log, at its own time. A replaced segment stays on disk until a
+//! checkpoint, so the cleaner waits for one whenever it has written half a segment or more.
 
 use crate::broker::Broker;
 use crate::broker::cluster::Cluster;
@@ -20,7 +20,9 @@ use crate::broker::turn::Turn;
 use crate::cluster::features::FeatureLevel;
 use crate::ids::{LogId, Offset};
 use crate::log::compaction::CompactionRules;
-use crate::storage::compaction::progress::{CleanerError, CleanerOrder, Compaction, Progress, Summary};
+use crate::storage::compaction::progress::{
+    CleanerError, CleanerOrder, Compaction, Progress, Summary,
+};
 use crate::storage::ops::{CleanedSegment, StoreOp, Stored};
 
 /// How many rounds of the cleaner a log is left out after it could not be compacted.
@@ -30,7 +32,8 @@ const ROUNDS_LEFT_OUT: u32 = 20;
 const CHECKPOINT_RETRY_MS: i64 = 1_000;
 
 impl Cluster {
-    /// Returns whether every broker of the cluster can read logs with gaps, as compaction leaves them.
+    /// Returns whether every broker of the cluster can read logs with gaps, as compaction leaves
+    /// them.
     fn supports_gaps(&self) -> bool {
         self.is_alone() || self.image().level() >= FeatureLevel::GAPS
     }
@@ -55,7 +58,8 @@ impl Logs {
             min_lag_ms: config.min_compaction_lag_ms,
             max_lag_ms: config.max_compaction_lag_ms,
         };
-        let is_usable = |partition: &&Replica| partition.offline.is_none() && partition.copy.is_none();
+        let is_usable =
+            |partition: &&Replica| partition.offline.is_none() && partition.copy.is_none();
         let Some(partition) = self.partitions.get(&log).filter(is_usable) else { return };
         let Some(found) = partition.log.cleanable(&rules, turn.now.wall) else { return };
         if self.compactions.best.is_none_or(|(_, best)| found.dirty_ratio > best.dirty_ratio) {
@@ -66,10 +70,13 @@ impl Logs {
     /// Begins to compact the dirtiest log, unless another one is being compacted.
     pub(crate) fn begin_compaction(&mut self, cluster: &Cluster, turn: &mut Turn) {
         let Some((log, part)) = self.compactions.best.take() else { return };
-        let allowed =
-            cluster.config.cleaner.enabled && cluster.supports_gaps() && cluster.clock_is_trusted(turn.now);
+        let allowed = cluster.config.cleaner.enabled
+            && cluster.supports_gaps()
+            && cluster.clock_is_trusted(turn.now);
         let is_idle = self.compactions.current.is_none();
-        let Some(partition) = self.partitions.get(&log).filter(|_| allowed && is_idle) else { return };
+        let Some(partition) = self.partitions.get(&log).filter(|_| allowed && is_idle) else {
+            return;
+        };
         let config = cluster.topic_config(log.topic);
 
         self.compactions.current = Some(Current {
@@ -135,12 +142,13 @@ impl Logs {
         }
     }
 
-    /// Continues after a new segment was put in its place, or discarded because the log has changed.
+    /// Continues after a new segment was put in its place, or discarded because the log has
+    /// changed.
     pub(crate) fn segment_placed(&mut self, turn: &mut Turn) {
         let Some(current) = self.compactions.current else { return };
 
-        // The old segments may have values that later tombstones delete. If the compaction went on, it would count
-        // these tombstones as applied, and a later one would remove them.
+        // The old segments may have values that later tombstones delete. If the compaction went on,
+        // it would count these tombstones as applied, and a later one would remove them.
         let is_discarded = current.stage == Stage::Placing;
         let next = if is_discarded {
             Stage::Ending(None)
@@ -152,7 +160,8 @@ impl Logs {
         self.enter_stage(turn, next);
     }
 
-    /// Continues after a checkpoint that the compaction has waited for. `is_saved` is false if the disk was full.
+    /// Continues after a checkpoint that the compaction has waited for. `is_saved` is false if the
+    /// disk was full.
     pub(crate) fn compaction_saved(&mut self, turn: &mut Turn, is_saved: bool) {
         let Some(current) = &mut self.compactions.current else { return };
         if !is_saved {
@@ -164,7 +173,9 @@ impl Logs {
         let current = *current;
         match current.stage {
             Stage::Ending(compacted_to) => self.end_compaction(turn, current, compacted_to),
-            Stage::Cleaning | Stage::Placing | Stage::Freeing => self.enter_stage(turn, Stage::Cleaning),
+            Stage::Cleaning | Stage::Placing | Stage::Freeing => {
+                self.enter_stage(turn, Stage::Cleaning)
+            }
         }
     }
 
@@ -180,7 +191,12 @@ impl Logs {
     }
 
     /// Notes that a log is compacted. Returns the offset up to which it is, unless the log is gone.
-    fn compaction_done(&mut self, turn: &mut Turn, current: Current, done: Summary) -> Option<Offset> {
+    fn compaction_done(
+        &mut self,
+        turn: &mut Turn,
+        current: Current,
+        done: Summary,
+    ) -> Option<Offset> {
         let log = current.log;
         let partition = self.partitions.get_mut(&log).filter(|_| !current.is_void)?;
         partition.log.compacted(done.to);
@@ -192,8 +208,8 @@ impl Logs {
         ));
         if done.keyless > 0 {
             turn.warn(format!(
-                "{name}: compaction has removed {} records without a key, which were written before \
-                 cleanup.policy was compact",
+                "{name}: compaction has removed {} records without a key, which were written \
+                 before cleanup.policy was compact",
                 done.keyless
             ));
         }
@@ -218,7 +234,9 @@ impl Logs {
 impl Broker {
     /// Handles the result of a step of the cleaner.
     pub(crate) fn cleaned(&mut self, turn: &mut Turn, result: Result<Progress, CleanerError>) {
-        let Some(current) = self.logs.compactions.current.filter(|_| self.logs.is_ready()) else { return };
+        let Some(current) = self.logs.compactions.current.filter(|_| self.logs.is_ready()) else {
+            return;
+        };
         if let Err(CleanerError::Damaged(why)) = &result {
             self.logs.log_damaged(&mut self.cluster, turn, current.log, why);
         }
@@ -232,18 +250,22 @@ impl Broker {
                     self.logs.enter_stage(turn, Stage::Cleaning);
                 }
             }
-            Ok(Progress::Cleaned { segment, .. }) => self.logs.place_segment(turn, current.log, segment),
+            Ok(Progress::Cleaned { segment, .. }) => {
+                self.logs.place_segment(turn, current.log, segment)
+            }
             Ok(Progress::Done(done)) => {
                 let compacted_to = self.logs.compaction_done(turn, current, done);
                 self.logs.enter_stage(turn, Stage::Ending(compacted_to));
             }
             Err(CleanerError::Changed) => self.logs.enter_stage(turn, Stage::Ending(None)),
             Err(CleanerError::Failed(why) | CleanerError::Damaged(why)) => {
-                let name = self.logs.partitions.get(&current.log).map_or("", |partition| &partition.topic);
+                let name =
+                    self.logs.partitions.get(&current.log).map_or("", |partition| &partition.topic);
                 turn.warn(format!("{name}-{} is not compacted: {why}", current.log.partition));
                 self.logs.compactions.left_out.insert(current.log, ROUNDS_LEFT_OUT);
 
-                // The checkpoint also tells the broker of the space that the cleaner has given back.
+                // The checkpoint also tells the broker of the space that the cleaner has given
+                // back.
                 self.logs.enter_stage(turn, Stage::Ending(None));
             }
             Err(CleanerError::Dead(why)) => self.disk_died(turn, why),

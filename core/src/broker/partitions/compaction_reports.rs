@@ -1,5 +1,5 @@
-//! Reports of compacted logs: replicas tell the active controller how far they have compacted, and it raises the
-//! compaction watermarks ([`crate::cluster::compaction_watermarks`]).
+//! Reports of compacted logs: replicas tell the active controller how far they have compacted, and
+//! it raises the compaction watermarks ([`crate::cluster::compaction_watermarks`]).
 
 use std::collections::BTreeMap;
 
@@ -13,19 +13,21 @@ use crate::peer::message::ToController;
 use crate::replica::messages::Incarnation;
 
 impl Cluster {
-    /// Returns the offset below which compaction may remove tombstones and markers. While some brokers have a release
-    /// without watermarks, it removes none.
+    /// Returns the offset below which compaction may remove tombstones and markers. While some
+    /// brokers have a release without watermarks, it removes none.
     pub(crate) fn removable_below(&self, log: LogId) -> Offset {
         if self.is_alone() { Offset(i64::MAX) } else { self.image().compaction_watermark(log) }
     }
 
-    /// Reports those of `slice` that are compacted beyond their watermarks. This is repeated until the watermarks rise.
+    /// Reports those of `slice` that are compacted beyond their watermarks. This is repeated until
+    /// the watermarks rise.
     pub(crate) fn report_compactions(&mut self, logs: &Logs, turn: &mut Turn, slice: &[LogId]) {
         if self.image().level() < FeatureLevel::COMPACTION_WATERMARKS {
             return;
         }
 
-        let reports: Vec<CompactedLog> = slice.iter().filter_map(|log| self.report_of(logs, *log)).collect();
+        let reports: Vec<CompactedLog> =
+            slice.iter().filter_map(|log| self.report_of(logs, *log)).collect();
         if !reports.is_empty() {
             self.tell_controller(turn, ToController::Compacted(self.member.run, reports));
         }
@@ -33,10 +35,12 @@ impl Cluster {
 
     fn report_of(&self, logs: &Logs, log: LogId) -> Option<CompactedLog> {
         let state = self.image().partition(log).filter(|state| state.isr.contains(&self.me))?;
-        let partition = logs.partitions.get(&log).filter(|partition| partition.offline.is_none())?;
+        let partition =
+            logs.partitions.get(&log).filter(|partition| partition.offline.is_none())?;
 
         let below = partition.log.kept_compacted_below();
-        let is_news = self.topic_config(log.topic).compacts && below > self.image().compaction_watermark(log);
+        let is_news =
+            self.topic_config(log.topic).compacts && below > self.image().compaction_watermark(log);
         is_news.then_some(CompactedLog { log, epoch: state.leader_epoch, below })
     }
 
@@ -53,7 +57,8 @@ impl Cluster {
         let mut known = std::mem::take(&mut active.compactions);
 
         // Each partition only once: all decisions use the same state.
-        let reports: BTreeMap<LogId, CompactedLog> = reports.into_iter().map(|one| (one.log, one)).collect();
+        let reports: BTreeMap<LogId, CompactedLog> =
+            reports.into_iter().map(|one| (one.log, one)).collect();
         let mut facts = Vec::new();
         for (log, report) in reports {
             if let Some(raise) = known.report(&self.view(), turn.now.mono, from, run.0, report) {
@@ -76,8 +81,9 @@ impl Cluster {
 
         for broker in &raise.left_behind {
             turn.warn(format!(
-                "{}-{}: compaction no longer waits for broker {broker}, which has been away for {} ms \
-                 (quipu.cleaner.replica.timeout.ms). When it returns, it copies the log anew",
+                "{}-{}: compaction no longer waits for broker {broker}, which has been away for \
+                 {} ms (quipu.cleaner.replica.timeout.ms). When it returns, it copies the log \
+                 anew",
                 topic.name, log.partition, view.config.cleaner.replica_timeout_ms
             ));
         }

@@ -21,13 +21,16 @@ pub(crate) struct Compactions {
 pub(crate) struct Current {
     pub(crate) log: LogId,
     pub(crate) stage: Stage,
-    /// When the next step is due, while the cleaner rests or the disk is too full for a recovery point.
+    /// When the next step is due, while the cleaner rests or the disk is too full for a recovery
+    /// point.
     pub(crate) resumes: Option<Instant>,
-    /// The size of the new segments that no recovery point names yet. The segments that they replace are still on disk.
+    /// The size of the new segments that no recovery point names yet. The segments that they
+    /// replace are still on disk.
     pub(crate) unsaved_bytes: u64,
     /// The unsaved bytes from which on the cleaner waits for a recovery point.
     pub(crate) unsaved_limit_bytes: u64,
-    /// True if the log was removed or restarted. The result of the compaction says nothing about its successor.
+    /// True if the log was removed or restarted. The result of the compaction says nothing about
+    /// its successor.
     pub(crate) is_void: bool,
 }
 
@@ -40,7 +43,8 @@ pub(crate) enum Stage {
     Placing,
     /// A recovery point frees the replaced segments, before the cleaner continues.
     Freeing,
-    /// A recovery point stores the result: the offset up to which the log is compacted, unless it was given up.
+    /// A recovery point stores the result: the offset up to which the log is compacted, unless it
+    /// was given up.
     Ending(Option<Offset>),
 }
 

@@ -1,18 +1,19 @@
-//! Damaged logs: if other replicas have a log intact, one of them becomes the leader, and this broker copies the log
-//! again.
+//! Damaged logs: if other replicas have a log intact, one of them becomes the leader, and this
+//! broker copies the log again.
 //!
 //! ```text
 //! a read or the cleaner meets damage ──► asks the controller, serves the rest ──► copied anew, and kept until then
 //! the log is offline ──────────────────► asks, or its restart removes it from the ISR ──► set aside and copied
 //! ```
 //!
-//! A leader that is alone in the ISR waits for a follower to catch up. If the damage keeps an eligible follower from that,
-//! the leader goes offline, and that follower is elected: it has all committed records. Without one, see
-//! `unreadable_tails.rs`.
+//! A leader that is alone in the ISR waits for a follower to catch up. If the damage keeps an
+//! eligible follower from that, the leader goes offline, and that follower is elected: it has all
+//! committed records. Without one, see `unreadable_tails.rs`.
 //!
-//! The log may be replaced once this broker is neither in the ISR nor in the ELR of the committed metadata, in a leader
-//! epoch in which no leader knows what the log contains. The leader of that epoch has all committed records, and cannot
-//! take this broker for in sync before it has all of them again.
+//! The log may be replaced once this broker is neither in the ISR nor in the ELR of the committed
+//! metadata, in a leader epoch in which no leader knows what the log contains. The leader of that
+//! epoch has all committed records, and cannot take this broker for in sync before it has all of
+//! them again.
 
 use std::collections::BTreeMap;
 
@@ -32,10 +33,11 @@ use crate::storage::ops::{LogFailure, StoreOp};
 /// The damaged logs on this broker.
 #[derive(Debug, Default)]
 pub(crate) struct DamagedLogs {
-    /// The logs that another replica can repair, each with the newest leader epoch in which a leader may know what the log
-    /// contains.
+    /// The logs that another replica can repair, each with the newest leader epoch in which a
+    /// leader may know what the log contains.
     heard_in: BTreeMap<LogId, LeaderEpoch>,
-    /// The damage that no other replica can repair: a description, and an offset that it lies below.
+    /// The damage that no other replica can repair: a description, and an offset that it lies
+    /// below.
     beyond_repair: BTreeMap<LogId, (String, Offset)>,
     pub(super) unreadable_tails: BTreeMap<LogId, UnreadableTail>,
     /// The damage that reads of an earlier run have met, until the logs are opened.
@@ -52,21 +54,23 @@ impl DamagedLogs {
         self.heard_in.insert(log, heard_in);
     }
 
-    /// Adds damage in the only replica of a partition, and logs it unless an earlier read has met the same.
+    /// Adds damage in the only replica of a partition, and logs it unless an earlier read has met
+    /// the same.
     fn note_beyond_repair(&mut self, turn: &mut Turn, partition: &Replica, why: &str) {
         let log = partition.log.id();
         let known = self.beyond_repair.insert(log, (why.to_string(), partition.log.end()));
 
         if known.is_none_or(|(known, _)| known != why) {
             turn.warn(format!(
-                "{}-{} is damaged: {why}. The damaged records cannot be read, and no other replica has them. All \
-                 other records are served",
+                "{}-{} is damaged: {why}. The damaged records cannot be read, and no other \
+                 replica has them. All other records are served",
                 partition.topic, log.partition
             ));
         }
     }
 
-    /// Notes that this broker follows the partition in this epoch, so that the leader may learn what the log contains.
+    /// Notes that this broker follows the partition in this epoch, so that the leader may learn
+    /// what the log contains.
     pub(crate) fn followed(&mut self, log: LogId, epoch: LeaderEpoch) {
         self.heard_in.entry(log).and_modify(|heard_in| *heard_in = epoch.max(*heard_in));
     }
@@ -78,8 +82,8 @@ impl DamagedLogs {
         self.unreadable_tails.remove(&log);
     }
 
-    /// Returns whether the log may be replaced: `me` is neither in the ISR nor in the ELR, and the leader does not know
-    /// what the log contains.
+    /// Returns whether the log may be replaced: `me` is neither in the ISR nor in the ELR, and the
+    /// leader does not know what the log contains.
     pub(super) fn may_go(&self, log: LogId, state: &PartitionState, me: BrokerId) -> bool {
         let by_another = state.leader.is_some_and(|leader| leader != me);
         let counts = state.isr.contains(&me) || state.elr.contains(&me);
@@ -90,8 +94,9 @@ impl DamagedLogs {
 }
 
 impl Logs {
-    /// Returns the partitions with damaged logs on this broker, as `topic-partition`: those that are offline, and those
-    /// with unreadable records. A log that has more than its leader's is offline, but not damaged.
+    /// Returns the partitions with damaged logs on this broker, as `topic-partition`: those that
+    /// are offline, and those with unreadable records. A log that has more than its leader's is
+    /// offline, but not damaged.
     pub(crate) fn damaged_partitions(&self) -> impl Iterator<Item = String> {
         let is_damaged = |log: &LogId, partition: &Replica| {
             let below = self.damaged.beyond_repair.get(log);
@@ -99,15 +104,23 @@ impl Logs {
                 || self.damaged.heard_in.contains_key(log)
                 || below.is_some_and(|(_, end)| partition.log.start() < *end)
         };
-        let damaged = self.partitions.iter().filter(move |(log, partition)| is_damaged(log, partition));
+        let damaged =
+            self.partitions.iter().filter(move |(log, partition)| is_damaged(log, partition));
         damaged.map(|(log, partition)| format!("{}-{}", partition.topic, log.partition))
     }
 
-    /// Reports a log that the start has found offline, or the only replica's damage that an earlier run has met.
-    pub(crate) fn report_damage_at_start(&mut self, cluster: &Cluster, turn: &mut Turn, log: LogId) {
+    /// Reports a log that the start has found offline, or the only replica's damage that an earlier
+    /// run has met.
+    pub(crate) fn report_damage_at_start(
+        &mut self,
+        cluster: &Cluster,
+        turn: &mut Turn,
+        log: LogId,
+    ) {
         let met_before = self.damaged.met_before.remove(&log);
         let Some(partition) = self.partitions.get(&log) else { return };
-        let is_shared = cluster.image().partition(log).is_some_and(|state| state.replicas.len() > 1);
+        let is_shared =
+            cluster.image().partition(log).is_some_and(|state| state.replicas.len() > 1);
 
         // The partition is no longer offline if it is being copied from another replica already.
         if let Some(damage) = &partition.offline {
@@ -116,7 +129,8 @@ impl Logs {
                 "It is copied again as soon as another replica leads".to_string()
             } else {
                 format!(
-                    "Restore the file from a copy, or start once with --salvage {name} to keep what precedes the damage"
+                    "Restore the file from a copy, or start once with --salvage {name} to keep \
+                     what precedes the damage"
                 )
             };
             turn.warn(format!("{name} is offline: {damage}. The log was not truncated. {remedy}"));
@@ -125,9 +139,15 @@ impl Logs {
         }
     }
 
-    /// Handles damage in a log that is in use. Reads of the damaged records fail; the rest is served until the log is
-    /// replaced.
-    pub(crate) fn log_damaged(&mut self, cluster: &mut Cluster, turn: &mut Turn, log: LogId, why: &str) {
+    /// Handles damage in a log that is in use. Reads of the damaged records fail; the rest is
+    /// served until the log is replaced.
+    pub(crate) fn log_damaged(
+        &mut self,
+        cluster: &mut Cluster,
+        turn: &mut Turn,
+        log: LogId,
+        why: &str,
+    ) {
         let Some(partition) = self.partitions.get(&log) else { return };
         let is_shared = match &partition.role {
             Role::Leads(leading) => leading.is_shared(),
@@ -141,8 +161,8 @@ impl Logs {
             return;
         }
         turn.warn(format!(
-            "{}-{} is damaged on this broker: {why}. As soon as another replica is in sync, this broker copies the \
-             log from there",
+            "{}-{} is damaged on this broker: {why}. As soon as another replica is in sync, this \
+             broker copies the log from there",
             partition.topic, log.partition
         ));
         self.damaged.note(log, partition.epoch);
@@ -151,18 +171,20 @@ impl Logs {
 }
 
 impl Cluster {
-    /// Asks the active controller to replace this broker where its log is damaged. This is repeated with each heartbeat
-    /// until it is done.
+    /// Asks the active controller to replace this broker where its log is damaged. This is repeated
+    /// with each heartbeat until it is done.
     pub(crate) fn ask_to_be_replaced(&mut self, logs: &Logs, turn: &mut Turn) {
         let request = |log: &LogId| {
             let state = self.image().partition(*log).filter(|state| state.replicas.len() > 1)?;
-            let is_offline = logs.partitions.get(log).is_some_and(|partition| partition.offline.is_some());
+            let is_offline =
+                logs.partitions.get(log).is_some_and(|partition| partition.offline.is_some());
 
             // The only in-sync replica may have records that the others can still copy.
             (is_offline || state.isr != [self.me]).then_some((*log, state.leader_epoch))
         };
 
-        // All of them are sent: a log that nobody can replace stays here for good, and must not hide the others.
+        // All of them are sent: a log that nobody can replace stays here for good, and must not
+        // hide the others.
         let needed: Vec<_> = logs.damaged.heard_in.keys().filter_map(request).collect();
         for some in needed.chunks(self.bounds.damaged_at_once) {
             self.tell_controller(turn, ToController::Damaged(self.member.run, some.to_vec()));
@@ -171,28 +193,31 @@ impl Cluster {
 }
 
 impl Broker {
-    /// Handles damage that keeps a follower from catching up. If this broker is alone in the ISR and the follower is
-    /// eligible, neither would ever commit a record again.
+    /// Handles damage that keeps a follower from catching up. If this broker is alone in the ISR
+    /// and the follower is eligible, neither would ever commit a record again.
     pub(crate) fn follower_blocked(&mut self, turn: &mut Turn, log: LogId, follower: BrokerId) {
         let Some(state) = self.cluster.image().partition(log) else { return };
         let Some(partition) = self.logs.partitions.get(&log) else { return };
         let Role::Leads(leading) = &partition.role else { return };
 
         // A crash may have cost the follower records that only this log has, behind the damage.
-        let has_committed =
-            leading.progress().any(|(id, at)| id == follower && at.records().at() >= partition.log.high());
-        let can_lead = state.isr == [self.cluster.me] && state.elr.contains(&follower) && has_committed;
+        let has_committed = leading
+            .progress()
+            .any(|(id, at)| id == follower && at.records().at() >= partition.log.high());
+        let can_lead =
+            state.isr == [self.cluster.me] && state.elr.contains(&follower) && has_committed;
         if !can_lead || self.cluster.image().level() < FeatureLevel::COMPARED_LOGS {
             return;
         }
 
-        let message =
-            format!("its damage keeps broker {follower} from catching up, which becomes the leader");
+        let message = format!(
+            "its damage keeps broker {follower} from catching up, which becomes the leader"
+        );
         self.take_offline(turn, &LogFailure { log, full: false, message });
     }
 
-    /// Corrects the leader epochs of batches that were read for a follower. No checksum covers them, and the follower
-    /// would refuse such a batch for ever.
+    /// Corrects the leader epochs of batches that were read for a follower. No checksum covers
+    /// them, and the follower would refuse such a batch for ever.
     pub(crate) fn correct_epochs(&mut self, turn: &mut Turn, log: LogId, batches: &mut [Batch]) {
         let Some(partition) = self.logs.partitions.get(&log) else { return };
         let epochs = partition.log.epochs();
@@ -205,7 +230,9 @@ impl Broker {
 
             if !(first..=last).contains(&header.leader_epoch) {
                 let (at, has) = (header.base_offset, header.leader_epoch);
-                damage = Some(format!("the batch at offset {at} has leader epoch {has} instead of {last}"));
+                damage = Some(format!(
+                    "the batch at offset {at} has leader epoch {has} instead of {last}"
+                ));
                 batch.stamp(at, last);
             }
         }
@@ -215,22 +242,32 @@ impl Broker {
         }
     }
 
-    /// Sets an offline log aside that is no longer needed, and creates it again as a follower. Returns whether it did.
-    /// The files are kept, because they may have the only copy of records that the leader cannot read or has never had.
-    pub(crate) fn may_copy_again(&mut self, turn: &mut Turn, log: LogId, state: &PartitionState) -> bool {
-        let is_offline = self.logs.partitions.get(&log).is_some_and(|partition| partition.offline.is_some());
+    /// Sets an offline log aside that is no longer needed, and creates it again as a follower.
+    /// Returns whether it did. The files are kept, because they may have the only copy of records
+    /// that the leader cannot read or has never had.
+    pub(crate) fn may_copy_again(
+        &mut self,
+        turn: &mut Turn,
+        log: LogId,
+        state: &PartitionState,
+    ) -> bool {
+        let is_offline =
+            self.logs.partitions.get(&log).is_some_and(|partition| partition.offline.is_some());
         if !is_offline || !self.logs.damaged.may_go(log, state, self.cluster.me) {
             return false;
         }
 
         self.give_up_role(turn, log);
-        let Some(topic) = self.close_log(turn, log, "its log here is damaged") else { return false };
+        let Some(topic) = self.close_log(turn, log, "its log here is damaged") else {
+            return false;
+        };
         self.logs.lanes.store(turn, StoreOp::SetAside { log });
 
         let leader = state.leader.map_or(-1, |leader| leader.0);
         turn.warn(format!(
-            "{topic}-{}: the damaged log is copied again from broker {leader}. If it has files, they are kept in a \
-             directory whose name ends with .aside: delete that once this broker is in sync",
+            "{topic}-{}: the damaged log is copied again from broker {leader}. If it has files, \
+             they are kept in a directory whose name ends with .aside: delete that once this \
+             broker is in sync",
             log.partition
         ));
         self.make_log(turn, log, topic);

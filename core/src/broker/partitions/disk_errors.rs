@@ -1,5 +1,5 @@
-//! Disk errors: on a full disk a log loses its last appends, a damaged log goes offline, and any other error stops the
-//! broker.
+//! Disk errors: on a full disk a log loses its last appends, a damaged log goes offline, and any
+//! other error stops the broker.
 
 use crate::broker::Broker;
 use crate::broker::coordinators::state_topics::StateTopic;
@@ -17,7 +17,13 @@ use crate::wire::error::ErrorCode;
 
 impl DelayedRequests {
     /// Refuses the requests that waited for records that were not stored.
-    fn not_stored(&mut self, logs: &mut Logs, turn: &mut Turn, failure: &LogFailure, waiting: Vec<Part>) {
+    fn not_stored(
+        &mut self,
+        logs: &mut Logs,
+        turn: &mut Turn,
+        failure: &LogFailure,
+        waiting: Vec<Part>,
+    ) {
         for part in waiting {
             self.part_failed(logs, turn, part, ErrorCode::KAFKA_STORAGE_ERROR, &failure.message);
         }
@@ -25,12 +31,13 @@ impl DelayedRequests {
 }
 
 impl Broker {
-    /// Truncates a log to its durable end after an append found the disk full, and refuses the requests that waited.
+    /// Truncates a log to its durable end after an append found the disk full, and refuses the
+    /// requests that waited.
     pub(crate) fn undo_failed_appends(&mut self, turn: &mut Turn, failure: &LogFailure) {
         self.logs.access_failed(&self.cluster, turn, failure.log, Access::Write, &failure.message);
         if failure.log == LogId::METADATA && !self.cluster.is_alone() {
-            // Others may have fetched the records that are truncated now, so this broker must not lead in this epoch
-            // any more.
+            // Others may have fetched the records that are truncated now, so this broker must not
+            // lead in this epoch any more.
             self.drive_quorum(turn, |quorum, now, _, out| {
                 quorum.resign(now, out);
                 quorum.found_no_room(now);
@@ -45,7 +52,8 @@ impl Broker {
         self.undo_appends(turn, failure, to);
     }
 
-    /// Truncates uncommitted records, and refuses the requests that waited. A leader continues in a new epoch.
+    /// Truncates uncommitted records, and refuses the requests that waited. A leader continues in a
+    /// new epoch.
     pub(super) fn undo_appends(&mut self, turn: &mut Turn, failure: &LogFailure, to: Offset) {
         let Some(partition) = self.logs.partitions.get_mut(&failure.log) else { return };
 
@@ -84,7 +92,10 @@ impl Broker {
         if partition.offline.is_some() {
             return;
         }
-        turn.warn(format!("{}-{} is offline: {}", partition.topic, failure.log.partition, failure.message));
+        turn.warn(format!(
+            "{}-{} is offline: {}",
+            partition.topic, failure.log.partition, failure.message
+        ));
         partition.offline = Some(failure.message.clone());
         self.logs.damaged.note(failure.log, partition.epoch);
         self.cluster.member.beat_at(turn.now.mono);
@@ -98,9 +109,9 @@ impl Broker {
         let waiting = partition.take_waiting();
         let parked: Vec<FetchId> = partition.parked.iter().copied().collect();
         self.waiting.not_stored(&mut self.logs, turn, failure, waiting);
-        parked
-            .into_iter()
-            .for_each(|fetch| self.waiting.answer_fetch_now(&self.cluster, &mut self.logs, turn, fetch));
+        parked.into_iter().for_each(|fetch| {
+            self.waiting.answer_fetch_now(&self.cluster, &mut self.logs, turn, fetch)
+        });
         if let Some(topic) = shard_of {
             self.coordinators.resign_shard(turn, topic, failure.log);
         }
@@ -114,8 +125,8 @@ impl Broker {
             if matches!(self.logs.phase, Phase::Starting { .. }) {
                 self.die(
                     turn,
-                    "the disk is full: there is no space for the metadata log; free some space and start \
-                                again"
+                    "the disk is full: there is no space for the metadata log; free some space \
+                     and start again"
                         .into(),
                 );
             }
@@ -128,9 +139,16 @@ impl Broker {
         self.die(turn, format!("the log directory has failed: {why}"));
         let logs: Vec<LogId> = self.logs.partitions.keys().copied().collect();
         for log in logs {
-            let waiting = self.logs.partitions.get_mut(&log).map(Partition::take_waiting).unwrap_or_default();
+            let waiting =
+                self.logs.partitions.get_mut(&log).map(Partition::take_waiting).unwrap_or_default();
             for part in waiting {
-                self.waiting.part_failed(&mut self.logs, turn, part, ErrorCode::KAFKA_STORAGE_ERROR, &why);
+                self.waiting.part_failed(
+                    &mut self.logs,
+                    turn,
+                    part,
+                    ErrorCode::KAFKA_STORAGE_ERROR,
+                    &why,
+                );
             }
         }
     }

@@ -8,7 +8,8 @@ pub(crate) struct DiskSpace {
     pub(crate) free: u64,
     pub(crate) total: u64,
     pub(super) was_low: bool,
-    /// When to measure again. `None` while there is enough space, or while the timer's round is under way.
+    /// When to measure again. `None` while there is enough space, or while the timer's round is
+    /// under way.
     pub(super) measure_at: Option<Instant>,
 }
 

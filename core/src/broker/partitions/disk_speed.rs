@@ -1,7 +1,7 @@
 //! The measured speed of the disk, as the bytes that one round of writes may have.
 //!
-//! With fixed sizes, a slow disk would need many seconds for a round. It would count as stalled, and followers would
-//! report nothing for so long that they leave the ISR.
+//! With fixed sizes, a slow disk would need many seconds for a round. It would count as stalled,
+//! and followers would report nothing for so long that they leave the ISR.
 
 use std::time::Duration;
 
@@ -9,10 +9,12 @@ use std::time::Duration;
 const ROUND_TIME: Duration = Duration::from_millis(250);
 /// The smallest round is this part of the largest.
 const SMALLEST_PART: usize = 16;
-/// A round below this part of the largest shows the time of a sync, and not the bandwidth. It lowers no limit.
+/// A round below this part of the largest shows the time of a sync, and not the bandwidth. It
+/// lowers no limit.
 const TELLING_PART: usize = 64;
 
-/// The bytes that the disk has recently stored in [`ROUND_TIME`]. All methods take the size of the largest round.
+/// The bytes that the disk has recently stored in [`ROUND_TIME`]. All methods take the size of the
+/// largest round.
 #[derive(Debug, Default)]
 pub(crate) struct DiskSpeed {
     round_bytes: Option<usize>,
@@ -24,7 +26,8 @@ impl DiskSpeed {
         self.round_bytes.unwrap_or(largest.div_ceil(2))
     }
 
-    /// Lowers a limit of queued bytes in proportion, if the disk stores less than half of the largest round in time.
+    /// Lowers a limit of queued bytes in proportion, if the disk stores less than half of the
+    /// largest round in time.
     pub(crate) fn scale(&self, limit: usize, largest: usize) -> usize {
         match 2 * self.round_bytes(largest) {
             two_rounds if two_rounds >= largest => limit,
@@ -35,11 +38,14 @@ impl DiskSpeed {
     /// Notes that a round has stored so many bytes.
     pub(crate) fn measure(&mut self, bytes: usize, took: Duration, largest: usize) {
         let before = self.round_bytes(largest);
-        let in_time = bytes as u64 * ROUND_TIME.as_micros() as u64 / (took.as_micros() as u64).max(1);
+        let in_time =
+            bytes as u64 * ROUND_TIME.as_micros() as u64 / (took.as_micros() as u64).max(1);
 
-        // The size at most doubles: a round may seem fast because the sync before it has covered its bytes.
+        // The size at most doubles: a round may seem fast because the sync before it has covered
+        // its bytes.
         let most = largest.min(2 * before);
-        let least = if bytes < largest / TELLING_PART { before } else { largest.div_ceil(SMALLEST_PART) };
+        let least =
+            if bytes < largest / TELLING_PART { before } else { largest.div_ceil(SMALLEST_PART) };
 
         self.round_bytes = Some(in_time.clamp(least as u64, most as u64) as usize);
     }

@@ -1,7 +1,8 @@
 //! Timing the disk. A disk that completes nothing for `quipu.disk.timeout.ms` is stalled.
 //!
-//! The stall ends once the disk has written a checkpoint in less than that time. A disk that needs longer for every
-//! sync therefore stays stalled, and its broker does not leave and join the cluster with each of them.
+//! The stall ends once the disk has written a checkpoint in less than that time. A disk that needs
+//! longer for every sync therefore stays stalled, and its broker does not leave and join the
+//! cluster with each of them.
 
 use std::time::Duration;
 
@@ -13,7 +14,8 @@ use crate::storage::ops::StoreOp;
 use crate::time::Instant;
 
 impl Broker {
-    /// Returns since when the disk owes a result: of the round of writes under way, or of the oldest read.
+    /// Returns since when the disk owes a result: of the round of writes under way, or of the
+    /// oldest read.
     fn disk_busy_since(&self) -> Option<Instant> {
         [self.logs.lanes.busy_since(), self.coordinators.loads.oldest()].into_iter().flatten().min()
     }
@@ -35,7 +37,8 @@ impl Broker {
 
     /// Returns when the disk counts as stalled, unless it completes something first.
     pub(crate) fn disk_stalls_at(&self) -> Option<Instant> {
-        let since = self.disk_busy_since().filter(|_| !self.logs.stall.is_stalled() && !self.is_dead())?;
+        let since =
+            self.disk_busy_since().filter(|_| !self.logs.stall.is_stalled() && !self.is_dead())?;
         Some(since + self.cluster.config.disk_timeout)
     }
 
@@ -54,8 +57,8 @@ impl Broker {
             false => "Brokers whose disks work take over its partitions",
         };
         turn.warn(format!(
-            "the disk is stalled: it has not completed an operation for {} ms (quipu.disk.timeout.ms). {outlook}. \
-             Check the volume of the data directory",
+            "the disk is stalled: it has not completed an operation for {} ms \
+             (quipu.disk.timeout.ms). {outlook}. Check the volume of the data directory",
             self.disk_busy_for(now).as_millis()
         ));
     }
@@ -84,7 +87,8 @@ impl Broker {
             self.logs.stall.slowest_until = now + self.cluster.config.cluster.lag_max;
         }
 
-        // The answers of leaders were dropped meanwhile. They still are, while another operation is overdue.
+        // The answers of leaders were dropped meanwhile. They still are, while another operation is
+        // overdue.
         if took >= self.cluster.config.disk_timeout && !self.disk_hangs(now) {
             self.replication.asking.values_mut().for_each(|asking| asking.disconnected());
         }
@@ -97,7 +101,8 @@ impl Broker {
             return;
         }
 
-        // A broker that is starting or stopping serves nothing, and writes no checkpoints of its own accord.
+        // A broker that is starting or stopping serves nothing, and writes no checkpoints of its
+        // own accord.
         if !self.logs.is_ready() {
             return self.end_stall(turn);
         }

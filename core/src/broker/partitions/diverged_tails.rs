@@ -1,8 +1,9 @@
 //! Records that a follower has and its leader lacks, although they may have been acknowledged.
 //!
-//! A diverging tail was never committed, unless the other disks have lost it without a trace and elected a leader while
-//! this broker was away. Only a restart can bring such a loss to light. So the tail is kept in a file and reported if the
-//! leader has restarted since it was written, or if an unclean election has given it up.
+//! A diverging tail was never committed, unless the other disks have lost it without a trace and
+//! elected a leader while this broker was away. Only a restart can bring such a loss to light. So
+//! the tail is kept in a file and reported if the leader has restarted since it was written, or if
+//! an unclean election has given it up.
 
 use crate::broker::cluster::Cluster;
 use crate::broker::logs::Logs;
@@ -14,8 +15,8 @@ use crate::storage::names;
 use crate::storage::ops::{StoreOp, TailKind};
 
 impl Logs {
-    /// Keeps the records that a truncation to `from` will remove, if they may have been acknowledged. Returns whether it
-    /// did.
+    /// Keeps the records that a truncation to `from` will remove, if they may have been
+    /// acknowledged. Returns whether it did.
     pub(crate) fn keep_diverged_tail(
         &mut self,
         cluster: &Cluster,
@@ -26,11 +27,13 @@ impl Logs {
         let Some(partition) = self.partitions.get(&log) else { return false };
 
         let may_be_acknowledged = if log == LogId::METADATA {
-            cluster.has_restarted_voter() && cluster.controller.facts_beyond(from).any(is_made_by_user)
+            cluster.has_restarted_voter()
+                && cluster.controller.facts_beyond(from).any(is_made_by_user)
         } else {
             partition.copy.is_none() && cluster.has_restarted_leader(log, partition.appended_at)
         };
-        let meaning = "They were never acknowledged with acks=all, unless the disks of other brokers have lost synced data";
+        let meaning = "They were never acknowledged with acks=all, unless the disks of other \
+                       brokers have lost synced data";
 
         may_be_acknowledged && self.keep_tail(turn, log, from, meaning)
     }
@@ -49,15 +52,18 @@ impl Logs {
     }
 
     fn keep_tail(&mut self, turn: &mut Turn, log: LogId, from: Offset, meaning: &str) -> bool {
-        let Some(partition) = self.partitions.get(&log).filter(|partition| from < partition.log.end()) else {
+        let Some(partition) =
+            self.partitions.get(&log).filter(|partition| from < partition.log.end())
+        else {
             return false;
         };
         let to = partition.log.end();
 
-        let file = names::tail(&names::log_dir(log, &partition.topic), from, to, TailKind::Diverged);
+        let file =
+            names::tail(&names::log_dir(log, &partition.topic), from, to, TailKind::Diverged);
         let description = format!(
-            "{}-{} had records that its leader lacks: {} truncated, and the bytes are kept in {file} if the disk has \
-             room. {meaning}",
+            "{}-{} had records that its leader lacks: {} truncated, and the bytes are kept in \
+             {file} if the disk has room. {meaning}",
             partition.topic,
             log.partition,
             offsets_were(from, to)
@@ -72,7 +78,8 @@ impl Logs {
 }
 
 impl Cluster {
-    /// Returns whether the leader of a partition has registered at or after an offset of the metadata log.
+    /// Returns whether the leader of a partition has registered at or after an offset of the
+    /// metadata log.
     fn has_restarted_leader(&self, log: LogId, since: Offset) -> bool {
         let image = self.image();
         let leader = image.partition(log).and_then(|state| image.brokers().get(&state.leader?));
@@ -80,7 +87,8 @@ impl Cluster {
         leader.is_some_and(|registration| registration.at >= since)
     }
 
-    /// Returns whether another voter has greeted from a run that this broker's metadata does not have yet.
+    /// Returns whether another voter has greeted from a run that this broker's metadata does not
+    /// have yet.
     fn has_restarted_voter(&self) -> bool {
         let image = self.controller.draft();
 
@@ -93,8 +101,8 @@ impl Cluster {
     }
 }
 
-/// Returns whether a fact holds something that a user has set up. The controller decides the others again by itself, and
-/// stopping all brokers often leaves some of them uncommitted.
+/// Returns whether a fact holds something that a user has set up. The controller decides the others
+/// again by itself, and stopping all brokers often leaves some of them uncommitted.
 fn is_made_by_user(fact: &Fact) -> bool {
     matches!(
         fact,

@@ -1,24 +1,28 @@
-//! Logs whose reads or writes keep failing although nothing is damaged, as when no file can be opened.
+//! Logs whose reads or writes keep failing although nothing is damaged, as when no file can be
+//! opened.
 //!
-//! Each failed operation is retried by whoever needs it. A log that has failed for `quipu.disk.timeout.ms` is reported
-//! as failing, and another replica is asked to lead it.
+//! Each failed operation is retried by whoever needs it. A log that has failed for
+//! `quipu.disk.timeout.ms` is reported as failing, and another replica is asked to lead it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::ids::LogId;
 use crate::time::Instant;
 
-/// Failures of reads and writes are forgotten if none follows for this long, in milliseconds. Clients retry sooner.
+/// Failures of reads and writes are forgotten if none follows for this long, in milliseconds.
+/// Clients retry sooner.
 pub(super) const FORGOTTEN_MS: i64 = 10_000;
 
 /// The kind of operation that fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Access {
-    /// A read for a client or a follower. Successful reads do not end the failure: they may be of other segments.
+    /// A read for a client or a follower. Successful reads do not end the failure: they may be of
+    /// other segments.
     Read,
     /// A write that found no space or no file descriptor. The next durable append ends the failure.
     Write,
-    /// The load of a coordinator's shard. It fails until it succeeds or the leadership ends, however long a try takes.
+    /// The load of a coordinator's shard. It fails until it succeeds or the leadership ends,
+    /// however long a try takes.
     Load,
 }
 
@@ -52,7 +56,11 @@ impl FailingLogs {
 
     /// Returns the logs whose failures last.
     pub(crate) fn lasting(&self) -> BTreeSet<LogId> {
-        self.failures.iter().filter(|(_, failure)| failure.lasts).map(|((log, _), _)| *log).collect()
+        self.failures
+            .iter()
+            .filter(|(_, failure)| failure.lasts)
+            .map(|((log, _), _)| *log)
+            .collect()
     }
 
     /// Returns the logs whose last append has failed.
@@ -77,9 +85,11 @@ impl FailingLogs {
         }
 
         let expiry = |failure: &Failure| failure.last.after_ms(FORGOTTEN_MS);
-        self.failures.retain(|(_, access), failure| *access == Access::Load || now < expiry(failure));
+        self.failures
+            .retain(|(_, access), failure| *access == Access::Load || now < expiry(failure));
 
         let expiring = self.failures.iter().filter(|((_, access), _)| *access != Access::Load);
-        self.forget_at = expiring.map(|(_, failure)| expiry(failure).max(now.after_ms(1_000))).min();
+        self.forget_at =
+            expiring.map(|(_, failure)| expiry(failure).max(now.after_ms(1_000))).min();
     }
 }

@@ -36,7 +36,8 @@ pub(crate) struct Append {
     pub(crate) log: LogId,
     /// The log end offset after the operation.
     pub(crate) end: Offset,
-    /// How often the log had been truncated: an append from before a truncation says nothing about the log after it.
+    /// How often the log had been truncated: an append from before a truncation says nothing about
+    /// the log after it.
     pub(crate) cuts: u64,
 }
 
@@ -55,7 +56,8 @@ pub(crate) enum Waiting {
     Tidied,
     /// A checkpoint that advances the recovery point.
     Moved,
-    /// A checkpoint that stores the start offsets of followed logs, so that their leaders learn them.
+    /// A checkpoint that stores the start offsets of followed logs, so that their leaders learn
+    /// them.
     Starts,
     /// The election state of the quorum.
     Election(WriteId),
@@ -106,7 +108,8 @@ impl Lane {
         self.waits.push_back((self.sent, who));
     }
 
-    /// Notes that the operations up to `done` are completed. Returns when their round began, and its bytes.
+    /// Notes that the operations up to `done` are completed. Returns when their round began, and
+    /// its bytes.
     pub(super) fn end_round(&mut self, now: Instant, done: Mark) -> (Instant, usize) {
         let began = std::mem::replace(&mut self.busy_since, (done < self.sent).then_some(now));
 
@@ -116,7 +119,8 @@ impl Lane {
         (began.unwrap_or(now), before - self.queued.bytes())
     }
 
-    /// Takes the checkpoints of a round. Returns the last one, if they have moved the recovery point.
+    /// Takes the checkpoints of a round. Returns the last one, if they have moved the recovery
+    /// point.
     pub(super) fn take_checkpoint(&mut self, stored: &Stored) -> Option<Mark> {
         // No operation on a failed log counts in this round: its start offset must be sent again.
         for failure in &stored.failed {
@@ -128,14 +132,16 @@ impl Lane {
         self.checkpoints.drain(..done).next_back().filter(|_| stored.kept)
     }
 
-    /// Takes the log start offsets that were sent before a completed checkpoint. They are durable now.
+    /// Takes the log start offsets that were sent before a completed checkpoint. They are durable
+    /// now.
     pub(super) fn take_starts(&mut self, checkpoint: Mark) -> Vec<(LogId, Offset)> {
         let kept = self.trims.partition_point(|(mark, ..)| *mark < checkpoint);
 
         self.trims.drain(..kept).map(|(_, log, start)| (log, start)).collect()
     }
 
-    /// Returns whether a checkpoint would have something to store, all of which was sent before this mark.
+    /// Returns whether a checkpoint would have something to store, all of which was sent before
+    /// this mark.
     pub(super) fn has_changes_only_before(&self, mark: Mark) -> bool {
         self.has_changes && self.sent < mark
     }

@@ -1,7 +1,8 @@
 //! The lanes of the disk: each operation gets a mark, and goes to the lane of its log.
 //!
-//! Elections after a crash rely on one order between lanes. The metadata in the recovery point must not be newer than the
-//! partitions in it, so a checkpoint reaches the metadata's lane only after that of the records has completed it.
+//! Elections after a crash rely on one order between lanes. The metadata in the recovery point must
+//! not be newer than the partitions in it, so a checkpoint reaches the metadata's lane only after
+//! that of the records has completed it.
 
 use crate::broker::partitions::backlog::Backlog;
 use crate::broker::partitions::disk_speed::DiskSpeed;
@@ -47,7 +48,8 @@ impl Lanes {
         &mut self.lanes[lane.0 as usize]
     }
 
-    /// Sends an operation, and returns its mark. After the clean checkpoint, others like it are not sent and never complete.
+    /// Sends an operation, and returns its mark. After the clean checkpoint, others like it are not
+    /// sent and never complete.
     pub(crate) fn store(&mut self, turn: &mut Turn, op: StoreOp) -> Mark {
         self.store_in(turn, self.layout.of_op(&op), op)
     }
@@ -66,16 +68,18 @@ impl Lanes {
         self.last
     }
 
-    /// Returns whether an operation would follow the clean checkpoint, and undo it. A truncation is still needed: an
-    /// append may fail while the broker stops.
+    /// Returns whether an operation would follow the clean checkpoint, and undo it. A truncation is
+    /// still needed: an append may fail while the broker stops.
     fn is_too_late_for(&self, op: &StoreOp) -> bool {
         self.closed && matches!(op, StoreOp::Checkpoint { .. } | StoreOp::Tidy { .. })
     }
 
-    /// Sends an append, restart or truncation. `end` and `cuts` are the log's end and its number of truncations after
-    /// it.
+    /// Sends an append, restart or truncation. `end` and `cuts` are the log's end and its number of
+    /// truncations after it.
     pub(crate) fn append(&mut self, turn: &mut Turn, op: StoreOp, end: Offset, cuts: u64) {
-        let (StoreOp::Append { log, .. } | StoreOp::Restart { log, .. } | StoreOp::Truncate { log, .. }) = op
+        let (StoreOp::Append { log, .. }
+        | StoreOp::Restart { log, .. }
+        | StoreOp::Truncate { log, .. }) = op
         else {
             panic!("not an append: {op:?}")
         };
@@ -91,8 +95,8 @@ impl Lanes {
         self.get(self.layout.of_log(log)).note_trim(log, start);
     }
 
-    /// Sends an operation that something waits for. An operation that comes too late, after the clean checkpoint, is
-    /// dropped, and its completion is never reported.
+    /// Sends an operation that something waits for. An operation that comes too late, after the
+    /// clean checkpoint, is dropped, and its completion is never reported.
     pub(crate) fn store_and_wait(&mut self, turn: &mut Turn, op: StoreOp, who: Waiting) {
         let lane = self.layout.of_op(&op);
         let is_sent = !self.is_too_late_for(&op);
@@ -103,8 +107,8 @@ impl Lanes {
         }
     }
 
-    /// Sends the last checkpoint, that of an orderly shutdown. Another one after it would undo it: the next start would
-    /// have to read the logs again.
+    /// Sends the last checkpoint, that of an orderly shutdown. Another one after it would undo it:
+    /// the next start would have to read the logs again.
     pub(crate) fn close(&mut self, turn: &mut Turn, clean: bool) {
         let who = match self.layout {
             LaneLayout::Single => Waiting::Stop,
@@ -124,7 +128,8 @@ impl Lanes {
         lane.note_wait(Waiting::Stop);
     }
 
-    /// Handles the checkpoints that a round has completed. Returns the log start offsets that they have made durable.
+    /// Handles the checkpoints that a round has completed. Returns the log start offsets that they
+    /// have made durable.
     pub(crate) fn checkpoints_done(
         &mut self,
         turn: &mut Turn,
@@ -150,8 +155,8 @@ impl Lanes {
         }
     }
 
-    /// Takes the operations that are done out of the backlogs, whether they have succeeded or not. Returns when their
-    /// round began.
+    /// Takes the operations that are done out of the backlogs, whether they have succeeded or not.
+    /// Returns when their round began.
     pub(crate) fn end_round(
         &mut self,
         now: Instant,
@@ -184,7 +189,8 @@ impl Lanes {
         self.lanes.iter().any(Lane::has_trims)
     }
 
-    /// Forgets a removed log: its pending operations say nothing about a new log that is created under its name.
+    /// Forgets a removed log: its pending operations say nothing about a new log that is created
+    /// under its name.
     pub(crate) fn forget(&mut self, log: LogId) {
         self.get(self.layout.of_log(log)).forget(log);
     }
@@ -246,7 +252,10 @@ mod tests {
 
             turn.out.clear();
             lanes.checkpoints_done(turn, RECORDS_LANE, &Stored { done, kept, ..Stored::default() });
-            matches!(turn.out[..], [Effect::Store { lane: LaneId(1), op: StoreOp::Checkpoint { .. }, .. }])
+            matches!(
+                turn.out[..],
+                [Effect::Store { lane: LaneId(1), op: StoreOp::Checkpoint { .. }, .. }]
+            )
         };
 
         assert!(!reaches_metadata(true, true));

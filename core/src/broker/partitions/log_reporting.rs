@@ -1,5 +1,5 @@
-//! This broker's reports about its logs of partitions without a leader, from which the active controller chooses the
-//! next one.
+//! This broker's reports about its logs of partitions without a leader, from which the active
+//! controller chooses the next one.
 
 use crate::broker::cluster::Cluster;
 use crate::broker::logs::Logs;
@@ -23,7 +23,8 @@ impl Logs {
     ) {
         let me = cluster.me;
 
-        // A replica gets back into the ISR by an election or by catching up. Either shows that its log is complete.
+        // A replica gets back into the ISR by an election or by catching up. Either shows that its
+        // log is complete.
         if !state.elr.contains(&me) && !state.last_known_elr.contains(&me) {
             self.reports.unverified.remove(&log);
             if self.marks.remove(&log).is_some() {
@@ -41,7 +42,8 @@ impl Logs {
         } else {
             self.reports.leaderless.remove(&log);
 
-            // Until the recovery point covers all that an absent replica has, an election after a crash waits for it.
+            // Until the recovery point covers all that an absent replica has, an election after a
+            // crash waits for it.
             let is_away = |broker: &BrokerId| !cluster.image().is_active(*broker);
             if cluster.compares_logs() && state.isr == [me] && state.replicas.iter().any(is_away) {
                 self.tasks.checkpoints.ask_for_one();
@@ -51,7 +53,10 @@ impl Logs {
 
     /// Lets the disk forget the last crash once no election depends on it any more.
     pub(crate) fn forget_crash_when_verified(&mut self, turn: &mut Turn) {
-        if self.reports.unverified.is_empty() && self.is_ready() && self.reports.crash.take().is_some() {
+        if self.reports.unverified.is_empty()
+            && self.is_ready()
+            && self.reports.crash.take().is_some()
+        {
             self.lanes.store(turn, StoreOp::ForgetCrash);
         }
     }
@@ -66,12 +71,14 @@ impl Logs {
             None => Condition::Intact,
         };
 
-        // A replica that compaction has left behind reports no records, so that only an unclean election chooses it.
+        // A replica that compaction has left behind reports no records, so that only an unclean
+        // election chooses it.
         let empty = Log::empty(log);
         let described = if self.is_left_behind(cluster, log) { &empty } else { &partition.log };
         let epochs = described.epochs().newest(REPORTED_EPOCHS);
 
-        // An offline log is described up to its recovery point, but whatever it has synced may be committed.
+        // An offline log is described up to its recovery point, but whatever it has synced may be
+        // committed.
         let synced = self.truncations.lost_end(log).filter(|_| condition == Condition::Offline);
         let stored = self.marks.get(&log).copied().max(synced.map(|synced| synced.end));
 
@@ -93,7 +100,8 @@ impl Cluster {
         self.image().level() >= FeatureLevel::COMPARED_LOGS
     }
 
-    /// Reports the logs of partitions without a leader. This is repeated with each heartbeat until they have one.
+    /// Reports the logs of partitions without a leader. This is repeated with each heartbeat until
+    /// they have one.
     pub(crate) fn report_logs(&mut self, logs: &Logs, turn: &mut Turn) {
         if !self.compares_logs() {
             return;

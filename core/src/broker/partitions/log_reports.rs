@@ -11,7 +11,8 @@ use crate::storage::ops::Crash;
 pub(crate) struct LogReports {
     /// The crash before this run, until no election depends on it any more.
     pub(super) crash: Option<Crash>,
-    /// The logs that were recovered after that crash, and that may still be elected without being in sync.
+    /// The logs that were recovered after that crash, and that may still be elected without being
+    /// in sync.
     pub(super) unverified: BTreeMap<LogId, Condition>,
     /// The replicated partitions without a leader.
     pub(super) leaderless: BTreeSet<LogId>,
@@ -32,13 +33,14 @@ impl LogReports {
         self.crash.get_or_insert_default().has_lost_metadata = true;
     }
 
-    /// Returns whether the metadata log was set aside, in this run or in one that ended before it was ready.
+    /// Returns whether the metadata log was set aside, in this run or in one that ended before it
+    /// was ready.
     pub(crate) fn has_lost_metadata(&self) -> bool {
         self.crash.is_some_and(|crash| crash.has_lost_metadata)
     }
 
-    /// Notes a partition that this broker has at its start, with or without files. `synced_to` is the end of the
-    /// synced records that it has lost for certain.
+    /// Notes a partition that this broker has at its start, with or without files. `synced_to` is
+    /// the end of the synced records that it has lost for certain.
     pub(crate) fn recovered(&mut self, log: LogId, is_truncated: bool, synced_to: Option<Offset>) {
         let Some(crash) = &self.crash else { return };
 

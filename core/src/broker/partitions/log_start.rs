@@ -1,5 +1,5 @@
-//! The log start offset: retention and DeleteRecords advance it, and a deletion counts once the offset is on disk at
-//! every in-sync replica.
+//! The log start offset: retention and DeleteRecords advance it, and a deletion counts once the
+//! offset is on disk at every in-sync replica.
 
 use crate::broker::Broker;
 use crate::broker::cluster::Cluster;
@@ -10,15 +10,15 @@ use crate::log::segments::Retention;
 use crate::replica::Role;
 
 impl Logs {
-    /// Advances the start offset of a log. Stores its producers first: a start rebuilds them from the batches appended
-    /// since they were last stored, and those batches may be deleted now.
+    /// Advances the start offset of a log. Stores its producers first: a start rebuilds them from
+    /// the batches appended since they were last stored, and those batches may be deleted now.
     pub(crate) fn trim(&mut self, turn: &mut Turn, log: LogId, to: Offset) {
         let partition = self.partitions.get_mut(&log).expect("a partition that is here");
         if partition.log.raise_start(to) {
             partition.log.trim_tail(&mut self.tails);
             if to == partition.log.end() {
-                // Nothing is left in the active segment. The next append begins a new one, so that this one can be
-                // deleted.
+                // Nothing is left in the active segment. The next append begins a new one, so that
+                // this one can be deleted.
                 partition.log.roll_next();
             }
             match &partition.role {
@@ -31,13 +31,14 @@ impl Logs {
         }
     }
 
-    /// Sends a log start offset to the disk again after a failed operation, unless it is stored. On a standalone
-    /// broker, nobody waits for that.
+    /// Sends a log start offset to the disk again after a failed operation, unless it is stored. On
+    /// a standalone broker, nobody waits for that.
     pub(crate) fn trim_again(&mut self, cluster: &Cluster, turn: &mut Turn, log: LogId) {
         let Some(partition) = self.partitions.get(&log).filter(|_| !cluster.is_alone()) else {
             return;
         };
-        let (start, unkept) = (partition.log.start(), partition.log.start() > partition.log.kept_start());
+        let (start, unkept) =
+            (partition.log.start(), partition.log.start() > partition.log.kept_start());
         // If the log has yet to restart, the restart stores its start offset.
         if log != LogId::METADATA && unkept && partition.log.flushed() >= start {
             self.tasks.checkpoints.trimmed();

@@ -1,13 +1,14 @@
-//! Outdated logs: a replica that has not compacted up to the compaction watermark may have records whose tombstones or
-//! markers the leader has removed. It copies the log anew, and keeps the old one until the copy is complete. So does a
-//! replica with damaged records.
+//! Outdated logs: a replica that has not compacted up to the compaction watermark may have records
+//! whose tombstones or markers the leader has removed. It copies the log anew, and keeps the old
+//! one until the copy is complete. So does a replica with damaged records.
 //!
 //! ```text
 //! follows in a new epoch ──► StoreOp::BeginCopy ──► has caught up ──► StoreOp::FinishCopy ──► may join the ISR
 //!                                               └─► elected (unclean) ──► StoreOp::AbandonCopy ──► leads the old log
 //! ```
 //!
-//! The leader learns nothing of what the copy has flushed before it is finished, so the replica stays out of the ISR.
+//! The leader learns nothing of what the copy has flushed before it is finished, so the replica
+//! stays out of the ISR.
 
 use crate::broker::Broker;
 use crate::broker::cluster::Cluster;
@@ -23,8 +24,8 @@ use crate::replica::log_copy::LogCopy;
 use crate::storage::ops::StoreOp;
 
 impl Logs {
-    /// Begins to copy a log anew if it is outdated or damaged. The replica is about to follow a leader in a new epoch; within an
-    /// epoch, the watermark passes no replica.
+    /// Begins to copy a log anew if it is outdated or damaged. The replica is about to follow a
+    /// leader in a new epoch; within an epoch, the watermark passes no replica.
     pub(crate) fn prepare_to_follow(
         &mut self,
         cluster: &Cluster,
@@ -35,12 +36,14 @@ impl Logs {
         let watermark = cluster.image().compaction_watermark(log);
         self.limit_compacted(turn, log, watermark);
 
-        // The watermark waits for a replica that may lead, or that replica has copied only what was compacted.
+        // The watermark waits for a replica that may lead, or that replica has copied only what was
+        // compacted.
         let why = if self.damaged.may_go(log, state, cluster.me) {
             Some("some of its records are damaged")
         } else if !state.may_lead(cluster.me) && self.is_outdated(cluster, log) {
             Some(
-                "other replicas may have removed tombstones and transaction markers that it has not compacted",
+                "other replicas may have removed tombstones and transaction markers that it has \
+                 not compacted",
             )
         } else {
             None
@@ -55,32 +58,39 @@ impl Logs {
         self.begin_as_compacted(cluster, turn, log);
     }
 
-    /// Returns whether a log may have records whose tombstones or markers other replicas have removed.
+    /// Returns whether a log may have records whose tombstones or markers other replicas have
+    /// removed.
     fn is_outdated(&self, cluster: &Cluster, id: LogId) -> bool {
-        let Some(log) = self.partitions.get(&id).map(|partition| &partition.log) else { return false };
+        let Some(log) = self.partitions.get(&id).map(|partition| &partition.log) else {
+            return false;
+        };
         let image = cluster.image();
 
         let is_passed = log.compacted_below() < image.compaction_watermark(id);
-        log.start() < log.end() && (is_passed || image.has_lost_watermark_since(id, Tip::of(log).epoch))
+        log.start() < log.end()
+            && (is_passed || image.has_lost_watermark_since(id, Tip::of(log).epoch))
     }
 
-    /// Returns whether a replica has an outdated log or an incomplete copy. A comparison of logs must not elect it.
+    /// Returns whether a replica has an outdated log or an incomplete copy. A comparison of logs
+    /// must not elect it.
     pub(crate) fn is_left_behind(&self, cluster: &Cluster, log: LogId) -> bool {
         let Some(partition) = self.partitions.get(&log) else { return false };
-        let may_lead = cluster.image().partition(log).is_some_and(|state| state.may_lead(cluster.me));
+        let may_lead =
+            cluster.image().partition(log).is_some_and(|state| state.may_lead(cluster.me));
 
         let is_copying = partition.copy.as_ref().and_then(LogCopy::outdated).is_some();
         let is_passed = partition.log.compacted_below() < cluster.image().compaction_watermark(log);
         !may_lead && (is_copying || is_passed)
     }
 
-    /// Goes back to the outdated log if its copy is incomplete. Only an unclean election chooses such a replica.
+    /// Goes back to the outdated log if its copy is incomplete. Only an unclean election chooses
+    /// such a replica.
     pub(crate) fn prepare_to_lead(&mut self, turn: &mut Turn, log: LogId) {
         if self.abandon_copy(turn, log) {
             let partition = &self.partitions[&log];
             turn.warn(format!(
-                "{}-{}: this broker was elected before it had copied the log anew. It leads with its outdated log, \
-                 which ends at offset {} and may have deleted keys",
+                "{}-{}: this broker was elected before it had copied the log anew. It leads with \
+                 its outdated log, which ends at offset {} and may have deleted keys",
                 partition.topic,
                 log.partition,
                 partition.log.end()
@@ -92,7 +102,8 @@ impl Logs {
     /// Removes an incomplete copy, and uses the outdated log again. Returns whether there was one.
     fn abandon_copy(&mut self, turn: &mut Turn, log: LogId) -> bool {
         let partition = self.partitions.get_mut(&log);
-        let copy = partition.and_then(|partition| partition.copy.take_if(|copy| copy.outdated().is_some()));
+        let copy = partition
+            .and_then(|partition| partition.copy.take_if(|copy| copy.outdated().is_some()));
         let Some(LogCopy::Fetching { outdated, .. }) = copy else { return false };
 
         self.exchange_log(log, *outdated);
@@ -102,7 +113,8 @@ impl Logs {
         true
     }
 
-    /// Notes that an empty log is compacted up to the watermark: so is every log that it can be copied from.
+    /// Notes that an empty log is compacted up to the watermark: so is every log that it can be
+    /// copied from.
     pub(crate) fn begin_as_compacted(&mut self, cluster: &Cluster, turn: &mut Turn, log: LogId) {
         let to = cluster.image().compaction_watermark(log);
         let Some(partition) = self.partitions.get_mut(&log) else { return };
@@ -113,8 +125,8 @@ impl Logs {
         }
     }
 
-    /// Takes back [`Logs::begin_as_compacted`] for records that the log has yet to get, beyond `watermark`. After an
-    /// unclean election, these offsets are used again.
+    /// Takes back [`Logs::begin_as_compacted`] for records that the log has yet to get, beyond
+    /// `watermark`. After an unclean election, these offsets are used again.
     fn limit_compacted(&mut self, turn: &mut Turn, log: LogId, watermark: Offset) {
         let Some(partition) = self.partitions.get_mut(&log) else { return };
 
@@ -141,7 +153,8 @@ impl Logs {
         outdated.truncate(outdated.flushed().max(outdated.high()), &mut self.tails);
 
         let partition = self.partitions.get_mut(&log).expect("a partition that is here");
-        partition.copy = Some(LogCopy::Fetching { outdated: Box::new(outdated), caught_up_at: None });
+        partition.copy =
+            Some(LogCopy::Fetching { outdated: Box::new(outdated), caught_up_at: None });
         self.lanes.store(turn, StoreOp::BeginCopy { log });
     }
 
@@ -157,7 +170,13 @@ impl Logs {
     }
 
     /// Notes a leader's answer with this high watermark, if the log is being copied anew.
-    pub(crate) fn copy_fetched(&mut self, cluster: &Cluster, turn: &mut Turn, log: LogId, high: Offset) {
+    pub(crate) fn copy_fetched(
+        &mut self,
+        cluster: &Cluster,
+        turn: &mut Turn,
+        log: LogId,
+        high: Offset,
+    ) {
         let Some(partition) = self.partitions.get_mut(&log) else { return };
         let Some(copy) = &mut partition.copy else { return };
 
@@ -173,7 +192,11 @@ impl Logs {
 
         if let Some(copy) = partition.copy.as_mut().filter(|copy| copy.is_due(flushed)) {
             *copy = LogCopy::Finishing;
-            self.lanes.store_and_wait(turn, StoreOp::FinishCopy { log }, Waiting::CopyFinished(log));
+            self.lanes.store_and_wait(
+                turn,
+                StoreOp::FinishCopy { log },
+                Waiting::CopyFinished(log),
+            );
         }
     }
 }
@@ -192,8 +215,8 @@ impl Broker {
 
         partition.copy = None;
         turn.info(format!(
-            "{}-{}: the log was copied anew, and the old one is deleted. Any .damaged or .diverged files of it are now \
-             in a directory whose name ends with .aside",
+            "{}-{}: the log was copied anew, and the old one is deleted. Any .damaged or \
+             .diverged files of it are now in a directory whose name ends with .aside",
             partition.topic, log.partition
         ));
         if let Role::Follows(following) = &partition.role {

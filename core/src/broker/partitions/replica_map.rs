@@ -1,4 +1,5 @@
-//! The replicas on this broker, with a count of the visits to them. The simulator takes it as the work of a step.
+//! The replicas on this broker, with a count of the visits to them. The simulator takes it as the
+//! work of a step.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -47,7 +48,10 @@ impl<R> ReplicaMap<R> {
         self.replicas.remove(log)
     }
 
-    pub(crate) fn range(&self, logs: impl RangeBounds<LogId>) -> impl Iterator<Item = (&LogId, &R)> {
+    pub(crate) fn range(
+        &self,
+        logs: impl RangeBounds<LogId>,
+    ) -> impl Iterator<Item = (&LogId, &R)> {
         self.replicas.range(logs).inspect(|_| count(&self.visits))
     }
 

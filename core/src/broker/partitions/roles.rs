@@ -31,8 +31,13 @@ impl Logs {
         self.partitions.range(all).map(|(log, _)| *log).collect()
     }
 
-    /// Returns the partition for a request that reads or writes it, or why this broker cannot serve it.
-    pub(crate) fn usable(&self, cluster: &Cluster, log: LogId) -> Result<&Replica, (ErrorCode, String)> {
+    /// Returns the partition for a request that reads or writes it, or why this broker cannot serve
+    /// it.
+    pub(crate) fn usable(
+        &self,
+        cluster: &Cluster,
+        log: LogId,
+    ) -> Result<&Replica, (ErrorCode, String)> {
         if let Phase::Dead(why) = &self.phase {
             return Err((ErrorCode::KAFKA_STORAGE_ERROR, why.clone()));
         }
@@ -46,7 +51,10 @@ impl Logs {
             });
         };
         if let Some(why) = &partition.offline {
-            return Err((ErrorCode::KAFKA_STORAGE_ERROR, format!("the partition is offline: {why}")));
+            return Err((
+                ErrorCode::KAFKA_STORAGE_ERROR,
+                format!("the partition is offline: {why}"),
+            ));
         }
         if matches!(partition.role, Role::Leads(_)) {
             return Ok(partition);
@@ -57,8 +65,13 @@ impl Logs {
         })
     }
 
-    /// Returns the partition for a consumer, which may also read committed records from a follower (KIP-392).
-    pub(crate) fn readable(&self, cluster: &Cluster, log: LogId) -> Result<&Replica, (ErrorCode, String)> {
+    /// Returns the partition for a consumer, which may also read committed records from a follower
+    /// (KIP-392).
+    pub(crate) fn readable(
+        &self,
+        cluster: &Cluster,
+        log: LogId,
+    ) -> Result<&Replica, (ErrorCode, String)> {
         let followed = self.partitions.get(&log).filter(|p| matches!(p.role, Role::Follows(_)));
         match followed.filter(|partition| partition.offline.is_none() && self.is_ready()) {
             Some(partition) => Ok(partition),
@@ -68,15 +81,18 @@ impl Logs {
 }
 
 impl Broker {
-    /// Brings a partition in line with the metadata: creates or removes it, and takes this broker's role in it.
+    /// Brings a partition in line with the metadata: creates or removes it, and takes this broker's
+    /// role in it.
     pub(crate) fn settle_partition(&mut self, turn: &mut Turn, log: LogId) {
         let Some(state) = self.cluster.image().partition(log) else { return };
         let here = self.logs.partitions.contains_key(&log);
         if !state.replicas.contains(&self.cluster.me) {
             if here {
-                turn.info(format!("removing the log {log:?}: it is not assigned to this broker any more"));
-                // The other replicas have what was appended here, or may have it, so no client is told that it is
-                // missing.
+                turn.info(format!(
+                    "removing the log {log:?}: it is not assigned to this broker any more"
+                ));
+                // The other replicas have what was appended here, or may have it, so no client is
+                // told that it is missing.
                 self.give_up_role(turn, log);
                 self.remove_log(turn, log, "the partition is not assigned to this broker any more");
             }
@@ -91,7 +107,8 @@ impl Broker {
         self.take_role(turn, log, &state);
     }
 
-    /// Counts how the new state of a partition that this broker leads differs from the one that it has acted on.
+    /// Counts how the new state of a partition that this broker leads differs from the one that it
+    /// has acted on.
     fn count_changes(&mut self, log: LogId, state: &PartitionState) {
         let Some(partition) =
             self.logs.partitions.get(&log).filter(|_| state.leader == Some(self.cluster.me))
@@ -130,7 +147,8 @@ impl Broker {
         (partition.epoch, partition.heard) = (state.leader_epoch, Default::default());
         let is_offline = partition.offline.is_some();
 
-        // A leader whose log went offline resigns too. It would go on committing with the ISR of its old epoch.
+        // A leader whose log went offline resigns too. It would go on committing with the ISR of
+        // its old epoch.
         self.give_up_role(turn, log);
         if is_offline {
             return;
@@ -163,12 +181,19 @@ impl Broker {
         let shard_of = StateTopic::named(&partition.topic);
         let (waiting, parked) = who_waits(partition, (turn.now.mono, &mut self.logs.gaps));
         for part in waiting {
-            let why = "the partition has a new leader epoch; the record may or may not be in its log";
-            self.waiting.part_failed(&mut self.logs, turn, part, ErrorCode::NOT_LEADER_OR_FOLLOWER, why);
+            let why =
+                "the partition has a new leader epoch; the record may or may not be in its log";
+            self.waiting.part_failed(
+                &mut self.logs,
+                turn,
+                part,
+                ErrorCode::NOT_LEADER_OR_FOLLOWER,
+                why,
+            );
         }
-        parked
-            .into_iter()
-            .for_each(|fetch| self.waiting.answer_fetch_now(&self.cluster, &mut self.logs, turn, fetch));
+        parked.into_iter().for_each(|fetch| {
+            self.waiting.answer_fetch_now(&self.cluster, &mut self.logs, turn, fetch)
+        });
         if let Some(topic) = shard_of {
             self.coordinators.resign_shard(turn, topic, log);
         }
@@ -186,9 +211,9 @@ impl Broker {
         let newest = partition.log.epochs().last().map_or(LeaderEpoch(-1), |last| last.epoch);
         if newest > state.leader_epoch || newest == state.leader_epoch && state.replicas.len() > 1 {
             let why = format!(
-                "its log has records of leader epoch {newest}, but the partition is only in epoch {}: a disk has \
-                 lost metadata, or the log is damaged. The log was not truncated. It is set aside and copied again as \
-                 soon as another replica leads",
+                "its log has records of leader epoch {newest}, but the partition is only in epoch \
+                 {}: a disk has lost metadata, or the log is damaged. The log was not truncated. \
+                 It is set aside and copied again as soon as another replica leads",
                 state.leader_epoch
             );
             self.partition_lost(turn, log, why, Note::Warn);
@@ -214,7 +239,8 @@ impl Broker {
         self.logs.damaged.followed(log, epoch);
     }
 
-    /// Removes a partition and its files, and refuses the requests that wait for it with the reason `why`.
+    /// Removes a partition and its files, and refuses the requests that wait for it with the reason
+    /// `why`.
     pub(crate) fn remove_log(&mut self, turn: &mut Turn, log: LogId, why: &str) {
         if self.close_log(turn, log, why).is_some() {
             self.logs.lanes.store(turn, StoreOp::Remove { log });
@@ -241,24 +267,31 @@ impl Broker {
         // The partition may come back to this broker before the disk has done what is on its way.
         self.logs.lanes.forget(log);
         for part in waiting {
-            self.waiting.part_failed(&mut self.logs, turn, part, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, why);
+            self.waiting.part_failed(
+                &mut self.logs,
+                turn,
+                part,
+                ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+                why,
+            );
         }
-        parked
-            .into_iter()
-            .for_each(|fetch| self.waiting.answer_fetch_now(&self.cluster, &mut self.logs, turn, fetch));
+        parked.into_iter().for_each(|fetch| {
+            self.waiting.answer_fetch_now(&self.cluster, &mut self.logs, turn, fetch)
+        });
         if let Some(topic) = StateTopic::named(&partition.topic) {
             self.coordinators.resign_shard(turn, topic, log);
         }
         Some(partition.topic)
     }
 
-    /// Updates the active brokers and their runs after brokers have come or gone. This may change who can be in sync.
+    /// Updates the active brokers and their runs after brokers have come or gone. This may change
+    /// who can be in sync.
     pub(crate) fn brokers_changed(&mut self, turn: &Turn) {
         let active = self.cluster.image().brokers().iter().filter(|(_, r)| r.is_active());
         let active = active.map(|(id, r)| (*id, Incarnation(r.incarnation))).collect();
         let before = std::mem::replace(&mut self.cluster.alive, active);
-        // A broker that stops in order has handed over its partitions, so there is nothing that clients could be in
-        // doubt about.
+        // A broker that stops in order has handed over its partitions, so there is nothing that
+        // clients could be in doubt about.
         let brokers = self.cluster.image().brokers();
         for id in before.into_keys().filter(|id| !self.cluster.alive.contains_key(id)) {
             let in_order = brokers.get(&id).is_none_or(|r| r.stopping);
@@ -269,8 +302,8 @@ impl Broker {
     }
 }
 
-/// Takes the requests that wait for a partition that is given up. The batches that are not committed yet count as
-/// refused with a retriable error.
+/// Takes the requests that wait for a partition that is given up. The batches that are not
+/// committed yet count as refused with a retriable error.
 fn who_waits(
     partition: &mut Partition<Part, FetchId>,
     (now, gaps): (Instant, &mut Gaps),
@@ -292,9 +325,10 @@ impl Broker {
     pub(crate) fn make_log(&mut self, turn: &mut Turn, log: LogId, name: String) {
         let index_interval_bytes = self.cluster.topic_config(log.topic).index_interval_bytes;
         let known_at = self.cluster.controller.position();
-        self.logs
-            .lanes
-            .store(turn, StoreOp::Create { log, name: name.clone(), index_interval_bytes, known_at });
+        self.logs.lanes.store(
+            turn,
+            StoreOp::Create { log, name: name.clone(), index_interval_bytes, known_at },
+        );
         self.open(turn, Replica::new(Log::empty(log), name, NO_ROLE, None));
     }
 }

@@ -1,5 +1,5 @@
-//! Watching the free space on the disk. Each round of writes measures it. Below the reserve, produce requests are refused
-//! and there may be no more rounds, so a timer asks for empty ones.
+//! Watching the free space on the disk. Each round of writes measures it. Below the reserve,
+//! produce requests are refused and there may be no more rounds, so a timer asks for empty ones.
 
 use crate::broker::cluster::Cluster;
 use crate::broker::logs::Logs;
@@ -10,17 +10,22 @@ use crate::storage::ops::StoreOp;
 const MEASURE_MS: i64 = 1_000;
 
 impl Logs {
-    /// Handles a new measurement: logs when the space crosses the reserve, and sets the timer while it is below.
+    /// Handles a new measurement: logs when the space crosses the reserve, and sets the timer while
+    /// it is below.
     pub(crate) fn watch_space(&mut self, cluster: &Cluster, turn: &mut Turn) {
         let low = self.disk_is_low(cluster);
         if low && !self.space.was_low {
             turn.warn(format!(
-                "the disk is nearly full: {} bytes are free, {} are kept in reserve (quipu.disk.reserve.bytes). \
-                 Produce requests are refused until there is space; clients can still read and delete",
+                "the disk is nearly full: {} bytes are free, {} are kept in reserve \
+                 (quipu.disk.reserve.bytes). Produce requests are refused until there is space; \
+                 clients can still read and delete",
                 self.space.free, cluster.config.disk_reserve_bytes
             ));
         } else if self.space.was_low && !low {
-            turn.info(format!("there is space on the disk again: {} bytes are free", self.space.free));
+            turn.info(format!(
+                "there is space on the disk again: {} bytes are free",
+                self.space.free
+            ));
         }
 
         self.space.was_low = low;

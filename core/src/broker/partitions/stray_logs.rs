@@ -1,5 +1,5 @@
-//! Stray logs, which a start finds on disk but the metadata does not assign to this broker: those of deleted topics are
-//! removed, and those that are newer than the metadata are kept.
+//! Stray logs, which a start finds on disk but the metadata does not assign to this broker: those
+//! of deleted topics are removed, and those that are newer than the metadata are kept.
 
 use crate::broker::cluster::Cluster;
 use crate::broker::logs::Logs;
@@ -8,8 +8,9 @@ use crate::ids::{LeaderEpoch, LogId, Offset};
 use crate::storage::ops::StoreOp;
 
 impl Logs {
-    /// Removes a stray log if its topic was deleted, or if other brokers have the partition. A log that is newer than
-    /// the metadata was never deleted: the metadata is an older copy, and the records are set aside.
+    /// Removes a stray log if its topic was deleted, or if other brokers have the partition. A log
+    /// that is newer than the metadata was never deleted: the metadata is an older copy, and the
+    /// records are set aside.
     pub(crate) fn remove_stray_log(
         &mut self,
         cluster: &Cluster,
@@ -26,27 +27,30 @@ impl Logs {
             self.lanes.store(turn, StoreOp::Remove { log });
             return;
         }
-        let when = known_at.map_or("at an unknown time".into(), |(at, _)| format!("at metadata offset {at}"));
+        let when = known_at
+            .map_or("at an unknown time".into(), |(at, _)| format!("at metadata offset {at}"));
         self.truncations.diverged(
             log,
             format!(
-                "the cluster's metadata lacks a topic of which this broker had records. They are kept in the directory \
-                 *-{}-{}.*.aside, whose name begins with the topic's",
+                "the cluster's metadata lacks a topic of which this broker had records. They are \
+                 kept in the directory *-{}-{}.*.aside, whose name begins with the topic's",
                 log.partition, log.topic
             ),
         );
         turn.warn(format!(
-            "the metadata on this broker ends at offset {metadata_end} and does not contain the log {}-{}, which \
-             was created {when}: probably an older copy of the metadata was restored. The log is not deleted, but \
-             set aside in the directory whose name ends with {}-{}.*.aside. To get it back, restore the newer \
-             __cluster_metadata and remove .*.aside from the name. Otherwise delete that directory",
+            "the metadata on this broker ends at offset {metadata_end} and does not contain the \
+             log {}-{}, which was created {when}: probably an older copy of the metadata was \
+             restored. The log is not deleted, but set aside in the directory whose name ends \
+             with {}-{}.*.aside. To get it back, restore the newer __cluster_metadata and remove \
+             .*.aside from the name. Otherwise delete that directory",
             log.topic, log.partition, log.partition, log.topic
         ));
         self.lanes.store(turn, StoreOp::SetAside { log });
     }
 
-    /// Returns whether this broker's metadata includes the metadata that ended at this offset and epoch. On an older
-    /// copy, a standalone broker elects itself in the same epochs again, so only what the start has found counts.
+    /// Returns whether this broker's metadata includes the metadata that ended at this offset and
+    /// epoch. On an older copy, a standalone broker elects itself in the same epochs again, so only
+    /// what the start has found counts.
     fn has_metadata(&self, cluster: &Cluster, (end, epoch): (Offset, LeaderEpoch)) -> bool {
         let log = &self.partitions[&LogId::METADATA].log;
         // A directory without its metadata may even be that of another cluster.

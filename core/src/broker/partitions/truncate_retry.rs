@@ -1,5 +1,6 @@
-//! Retries of truncations that found the disk full, including restarts of a log: even a truncation has to write a new
-//! recovery point. Each is retried after a while and not at once, since the disk may stay full for long.
+//! Retries of truncations that found the disk full, including restarts of a log: even a truncation
+//! has to write a new recovery point. Each is retried after a while and not at once, since the disk
+//! may stay full for long.
 
 use std::collections::BTreeMap;
 
@@ -24,7 +25,8 @@ impl TruncateRetries {
 }
 
 impl Logs {
-    /// Schedules a retry for a log that is truncated in memory, while the disk has no room to do the same.
+    /// Schedules a retry for a log that is truncated in memory, while the disk has no room to do
+    /// the same.
     pub(crate) fn retry_truncation_later(&mut self, now: Instant, log: LogId) {
         // Operations that fail until then do not postpone the retry.
         self.truncate_retries.0.entry(log).or_insert(now.after_ms(AGAIN_MS));
@@ -35,9 +37,12 @@ impl Logs {
         let now = turn.now.mono;
         let due = self.truncate_retries.0.extract_if(.., |_, at| *at <= now).map(|(log, _)| log);
         for log in due.collect::<Vec<_>>() {
-            let Some(partition) = self.partitions.get(&log).filter(|p| p.offline.is_none()) else { continue };
+            let Some(partition) = self.partitions.get(&log).filter(|p| p.offline.is_none()) else {
+                continue;
+            };
             let end = partition.log.end();
-            // Anything that was appended since then is refused by the disk, which causes a truncation at once.
+            // Anything that was appended since then is refused by the disk, which causes a
+            // truncation at once.
             if end == partition.log.flushed().max(partition.log.high()) {
                 self.truncate_on_disk(turn, log);
             }
@@ -49,9 +54,10 @@ impl Logs {
         let Some(partition) = self.partitions.get(&log) else { return };
         let (end, cuts) = (partition.log.end(), partition.log.cuts());
         let op = StoreOp::Truncate { log, to: end };
-        // For a log that could not restart, this does it. For any other log, the truncation does not show that all of
-        // it is on disk, as that of a follower does (`cut_follower`): records that found no room may be committed by
-        // others, and stay in this log for them, without being on this disk.
+        // For a log that could not restart, this does it. For any other log, the truncation does
+        // not show that all of it is on disk, as that of a follower does (`cut_follower`): records
+        // that found no room may be committed by others, and stay in this log for them, without
+        // being on this disk.
         if partition.log.flushed() < partition.log.start() {
             self.lanes.append(turn, op, end, cuts);
         } else {

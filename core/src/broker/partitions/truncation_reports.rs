@@ -1,5 +1,5 @@
-//! Reports of truncated records that may have been acknowledged: a line in the log, and a finding of the health check
-//! unless another replica had them.
+//! Reports of truncated records that may have been acknowledged: a line in the log, and a finding
+//! of the health check unless another replica had them.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,8 @@ use crate::storage::ops::{RecoveredLog, SyncedEnd, TailKind, TruncatedTail};
 const SHOWN: usize = 20;
 
 /// What follows the description of a loss in the log.
-const REMEDY: &str = "Records that another replica has are copied from there. Check the disk of this broker";
+const REMEDY: &str =
+    "Records that another replica has are copied from there. Check the disk of this broker";
 
 /// The signs of lost records that this run has found, in its own logs and in those of its leaders.
 #[derive(Debug)]
@@ -22,9 +23,11 @@ pub(crate) struct Truncations {
     open: BTreeMap<LogId, Loss>,
     /// The descriptions of the losses in logs that have led afterwards.
     lost: BTreeMap<LogId, String>,
-    /// The description of the records that were last taken out of each log because the cluster lacked them.
+    /// The description of the records that were last taken out of each log because the cluster
+    /// lacked them.
     diverged: BTreeMap<LogId, String>,
-    /// The descriptions of the logs that are offline instead, because these records are known to be committed.
+    /// The descriptions of the logs that are offline instead, because these records are known to be
+    /// committed.
     ahead: BTreeMap<LogId, String>,
     /// The file that keeps a damaged append journal.
     journal: Option<String>,
@@ -43,7 +46,10 @@ struct Loss {
 }
 
 impl Truncations {
-    pub(crate) fn new(damaged_journal: Option<String>, lost_ends: BTreeMap<LogId, SyncedEnd>) -> Truncations {
+    pub(crate) fn new(
+        damaged_journal: Option<String>,
+        lost_ends: BTreeMap<LogId, SyncedEnd>,
+    ) -> Truncations {
         Truncations {
             open: BTreeMap::new(),
             lost: BTreeMap::new(),
@@ -55,11 +61,18 @@ impl Truncations {
         }
     }
 
-    /// Logs what recovery has truncated from a log, or what the log lacks below its stored high watermark or its
-    /// synced end. Returns whether there is any such sign of a loss.
-    pub(crate) fn found(&mut self, turn: &mut Turn, topic: &str, log: &RecoveredLog, high: Offset) -> bool {
+    /// Logs what recovery has truncated from a log, or what the log lacks below its stored high
+    /// watermark or its synced end. Returns whether there is any such sign of a loss.
+    pub(crate) fn found(
+        &mut self,
+        turn: &mut Turn,
+        topic: &str,
+        log: &RecoveredLog,
+        high: Offset,
+    ) -> bool {
         let name = format!("{topic}-{}", log.log.partition);
-        let had = self.known_end(log.log, high).filter(|(end, _)| *end > log.end && log.damage.is_none());
+        let had =
+            self.known_end(log.log, high).filter(|(end, _)| *end > log.end && log.damage.is_none());
 
         let description = match (&log.truncated, had) {
             (Some(tail), Some((end, state))) if end > tail.to => format!(
@@ -76,7 +89,10 @@ impl Truncations {
                 return true;
             }
             (None, Some((end, state))) => {
-                format!("{name} is too short: {} {state}, and lost by the disk", offsets_were(log.end, end))
+                format!(
+                    "{name} is too short: {} {state}, and lost by the disk",
+                    offsets_were(log.end, end)
+                )
             }
             (None, None) => return false,
         };
@@ -89,8 +105,15 @@ impl Truncations {
         true
     }
 
-    /// Logs a partition that has no files, if it is known to have had records. Returns whether it is.
-    pub(crate) fn missing(&mut self, turn: &mut Turn, topic: &str, log: LogId, high: Offset) -> bool {
+    /// Logs a partition that has no files, if it is known to have had records. Returns whether it
+    /// is.
+    pub(crate) fn missing(
+        &mut self,
+        turn: &mut Turn,
+        topic: &str,
+        log: LogId,
+        high: Offset,
+    ) -> bool {
         let Some((end, state)) = self.known_end(log, high) else { return false };
 
         let description = format!(
@@ -104,7 +127,8 @@ impl Truncations {
         true
     }
 
-    /// Returns the greatest end offset that a log is known to have had, and a word for the state of its records.
+    /// Returns the greatest end offset that a log is known to have had, and a word for the state of
+    /// its records.
     fn known_end(&self, log: LogId, high: Offset) -> Option<(Offset, &'static str)> {
         match self.lost_end(log) {
             Some(synced) if synced.end > high => Some((synced.end, "synced")),
@@ -117,7 +141,8 @@ impl Truncations {
         self.lost_ends.get(&log).copied()
     }
 
-    /// Returns the end of the synced records that a log has lost for certain, given what recovery has truncated.
+    /// Returns the end of the synced records that a log has lost for certain, given what recovery
+    /// has truncated.
     pub(crate) fn synced_to(&self, log: LogId, tail: Option<&TruncatedTail>) -> Option<Offset> {
         // A batch whose header cannot be read had at least one record.
         let damaged = tail.filter(|tail| tail.kind == TailKind::Damaged);
@@ -127,7 +152,12 @@ impl Truncations {
     }
 
     /// Logs what recovery has found in the append journal and at the end of the metadata log.
-    pub(crate) fn found_at_start(&mut self, turn: &mut Turn, metadata: &RecoveredLog, is_alone: bool) {
+    pub(crate) fn found_at_start(
+        &mut self,
+        turn: &mut Turn,
+        metadata: &RecoveredLog,
+        is_alone: bool,
+    ) {
         if let Some(journal) = self.damaged_journal() {
             turn.warn(format!("{journal}. {REMEDY}"));
         }
@@ -139,8 +169,9 @@ impl Truncations {
             self.leads(LogId::METADATA, metadata.end);
         } else if let Some(TruncatedTail { kind: TailKind::Damaged, file, .. }) = &self.metadata {
             turn.warn(format!(
-                "this broker may have lost committed metadata, so it votes for no controller before it has heard from \
-                 all other voters. If one of them is gone for good, remove {} and start this broker again",
+                "this broker may have lost committed metadata, so it votes for no controller \
+                 before it has heard from all other voters. If one of them is gone for good, \
+                 remove {} and start this broker again",
                 file.as_deref().unwrap_or("some files from its disk")
             ));
         }
@@ -155,13 +186,13 @@ impl Truncations {
         let file = self.journal.as_ref()?;
 
         Some(format!(
-            "the append journal is damaged, so any partition on this broker may lack its newest records: the journal is \
-             kept in {file}"
+            "the append journal is damaged, so any partition on this broker may lack its newest \
+             records: the journal is kept in {file}"
         ))
     }
 
-    /// Notes that this broker leads a log that ends at this offset. If the log has not grown since its truncation, no
-    /// other replica had the records.
+    /// Notes that this broker leads a log that ends at this offset. If the log has not grown since
+    /// its truncation, no other replica had the records.
     pub(crate) fn leads(&mut self, log: LogId, end: Offset) {
         if let Some(loss) = self.open.remove(&log).filter(|loss| loss.from == end) {
             self.lost.insert(log, loss.description);
@@ -173,12 +204,14 @@ impl Truncations {
         self.lost.insert(log, description);
     }
 
-    /// Notes that this broker has given up records which may have been acknowledged, and which the cluster lacks.
+    /// Notes that this broker has given up records which may have been acknowledged, and which the
+    /// cluster lacks.
     pub(super) fn diverged(&mut self, log: LogId, description: String) {
         self.diverged.insert(log, description);
     }
 
-    /// Returns the descriptions of the records that this broker has given up because the cluster lacks them.
+    /// Returns the descriptions of the records that this broker has given up because the cluster
+    /// lacks them.
     pub(crate) fn diverged_tails(&self) -> Vec<String> {
         self.diverged.values().take(SHOWN).cloned().collect()
     }
@@ -206,9 +239,15 @@ impl Truncations {
         self.ahead.remove(&log);
     }
 
-    /// Returns the descriptions of the losses that no other replica has made up for. `logs` are those of this broker.
-    pub(crate) fn losses(&self, image: &MetadataImage, mut logs: impl Iterator<Item = LogId>) -> Vec<String> {
-        let is_only_copy = |log: LogId| image.partition(log).is_some_and(|state| state.replicas.len() == 1);
+    /// Returns the descriptions of the losses that no other replica has made up for. `logs` are
+    /// those of this broker.
+    pub(crate) fn losses(
+        &self,
+        image: &MetadataImage,
+        mut logs: impl Iterator<Item = LogId>,
+    ) -> Vec<String> {
+        let is_only_copy =
+            |log: LogId| image.partition(log).is_some_and(|state| state.replicas.len() == 1);
         let journal = self.damaged_journal().filter(|_| logs.any(is_only_copy));
 
         journal.into_iter().chain(self.lost.values().cloned()).take(SHOWN).collect()
@@ -222,8 +261,9 @@ fn open_transactions(topic: &str, log: &RecoveredLog) -> String {
     }
 
     format!(
-        ". Transactions were open there, and their markers may be lost. Before their producers run again, end them with \
-         `quipu txn abort --topic {topic} --partition {}`, or their next commit includes aborted records",
+        ". Transactions were open there, and their markers may be lost. Before their producers \
+         run again, end them with `quipu txn abort --topic {topic} --partition {}`, or their next \
+         commit includes aborted records",
         log.log.partition
     )
 }

@@ -1,9 +1,9 @@
 //! Damage above a leader's high watermark, in records that no other replica has.
 //!
-//! No follower gets past such a batch, so the ISR stays below `min.insync.replicas`, and nothing is ever committed again.
-//! As a rule a follower is eligible then, and takes over. None is if the controller's `min.insync.replicas` was lower than
-//! the leader's is now. The leader then does what recovery does with damage that it finds: it keeps the bytes in a file,
-//! and truncates the log.
+//! No follower gets past such a batch, so the ISR stays below `min.insync.replicas`, and nothing is
+//! ever committed again. As a rule a follower is eligible then, and takes over. None is if the
+//! controller's `min.insync.replicas` was lower than the leader's is now. The leader then does what
+//! recovery does with damage that it finds: it keeps the bytes in a file, and truncates the log.
 
 use crate::broker::Broker;
 use crate::broker::partitions::truncation_reports::offsets_were;
@@ -25,8 +25,9 @@ pub(super) struct UnreadableTail {
 }
 
 impl Broker {
-    /// Handles a damaged batch that a follower has asked for. Truncates the log there once all followers have waited for
-    /// it for `quipu.disk.timeout.ms`, and the disk has room to keep the bytes.
+    /// Handles a damaged batch that a follower has asked for. Truncates the log there once all
+    /// followers have waited for it for `quipu.disk.timeout.ms`, and the disk has room to keep the
+    /// bytes.
     pub(crate) fn tail_unreadable(&mut self, turn: &mut Turn, log: LogId, from: Offset) {
         let now = turn.now.mono;
         let known = self.logs.damaged.unreadable_tails.remove(&log);
@@ -35,25 +36,29 @@ impl Broker {
         let known = known.filter(|tail| (tail.epoch, tail.from) == (epoch, from));
         let tail = known.unwrap_or(UnreadableTail { epoch, from, since: now });
 
-        if now.since(tail.since) < self.cluster.config.disk_timeout || !self.has_room_for_tail(log, from) {
+        if now.since(tail.since) < self.cluster.config.disk_timeout
+            || !self.has_room_for_tail(log, from)
+        {
             self.logs.damaged.unreadable_tails.insert(log, tail);
         } else {
             self.truncate_unreadable_tail(turn, log, from);
         }
     }
 
-    /// Returns the epoch in which this broker leads a partition that can commit nothing, because all other replicas end
-    /// at an offset that is not known to be committed.
+    /// Returns the epoch in which this broker leads a partition that can commit nothing, because
+    /// all other replicas end at an offset that is not known to be committed.
     fn epoch_blocked_at(&self, log: LogId, from: Offset) -> Option<LeaderEpoch> {
         let state = self.cluster.image().partition(log)?;
-        let partition = self.logs.partitions.get(&log).filter(|partition| partition.offline.is_none())?;
+        let partition =
+            self.logs.partitions.get(&log).filter(|partition| partition.offline.is_none())?;
         let Role::Leads(leading) = &partition.role else { return None };
 
         let waits_there = |replica: &BrokerId| {
             leading.progress().any(|(id, progress)| {
                 let is_alive = self.cluster.alive.get(&id) == Some(&progress.incarnation());
 
-                // A follower that copies its log anew reports nothing as flushed. Its old log may have the batch.
+                // A follower that copies its log anew reports nothing as flushed. Its old log may
+                // have the batch.
                 let ends_there = progress.records().at() == from && progress.disk().at() == from;
 
                 id == *replica && is_alive && ends_there
@@ -61,7 +66,8 @@ impl Broker {
         };
         // An operator has given up whatever an unregistered broker had.
         let is_registered = |id: &BrokerId| self.cluster.image().brokers().contains_key(id);
-        let mut followers = state.replicas.iter().filter(|id| **id != self.cluster.me && is_registered(id));
+        let mut followers =
+            state.replicas.iter().filter(|id| **id != self.cluster.me && is_registered(id));
 
         let is_blocked = state.isr == [self.cluster.me]
             && leading.in_flight().is_none()
@@ -78,7 +84,8 @@ impl Broker {
     fn has_room_for_tail(&self, log: LogId, from: Offset) -> bool {
         let Some(partition) = self.logs.partitions.get(&log) else { return false };
         let segments = partition.log.segments();
-        let before: u64 = segments.closed().filter(|(_, end)| *end <= from).map(|(span, _)| span.bytes).sum();
+        let before: u64 =
+            segments.closed().filter(|(_, end)| *end <= from).map(|(span, _)| span.bytes).sum();
 
         segments.bytes() - before < self.logs.space.free
     }
@@ -87,11 +94,12 @@ impl Broker {
         let Some(partition) = self.logs.partitions.get(&log) else { return };
         let to = partition.log.end();
 
-        let file = names::tail(&names::log_dir(log, &partition.topic), from, to, TailKind::Diverged);
+        let file =
+            names::tail(&names::log_dir(log, &partition.topic), from, to, TailKind::Diverged);
         let description = format!(
-            "{}-{} is damaged at offset {from}, which no other replica has: {} truncated, and the bytes are kept in \
-             {file} if the disk has room. They may have been acknowledged with acks=1, or while this was the only \
-             in-sync replica",
+            "{}-{} is damaged at offset {from}, which no other replica has: {} truncated, and the \
+             bytes are kept in {file} if the disk has room. They may have been acknowledged with \
+             acks=1, or while this was the only in-sync replica",
             partition.topic,
             log.partition,
             offsets_were(from, to)

@@ -1,7 +1,8 @@
 //! The reads from disk for one answer to a follower.
 //!
-//! The size of a range is not known before it is read. So the partitions are read a few at a time, each with a share of
-//! the room that is left, until the answer is full or has waited for long enough. The others go first in the next answer.
+//! The size of a range is not known before it is read. So the partitions are read a few at a time,
+//! each with a share of the room that is left, until the answer is full or has waited for long
+//! enough. The others go first in the next answer.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -13,10 +14,12 @@ use crate::replica::fetch_responses::LEFT_TO_CATCH_UP;
 use crate::replica::messages::{News, PartitionAnswer, ReplicaAnswer};
 use crate::time::Instant;
 
-/// The room in an answer that a read takes while its size is not known. It bounds the reads of one answer.
+/// The room in an answer that a read takes while its size is not known. It bounds the reads of one
+/// answer.
 pub(super) const EXPECTED_BYTES: usize = 4 << 10;
 
-/// The time after which an answer begins no further read. The records that it has from memory wait for it.
+/// The time after which an answer begins no further read. The records that it has from memory wait
+/// for it.
 pub(super) const LONGEST: Duration = Duration::from_millis(100);
 
 /// The most concurrent reads for in-sync partitions, and as many for the others.
@@ -42,7 +45,8 @@ pub(super) struct Reading {
     pub(super) reserved: BTreeMap<LogId, usize>,
     /// The place of each partition in the answer.
     slots: BTreeMap<LogId, usize>,
-    /// The partitions that are in sync, and those that catch up. Neither can keep the other from being served.
+    /// The partitions that are in sync, and those that catch up. Neither can keep the other from
+    /// being served.
     queues: [ReadQueue; 2],
     until: Instant,
 }
@@ -59,7 +63,8 @@ struct ReadQueue {
 }
 
 impl Reading {
-    /// Plans the reads of an answer that may have `max_bytes` of records. After `until`, no further one begins.
+    /// Plans the reads of an answer that may have `max_bytes` of records. After `until`, no further
+    /// one begins.
     pub(super) fn new(
         to: BrokerId,
         answer: ReplicaAnswer<Carried>,
@@ -87,7 +92,10 @@ impl Reading {
         Reading {
             to,
             unserved: BTreeSet::new(),
-            reserved: reads.iter().filter_map(|read| Some((read.range.log, read.reserved?))).collect(),
+            reserved: reads
+                .iter()
+                .filter_map(|read| Some((read.range.log, read.reserved?)))
+                .collect(),
             slots: answer.partitions.iter().enumerate().map(|(at, (log, _))| (*log, at)).collect(),
             answer,
             queues: [in_sync, behind],
@@ -166,12 +174,18 @@ mod tests {
 
     const LATE: Instant = Instant(100);
 
-    /// Returns the reads of an answer of 4,000 bytes, for so many partitions in sync and so many behind.
+    /// Returns the reads of an answer of 4,000 bytes, for so many partitions in sync and so many
+    /// behind.
     fn reading(in_sync: i32, behind: i32) -> Reading {
         let read = |partition| {
             let log = LogId { topic: TopicId([1; 16]), partition };
-            let range =
-                LogRange { log, from: Offset(0), below: Offset(9), max_bytes: 4000, at_least_one: true };
+            let range = LogRange {
+                log,
+                from: Offset(0),
+                below: Offset(9),
+                max_bytes: 4000,
+                at_least_one: true,
+            };
             PlannedRead { range, in_sync: partition < in_sync, reserved: None }
         };
         let reads: Vec<PlannedRead> = (0..in_sync + behind).map(read).collect();
@@ -186,8 +200,13 @@ mod tests {
         Reading::new(BrokerId(2), answer, &reads, 4000, LATE)
     }
 
-    /// Runs all reads, each of which finds `size(range)` bytes. Returns the partitions and sizes that fit.
-    fn run(reading: &mut Reading, now: Instant, size: impl Fn(&LogRange) -> usize) -> Vec<(i32, usize)> {
+    /// Runs all reads, each of which finds `size(range)` bytes. Returns the partitions and sizes
+    /// that fit.
+    fn run(
+        reading: &mut Reading,
+        now: Instant,
+        size: impl Fn(&LogRange) -> usize,
+    ) -> Vec<(i32, usize)> {
         let mut under_way = VecDeque::new();
         let mut served = Vec::new();
 
@@ -227,7 +246,11 @@ mod tests {
     fn partitions_that_catch_up_keep_a_quarter() {
         let served = run(&mut reading(10, 10), Instant(0), |range| range.max_bytes);
         let bytes = |in_sync| -> usize {
-            served.iter().filter(|(partition, _)| (*partition < 10) == in_sync).map(|(_, bytes)| bytes).sum()
+            served
+                .iter()
+                .filter(|(partition, _)| (*partition < 10) == in_sync)
+                .map(|(_, bytes)| bytes)
+                .sum()
         };
 
         assert_eq!((bytes(true), bytes(false)), (3000, 1000));

@@ -1,5 +1,5 @@
-//! The follower's end of replication: it fetches from leaders, appends their batches, truncates its logs, and reports
-//! what is on disk.
+//! The follower's end of replication: it fetches from leaders, appends their batches, truncates its
+//! logs, and reports what is on disk.
 
 use crate::broker::Broker;
 use crate::broker::cluster::Cluster;
@@ -19,12 +19,14 @@ use crate::replica::messages::{News, PartitionAnswer, Position, ReplicaAnswer, R
 use crate::storage::ops::StoreOp;
 
 impl Cluster {
-    /// Returns the record bytes that each of so many leaders may have in flight to this broker, or `None` until all
-    /// brokers support windows. All of them together may send twice as much as may wait for the disk.
+    /// Returns the record bytes that each of so many leaders may have in flight to this broker, or
+    /// `None` until all brokers support windows. All of them together may send twice as much as may
+    /// wait for the disk.
     fn window_bytes(&self, backlog_bytes: usize, leaders: usize) -> Option<u32> {
         let bytes = 2 * backlog_bytes / leaders.max(2);
 
-        (self.image().level() >= FeatureLevel::WINDOWS).then(|| u32::try_from(bytes).unwrap_or(u32::MAX))
+        (self.image().level() >= FeatureLevel::WINDOWS)
+            .then(|| u32::try_from(bytes).unwrap_or(u32::MAX))
     }
 }
 
@@ -35,13 +37,14 @@ impl Logs {
         let end = partition.log.end();
         partition.log.truncate(to, tails);
         turn.info(format!(
-            "{}-{}: the log is truncated from offset {end} to {to}, where it diverges from the leader's",
+            "{}-{}: the log is truncated from offset {end} to {to}, where it diverges from the \
+             leader's",
             partition.topic, log.partition
         ));
         let (flushed, cuts, op) =
             (partition.log.flushed(), partition.log.cuts(), StoreOp::Truncate { log, to });
-        // Pending writes say nothing about the truncated log, and no other write may follow for long. Once the
-        // truncation is done, the whole log is known to be on disk.
+        // Pending writes say nothing about the truncated log, and no other write may follow for
+        // long. Once the truncation is done, the whole log is known to be on disk.
         if flushed < to {
             self.lanes.append(turn, op, to, cuts);
         } else {
@@ -49,8 +52,8 @@ impl Logs {
         }
     }
 
-    /// Drops a log and restarts it at `at`, since its leader has nothing that the log could continue from. The
-    /// watermarks of earlier leaders say nothing about the new log.
+    /// Drops a log and restarts it at `at`, since its leader has nothing that the log could
+    /// continue from. The watermarks of earlier leaders say nothing about the new log.
     pub(crate) fn restart_follower(&mut self, turn: &mut Turn, log: LogId, at: Offset, why: &str) {
         let Logs { partitions, tails, .. } = self;
         let Some(partition) = partitions.get_mut(&log) else { return };
@@ -66,15 +69,16 @@ impl Logs {
         self.lanes.append(turn, StoreOp::Restart { log, at, epoch: None }, at, cuts);
     }
 
-    /// Returns whether the leader may lack committed records because of an unclean election after the last record in
-    /// this log.
+    /// Returns whether the leader may lack committed records because of an unclean election after
+    /// the last record in this log.
     fn is_lost_by_election(&self, cluster: &Cluster, log: LogId) -> bool {
         let tip = self.partitions.get(&log).map(|partition| Tip::of(&partition.log).epoch);
         let elected = cluster.image().unclean_election(log);
         elected.zip(tip).is_some_and(|(elected, tip)| elected > tip)
     }
 
-    /// Applies the leader's high watermark and log start offset, as far as this broker's disk has the records.
+    /// Applies the leader's high watermark and log start offset, as far as this broker's disk has
+    /// the records.
     pub(crate) fn follow_marks(&mut self, turn: &mut Turn, log: LogId) {
         let Some(partition) = self.partitions.get_mut(&log) else { return };
         let (moved, start) = partition.follow_marks();
@@ -86,13 +90,20 @@ impl Logs {
         }
     }
 
-    pub(super) fn take_batches(&mut self, cluster: &Cluster, turn: &mut Turn, log: LogId, batches: &[Batch]) {
+    pub(super) fn take_batches(
+        &mut self,
+        cluster: &Cluster,
+        turn: &mut Turn,
+        log: LogId,
+        batches: &[Batch],
+    ) {
         for batch in batches {
             if let Err(why) = self.append_as_is(cluster, turn, log, batch) {
                 return turn.warn(format!("ignored records from the leader of {log:?}: {why}"));
             }
         }
-        // Consumers are not sent to this follower, so its copies would only push the leaders' records out of memory.
+        // Consumers are not sent to this follower, so its copies would only push the leaders'
+        // records out of memory.
         if !cluster.config.cluster.reads_in_rack
             && batches.iter().any(keeps_its_frame)
             && let Some(partition) = self.partitions.get_mut(&log)
@@ -104,7 +115,12 @@ impl Logs {
 
 impl Broker {
     /// Handles a leader's answer.
-    pub(crate) fn leader_answers(&mut self, turn: &mut Turn, from: BrokerId, answer: ReplicaAnswer<Carried>) {
+    pub(crate) fn leader_answers(
+        &mut self,
+        turn: &mut Turn,
+        from: BrokerId,
+        answer: ReplicaAnswer<Carried>,
+    ) {
         let now = turn.now.mono;
         let Some(asking) = self.replication.asking.get_mut(&from) else { return };
         for (log, answer) in asking.take(now, from, answer) {
@@ -113,14 +129,19 @@ impl Broker {
             let Role::Follows(following) = &mut partition.role else { continue };
             let PartitionAnswer { epoch, news, about } = answer;
             if throttled && let News::Records { records, .. } = &news {
-                self.replication.throttle.took(now, log, records.batches.iter().map(Batch::size).sum());
+                self.replication.throttle.took(
+                    now,
+                    log,
+                    records.batches.iter().map(Batch::size).sum(),
+                );
             }
             let high = match &news {
                 News::Records { high, .. } if epoch == following.epoch() => Some(*high),
                 _ => None,
             };
 
-            let answer = PartitionAnswer { epoch, news: news.map(|carried| carried.batches), about };
+            let answer =
+                PartitionAnswer { epoch, news: news.map(|carried| carried.batches), about };
             for step in following.answered(answer, &partition.log) {
                 self.follow_step(turn, log, step);
             }
@@ -132,13 +153,20 @@ impl Broker {
 
     fn follow_step(&mut self, turn: &mut Turn, log: LogId, step: FollowerStep) {
         match step {
-            FollowerStep::Take(batches) => self.logs.take_batches(&self.cluster, turn, log, &batches),
+            FollowerStep::Take(batches) => {
+                self.logs.take_batches(&self.cluster, turn, log, &batches)
+            }
             FollowerStep::Cut(to) => {
                 self.logs.keep_diverged_tail(&self.cluster, turn, log, to);
                 self.logs.cut_follower(turn, log, to);
             }
             FollowerStep::Restart(at) => {
-                self.logs.restart_follower(turn, log, at, "its leader has deleted the older records");
+                self.logs.restart_follower(
+                    turn,
+                    log,
+                    at,
+                    "its leader has deleted the older records",
+                );
                 self.logs.begin_as_compacted(&self.cluster, turn, log);
             }
             FollowerStep::Commit(high) => {
@@ -153,10 +181,13 @@ impl Broker {
                 }
                 self.logs.follow_marks(turn, log);
             }
-            FollowerStep::Lost { anew, to, .. } if self.logs.is_lost_by_election(&self.cluster, log) => {
+            FollowerStep::Lost { anew, to, .. }
+                if self.logs.is_lost_by_election(&self.cluster, log) =>
+            {
                 self.logs.keep_abandoned_tail(turn, log, to);
 
-                let why = "its leader was elected without all committed records (unclean leader election)";
+                let why = "its leader was elected without all committed records (unclean leader \
+                           election)";
                 self.logs.restart_follower(turn, log, anew, why);
                 self.logs.begin_as_compacted(&self.cluster, turn, log);
             }
@@ -167,18 +198,22 @@ impl Broker {
         }
     }
 
-    /// Handles a leader whose log agrees with this one only below `to`, although it is committed below `high`.
+    /// Handles a leader whose log agrees with this one only below `to`, although it is committed
+    /// below `high`.
     fn leader_lacks_committed(&mut self, turn: &mut Turn, log: LogId, to: Offset, high: Offset) {
         let Some(partition) = self.logs.partitions.get(&log) else { return };
         let why = format!(
-            "its leader has records only up to offset {to}, but this broker knows that they were committed up to \
-             offset {high}. The other disks have lost records, or a broker was started on an old copy of its disk. This \
-             log was not truncated, and may be the only copy. Stop this broker, move the partition's directory out of \
-             the data directory, and start it again: it then copies the leader's log. Kafka's kafka-dump-log reads the \
-             records from the moved .log files"
+            "its leader has records only up to offset {to}, but this broker knows that they were \
+             committed up to offset {high}. The other disks have lost records, or a broker was \
+             started on an old copy of its disk. This log was not truncated, and may be the only \
+             copy. Stop this broker, move the partition's directory out of the data directory, \
+             and start it again: it then copies the leader's log. Kafka's kafka-dump-log reads \
+             the records from the moved .log files"
         );
 
-        self.logs.truncations.ahead(log, format!("{}-{} is offline: {why}", partition.topic, log.partition));
+        self.logs
+            .truncations
+            .ahead(log, format!("{}-{} is offline: {why}", partition.topic, log.partition));
         self.partition_lost(turn, log, why, Note::LeaderLacksCommitted);
     }
 
@@ -199,8 +234,9 @@ impl Broker {
         }
     }
 
-    /// Fetches from every leader without a pending fetch, and tells the others what is on disk and which log start
-    /// offsets are durable. Nothing is fetched while the disk is behind with what was fetched before.
+    /// Fetches from every leader without a pending fetch, and tells the others what is on disk and
+    /// which log start offsets are durable. Nothing is fetched while the disk is behind with what
+    /// was fetched before.
     pub(crate) fn ask_leaders(&mut self, turn: &mut Turn) {
         let now = turn.now.mono;
         let backlog_bytes = self.follower_backlog_bytes();
@@ -221,12 +257,16 @@ impl Broker {
             let fetch = asking.ask(now, |log| {
                 let partition = partitions.get_mut(&log)?;
                 match &mut partition.role {
-                    // Its records would be fetched, and fail to be written, as fast as the leader answers.
-                    Role::Follows(_) if without_room.get(&log).is_some_and(|(from, _)| from == leader) => {
+                    // Its records would be fetched, and fail to be written, as fast as the leader
+                    // answers.
+                    Role::Follows(_)
+                        if without_room.get(&log).is_some_and(|(from, _)| from == leader) =>
+                    {
                         None
                     }
                     Role::Follows(_)
-                        if cluster.throttles_follower(log) && throttle.holds_back(now, log, *leader) =>
+                        if cluster.throttles_follower(log)
+                            && throttle.holds_back(now, log, *leader) =>
                     {
                         None
                     }
@@ -244,7 +284,8 @@ impl Broker {
                 fetch
             });
             let flushed = asking.tell(|log| {
-                let partition = partitions.get_mut(&log).filter(|partition| partition.copy.is_none())?;
+                let partition =
+                    partitions.get_mut(&log).filter(|partition| partition.copy.is_none())?;
                 match &mut partition.role {
                     Role::Follows(following) => following.flushed(&partition.log),
                     Role::Leads(_) | Role::Idle => None,

@@ -1,4 +1,5 @@
-//! The leader's end of replication: it answers followers, advances the high watermark, and proposes in-sync replicas.
+//! The leader's end of replication: it answers followers, advances the high watermark, and proposes
+//! in-sync replicas.
 
 use crate::broker::cluster::Cluster;
 use crate::broker::coordinators::loads::Purpose;
@@ -19,8 +20,8 @@ use crate::replica::follower_read::{FollowerRead, Share};
 use crate::replica::isr::NotChanged;
 use crate::replica::leader::LeaderTerms;
 use crate::replica::messages::{
-    Follower, Incarnation, News, PartitionAnswer, Position, ReplicaAnswer, ReplicaFetch, ReplicaFlushed,
-    ReplicaRefusal,
+    Follower, Incarnation, News, PartitionAnswer, Position, ReplicaAnswer, ReplicaFetch,
+    ReplicaFlushed, ReplicaRefusal,
 };
 use crate::replica::{Partition, Role};
 use crate::storage::error::ReadError;
@@ -46,17 +47,24 @@ impl Cluster {
 }
 
 impl Logs {
-    /// Returns whether producers write faster to a partition that is led here than all its followers can copy it.
+    /// Returns whether producers write faster to a partition that is led here than all its
+    /// followers can copy it.
     pub(crate) fn is_overloaded(&self, cluster: &Cluster, now: Instant, log: LogId) -> bool {
         let Some(Partition { role: Role::Leads(leading), .. }) = self.partitions.get(&log) else {
             return false;
         };
 
-        leading.is_shared() && self.follower_lags.is_overloaded(now, leading, &cluster.leader_terms(log))
+        leading.is_shared()
+            && self.follower_lags.is_overloaded(now, leading, &cluster.leader_terms(log))
     }
 
     /// Handles a follower's report of what is on its disk.
-    pub(crate) fn follower_flushed(&mut self, turn: &mut Turn, from: BrokerId, flushed: &ReplicaFlushed) {
+    pub(crate) fn follower_flushed(
+        &mut self,
+        turn: &mut Turn,
+        from: BrokerId,
+        flushed: &ReplicaFlushed,
+    ) {
         let now = turn.now.mono;
         for told in &flushed.logs {
             if let Some(Partition { role: Role::Leads(leading), log: data, .. }) =
@@ -68,7 +76,8 @@ impl Logs {
         }
     }
 
-    /// Sends pending ISR proposals again after a controller change: the previous controller may not have applied them.
+    /// Sends pending ISR proposals again after a controller change: the previous controller may not
+    /// have applied them.
     pub(crate) fn propose_again(&mut self) {
         for (log, partition) in self.partitions.iter_mut() {
             if let Role::Leads(leading) = &mut partition.role
@@ -88,7 +97,8 @@ impl Logs {
     ) {
         let (now, retry) = (turn.now.mono, cluster.config.cluster.fetch_backoff);
         for (log, partition_epoch, why) in refused {
-            if let Some(Partition { role: Role::Leads(leading), .. }) = self.partitions.get_mut(log) {
+            if let Some(Partition { role: Role::Leads(leading), .. }) = self.partitions.get_mut(log)
+            {
                 leading.refused(now, *partition_epoch, *why, retry);
             }
         }
@@ -111,7 +121,12 @@ impl Broker {
                     if let Some(Partition { role: Role::Leads(leading), log: data, .. }) =
                         self.logs.partitions.get_mut(log)
                     {
-                        leading.fetched(now, Follower { id: from, run: fetch.incarnation }, position, data);
+                        leading.fetched(
+                            now,
+                            Follower { id: from, run: fetch.incarnation },
+                            position,
+                            data,
+                        );
                         self.logs.touched.insert(*log);
                     }
                 }
@@ -119,14 +134,16 @@ impl Broker {
         }
     }
 
-    /// Updates a partition that this broker leads: advances its high watermark and low watermark, and proposes ISR
-    /// changes.
+    /// Updates a partition that this broker leads: advances its high watermark and low watermark,
+    /// and proposes ISR changes.
     pub(crate) fn advance(&mut self, turn: &mut Turn, log: LogId) {
         let terms = self.cluster.leader_terms(log);
         let lag_max = terms.lag_max;
 
-        // Followers are not to blame for the time that this broker waits for its own disk, or receives nothing.
-        let own_delay = self.disk_delay(turn.now.mono) + self.cluster.controller_silence(turn.now.mono);
+        // Followers are not to blame for the time that this broker waits for its own disk, or
+        // receives nothing.
+        let own_delay =
+            self.disk_delay(turn.now.mono) + self.cluster.controller_silence(turn.now.mono);
         self.replication.unwatch(log);
         let Some(partition) = self.logs.partitions.get_mut(&log) else { return };
         let Role::Leads(leading) = &mut partition.role else { return };
@@ -138,7 +155,12 @@ impl Broker {
         let proposal = if leading.is_shared() {
             // Followers that wait for records which cannot be read here are not overloaded.
             let mut allowance = own_delay;
-            if self.replication.unread.get(&log).is_none_or(|retry_at| now.since(*retry_at) > lag_max) {
+            if self
+                .replication
+                .unread
+                .get(&log)
+                .is_none_or(|retry_at| now.since(*retry_at) > lag_max)
+            {
                 self.logs.follower_lags.note(now, leading, &partition.log);
                 allowance += self.logs.follower_lags.allowance(now, leading, lag_max);
             }
@@ -165,15 +187,16 @@ impl Broker {
     pub(crate) fn serve_followers(&mut self, turn: &mut Turn) {
         let proposals = std::mem::take(&mut self.replication.proposals);
         if !proposals.is_empty() {
-            self.cluster.tell_controller(turn, ToController::Isr(self.cluster.member.run, proposals));
+            self.cluster
+                .tell_controller(turn, ToController::Isr(self.cluster.member.run, proposals));
         }
         for to in self.replication.serving.due(turn.now.mono) {
             self.serve_follower(turn, to);
         }
     }
 
-    /// Answers a follower. It may have fetched before this broker led the partition or knew of that replica. That fetch
-    /// counts from now on, and may bring the follower into the ISR.
+    /// Answers a follower. It may have fetched before this broker led the partition or knew of that
+    /// replica. That fetch counts from now on, and may bring the follower into the ISR.
     fn serve_follower(&mut self, turn: &mut Turn, to: BrokerId) {
         let now = turn.now.mono;
         let Broker { replication, logs: Logs { partitions, .. }, cluster, .. } = self;
@@ -195,14 +218,22 @@ impl Broker {
                     let news = news.map(|range| range.after(room.sent_below));
                     let mut read = None;
 
-                    // A follower can keep to its own quota only if it acknowledges each answer before the next.
+                    // A follower can keep to its own quota only if it acknowledges each answer
+                    // before the next.
                     let in_sync = leading.isr().contains(&to);
-                    let waits = !in_sync && room.sent_below.is_some() && cluster.is_throttled_at(to, log);
+                    let waits =
+                        !in_sync && room.sent_below.is_some() && cluster.is_throttled_at(to, log);
                     let is_throttled = !in_sync && cluster.throttles_leader(log);
                     let rests = unread.get(&log).copied().filter(|until| *until > now);
                     let found = throttle.within_leaders(now, is_throttled, room.bytes, |most| {
                         let most = most.filter(|_| !waits);
-                        found(partition, at, news, &mut read, ReadTerms { most, rests, is_throttled })
+                        found(
+                            partition,
+                            at,
+                            news,
+                            &mut read,
+                            ReadTerms { most, rests, is_throttled },
+                        )
                     });
 
                     let reserved = (found.quota == Share::Taken).then_some(found.bytes);
@@ -229,8 +260,9 @@ impl Broker {
 
         while let Some(range) = reading.next_read(now) {
             let epoch = reading.slot(range.log).epoch;
-            let is_unchanged =
-                |partition: &Replica| partition.epoch == epoch && partition.log.start() <= range.from;
+            let is_unchanged = |partition: &Replica| {
+                partition.epoch == epoch && partition.log.start() <= range.from
+            };
 
             if self.logs.partitions.get(&range.log).is_some_and(is_unchanged) {
                 self.coordinators.loads.read(turn, range, Purpose::Follower(id, range.from));
@@ -244,7 +276,9 @@ impl Broker {
             && let Some(Reading { to, answer, unserved, reserved, .. }) =
                 self.replication.readings.remove(&id)
         {
-            reserved.values().for_each(|bytes| self.replication.throttle.leader.settle(now, *bytes, 0));
+            reserved
+                .values()
+                .for_each(|bytes| self.replication.throttle.leader.settle(now, *bytes, 0));
             self.replication.serving.serve_first(to, &unserved);
             self.send_answer(turn, to, answer);
         }
@@ -284,7 +318,10 @@ impl Broker {
                 reading.slot(log).news = News::Refused(ReplicaRefusal::Offline);
                 self.replication.could_not_read(now, log);
                 if let Some(Partition { topic, .. }) = self.logs.partitions.get(&log) {
-                    turn.warn(format!("{topic}-{} cannot be read for a follower: {error}", log.partition));
+                    turn.warn(format!(
+                        "{topic}-{} cannot be read for a follower: {error}",
+                        log.partition
+                    ));
                 }
 
                 self.continue_reading(turn, id);
@@ -298,8 +335,10 @@ impl Broker {
     }
 
     fn add_records(&mut self, turn: &mut Turn, id: u64, log: LogId, mut batches: Vec<Batch>) {
-        let asked_in = self.replication.readings.get_mut(&id).map(|reading| reading.slot(log).epoch);
-        let is_current = self.logs.partitions.get(&log).map(|partition| partition.epoch) == asked_in;
+        let asked_in =
+            self.replication.readings.get_mut(&id).map(|reading| reading.slot(log).epoch);
+        let is_current =
+            self.logs.partitions.get(&log).map(|partition| partition.epoch) == asked_in;
         if is_current {
             self.correct_epochs(turn, log, &mut batches);
         }
@@ -328,8 +367,8 @@ struct ReadTerms {
     is_throttled: bool,
 }
 
-/// Returns the answer for one partition, with about as many bytes as fit. Sets `read` if they are on disk. If no records
-/// fit, the answer contains only the other news.
+/// Returns the answer for one partition, with about as many bytes as fit. Sets `read` if they are
+/// on disk. If no records fit, the answer contains only the other news.
 fn found(
     partition: &Replica,
     at: &Position,
@@ -338,28 +377,31 @@ fn found(
     ReadTerms { most, rests, is_throttled }: ReadTerms,
 ) -> FollowerRead<Carried> {
     let (mut bytes, mut more, mut quota) = (0, false, Share::None);
-    let news = news.map(|wanted| match most.map(|most| partition.log.read_for_replica(wanted.from, most)) {
-        None => {
-            more = wanted.from < wanted.below;
-            Carried::default()
-        }
-        Some(ForReplica::Held(batches)) => {
-            bytes = batches.iter().map(Batch::size).sum();
-            more = batches.last().is_some_and(|last| last.header().next_offset() < wanted.below);
-            Carried { batches }
-        }
-        Some(ForReplica::OnDisk(_)) if rests.is_some() => {
-            quota = rests.map_or(Share::None, Share::Awaited);
-            Carried::default()
-        }
-        Some(ForReplica::OnDisk(range)) => {
-            // The quota is charged in advance with the most that may be read.
-            let expected = if is_throttled { usize::MAX } else { disk_reads::EXPECTED_BYTES };
+    let news = news.map(|wanted| {
+        match most.map(|most| partition.log.read_for_replica(wanted.from, most)) {
+            None => {
+                more = wanted.from < wanted.below;
+                Carried::default()
+            }
+            Some(ForReplica::Held(batches)) => {
+                bytes = batches.iter().map(Batch::size).sum();
+                more =
+                    batches.last().is_some_and(|last| last.header().next_offset() < wanted.below);
+                Carried { batches }
+            }
+            Some(ForReplica::OnDisk(_)) if rests.is_some() => {
+                quota = rests.map_or(Share::None, Share::Awaited);
+                Carried::default()
+            }
+            Some(ForReplica::OnDisk(range)) => {
+                // The quota is charged in advance with the most that may be read.
+                let expected = if is_throttled { usize::MAX } else { disk_reads::EXPECTED_BYTES };
 
-            bytes = range.max_bytes.clamp(1, expected);
-            more = true;
-            *read = Some(range);
-            Carried::default()
+                bytes = range.max_bytes.clamp(1, expected);
+                more = true;
+                *read = Some(range);
+                Carried::default()
+            }
         }
     });
     let answer = PartitionAnswer::new(at.epoch, news);

@@ -1,5 +1,6 @@
-//! Records that a follower takes from its old log while it copies the log anew. The leader's log may be damaged, too, in
-//! another place. Without this, the copy would never get past that place, and neither log would be repaired.
+//! Records that a follower takes from its old log while it copies the log anew. The leader's log
+//! may be damaged, too, in another place. Without this, the copy would never get past that place,
+//! and neither log would be repaired.
 
 use crate::broker::Broker;
 use crate::broker::coordinators::loads::Purpose;
@@ -22,13 +23,15 @@ impl Broker {
         let below = old.high();
         if (old.start()..below).contains(&from) {
             let max_bytes = self.cluster.bounds.replay_bytes;
-            let range = LogRange { log: log.outdated(), from, below, max_bytes, at_least_one: true };
+            let range =
+                LogRange { log: log.outdated(), from, below, max_bytes, at_least_one: true };
 
             self.coordinators.loads.read(turn, range, Purpose::OldRecords(log, from));
         }
     }
 
-    /// Appends the records that were read from the old log at `from` to the copy, as far as they still continue it.
+    /// Appends the records that were read from the old log at `from` to the copy, as far as they
+    /// still continue it.
     pub(crate) fn old_records_read(
         &mut self,
         turn: &mut Turn,
@@ -40,7 +43,8 @@ impl Broker {
         let partition = &self.logs.partitions[&log];
         let Role::Follows(following) = &partition.role else { return };
 
-        // Compacted logs have gaps, so the batches themselves would not show that the copy has begun again meanwhile.
+        // Compacted logs have gaps, so the batches themselves would not show that the copy has
+        // begun again meanwhile.
         if partition.log.end() != from {
             return;
         }
@@ -50,8 +54,8 @@ impl Broker {
             Ok(batches) => batches,
             Err(error @ (ReadError::Damaged(_) | ReadError::Io(_))) => {
                 return turn.warn(format!(
-                    "{}-{}: broker {leader} cannot read offset {from}, nor can this broker from its old log: {error}. \
-                     The copy goes on once a replica that can read it leads",
+                    "{}-{}: broker {leader} cannot read offset {from}, nor can this broker from \
+                     its old log: {error}. The copy goes on once a replica that can read it leads",
                     partition.topic, log.partition
                 ));
             }
@@ -71,8 +75,8 @@ impl Broker {
 
         let Some(last) = batches.last() else { return };
         turn.info(format!(
-            "{}-{}: broker {leader} cannot read offset {from}, so the offsets up to {} are copied from this broker's \
-             old log",
+            "{}-{}: broker {leader} cannot read offset {from}, so the offsets up to {} are copied \
+             from this broker's old log",
             partition.topic,
             log.partition,
             last.header().last_offset()
@@ -81,13 +85,15 @@ impl Broker {
         self.replication.followed_changed(leader, log);
     }
 
-    /// Returns the old log of a copy, unless the leader may have other records or fewer tombstones than it needs.
+    /// Returns the old log of a copy, unless the leader may have other records or fewer tombstones
+    /// than it needs.
     fn usable_old_log(&self, log: LogId) -> Option<&Log> {
         let partition = self.logs.partitions.get(&log).filter(|_| self.logs.is_ready())?;
         let old = partition.copy.as_ref().and_then(LogCopy::outdated)?;
 
         let image = self.cluster.image();
-        let is_superseded = image.unclean_election(log).is_some_and(|elected| elected > Tip::of(old).epoch);
+        let is_superseded =
+            image.unclean_election(log).is_some_and(|elected| elected > Tip::of(old).epoch);
         let is_compacted = old.compacted_below() >= image.compaction_watermark(log);
 
         (is_compacted && !is_superseded).then_some(old)

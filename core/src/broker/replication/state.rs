@@ -1,4 +1,5 @@
-//! The state of replication: the leaders that this broker fetches from, its followers, and the partitions to check.
+//! The state of replication: the leaders that this broker fetches from, its followers, and the
+//! partitions to check.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -17,21 +18,25 @@ use crate::time::Instant;
 #[derive(Debug)]
 pub(crate) struct Replication {
     limits: FetchLimits,
-    /// The pending fetch at each leader. It is kept for the whole run, since the numbers of fetches must not repeat.
+    /// The pending fetch at each leader. It is kept for the whole run, since the numbers of fetches
+    /// must not repeat.
     pub(crate) asking: BTreeMap<BrokerId, Asking>,
     /// The parked fetches of followers.
     pub(crate) serving: Serving,
     pub(crate) throttle: Throttle,
-    /// The partitions led here that are also checked on a timer, since lagging followers send nothing.
+    /// The partitions led here that are also checked on a timer, since lagging followers send
+    /// nothing.
     pub(crate) watched: BTreeSet<LogId>,
     /// The ISR changes to propose to the active controller.
     pub(crate) proposals: Vec<(LogId, Proposal)>,
     next: u64,
     /// The answers to followers that wait for the disk.
     pub(super) readings: BTreeMap<u64, Reading>,
-    /// Logs led here whose records could not be read from disk for a follower, and when that may be retried.
+    /// Logs led here whose records could not be read from disk for a follower, and when that may be
+    /// retried.
     pub(crate) unread: BTreeMap<LogId, Instant>,
-    /// Logs followed here whose records found the disk full: their leaders, and when the fetch is retried.
+    /// Logs followed here whose records found the disk full: their leaders, and when the fetch is
+    /// retried.
     pub(super) without_room: BTreeMap<LogId, (BrokerId, Instant)>,
 }
 
@@ -57,7 +62,8 @@ impl Replication {
         }
     }
 
-    /// Delays the next fetch of a log whose records found the disk full, since the disk may stay full for long.
+    /// Delays the next fetch of a log whose records found the disk full, since the disk may stay
+    /// full for long.
     pub(crate) fn found_no_room(&mut self, now: Instant, leader: BrokerId, log: LogId) {
         self.without_room.insert(log, (leader, now + self.limits.backoff));
     }
@@ -88,7 +94,10 @@ impl Replication {
     }
 
     /// Returns the partitions in this range that are checked on a timer.
-    pub(crate) fn watched(&self, range: (Bound<LogId>, Bound<LogId>)) -> impl Iterator<Item = LogId> {
+    pub(crate) fn watched(
+        &self,
+        range: (Bound<LogId>, Bound<LogId>),
+    ) -> impl Iterator<Item = LogId> {
         self.watched.range(range).copied()
     }
 
@@ -129,8 +138,8 @@ impl Replication {
         self.next
     }
 
-    /// Delays the next read of a log that could not be read from disk for a follower. Otherwise it would be retried as
-    /// fast as the two brokers can exchange messages.
+    /// Delays the next read of a log that could not be read from disk for a follower. Otherwise it
+    /// would be retried as fast as the two brokers can exchange messages.
     pub(crate) fn could_not_read(&mut self, now: Instant, log: LogId) {
         self.unread.retain(|_, until| now < *until);
         self.unread.insert(log, now + self.limits.backoff);
@@ -140,6 +149,9 @@ impl Replication {
     pub(crate) fn next_deadline(&self) -> Option<Instant> {
         let asked = self.asking.values().filter_map(Asking::next_deadline).min();
         let room = self.without_room.values().map(|(_, at)| *at).min();
-        [asked, self.serving.next_deadline(), room, self.throttle.next_deadline()].into_iter().flatten().min()
+        [asked, self.serving.next_deadline(), room, self.throttle.next_deadline()]
+            .into_iter()
+            .flatten()
+            .min()
     }
 }

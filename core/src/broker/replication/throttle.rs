@@ -1,8 +1,9 @@
-//! Throttled replication: the quotas of this broker for replicas that catch up, in both directions (KIP-73).
+//! Throttled replication: the quotas of this broker for replicas that catch up, in both directions
+//! (KIP-73).
 //!
-//! An in-sync replica is never throttled, and its bytes do not count: otherwise a steady load would leave nothing to
-//! the replicas that catch up. (Kafka counts them.) On both sides, the committed metadata determines which replicas are
-//! in sync.
+//! An in-sync replica is never throttled, and its bytes do not count: otherwise a steady load would
+//! leave nothing to the replicas that catch up. (Kafka counts them.) On both sides, the committed
+//! metadata determines which replicas are in sync.
 
 use std::collections::BTreeMap;
 
@@ -14,8 +15,9 @@ use crate::replica::follower_read::{FollowerRead, Share};
 use crate::replica::throttle::Quota;
 use crate::time::Instant;
 
-/// Both quotas of a broker, and the partitions that wait for its quota as a follower. What waits for its quota as a
-/// leader is with the parked fetches ([`crate::replica::fetch_responses::Serving`]).
+/// Both quotas of a broker, and the partitions that wait for its quota as a follower. What waits
+/// for its quota as a leader is with the parked fetches
+/// ([`crate::replica::fetch_responses::Serving`]).
 #[derive(Debug)]
 pub(crate) struct Throttle {
     /// `leader.replication.throttled.rate`.
@@ -24,7 +26,8 @@ pub(crate) struct Throttle {
     follower: Quota,
     /// The partitions that are not fetched until the quota has room, with their leaders.
     resting: BTreeMap<LogId, BrokerId>,
-    /// When each throttled partition last got records, by a counter: the one that has waited longest is fetched first.
+    /// When each throttled partition last got records, by a counter: the one that has waited
+    /// longest is fetched first.
     had: BTreeMap<LogId, u64>,
     turns: u64,
 }
@@ -47,8 +50,8 @@ impl Throttle {
         self.follower.set(config.follower_rate);
     }
 
-    /// Finds records for a replica that fit into `room` and, if `bounded`, into the leader's quota, and counts them.
-    /// `find` gets the number of bytes, or `None` if there is no room for records.
+    /// Finds records for a replica that fit into `room` and, if `bounded`, into the leader's quota,
+    /// and counts them. `find` gets the number of bytes, or `None` if there is no room for records.
     pub(crate) fn within_leaders<R>(
         &mut self,
         now: Instant,
@@ -81,8 +84,8 @@ impl Throttle {
         }
     }
 
-    /// Returns whether a throttled replica on this broker must wait before it fetches more. It is fetched later
-    /// ([`Throttle::rested`]).
+    /// Returns whether a throttled replica on this broker must wait before it fetches more. It is
+    /// fetched later ([`Throttle::rested`]).
     pub(crate) fn holds_back(&mut self, now: Instant, log: LogId, leader: BrokerId) -> bool {
         let waits = self.follower.room(now).is_err();
         if waits {
@@ -97,7 +100,8 @@ impl Throttle {
         if room { std::mem::take(&mut self.resting) } else { BTreeMap::new() }
     }
 
-    /// Removes a partition from those that wait, for whatever reason. Returns its leader if it was waiting.
+    /// Removes a partition from those that wait, for whatever reason. Returns its leader if it was
+    /// waiting.
     pub(crate) fn release(&mut self, log: LogId) -> Option<BrokerId> {
         self.had.remove(&log);
         self.resting.remove(&log)
@@ -109,8 +113,8 @@ impl Throttle {
         std::mem::take(&mut self.resting)
     }
 
-    /// Sorts the partitions of a fetch so that those served longest ago come first: the leader serves them in this
-    /// order.
+    /// Sorts the partitions of a fetch so that those served longest ago come first: the leader
+    /// serves them in this order.
     pub(crate) fn order<T>(&self, asked: &mut [(LogId, T)]) {
         if !self.had.is_empty() {
             asked.sort_by_key(|(log, _)| self.had.get(log).copied().unwrap_or(0));
@@ -129,7 +133,8 @@ impl Throttle {
 }
 
 impl Cluster {
-    /// Returns whether this broker is throttled as the leader of a partition, towards replicas that are not in sync.
+    /// Returns whether this broker is throttled as the leader of a partition, towards replicas that
+    /// are not in sync.
     pub(crate) fn throttles_leader(&self, log: LogId) -> bool {
         let config = self.topic_configs.get(&log.topic);
         config.is_some_and(|c| c.leaders_throttled.has(log.partition, self.me))

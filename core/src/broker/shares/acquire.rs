@@ -21,10 +21,12 @@ const MOST_PIECES: usize = 16;
 const MOST_PARTITIONS: usize = 100_000;
 
 impl Broker {
-    /// Reserves records for a fetch, in one of its partitions or in all. If there are none, the fetch waits there.
+    /// Reserves records for a fetch, in one of its partitions or in all. If there are none, the
+    /// fetch waits there.
     pub(super) fn acquire(&mut self, turn: &mut Turn, number: u64, only: Option<LogId>) {
         let Some(request) = self.shares.requests.get(&number) else { return };
-        let (from, group, session) = (Arc::clone(&request.from), request.group.clone(), request.session);
+        let (from, group, session) =
+            (Arc::clone(&request.from), request.group.clone(), request.session);
         let Some(mut wants) = request.wants else { return };
         let (rules, mut is_urgent, mut on_disk) = (self.cluster.share_rules(&group), false, None);
         for log in only.map_or_else(|| request.logs.clone(), |log| vec![log]) {
@@ -33,9 +35,13 @@ impl Broker {
                 .check_share_log(turn, &from, log)
                 .and_then(|epoch| self.shares.wait_at(turn, &key, epoch, number));
             let error = checked.err().unwrap_or(ErrorCode::NONE);
-            // An error that the member knows already does not end the wait, or it would ask again without a pause.
-            is_urgent |=
-                self.shares.sessions.get_mut(session).is_none_or(|s| s.is_news(log, error) && error.is_err());
+            // An error that the member knows already does not end the wait, or it would ask again
+            // without a pause.
+            is_urgent |= self
+                .shares
+                .sessions
+                .get_mut(session)
+                .is_none_or(|s| s.is_news(log, error) && error.is_err());
             let mut taking = Taking { number, rules, wants: &mut wants, chunks: Vec::new() };
             if checked.is_ok() {
                 let range = self.shares.take(&key, &self.logs.partitions[&log].log, &mut taking);
@@ -89,14 +95,19 @@ impl Shares {
     ) -> Result<(), ErrorCode> {
         if self.partitions.len() >= MOST_PARTITIONS && !self.partitions.contains_key(key) {
             turn.warn(format!(
-                "share groups read {MOST_PARTITIONS} partitions here, and further ones must wait; add brokers"
+                "share groups read {MOST_PARTITIONS} partitions here, and further ones must wait; \
+                 add brokers"
             ));
             return Err(ErrorCode::REPLICA_NOT_AVAILABLE);
         }
-        let partition =
-            self.partitions.entry(key.clone()).or_insert_with(|| SharePartition::new(epoch, turn.now.mono));
+        let partition = self
+            .partitions
+            .entry(key.clone())
+            .or_insert_with(|| SharePartition::new(epoch, turn.now.mono));
         partition.used = turn.now.mono;
-        if partition.hungry.insert(number) && !partition.records.as_ref().is_some_and(InFlight::has_begun) {
+        if partition.hungry.insert(number)
+            && !partition.records.as_ref().is_some_and(InFlight::has_begun)
+        {
             self.touched.insert(key.clone());
         }
         Ok(())
@@ -108,7 +119,8 @@ impl Shares {
         let (before, rules, mut on_disk) = (records.version, taking.rules, None);
         records.skip(0..log.start().0);
         for _ in 0..MOST_PIECES {
-            let Some(range) = next_range(records, log, &rules).filter(|_| taking.wants.records > 0) else {
+            let Some(range) = next_range(records, log, &rules).filter(|_| taking.wants.records > 0)
+            else {
                 break;
             };
             let held = log.held_batches(&range).map(|batches| {
@@ -142,16 +154,23 @@ impl Shares {
 
 impl Piece {
     fn has(&self, offset: Offset, rules: &ShareRules) -> bool {
-        let is_within = |last: &Batch| (self.from..last.header().next_offset().0).contains(&offset.0);
-        self.aborted.is_some() == rules.reads_committed && self.batches.last().is_some_and(is_within)
+        let is_within =
+            |last: &Batch| (self.from..last.header().next_offset().0).contains(&offset.0);
+        self.aborted.is_some() == rules.reads_committed
+            && self.batches.last().is_some_and(is_within)
     }
 
     fn delivers(&self, batch: &Batch) -> bool {
         let header = batch.header();
-        let mut own =
-            self.aborted.iter().flatten().filter(|aborted| aborted.producer_id == header.producer_id);
+        let mut own = self
+            .aborted
+            .iter()
+            .flatten()
+            .filter(|aborted| aborted.producer_id == header.producer_id);
         let is_aborted = header.is_transactional()
-            && own.any(|aborted| (aborted.first_offset..aborted.last_offset).contains(&header.base_offset));
+            && own.any(|aborted| {
+                (aborted.first_offset..aborted.last_offset).contains(&header.base_offset)
+            });
         header.count > 0 && !header.is_control() && !is_aborted
     }
 }
@@ -171,9 +190,14 @@ impl Taking<'_> {
             records.skip(at..from);
             at = next;
             let most = if self.wants.is_strict { self.wants.records } else { i64::MAX };
-            let mut taken =
-                records.reserve(self.number, from..last_chance.clamp(from, next), most, &self.rules);
-            // Such a record comes alone. If it makes its member crash, it must not take other records with it.
+            let mut taken = records.reserve(
+                self.number,
+                from..last_chance.clamp(from, next),
+                most,
+                &self.rules,
+            );
+            // Such a record comes alone. If it makes its member crash, it must not take other
+            // records with it.
             if (from..next).contains(&last_chance) && taken == 0 && !self.wants.has_some {
                 (taken, self.wants.records) =
                     (records.reserve(self.number, last_chance..next, 1, &self.rules), 0);

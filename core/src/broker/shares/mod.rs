@@ -1,4 +1,5 @@
-//! The broker's work for share groups: it delivers the records of the partitions that it leads, and serves operators.
+//! The broker's work for share groups: it delivers the records of the partitions that it leads, and
+//! serves operators.
 
 mod acquire;
 pub(super) mod offset_requests;

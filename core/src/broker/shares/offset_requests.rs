@@ -1,4 +1,5 @@
-//! An operator's request about the offsets of share groups: the steps that it needs, and the response from their results.
+//! An operator's request about the offsets of share groups: the steps that it needs, and the
+//! response from their results.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -25,7 +26,8 @@ pub(crate) struct OffsetRequest {
     pub steps: VecDeque<Step>,
     /// Until then, a step that has failed is tried again.
     pub deadline: Instant,
-    /// The groups that have steps, each with the partitions that the share coordinator has named, in order.
+    /// The groups that have steps, each with the partitions that the share coordinator has named,
+    /// in order.
     pub groups: BTreeMap<String, Vec<Summary>>,
     /// The high watermarks.
     pub ends: BTreeMap<LogId, i64>,
@@ -52,23 +54,27 @@ pub(super) fn altered(
     let (mut starts, mut responses) = (BTreeMap::new(), Vec::new());
     for alter::AskedTopic { topic_name, partitions } in &request.topics {
         let topic_id = topic_id(image, topic_name);
-        let results = partitions.iter().map(|&alter::AskedPartition { partition_index, start_offset }| {
-            let log = LogId { topic: topic_id, partition: partition_index };
-            let error_code = match image.partition(log) {
-                None => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
-                Some(_) if start_offset < -1 => ErrorCode::INVALID_REQUEST,
-                Some(_) => ErrorCode::NONE,
-            };
-            starts.extend(error_code.is_none().then_some((log, start_offset)));
-            alter::AnsweredPartition { partition_index, error_code, error_message: None }
-        });
+        let results =
+            partitions.iter().map(|&alter::AskedPartition { partition_index, start_offset }| {
+                let log = LogId { topic: topic_id, partition: partition_index };
+                let error_code = match image.partition(log) {
+                    None => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+                    Some(_) if start_offset < -1 => ErrorCode::INVALID_REQUEST,
+                    Some(_) => ErrorCode::NONE,
+                };
+                starts.extend(error_code.is_none().then_some((log, start_offset)));
+                alter::AnsweredPartition { partition_index, error_code, error_message: None }
+            });
         responses.push(alter::AnsweredTopic {
             topic_name: topic_name.clone(),
             topic_id,
             partitions: results.collect(),
         });
     }
-    (starts.into_iter().collect(), alter::AlterShareGroupOffsetsResponse { responses, ..Default::default() })
+    (
+        starts.into_iter().collect(),
+        alter::AlterShareGroupOffsetsResponse { responses, ..Default::default() },
+    )
 }
 
 impl OffsetRequest {
@@ -78,32 +84,45 @@ impl OffsetRequest {
         request: &delete::DeleteShareGroupOffsetsRequest,
     ) -> delete::DeleteShareGroupOffsetsResponse {
         let results = request.topics.iter().map(|asked| {
-            let (topic_name, topic_id) = (asked.topic_name.clone(), topic_id(image, &asked.topic_name));
-            let (error_code, error_message) =
-                match self.of(&request.group_id).binary_search_by_key(&topic_id, |known| known.log.topic) {
-                    Ok(_) => (ErrorCode::NONE, None),
-                    Err(_) => (
-                        ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
-                        Some("The group has no offsets in this topic.".into()),
-                    ),
-                };
+            let (topic_name, topic_id) =
+                (asked.topic_name.clone(), topic_id(image, &asked.topic_name));
+            let (error_code, error_message) = match self
+                .of(&request.group_id)
+                .binary_search_by_key(&topic_id, |known| known.log.topic)
+            {
+                Ok(_) => (ErrorCode::NONE, None),
+                Err(_) => (
+                    ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+                    Some("The group has no offsets in this topic.".into()),
+                ),
+            };
             delete::AnsweredTopic { topic_name, topic_id, error_code, error_message }
         });
-        delete::DeleteShareGroupOffsetsResponse { responses: results.collect(), ..Default::default() }
+        delete::DeleteShareGroupOffsetsResponse {
+            responses: results.collect(),
+            ..Default::default()
+        }
     }
 
     fn of(&self, group: &str) -> &[Summary] {
         self.groups.get(group).map_or(&[], Vec::as_slice)
     }
 
-    fn offset(&self, known: &[Summary], log: LogId, error_code: ErrorCode) -> describe::AnsweredPartition {
+    fn offset(
+        &self,
+        known: &[Summary],
+        log: LogId,
+        error_code: ErrorCode,
+    ) -> describe::AnsweredPartition {
         let found = known
             .binary_search_by_key(&log, |one| one.log)
             .ok()
             .map(|at| known[at])
             .filter(|one| one.start >= 0);
-        let (start_offset, leader_epoch) = found.map_or((-1, 0), |one| (one.start, one.leader_epoch.max(0)));
-        let lag = found.zip(self.ends.get(&log)).map_or(-1, |(one, end)| (end - one.finished).max(0));
+        let (start_offset, leader_epoch) =
+            found.map_or((-1, 0), |one| (one.start, one.leader_epoch.max(0)));
+        let lag =
+            found.zip(self.ends.get(&log)).map_or(-1, |(one, end)| (end - one.finished).max(0));
         describe::AnsweredPartition {
             partition_index: log.partition,
             start_offset,
@@ -123,8 +142,11 @@ impl OffsetRequest {
     ) -> Vec<describe::AnsweredTopic> {
         let known = self.of(&group.group_id);
         let all = known.chunk_by(|a, b| a.log.topic == b.log.topic).filter_map(|same| {
-            let topic_name =
-                image.topic_by_id(same[0].log.topic).filter(|topic| sees(&topic.name))?.name.clone();
+            let topic_name = image
+                .topic_by_id(same[0].log.topic)
+                .filter(|topic| sees(&topic.name))?
+                .name
+                .clone();
             Some(describe::AskedTopic {
                 topic_name,
                 partitions: same.iter().map(|one| one.log.partition).collect(),
@@ -136,9 +158,9 @@ impl OffsetRequest {
                     true => (topic_id(image, &topic_name), ErrorCode::NONE),
                     false => (TopicId::ZERO, ErrorCode::TOPIC_AUTHORIZATION_FAILED),
                 };
-                let partitions = partitions
-                    .into_iter()
-                    .map(|partition| self.offset(known, LogId { topic: topic_id, partition }, error_code));
+                let partitions = partitions.into_iter().map(|partition| {
+                    self.offset(known, LogId { topic: topic_id, partition }, error_code)
+                });
                 describe::AnsweredTopic { topic_name, topic_id, partitions: partitions.collect() }
             },
         );

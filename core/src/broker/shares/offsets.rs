@@ -1,5 +1,5 @@
-//! Describes, alters and deletes the offsets of share groups. The group coordinator gets the request, and asks the share
-//! coordinator. No member may join while offsets are changed.
+//! Describes, alters and deletes the offsets of share groups. The group coordinator gets the
+//! request, and asks the share coordinator. No member may join while offsets are changed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,8 +17,12 @@ use crate::ids::{BrokerId, LogId};
 use crate::security::acl::{Operation, ResourceType};
 use crate::share::coordinator::{Question, Verdict};
 use crate::wire::dialect::Dialect;
-use crate::wire::messages::describe_share_group_offsets::{AnsweredGroup, DescribeShareGroupOffsetsResponse};
-use crate::wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
+use crate::wire::messages::describe_share_group_offsets::{
+    AnsweredGroup, DescribeShareGroupOffsetsResponse,
+};
+use crate::wire::messages::list_offsets::{
+    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
+};
 use crate::wire::{ErrorCode, Request as Api, Response};
 
 /// The most requests that wait, for how long, and the pause before a step is tried again.
@@ -29,14 +33,19 @@ const PAUSE_MS: i64 = 100;
 impl Shares {
     /// Returns whether the offsets of a group are being altered or deleted.
     pub(crate) fn is_changing(&self, group: &str) -> bool {
-        let changes =
-            |waiting: &&OffsetRequest| !matches!(waiting.request, Api::DescribeShareGroupOffsets(_));
-        self.offset_requests.values().filter(changes).any(|waiting| waiting.groups.contains_key(group))
+        let changes = |waiting: &&OffsetRequest| {
+            !matches!(waiting.request, Api::DescribeShareGroupOffsets(_))
+        };
+        self.offset_requests
+            .values()
+            .filter(changes)
+            .any(|waiting| waiting.groups.contains_key(group))
     }
 }
 
 impl Broker {
-    /// Handles one of the three requests, or DeleteGroups, which deletes the offsets of share groups first.
+    /// Handles one of the three requests, or DeleteGroups, which deletes the offsets of share
+    /// groups first.
     pub(crate) fn share_offsets(
         &mut self,
         turn: &mut Turn,
@@ -45,10 +54,14 @@ impl Broker {
     ) {
         let (from, deadline, (steps, groups, ends)) =
             (Arc::clone(from), turn.now.mono.after_ms(PATIENCE_MS), Default::default());
-        self.plan_offsets(turn, OffsetRequest { to: Some(to), from, request, steps, deadline, groups, ends });
+        self.plan_offsets(
+            turn,
+            OffsetRequest { to: Some(to), from, request, steps, deadline, groups, ends },
+        );
     }
 
-    /// Begins the steps that a request needs now, or answers it. A group may have become empty during the earlier ones.
+    /// Begins the steps that a request needs now, or answers it. A group may have become empty
+    /// during the earlier ones.
     fn plan_offsets(&mut self, turn: &mut Turn, mut waiting: OffsetRequest) {
         let Some(to) = waiting.to else { return };
         let mut questions = match self.offset_questions(turn, &waiting.request) {
@@ -69,7 +82,9 @@ impl Broker {
             );
         }
         waiting.groups.extend(questions.iter().map(|(group, _)| (group.clone(), Vec::new())));
-        waiting.steps.extend(questions.into_iter().map(|(group, question)| Step::State(group, question)));
+        waiting
+            .steps
+            .extend(questions.into_iter().map(|(group, question)| Step::State(group, question)));
         let number = self.shares.next_number();
         self.shares.offset_requests.insert(number, waiting);
         self.continue_offsets(turn, number);
@@ -84,7 +99,10 @@ impl Broker {
         Ok(match request {
             Api::DescribeShareGroupOffsets(r) => {
                 let exists = |id: &&String| {
-                    matches!(groups.check_empty_share_group(id), Ok(()) | Err(ErrorCode::NON_EMPTY_GROUP))
+                    matches!(
+                        groups.check_empty_share_group(id),
+                        Ok(()) | Err(ErrorCode::NON_EMPTY_GROUP)
+                    )
                 };
                 r.groups
                     .iter()
@@ -94,12 +112,14 @@ impl Broker {
                     .collect()
             }
             Api::DeleteGroups(r) => {
-                let empty = r.groups_names.iter().filter(|id| groups.check_empty_share_group(id).is_ok());
+                let empty =
+                    r.groups_names.iter().filter(|id| groups.check_empty_share_group(id).is_ok());
                 empty.map(|id| (id.clone(), Question::Delete(None))).collect()
             }
             Api::DeleteShareGroupOffsets(r) => {
                 groups.check_empty_share_group(&r.group_id)?;
-                let topics = r.topics.iter().filter_map(|asked| Some(image.topic(&asked.topic_name)?.id));
+                let topics =
+                    r.topics.iter().filter_map(|asked| Some(image.topic(&asked.topic_name)?.id));
                 vec![(r.group_id.clone(), Question::Delete(Some(topics.collect())))]
             }
             Api::AlterShareGroupOffsets(r) => {
@@ -115,7 +135,9 @@ impl Broker {
 
     /// Takes the next step of a request.
     pub(super) fn continue_offsets(&mut self, turn: &mut Turn, number: u64) {
-        let Some(waiting) = self.shares.offset_requests.get(&number).filter(|_| self.logs.is_ready()) else {
+        let Some(waiting) =
+            self.shares.offset_requests.get(&number).filter(|_| self.logs.is_ready())
+        else {
             return;
         };
         let is_late = waiting.deadline <= turn.now.mono;
@@ -125,20 +147,25 @@ impl Broker {
             Some(Step::State(group, _)) if is_late || has_moved(&group) => {
                 let OffsetRequest { to, request, .. } =
                     self.shares.offset_requests.remove(&number).expect("it waits");
-                let why =
-                    "The share coordinator has not answered; check the replicas of __share_group_state.";
+                let why = "The share coordinator has not answered; check the replicas of \
+                           __share_group_state.";
                 to.into_iter().for_each(|to| {
                     turn.reply(to, refusal(&request, ErrorCode::COORDINATOR_NOT_AVAILABLE, why))
                 });
             }
             Some(Step::State(group, question)) => {
-                if !self.ask_share_coordinator(turn, &group, question, ShareAsker::Operator(number)) {
+                if !self.ask_share_coordinator(turn, &group, question, ShareAsker::Operator(number))
+                {
                     self.offsets_answered(turn, number, Verdict::Unavailable);
                 }
             }
             Some(Step::Ends(leader, logs)) if !is_late => {
                 let request = self.list_ends(&logs).into();
-                if self.cluster.ask_broker(turn, leader, &request, Purpose::ShareLag(number)).is_err() {
+                if self
+                    .cluster
+                    .ask_broker(turn, leader, &request, Purpose::ShareLag(number))
+                    .is_err()
+                {
                     self.offsets_answered(turn, number, Verdict::Unavailable);
                 }
             }
@@ -153,7 +180,10 @@ impl Broker {
     pub(crate) fn offsets_answered(&mut self, turn: &mut Turn, number: u64, verdict: Verdict) {
         let Some(waiting) = self.shares.offset_requests.get_mut(&number) else { return };
         if verdict == Verdict::Unavailable {
-            return self.shares.alarms.set(Alarm::Offsets(number), turn.now.mono.after_ms(PAUSE_MS));
+            return self
+                .shares
+                .alarms
+                .set(Alarm::Offsets(number), turn.now.mono.after_ms(PAUSE_MS));
         }
         if let (Some(Step::State(group, question)), Verdict::Partitions(all)) =
             (waiting.steps.pop_front(), verdict)
@@ -161,9 +191,13 @@ impl Broker {
             let mut by_leader: BTreeMap<BrokerId, Vec<LogId>> = BTreeMap::new();
             for log in all.iter().map(|one| one.log).filter(|_| question == Question::Describe) {
                 let leader = self.cluster.image().partition(log).and_then(|state| state.leader);
-                leader.into_iter().for_each(|leader| by_leader.entry(leader).or_default().push(log));
+                leader
+                    .into_iter()
+                    .for_each(|leader| by_leader.entry(leader).or_default().push(log));
             }
-            waiting.steps.extend(by_leader.into_iter().map(|(leader, logs)| Step::Ends(leader, logs)));
+            waiting
+                .steps
+                .extend(by_leader.into_iter().map(|(leader, logs)| Step::Ends(leader, logs)));
             waiting.groups.insert(group, all);
         }
         self.continue_offsets(turn, number);
@@ -184,7 +218,8 @@ impl Broker {
         ListOffsetsRequest { replica_id: -1, topics: topics.collect(), ..Default::default() }
     }
 
-    /// Handles a leader's answer to the first step. Without one, the lag of its partitions is unknown.
+    /// Handles a leader's answer to the first step. Without one, the lag of its partitions is
+    /// unknown.
     pub(crate) fn ends_listed(&mut self, turn: &mut Turn, number: u64, response: Option<Response>) {
         if let (Some(waiting), Some(Response::ListOffsets(listed))) =
             (self.shares.offset_requests.get_mut(&number), response)
@@ -192,7 +227,10 @@ impl Broker {
             for topic in &listed.topics {
                 let known = topic.partitions.iter().filter(|part| part.error_code.is_none());
                 waiting.ends.extend(known.filter_map(|part| {
-                    Some((self.cluster.log_of(&topic.name, part.partition_index).ok()?, part.offset))
+                    Some((
+                        self.cluster.log_of(&topic.name, part.partition_index).ok()?,
+                        part.offset,
+                    ))
                 }));
             }
         }
@@ -204,7 +242,8 @@ impl Broker {
         match &waiting.request {
             Api::DescribeShareGroupOffsets(r) => {
                 let access = self.cluster.access(&waiting.from);
-                let sees = |name: &str| access.allows(Operation::Describe, ResourceType::Topic, name);
+                let sees =
+                    |name: &str| access.allows(Operation::Describe, ResourceType::Topic, name);
                 let each = r.groups.iter().map(|asked| {
                     match (asked.group_id.clone(), groups.check(&asked.group_id)) {
                         (group_id, Ok(_)) => AnsweredGroup {
@@ -219,7 +258,11 @@ impl Broker {
                 });
                 turn.reply(
                     to,
-                    DescribeShareGroupOffsetsResponse { groups: each.collect(), throttle_time_ms: 0 }.into(),
+                    DescribeShareGroupOffsetsResponse {
+                        groups: each.collect(),
+                        throttle_time_ms: 0,
+                    }
+                    .into(),
                 );
             }
             Api::DeleteShareGroupOffsets(r) => turn.reply(to, waiting.deleted(image, r).into()),
@@ -230,7 +273,11 @@ impl Broker {
                     response: altered(image, r).1.into(),
                     after: vec![groups.shard_of(&r.group_id)],
                 }];
-                self.carry_out(turn, StateTopic::GroupOffsets, Decision { replies, ..Decision::default() });
+                self.carry_out(
+                    turn,
+                    StateTopic::GroupOffsets,
+                    Decision { replies, ..Decision::default() },
+                );
             }
             _ => self.group_request(turn, to, (&waiting.from, Dialect::default()), waiting.request),
         }

@@ -1,4 +1,5 @@
-//! The life of a share partition at its leader: it is claimed, serves fetches, is stored, and is dropped.
+//! The life of a share partition at its leader: it is claimed, serves fetches, is stored, and is
+//! dropped.
 
 use crate::broker::Broker;
 use crate::broker::membership::pending_requests::ShareAsker;
@@ -33,7 +34,8 @@ impl Broker {
 
     /// Does all that is due for a share partition.
     pub(crate) fn settle_share(&mut self, turn: &mut Turn, key: &Key) {
-        let Some(partition) = self.shares.partitions.get_mut(key).filter(|_| self.logs.is_ready()) else {
+        let Some(partition) = self.shares.partitions.get_mut(key).filter(|_| self.logs.is_ready())
+        else {
             return;
         };
         let led = self
@@ -48,9 +50,13 @@ impl Broker {
             if let Some((count, first)) = records.given_up.take() {
                 let (group, topic, index, limit) =
                     (quoted(&key.1), &replica.topic, key.0.partition, rules.delivery_limit);
-                self.audit_log.gave_up(turn, format!(
-                    "group '{group}' gave up {count} records of {topic}-{index}, the first at offset {first}, after {limit} deliveries (share.delivery.count.limit)"
-                ));
+                self.audit_log.gave_up(
+                    turn,
+                    format!(
+                        "group '{group}' gave up {count} records of {topic}-{index}, the first at \
+                         offset {first}, after {limit} deliveries (share.delivery.count.limit)"
+                    ),
+                );
             }
             if !records.has_begun() && partition.pause.1 <= now {
                 self.find_share_start(turn, key, &rules);
@@ -86,18 +92,30 @@ impl Broker {
         let (version, timeout) =
             partition.records.as_ref().map_or((0, None), |r| (r.version, r.next_timeout()));
         let idle = partition.used.after_ms(IDLE_MS);
-        if idle <= now && timeout.is_none() && partition.hungry.is_empty() && partition.unstored.is_empty() {
+        if idle <= now
+            && timeout.is_none()
+            && partition.hungry.is_empty()
+            && partition.unstored.is_empty()
+        {
             return self.drop_share(turn, key);
         }
-        let next = [partition.pause.1, idle].into_iter().filter(|at| now < *at).chain(timeout).min();
-        self.shares.alarms.set(Alarm::Partition(key.clone()), next.unwrap_or(now.after_ms(IDLE_MS)));
+        let next =
+            [partition.pause.1, idle].into_iter().filter(|at| now < *at).chain(timeout).min();
+        self.shares
+            .alarms
+            .set(Alarm::Partition(key.clone()), next.unwrap_or(now.after_ms(IDLE_MS)));
         let question = match &partition.records {
             _ if partition.asked.is_some() || now < partition.pause.1 => return,
             None => Question::Claim(key.0, leader_epoch),
             Some(_) if version == partition.stored => return,
             Some(records) => Question::Write(
                 key.0,
-                Snapshot { version: version as i32, state_epoch, leader_epoch, progress: records.progress() },
+                Snapshot {
+                    version: version as i32,
+                    state_epoch,
+                    leader_epoch,
+                    progress: records.progress(),
+                },
             ),
         };
         partition.asked = Some((number, version));
@@ -112,13 +130,21 @@ impl Broker {
     }
 
     /// Handles the share coordinator's answer to a claim or a write.
-    pub(crate) fn share_stored(&mut self, turn: &mut Turn, key: &Key, number: u64, verdict: Verdict) {
+    pub(crate) fn share_stored(
+        &mut self,
+        turn: &mut Turn,
+        key: &Key,
+        number: u64,
+        verdict: Verdict,
+    ) {
         let Some((partition, replica)) =
             self.shares.partitions.get_mut(key).zip(self.logs.partitions.get(&key.0))
         else {
             return;
         };
-        let Some((_, version)) = partition.asked.take_if(|(asked, _)| *asked == number) else { return };
+        let Some((_, version)) = partition.asked.take_if(|(asked, _)| *asked == number) else {
+            return;
+        };
         self.shares.touched.insert(key.clone());
         match verdict {
             Verdict::Claimed(Snapshot { state_epoch, progress, .. }) => {
@@ -130,7 +156,12 @@ impl Broker {
                 let done: Vec<_> =
                     partition.unstored.extract_if(.., |_, needed| *needed <= version).collect();
                 done.into_iter().for_each(|(request, _)| {
-                    self.shares.storage_ended(&self.cluster, turn, (request, key.0), ErrorCode::NONE)
+                    self.shares.storage_ended(
+                        &self.cluster,
+                        turn,
+                        (request, key.0),
+                        ErrorCode::NONE,
+                    )
                 });
             }
             Verdict::Fenced => self.drop_share(turn, key),
@@ -141,7 +172,8 @@ impl Broker {
         }
     }
 
-    /// Forgets a share partition with its locks. Waiting fetches claim it again, or learn why they cannot.
+    /// Forgets a share partition with its locks. Waiting fetches claim it again, or learn why they
+    /// cannot.
     fn drop_share(&mut self, turn: &mut Turn, key: &Key) {
         let Some(partition) = self.shares.partitions.remove(key) else { return };
         self.shares.alarms.cancel(&Alarm::Partition(key.clone()));
@@ -159,7 +191,8 @@ impl Broker {
         partition.hungry.into_iter().for_each(|number| self.acquire(turn, number, Some(key.0)));
     }
 
-    /// Returns the state epoch in which this broker serves a share group from a partition. Locks last as long. For checkers.
+    /// Returns the state epoch in which this broker serves a share group from a partition. Locks
+    /// last as long. For checkers.
     pub fn share_epoch(&self, group: &str, log: LogId) -> Option<i32> {
         self.shares.partitions.get(&(log, group.into())).map(|partition| partition.state_epoch)
     }

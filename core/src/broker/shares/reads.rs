@@ -1,4 +1,5 @@
-//! Reads from disk for share groups. Unlike other fetches, the machine needs the batches: it locks their offsets.
+//! Reads from disk for share groups. Unlike other fetches, the machine needs the batches: it locks
+//! their offsets.
 
 use std::sync::Arc;
 
@@ -21,13 +22,23 @@ const MOST_READS: usize = 32;
 impl Shares {
     pub(super) fn may_read(&self, turn: &Turn, key: &Key) -> bool {
         let is_free = self.reads.len() < MOST_READS && self.reads.values().all(|(of, _)| of != key);
-        is_free && self.partitions.get(key).is_some_and(|partition| partition.pause.1 <= turn.now.mono)
+        is_free
+            && self.partitions.get(key).is_some_and(|partition| partition.pause.1 <= turn.now.mono)
     }
 
-    pub(super) fn read(&mut self, turn: &mut Turn, group: Arc<str>, range: LogRange, rules: &ShareRules) {
+    pub(super) fn read(
+        &mut self,
+        turn: &mut Turn,
+        group: Arc<str>,
+        range: LogRange,
+        rules: &ShareRules,
+    ) {
         let load = LoadId(self.next_number());
-        let piece =
-            Piece { from: range.from.0, batches: Vec::new(), aborted: rules.reads_committed.then(Vec::new) };
+        let piece = Piece {
+            from: range.from.0,
+            batches: Vec::new(),
+            aborted: rules.reads_committed.then(Vec::new),
+        };
         self.reads.insert(load, ((range.log, group), piece));
         turn.out.push(Effect::Read { load, range });
     }
@@ -35,7 +46,12 @@ impl Shares {
 
 impl Broker {
     /// Handles the result of a read.
-    pub(crate) fn share_read(&mut self, turn: &mut Turn, load: LoadId, result: Result<Chunks, ReadError>) {
+    pub(crate) fn share_read(
+        &mut self,
+        turn: &mut Turn,
+        load: LoadId,
+        result: Result<Chunks, ReadError>,
+    ) {
         let Some((key, mut piece)) = self.shares.reads.remove(&load) else { return };
         let chunks = match result {
             Ok(chunks) if !chunks.is_empty() => chunks,
@@ -55,7 +71,9 @@ impl Broker {
 
     fn share_read_failed(&mut self, turn: &mut Turn, key: Key, error: Option<ReadError>) {
         match error {
-            Some(ReadError::Damaged(why)) => self.logs.log_damaged(&mut self.cluster, turn, key.0, &why),
+            Some(ReadError::Damaged(why)) => {
+                self.logs.log_damaged(&mut self.cluster, turn, key.0, &why)
+            }
             Some(error @ ReadError::Io(_)) => {
                 turn.warn(format!("{:?} cannot be read for a share group: {error}", key.0));
                 self.logs.read_failed(&self.cluster, turn, key.0, &error.to_string());
@@ -76,11 +94,15 @@ impl Broker {
         let below = if rules.reads_committed { replica.log.stable() } else { replica.log.high() };
         let start = match rules.reset {
             OffsetReset::Earliest => replica.log.start(),
-            _ if !replica.knows_end() || self.shares.lookups.values().any(|(of, _)| of == key) => return,
+            _ if !replica.knows_end() || self.shares.lookups.values().any(|(of, _)| of == key) => {
+                return;
+            }
             OffsetReset::Latest => below,
             OffsetReset::Ago(ms) => {
-                let (lookup, since) =
-                    (self.waiting.lookups.next_id(), Timestamp(turn.now.wall.0.saturating_sub(ms).max(0)));
+                let (lookup, since) = (
+                    self.waiting.lookups.next_id(),
+                    Timestamp(turn.now.wall.0.saturating_sub(ms).max(0)),
+                );
                 self.shares.lookups.insert(lookup, (key.clone(), below));
                 return turn.out.push(Effect::Look {
                     lookup,
@@ -104,7 +126,9 @@ impl Broker {
             return self.waiting.looked(&mut self.cluster, &mut self.logs, turn, lookup, result);
         };
         match (result, self.shares.records(&key).filter(|records| !records.has_begun())) {
-            (Ok(found), Some(records)) => records.skip(-1..found.map_or(end, |found| found.offset).0),
+            (Ok(found), Some(records)) => {
+                records.skip(-1..found.map_or(end, |found| found.offset).0)
+            }
             (other, _) => self.share_read_failed(turn, key, other.err()),
         }
     }

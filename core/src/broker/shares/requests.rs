@@ -42,8 +42,13 @@ impl Broker {
         asker: (Caller, &Arc<Client>),
         request: ShareAcknowledgeRequest,
     ) {
-        let ShareAcknowledgeRequest { group_id, member_id, share_session_epoch, is_renew_ack, topics } =
-            request;
+        let ShareAcknowledgeRequest {
+            group_id,
+            member_id,
+            share_session_epoch,
+            is_renew_ack,
+            topics,
+        } = request;
         let fetch = ShareFetchRequest {
             group_id,
             member_id,
@@ -79,30 +84,46 @@ impl Broker {
         let (id, number) =
             (self.shares.take_up(&self.cluster, to.conn, r, is_fetch)?, self.shares.next_number());
         let session = self.shares.sessions.get_mut(id).expect("it was just taken up");
-        let (group, earlier) = (session.group.clone(), std::mem::replace(&mut session.request, number));
-        let fetches =
-            !r.is_renew_ack && r.share_session_epoch != CLOSES && r.max_records.min(r.max_bytes) > 0;
+        let (group, earlier) =
+            (session.group.clone(), std::mem::replace(&mut session.request, number));
+        let fetches = !r.is_renew_ack
+            && r.share_session_epoch != CLOSES
+            && r.max_records.min(r.max_bytes) > 0;
         let logs = if fetches { session.in_turn() } else { Vec::new() };
         self.shares.stop_fetching(&self.cluster, turn, earlier);
         let wants = Some(wants(r, self.cluster.config.fetch_max_bytes));
         let (from, (parts, unstored)) = (Arc::clone(from), Default::default());
         self.shares.requests.insert(
             number,
-            Waiting { to, from, group: group.clone(), session: id, is_fetch, wants, logs, parts, unstored },
+            Waiting {
+                to,
+                from,
+                group: group.clone(),
+                session: id,
+                is_fetch,
+                wants,
+                logs,
+                parts,
+                unstored,
+            },
         );
         for (log, batches) in named(r) {
-            let result = self.acknowledge(turn, number, &(log, group.clone()), (batches, r.is_renew_ack));
-            let part = self.shares.requests.get_mut(&number).expect("it is not answered yet").part(log);
+            let result =
+                self.acknowledge(turn, number, &(log, group.clone()), (batches, r.is_renew_ack));
+            let part =
+                self.shares.requests.get_mut(&number).expect("it is not answered yet").part(log);
             if let Err((code, why)) = result {
-                (part.acknowledge_error_code, part.acknowledge_error_message) = (code, Some(why.into()));
+                (part.acknowledge_error_code, part.acknowledge_error_message) =
+                    (code, Some(why.into()));
             }
         }
         if r.share_session_epoch == CLOSES {
             self.shares.close_session(&self.cluster, id);
         }
-        self.shares
-            .alarms
-            .set(Alarm::Request(number), turn.now.mono.after_ms(r.max_wait_ms.clamp(0, MAX_WAIT_MS).into()));
+        self.shares.alarms.set(
+            Alarm::Request(number),
+            turn.now.mono.after_ms(r.max_wait_ms.clamp(0, MAX_WAIT_MS).into()),
+        );
         self.acquire(turn, number, None);
         if r.max_wait_ms <= 0 || !fetches {
             self.shares.stop_fetching(&self.cluster, turn, number);
@@ -124,12 +145,14 @@ impl Broker {
             (self.cluster.share_rules(&key.1), &self.shares.requests[&number]);
         let (session, from) = (*session, Arc::clone(from));
         if !are_valid(batches, renews && rules.renews) {
-            let why = "Acknowledgements must be in order and of known types. Renewals need share.renew.acknowledge.enable.";
+            let why = "Acknowledgements must be in order and of known types. Renewals need \
+                       share.renew.acknowledge.enable.";
             return Err((ErrorCode::INVALID_REQUEST, why));
         }
         self.check_share_log(turn, &from, key.0).map_err(|code| (code, code.message()))?;
         let records = self.shares.records(key).ok_or(ErrorCode::INVALID_RECORD_STATE);
-        let why = "The member does not hold these records. If it needs more time, raise share.record.lock.duration.ms.";
+        let why = "The member does not hold these records. If it needs more time, raise \
+                   share.record.lock.duration.ms.";
         records
             .and_then(|records| records.acknowledge(session, batches, turn.now.mono, &rules))
             .map_err(|code| (code, why))?;
@@ -157,7 +180,10 @@ impl Broker {
             self.audit_log.denied(turn, &(what + ": ShareFetch"), from);
         }
         refused.map_or(Ok(()), Err)?;
-        self.logs.usable(&self.cluster, log).map(|partition| partition.epoch).map_err(|(code, _)| code)
+        self.logs
+            .usable(&self.cluster, log)
+            .map(|partition| partition.epoch)
+            .map_err(|(code, _)| code)
     }
 }
 
@@ -173,12 +199,16 @@ impl Shares {
         let (group, member) = validate(r, is_fetch)?;
         let id = self
             .sessions
-            .take_up(conn, (group, member), r.share_session_epoch, cluster.config.groups.share.max_sessions)
+            .take_up(
+                conn,
+                (group, member),
+                r.share_session_epoch,
+                cluster.config.groups.share.max_sessions,
+            )
             .map_err(explained)?;
-        let forgotten = r
-            .forgotten_topics_data
-            .iter()
-            .flat_map(|t| t.partitions.iter().map(|&partition| LogId { topic: t.topic_id, partition }));
+        let forgotten = r.forgotten_topics_data.iter().flat_map(|t| {
+            t.partitions.iter().map(|&partition| LogId { topic: t.topic_id, partition })
+        });
         for log in self
             .sessions
             .update(id, named(r).map(|(log, _)| log).filter(|_| is_fetch), forgotten)
@@ -203,7 +233,8 @@ impl Shares {
     /// Drops the requests of a closed connection, and releases the records of its sessions.
     pub(crate) fn gone(&mut self, cluster: &Cluster, conn: ConnId) {
         self.sessions.of(conn).into_iter().for_each(|id| self.close_session(cluster, id));
-        let own: Vec<_> = self.requests.extract_if(.., |_, request| request.to.conn == conn).collect();
+        let own: Vec<_> =
+            self.requests.extract_if(.., |_, request| request.to.conn == conn).collect();
         own.iter().for_each(|(number, request)| self.forget(*number, request));
         // A change that is under way is completed, so that members stay out until then.
         self.offset_requests
@@ -215,7 +246,10 @@ impl Shares {
 fn named(r: &ShareFetchRequest) -> impl Iterator<Item = (LogId, &[AcknowledgementBatch])> {
     r.topics.iter().flat_map(|t| {
         t.partitions.iter().map(|p| {
-            (LogId { topic: t.topic_id, partition: p.partition_index }, &p.acknowledgement_batches[..])
+            (
+                LogId { topic: t.topic_id, partition: p.partition_index },
+                &p.acknowledgement_batches[..],
+            )
         })
     })
 }
@@ -223,10 +257,15 @@ fn named(r: &ShareFetchRequest) -> impl Iterator<Item = (LogId, &[Acknowledgemen
 /// Validates a request, and returns its group and its member.
 fn validate(r: &ShareFetchRequest, is_fetch: bool) -> Result<(&str, &str), ApiError> {
     let [group, member] = [&r.group_id, &r.member_id].map(|id| id.as_deref().unwrap_or_default());
-    if !(1..=MOST_SHARE_ID_BYTES).contains(&group.len()) || !(1..=MOST_ID_BYTES).contains(&member.len()) {
+    if !(1..=MOST_SHARE_ID_BYTES).contains(&group.len())
+        || !(1..=MOST_ID_BYTES).contains(&member.len())
+    {
         return Err((
             ErrorCode::INVALID_REQUEST,
-            format!("GroupId must have 1 to {MOST_SHARE_ID_BYTES} bytes, and MemberId 1 to {MOST_ID_BYTES}."),
+            format!(
+                "GroupId must have 1 to {MOST_SHARE_ID_BYTES} bytes, and MemberId 1 to \
+                 {MOST_ID_BYTES}."
+            ),
         ));
     } else if r.share_session_epoch == OPENS && !is_fetch {
         return Err(explained(ErrorCode::INVALID_SHARE_SESSION_EPOCH));

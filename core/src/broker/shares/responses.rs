@@ -1,4 +1,5 @@
-//! The responses to members of share groups. They report only what the share coordinator has stored.
+//! The responses to members of share groups. They report only what the share coordinator has
+//! stored.
 
 use std::collections::BTreeSet;
 
@@ -29,7 +30,8 @@ impl Shares {
         }
     }
 
-    /// Ends a request's wait for the state of one partition, which is stored unless there is an error.
+    /// Ends a request's wait for the state of one partition, which is stored unless there is an
+    /// error.
     pub(super) fn storage_ended(
         &mut self,
         cluster: &Cluster,
@@ -59,7 +61,8 @@ impl Shares {
         let lock_ms = cluster.share_rules(&request.group).lock_ms;
         for (log, part) in &mut request.parts {
             if request.unstored.get(log) == Some(&true) {
-                let why = "The acknowledgement is not stored yet; check the replicas of __share_group_state.";
+                let why = "The acknowledgement is not stored yet; check the replicas of \
+                           __share_group_state.";
                 (part.acknowledge_error_code, part.acknowledge_error_message) =
                     (ErrorCode::REQUEST_TIMED_OUT, Some(why.into()));
             }
@@ -67,8 +70,9 @@ impl Shares {
             if let Some(session) = self.sessions.get_mut(request.session).filter(|_| delivers) {
                 session.locked.insert(*log);
                 let records = self.records(&(*log, request.group.clone()));
-                let spans = records
-                    .map(|r| r.deliver(number, request.session, turn.now.mono.after_ms(lock_ms.into())));
+                let spans = records.map(|r| {
+                    r.deliver(number, request.session, turn.now.mono.after_ms(lock_ms.into()))
+                });
                 part.acquired_records = spans.into_iter().flatten().map(acquired).collect();
             }
             if part.acquired_records.is_empty() {
@@ -99,8 +103,13 @@ impl Shares {
 }
 
 impl Cluster {
-    fn share_response(&self, request: Waiting, acquisition_lock_timeout_ms: i32) -> ShareFetchResponse {
-        let (mut responses, mut leaders) = (Vec::<ShareFetchableTopicResponse>::new(), BTreeSet::new());
+    fn share_response(
+        &self,
+        request: Waiting,
+        acquisition_lock_timeout_ms: i32,
+    ) -> ShareFetchResponse {
+        let (mut responses, mut leaders) =
+            (Vec::<ShareFetchableTopicResponse>::new(), BTreeSet::new());
         for (log, mut part) in request.parts {
             let hint = |code| self.hint(code, || Some(log.topic), log.partition);
             if let Some((Some(leader), leader_epoch)) =
@@ -111,15 +120,14 @@ impl Cluster {
             }
             match responses.last_mut().filter(|last| last.topic_id == log.topic) {
                 Some(last) => last.partitions.push(part),
-                None => responses
-                    .push(ShareFetchableTopicResponse { topic_id: log.topic, partitions: vec![part] }),
+                None => responses.push(ShareFetchableTopicResponse {
+                    topic_id: log.topic,
+                    partitions: vec![part],
+                }),
             }
         }
-        let nodes = self.found_at(&request.from, &leaders).map(|(id, host, port, rack)| NodeEndpoint {
-            node_id: id.0,
-            host,
-            port: port.into(),
-            rack,
+        let nodes = self.found_at(&request.from, &leaders).map(|(id, host, port, rack)| {
+            NodeEndpoint { node_id: id.0, host, port: port.into(), rack }
         });
         ShareFetchResponse {
             acquisition_lock_timeout_ms,

@@ -31,7 +31,8 @@ pub(crate) struct Shares {
     pub(super) reads: BTreeMap<LoadId, (Key, Piece)>,
     /// What the last ones have returned, oldest first.
     pub(super) pieces: VecDeque<(Key, Piece)>,
-    /// The searches for a start offset by time, each with the offset to take if no record is that new.
+    /// The searches for a start offset by time, each with the offset to take if no record is that
+    /// new.
     pub(crate) lookups: BTreeMap<LookupId, (Key, Offset)>,
     /// The share partitions to look at before the step ends.
     pub(crate) touched: BTreeSet<Key>,
@@ -93,7 +94,8 @@ pub(super) struct Waiting {
     pub logs: Vec<LogId>,
     /// The response so far.
     pub parts: BTreeMap<LogId, PartitionData>,
-    /// The partitions whose state must be stored first, each with whether that is for acknowledgements.
+    /// The partitions whose state must be stored first, each with whether that is for
+    /// acknowledgements.
     pub unstored: BTreeMap<LogId, bool>,
 }
 
@@ -133,7 +135,9 @@ impl Shares {
     /// Lets a request wait until the current state of a share partition is stored.
     pub(super) fn await_storage(&mut self, number: u64, key: &Key, has_acknowledged: bool) {
         let Some(version) = self.records(key).map(|records| records.version) else { return };
-        if let Some((partition, request)) = self.partitions.get_mut(key).zip(self.requests.get_mut(&number)) {
+        if let Some((partition, request)) =
+            self.partitions.get_mut(key).zip(self.requests.get_mut(&number))
+        {
             partition.unstored.insert(number, version);
             *request.unstored.entry(key.0).or_default() |= has_acknowledged;
         }

@@ -1,4 +1,5 @@
-//! Admin requests: new topics with defaults, configs with their sources, log sizes, and deletion by topic id.
+//! Admin requests: new topics with defaults, configs with their sources, log sizes, and deletion by
+//! topic id.
 
 use super::{Rig, batch};
 use crate::wire::messages::create_topics::{
@@ -34,7 +35,12 @@ fn plain(name: &str, configs: &[(&str, &str)]) -> CreatableTopic {
     }
 }
 
-fn create(rig: &mut Rig, version: i16, topic: CreatableTopic, validate_only: bool) -> CreatableTopicResult {
+fn create(
+    rig: &mut Rig,
+    version: i16,
+    topic: CreatableTopic,
+    validate_only: bool,
+) -> CreatableTopicResult {
     let request = CreateTopicsRequest { topics: vec![topic], validate_only, ..Default::default() };
     let Response::CreateTopics(mut r) = rig.ask_in(version, request) else { panic!() };
     r.topics.remove(0)
@@ -69,7 +75,8 @@ fn create_topics_returns_all_configs() {
     let made = create(&mut rig, 5, plain("t", &configs), false);
     let told = made.configs.expect("a list, and not null");
     let entry = |name| {
-        let one = told.iter().find(|c| c.name == name).unwrap_or_else(|| panic!("{name} is missing"));
+        let one =
+            told.iter().find(|c| c.name == name).unwrap_or_else(|| panic!("{name} is missing"));
         (one.value.as_deref(), one.config_source)
     };
     assert_eq!(entry("cleanup.policy"), (Some("compact"), OF_TOPIC));
@@ -87,18 +94,30 @@ fn topic_configs_are_described_with_sources_and_synonyms() {
         resource_name: "_schemas".into(),
         configuration_keys: None,
     };
-    let request =
-        DescribeConfigsRequest { resources: vec![resource], include_synonyms: true, ..Default::default() };
+    let request = DescribeConfigsRequest {
+        resources: vec![resource],
+        include_synonyms: true,
+        ..Default::default()
+    };
     let Response::DescribeConfigs(r) = rig.ask(request) else { panic!() };
     let entry = |name: &str| -> &DescribeConfigsResourceResult {
-        r.results[0].configs.iter().find(|c| c.name == name).unwrap_or_else(|| panic!("{name} is missing"))
+        r.results[0]
+            .configs
+            .iter()
+            .find(|c| c.name == name)
+            .unwrap_or_else(|| panic!("{name} is missing"))
     };
     let told = |name| (entry(name).value.as_deref(), entry(name).config_source);
-    assert_eq!(told("cleanup.policy"), (Some("compact"), OF_TOPIC), "Schema Registry dies without it");
+    assert_eq!(
+        told("cleanup.policy"),
+        (Some("compact"), OF_TOPIC),
+        "Schema Registry dies without it"
+    );
     assert_eq!(told("segment.bytes"), (Some("2000000"), OF_BROKER));
     assert_eq!(told("retention.ms"), (Some("604800000"), BY_DEFAULT));
     assert!(r.results[0].configs.iter().all(|c| c.config_type > 0 && !c.is_sensitive));
-    let synonyms: Vec<&str> = entry("segment.bytes").synonyms.iter().map(|s| s.name.as_str()).collect();
+    let synonyms: Vec<&str> =
+        entry("segment.bytes").synonyms.iter().map(|s| s.name.as_str()).collect();
     assert_eq!(synonyms, ["log.segment.bytes", "log.segment.bytes"], "as set, and by default");
 }
 
@@ -111,13 +130,17 @@ fn log_dirs_have_replica_sizes_and_free_space() {
     rig.produce("t", 1, batch(&["a"]));
     let size = batch(&["a"]).size() as i64;
     let mut ask = |topics| {
-        let Response::DescribeLogDirs(r) = rig.ask(DescribeLogDirsRequest { topics }) else { panic!() };
+        let Response::DescribeLogDirs(r) = rig.ask(DescribeLogDirsRequest { topics }) else {
+            panic!()
+        };
         let dir = &r.results[0];
-        assert_eq!((dir.error_code, dir.total_bytes, dir.usable_bytes), (ErrorCode::NONE, 1 << 40, 1 << 30));
-        let sizes = dir
-            .topics
-            .iter()
-            .flat_map(|t| t.partitions.iter().map(|p| (t.name.clone(), p.partition_index, p.partition_size)));
+        assert_eq!(
+            (dir.error_code, dir.total_bytes, dir.usable_bytes),
+            (ErrorCode::NONE, 1 << 40, 1 << 30)
+        );
+        let sizes = dir.topics.iter().flat_map(|t| {
+            t.partitions.iter().map(|p| (t.name.clone(), p.partition_index, p.partition_size))
+        });
         sizes.collect::<Vec<_>>()
     };
     let all = [("t".into(), 0, size), ("t".into(), 1, 0), ("u".into(), 0, 0)];
@@ -131,9 +154,12 @@ fn topic_is_deleted_by_id() {
     let mut rig = Rig::new(&[]);
     rig.create("t", 1, &[]);
     let topic_id = rig.log("t", 0).topic;
-    for expected in [(ErrorCode::NONE, Some("t".to_string())), (ErrorCode::UNKNOWN_TOPIC_ID, None)] {
+    for expected in [(ErrorCode::NONE, Some("t".to_string())), (ErrorCode::UNKNOWN_TOPIC_ID, None)]
+    {
         let topics = vec![DeleteTopicState { name: None, topic_id }];
-        let Response::DeleteTopics(r) = rig.ask(DeleteTopicsRequest { topics, ..Default::default() }) else {
+        let Response::DeleteTopics(r) =
+            rig.ask(DeleteTopicsRequest { topics, ..Default::default() })
+        else {
             panic!()
         };
         let told = &r.responses[0];
@@ -147,13 +173,17 @@ fn topic_is_deleted_by_id() {
 fn configs_of_an_uncommitted_topic_can_be_altered() {
     let mut rig = Rig::new(&[]);
     rig.prompt = false;
-    let made = rig.send(CreateTopicsRequest { topics: vec![plain("t", &[])], ..Default::default() });
-    let config =
-        AlterableConfig { name: "retention.ms".into(), value: Some("1000".into()), ..Default::default() };
+    let made =
+        rig.send(CreateTopicsRequest { topics: vec![plain("t", &[])], ..Default::default() });
+    let config = AlterableConfig {
+        name: "retention.ms".into(),
+        value: Some("1000".into()),
+        ..Default::default()
+    };
     let resource =
         AlterConfigsResource { resource_type: 2, resource_name: "t".into(), configs: vec![config] };
-    let altered =
-        rig.send(IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() });
+    let altered = rig
+        .send(IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() });
     rig.prompt = true;
     rig.complete(&[]);
     let Response::CreateTopics(made) = rig.answer(made) else { panic!() };

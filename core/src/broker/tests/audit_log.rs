@@ -16,7 +16,8 @@ use crate::wire::messages::offset_commit::{
 
 const BY: &str = " by client 'test' at 127.0.0.1";
 
-/// Returns the lines that the audit log has written since the last call, without the client, which is always the same.
+/// Returns the lines that the audit log has written since the last call, without the client, which
+/// is always the same.
 fn told(rig: &mut Rig) -> Vec<String> {
     let notes = std::mem::take(&mut rig.notes);
     let lines = notes.into_iter().filter_map(|note| match note {
@@ -27,8 +28,12 @@ fn told(rig: &mut Rig) -> Vec<String> {
 }
 
 fn create(name: &str, validate_only: bool) -> CreateTopicsRequest {
-    let topic =
-        CreatableTopic { name: name.into(), num_partitions: 2, replication_factor: 1, ..Default::default() };
+    let topic = CreatableTopic {
+        name: name.into(),
+        num_partitions: 2,
+        replication_factor: 1,
+        ..Default::default()
+    };
     CreateTopicsRequest { topics: vec![topic], validate_only, ..Default::default() }
 }
 
@@ -77,7 +82,8 @@ fn config_changes_are_logged_without_secrets() {
             value: value.map(Into::into),
         };
         let configs = configs.iter().map(config).collect();
-        let resource = AlterConfigsResource { resource_type, resource_name: resource_name.into(), configs };
+        let resource =
+            AlterConfigsResource { resource_type, resource_name: resource_name.into(), configs };
         rig.ask(IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false });
         told(&mut rig)
     };
@@ -111,13 +117,18 @@ fn new_groups_and_foreign_offset_commits_are_logged() {
     assert_eq!(told(&mut rig), ["group 'g' created"]);
     let mut commit = |group: &str, topic: &str| {
         let partitions = vec![OffsetCommitRequestPartition::default()];
-        let topics = vec![OffsetCommitRequestTopic { name: topic.into(), partitions, ..Default::default() }];
+        let topics =
+            vec![OffsetCommitRequestTopic { name: topic.into(), partitions, ..Default::default() }];
         rig.ask(OffsetCommitRequest { group_id: group.into(), topics, ..Default::default() });
         told(&mut rig)
     };
     assert_eq!(commit("other", "nowhere"), [""; 0], "it was refused");
     assert_eq!(commit("other", "t"), ["offsets of group 'other' set"]);
-    assert_eq!(commit("other", "t"), [""; 0], "who commits all the time is told of once a connection");
+    assert_eq!(
+        commit("other", "t"),
+        [""; 0],
+        "who commits all the time is told of once a connection"
+    );
 }
 
 #[test]
@@ -150,7 +161,8 @@ fn audit_log_is_limited() {
         replication_factor: 1,
         ..Default::default()
     };
-    let request = CreateTopicsRequest { topics: (0..1_500).map(topic).collect(), ..Default::default() };
+    let request =
+        CreateTopicsRequest { topics: (0..1_500).map(topic).collect(), ..Default::default() };
     rig.ask(request);
     assert_eq!(told(&mut rig).len(), 1_000);
     rig.pass_ms(10_000);

@@ -1,4 +1,5 @@
-//! Requests that ask for too much, or for the same thing repeatedly: their answers and their effects stay bounded.
+//! Requests that ask for too much, or for the same thing repeatedly: their answers and their
+//! effects stay bounded.
 
 use std::collections::BTreeSet;
 
@@ -51,9 +52,11 @@ fn partition_limit_is_checked_before_a_topic_is_created() {
 fn next_metadata_request_creates_the_remaining_topics() {
     let mut rig = Rig::new(&[("num.partitions", "6000")]);
     let ask = |rig: &mut Rig| {
-        let topic = |name: &str| MetadataRequestTopic { name: Some(name.into()), ..Default::default() };
+        let topic =
+            |name: &str| MetadataRequestTopic { name: Some(name.into()), ..Default::default() };
         let topics = Some(vec![topic("a"), topic("b")]);
-        let request = MetadataRequest { topics, allow_auto_topic_creation: true, ..Default::default() };
+        let request =
+            MetadataRequest { topics, allow_auto_topic_creation: true, ..Default::default() };
         let Response::Metadata(r) = rig.ask(request) else { panic!() };
         r.topics.iter().map(|t| t.error_code).collect::<Vec<_>>()
     };
@@ -87,7 +90,10 @@ fn repeated_topic_is_refused_and_unchanged() {
     let request = DeleteTopicsRequest { topics: vec![gone; MANY], ..Default::default() };
     let Response::DeleteTopics(r) = rig.ask(request) else { panic!() };
     assert!(r.responses.iter().all(|t| t.error_code == ErrorCode::INVALID_REQUEST));
-    assert_eq!(rig.broker.cluster.controller.image().topic("b").map(|t| t.partitions.len()), Some(1));
+    assert_eq!(
+        rig.broker.cluster.controller.image().topic("b").map(|t| t.partitions.len()),
+        Some(1)
+    );
 }
 
 #[test]
@@ -114,7 +120,8 @@ fn repeated_resource_or_config_is_refused() {
     ];
     let request = IncrementalAlterConfigsRequest { resources, ..Default::default() };
     let Response::IncrementalAlterConfigs(r) = rig.ask(request) else { panic!() };
-    let told: Vec<_> = r.responses.iter().map(|r| (r.resource_name.as_str(), r.error_code)).collect();
+    let told: Vec<_> =
+        r.responses.iter().map(|r| (r.resource_name.as_str(), r.error_code)).collect();
     assert_eq!(told, [("a", ErrorCode::INVALID_REQUEST), ("b", ErrorCode::INVALID_REQUEST)]);
     assert!(rig.broker.cluster.controller.image().topics().all(|t| t.configs.is_empty()));
 }
@@ -126,8 +133,12 @@ fn partitions_beyond_the_memory_are_refused() {
     rig.broker.cluster.memory_bytes = Some(4 << 20);
 
     let mut create = |name: &str, num_partitions| {
-        let topic =
-            CreatableTopic { name: name.into(), num_partitions, replication_factor: 1, ..Default::default() };
+        let topic = CreatableTopic {
+            name: name.into(),
+            num_partitions,
+            replication_factor: 1,
+            ..Default::default()
+        };
         let Response::CreateTopics(mut made) =
             rig.ask(CreateTopicsRequest { topics: vec![topic], ..Default::default() })
         else {

@@ -15,8 +15,9 @@ fn one_answer_has_records_of_many_partitions_from_disk() {
     let leader = trio.leader();
     let behind = trio.others()[0];
 
-    let led =
-        |partition: &i32| leader_of(&trio, leader, trio.rigs[leader].log("t", *partition)) == Some(leader);
+    let led = |partition: &i32| {
+        leader_of(&trio, leader, trio.rigs[leader].log("t", *partition)) == Some(leader)
+    };
     let partitions: Vec<i32> = (0..90).filter(led).collect();
     assert_eq!(partitions.len(), 30);
 
@@ -32,8 +33,10 @@ fn one_answer_has_records_of_many_partitions_from_disk() {
     let with_records = |(_, message): &(_, PeerMessage)| {
         let PeerMessage::ReplicaAnswer(answer) = message else { return 0 };
         let news = answer.partitions.iter().map(|(_, slot)| &slot.news);
-        news.filter(|news| matches!(news, News::Records { records, .. } if !records.batches.is_empty()))
-            .count()
+        news.filter(
+            |news| matches!(news, News::Records { records, .. } if !records.batches.is_empty()),
+        )
+        .count()
     };
 
     // The reads are held back for a moment, so that the answer can be seen before it is delivered.
@@ -73,8 +76,9 @@ fn follower_fetches_no_further_ahead_of_its_disk_than_the_bound() {
 fn producers_yield_the_disk_to_in_sync_replicas() {
     let mut trio = Trio::new();
     create(&mut trio, 0, "t", 3);
-    let leader =
-        |trio: &Trio, partition| leader_of(trio, 0, trio.rigs[0].log("t", partition)).expect("a leader");
+    let leader = |trio: &Trio, partition| {
+        leader_of(trio, 0, trio.rigs[0].log("t", partition)).expect("a leader")
+    };
     let (slow, other) = (leader(&trio, 0), leader(&trio, 1));
 
     trio.rigs[slow].broker.cluster.bounds.follower_backlog_bytes = 4 * batch(&["a"]).size();

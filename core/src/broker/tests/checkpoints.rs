@@ -5,10 +5,13 @@ use crate::broker::door::Input;
 use crate::ids::LaneId;
 use crate::storage::ops::{StoreOp, Stored};
 
-/// Returns how many logs the disk is asked to tidy, and whether the recovery point advances after that.
+/// Returns how many logs the disk is asked to tidy, and whether the recovery point advances after
+/// that.
 fn told(rig: &Rig) -> (usize, bool) {
-    let tidied =
-        rig.queued.iter().map(|(_, op)| if let StoreOp::Tidy { logs } = op { logs.len() } else { 0 });
+    let tidied = rig
+        .queued
+        .iter()
+        .map(|(_, op)| if let StoreOp::Tidy { logs } = op { logs.len() } else { 0 });
     let moves = rig.queued.iter().any(|(_, op)| matches!(op, StoreOp::Checkpoint { .. }));
     (tidied.sum(), moves)
 }

@@ -11,7 +11,8 @@ use crate::time::Timestamp;
 
 const THREE: [(&str, &str); 1] = [("quipu.voters", "1@a:9192,2@b:9192,3@c:9192")];
 
-/// A broker of a cluster that finds at most one fact in its metadata log, and an election state that fits it.
+/// A broker of a cluster that finds at most one fact in its metadata log, and an election state
+/// that fits it.
 fn over(fact: Option<&Fact>) -> Rig {
     as_broker("1", fact.map(std::slice::from_ref).unwrap_or_default())
 }
@@ -40,7 +41,15 @@ fn registered(directory: u8) -> Fact {
     let (broker, peer) = (BrokerId(4), PeerAddress { host: "d".into(), port: 9192 });
     let directory = [directory; 16];
     let endpoints = Vec::new();
-    Fact::BrokerRegistered { broker, incarnation: 7, at: Offset(1), directory, endpoints, peer, rack: None }
+    Fact::BrokerRegistered {
+        broker,
+        incarnation: 7,
+        at: Offset(1),
+        directory,
+        endpoints,
+        peer,
+        rack: None,
+    }
 }
 
 #[test]
@@ -61,7 +70,8 @@ fn cluster_id_comes_from_the_metadata_log() {
 #[test]
 fn observer_belongs_to_a_cluster_once_it_has_registered() {
     let voters = [(BrokerId(1), [1; 16])].into();
-    let formed = || Fact::QuorumFormed { cluster_id: "theirs".into(), voters: BTreeMap::clone(&voters) };
+    let formed =
+        || Fact::QuorumFormed { cluster_id: "theirs".into(), voters: BTreeMap::clone(&voters) };
     let cluster = |facts: &[Fact]| as_broker("4", facts).cluster;
     // The voters may have lost that record again, and formed another cluster since.
     assert_eq!(cluster(&[formed()]), None);
@@ -73,7 +83,11 @@ fn observer_belongs_to_a_cluster_once_it_has_registered() {
 fn partial_copy_of_a_single_brokers_log_forms_no_cluster() {
     let started = |id| Fact::BrokerStarted { broker: BrokerId(id), incarnation: 3 };
     assert_eq!(as_broker("4", &[started(1)]).cluster, None);
-    assert_eq!(as_broker("4", &[started(4)]).cluster, Some(identity().cluster_id), "it was alone itself");
+    assert_eq!(
+        as_broker("4", &[started(4)]).cluster,
+        Some(identity().cluster_id),
+        "it was alone itself"
+    );
 }
 
 #[test]
@@ -81,7 +95,10 @@ fn single_broker_keeps_its_cluster_id() {
     let rig = over(Some(&Fact::ProducerIdsAllocated { next: 1000 }));
     assert_eq!(rig.cluster, Some(identity().cluster_id));
     let alone = Rig::new(&[]);
-    assert_eq!((alone.cluster, alone.broker.status().cluster_id), (None, Some(identity().cluster_id)));
+    assert_eq!(
+        (alone.cluster, alone.broker.status().cluster_id),
+        (None, Some(identity().cluster_id))
+    );
 }
 
 #[test]

@@ -33,7 +33,13 @@ fn done(to: Offset) -> Input {
 fn first_segment() -> CleanedSegment {
     let (first_timestamp, max_timestamp) = (Timestamp(1), Timestamp(1));
     let span = SegmentSpan { base: Offset(0), bytes: 10, first_timestamp, max_timestamp };
-    CleanedSegment { span, birth: 1, replaces: vec![(Offset(0), 2)], end: Offset(1), has_aborted: false }
+    CleanedSegment {
+        span,
+        birth: 1,
+        replaces: vec![(Offset(0), 2)],
+        end: Offset(1),
+        has_aborted: false,
+    }
 }
 
 #[test]
@@ -60,7 +66,10 @@ fn dirtiest_log_is_compacted_first_and_then_the_next() {
     assert!(begun(&mut rig).is_none(), "both are clean, and the third log has another policy");
     fill(&mut rig, "a", 5);
     rig.pass_ms(1000);
-    assert_eq!(begun(&mut rig).map(|order| (order.from, order.below)), Some((Offset(4), Offset(9))));
+    assert_eq!(
+        begun(&mut rig).map(|order| (order.from, order.below)),
+        Some((Offset(4), Offset(9)))
+    );
 }
 
 #[test]
@@ -74,14 +83,23 @@ fn new_segment_is_in_its_place_before_the_next_step() {
     assert!(matches!(rig.cleans.pop(), Some(CleanerOrder::Continue)));
     let segment = first_segment();
     rig.prompt = false;
-    rig.step(Input::Cleaned { result: Ok(Progress::Cleaned { bytes: 100, segment: segment.clone() }) });
+    rig.step(Input::Cleaned {
+        result: Ok(Progress::Cleaned { bytes: 100, segment: segment.clone() }),
+    });
     assert!(rig.cleans.is_empty(), "the disk is busy");
     let before = rig.broker.logs.partitions[&log].log.segments().bytes();
     let done = rig.queued.pop().expect("an operation").0;
     let replaced = vec![(log, segment)];
     let (free_bytes, total_bytes) = (1 << 40, 1 << 40);
-    let stored =
-        Stored { done, failed: Vec::new(), kept: true, more: false, replaced, free_bytes, total_bytes };
+    let stored = Stored {
+        done,
+        failed: Vec::new(),
+        kept: true,
+        more: false,
+        replaced,
+        free_bytes,
+        total_bytes,
+    };
     rig.step(Input::Stored { lane: LaneId(0), result: Ok(stored) });
     assert_eq!(rig.broker.logs.partitions[&log].log.segments().bytes(), before - before / 5 + 10);
 
@@ -100,7 +118,9 @@ fn compaction_begins_again_after_a_segment_was_discarded() {
     assert!(begun(&mut rig).is_some());
 
     // The disk of the rig replaces nothing, as if retention had removed one of the old segments.
-    rig.step(Input::Cleaned { result: Ok(Progress::Cleaned { bytes: 100, segment: first_segment() }) });
+    rig.step(Input::Cleaned {
+        result: Ok(Progress::Cleaned { bytes: 100, segment: first_segment() }),
+    });
     assert!(rig.cleans.is_empty(), "later tombstones would count as applied");
 
     rig.pass_ms(1);
@@ -130,7 +150,9 @@ fn log_that_cannot_be_compacted_does_not_hold_up_the_others() {
     let first = begun(&mut rig).expect("two logs are dirty").log;
     rig.step(Input::Cleaned { result: Err(CleanerError::Failed("00.log is damaged".into())) });
     assert!(
-        rig.notes.iter().any(|note| matches!(note, Note::Warn(why) if why.contains("00.log is damaged")))
+        rig.notes
+            .iter()
+            .any(|note| matches!(note, Note::Warn(why) if why.contains("00.log is damaged")))
     );
     rig.pass_ms(1);
     assert!(begun(&mut rig).is_some_and(|order| order.log != first));

@@ -8,8 +8,8 @@ use crate::wire::Response;
 use crate::wire::messages::find_coordinator::FindCoordinatorRequest;
 use crate::wire::messages::metadata::MetadataRequest;
 
-/// Three brokers that share a topic of three partitions. Returns a leader that is not the active controller, and the
-/// third broker.
+/// Three brokers that share a topic of three partitions. Returns a leader that is not the active
+/// controller, and the third broker.
 fn shared() -> (Trio, usize, usize) {
     let mut trio = Trio::new();
     create(&mut trio, 0, "t", 3);
@@ -29,7 +29,9 @@ fn ask(trio: &mut Trio, at: usize) -> Caller {
 }
 
 fn leaders(trio: &mut Trio, at: usize, to: Caller) -> Vec<i32> {
-    let Response::Metadata(told) = trio.rigs[at].answer(to) else { panic!("not an answer to Metadata") };
+    let Response::Metadata(told) = trio.rigs[at].answer(to) else {
+        panic!("not an answer to Metadata")
+    };
     let topic = told.topics.iter().filter(|topic| topic.name.as_deref() == Some("t"));
     let partitions = topic.flat_map(|topic| &topic.partitions);
     partitions.map(|partition| partition.leader_id).collect()
@@ -43,8 +45,8 @@ fn early_metadata_request_waits_for_a_leader() {
     peer_link_broken(&mut trio, other, gone);
     let metadata = ask(&mut trio, other);
     let keys = vec!["g".to_owned()];
-    let coordinator =
-        trio.rigs[other].send(FindCoordinatorRequest { coordinator_keys: keys, ..Default::default() });
+    let coordinator = trio.rigs[other]
+        .send(FindCoordinatorRequest { coordinator_keys: keys, ..Default::default() });
     trio.run(5);
     assert!([metadata, coordinator].iter().all(|to| !trio.rigs[other].replies.contains_key(to)));
     trio.rigs[controller].now.mono = trio.now;

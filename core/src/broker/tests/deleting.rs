@@ -1,4 +1,5 @@
-//! DeleteRecords on three brokers: the answer comes once no deleted record can come back with another leader.
+//! DeleteRecords on three brokers: the answer comes once no deleted record can come back with
+//! another leader.
 
 use super::replicas::create;
 use super::trio::Trio;
@@ -33,14 +34,18 @@ fn delete(trio: &mut Trio, at: usize, asked: &[(i32, i64)], timeout_ms: i32) -> 
         partition_index: *partition_index,
         offset: *offset,
     };
-    let topics =
-        vec![DeleteRecordsTopic { name: "t".into(), partitions: asked.iter().map(partition).collect() }];
+    let topics = vec![DeleteRecordsTopic {
+        name: "t".into(),
+        partitions: asked.iter().map(partition).collect(),
+    }];
     trio.rigs[at].now.mono = trio.now;
     trio.rigs[at].send(DeleteRecordsRequest { topics, timeout_ms })
 }
 
 fn told(rig: &mut Rig, to: Caller) -> Vec<(ErrorCode, i64)> {
-    let Response::DeleteRecords(told) = rig.answer(to) else { panic!("not an answer to DeleteRecords") };
+    let Response::DeleteRecords(told) = rig.answer(to) else {
+        panic!("not an answer to DeleteRecords")
+    };
     told.topics[0].partitions.iter().map(|p| (p.error_code, p.low_watermark)).collect()
 }
 
@@ -56,7 +61,11 @@ fn deletion_is_answered_once_durable_on_all_in_sync_replicas() {
     let to = delete(&mut trio, leads, &[(0, 3), (7, 3)], 30_000);
     trio.run(1_000);
     assert_eq!(start(&trio, leads, log), (Offset(3), Offset(3)));
-    assert_eq!(start(&trio, other, log), (Offset(3), Offset(3)), "it keeps the start without being asked to");
+    assert_eq!(
+        start(&trio, other, log),
+        (Offset(3), Offset(3)),
+        "it keeps the start without being asked to"
+    );
     assert_eq!(start(&trio, slow, log), (Offset(3), Offset(0)), "its disk is slow");
     assert!(!trio.rigs[leads].replies.contains_key(&to));
     trio.rigs[slow].prompt = true;
@@ -115,12 +124,19 @@ fn slow_deletion_times_out_with_the_current_low_watermark() {
     assert!(!trio.rigs[leads].replies.contains_key(&to));
     trio.run(2);
     let answer = told(&mut trio.rigs[leads], to);
-    assert_eq!(answer, [(ErrorCode::REQUEST_TIMED_OUT, 1), (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, -1)]);
+    assert_eq!(
+        answer,
+        [(ErrorCode::REQUEST_TIMED_OUT, 1), (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, -1)]
+    );
     trio.rigs[slow].prompt = true;
     trio.rigs[slow].complete(&[]);
     trio.run(100);
     let to = delete(&mut trio, leads, &[(0, 3)], 500);
-    assert_eq!(told(&mut trio.rigs[leads], to), [(ErrorCode::NONE, 3)], "it is deleted all the same");
+    assert_eq!(
+        told(&mut trio.rigs[leads], to),
+        [(ErrorCode::NONE, 3)],
+        "it is deleted all the same"
+    );
 }
 
 #[test]
@@ -144,7 +160,8 @@ fn deletion_fails_when_the_disk_fails() {
     trio.rigs[slow].prompt = false;
     let to = delete(&mut trio, leads, &[(0, 3)], 60_000);
     trio.run(100);
-    trio.rigs[leads].step(Input::Stored { lane: LaneId(0), result: Err("sync: Input/output error".into()) });
+    trio.rigs[leads]
+        .step(Input::Stored { lane: LaneId(0), result: Err("sync: Input/output error".into()) });
     assert_eq!(told(&mut trio.rigs[leads], to), [(ErrorCode::KAFKA_STORAGE_ERROR, -1)]);
 }
 

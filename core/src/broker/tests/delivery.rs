@@ -1,4 +1,5 @@
-//! Produce: when a batch is acknowledged, when it is refused, and what idempotent producers are told.
+//! Produce: when a batch is acknowledged, when it is refused, and what idempotent producers are
+//! told.
 
 use super::{Rig, batch, idempotent};
 use crate::record::check::{Refused, RefusedKind};
@@ -15,7 +16,10 @@ fn produce_is_acknowledged_after_the_sync() {
         assert!(!rig.replies.contains_key(&to), "acks={acks} was answered before the sync");
         rig.complete(&[]);
         let done = rig.produced(to);
-        assert_eq!((done.error_code, done.base_offset, done.log_start_offset), (ErrorCode::NONE, 0, 0));
+        assert_eq!(
+            (done.error_code, done.base_offset, done.log_start_offset),
+            (ErrorCode::NONE, 0, 0)
+        );
     }
 }
 
@@ -89,8 +93,11 @@ fn invalid_records_are_named_in_the_response() {
     let to = rig.produce_in("t", 0, -1, Err(refused));
     let told = rig.produced(to);
     assert_eq!((told.error_code, told.base_offset), (ErrorCode::INVALID_RECORD, -1));
-    let named: Vec<_> =
-        told.record_errors.iter().map(|e| (e.batch_index, e.batch_index_error_message.as_deref())).collect();
+    let named: Vec<_> = told
+        .record_errors
+        .iter()
+        .map(|e| (e.batch_index, e.batch_index_error_message.as_deref()))
+        .collect();
     assert_eq!(
         (named, told.error_message.as_deref()),
         (vec![(0, Some("no key")), (3, None)], Some("no key"))

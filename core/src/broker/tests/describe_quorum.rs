@@ -1,4 +1,5 @@
-//! DescribeQuorum: whichever broker is asked, the leader of the metadata quorum reports the progress of its voters.
+//! DescribeQuorum: whichever broker is asked, the leader of the metadata quorum reports the
+//! progress of its voters.
 
 use super::Rig;
 use super::trio::Trio;
@@ -26,7 +27,9 @@ fn asked(topic_name: &str, indexes: &[i32]) -> DescribeQuorumRequest {
 }
 
 fn answer(response: Response) -> DescribeQuorumResponse {
-    let Response::DescribeQuorum(told) = response else { panic!("not an answer to DescribeQuorum") };
+    let Response::DescribeQuorum(told) = response else {
+        panic!("not an answer to DescribeQuorum")
+    };
     told
 }
 
@@ -46,7 +49,11 @@ fn quorum(told: &DescribeQuorumResponse) -> &DescribeQuorumResponsePartition {
 }
 
 fn voter(told: &DescribeQuorumResponse, at: usize) -> &ReplicaState {
-    quorum(told).current_voters.iter().find(|v| v.replica_id == at as i32 + 1).expect("it has a vote")
+    quorum(told)
+        .current_voters
+        .iter()
+        .find(|v| v.replica_id == at as i32 + 1)
+        .expect("it has a vote")
 }
 
 #[test]
@@ -67,7 +74,8 @@ fn single_broker_is_a_quorum_of_one() {
         last_caught_up_timestamp: now,
     };
     assert_eq!(found.current_voters, [me]);
-    let listeners = told.nodes.iter().map(|n| (n.node_id, n.listeners[0].name.as_str(), n.listeners[0].port));
+    let listeners =
+        told.nodes.iter().map(|n| (n.node_id, n.listeners[0].name.as_str(), n.listeners[0].port));
     assert_eq!(listeners.collect::<Vec<_>>(), [(1, "PLAINTEXT", 9092)]);
 }
 
@@ -75,11 +83,16 @@ fn single_broker_is_a_quorum_of_one() {
 fn only_the_metadata_log_has_a_quorum() {
     let mut rig = Rig::new(&[]);
     rig.create("t", 1, &[]);
-    for (topic, partition) in [("t", 0), ("__cluster_metadata", 1), ("__cluster_metadata", -1), ("", 0)] {
+    for (topic, partition) in
+        [("t", 0), ("__cluster_metadata", 1), ("__cluster_metadata", -1), ("", 0)]
+    {
         let told = answer(rig.ask(asked(topic, &[partition, partition])));
         let [refused] = &told.topics[0].partitions[..] else { panic!("once: {told:?}") };
         assert_eq!((told.error_code, refused.partition_index), (ErrorCode::NONE, partition));
-        assert_eq!((refused.error_code, refused.leader_id), (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, -1));
+        assert_eq!(
+            (refused.error_code, refused.leader_id),
+            (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, -1)
+        );
         assert!(refused.current_voters.is_empty());
     }
     assert_eq!(answer(rig.ask(DescribeQuorumRequest::default())).topics, []);
@@ -99,13 +112,16 @@ fn every_broker_returns_the_active_controllers_view() {
         let found = quorum(&told);
         assert_eq!((found.leader_id, found.leader_epoch), (leader as i32 + 1, epoch));
         assert_eq!((found.high_watermark, found.observers.len()), (high, 0));
-        let ends =
-            found.current_voters.iter().map(|v| (v.replica_id, v.log_end_offset, v.replica_directory_id));
+        let ends = found
+            .current_voters
+            .iter()
+            .map(|v| (v.replica_id, v.log_end_offset, v.replica_directory_id));
         assert_eq!(ends.collect::<Vec<_>>(), [1, 2, 3].map(|id| (id, end, [id as u8; 16])));
         let hosts = told.nodes.iter().map(|n| (n.node_id, n.listeners[0].host.as_str()));
         assert_eq!(hosts.collect::<Vec<_>>(), [(1, "host-1"), (2, "host-2"), (3, "host-3")]);
         let wall = trio.rigs[leader].now.wall.0;
-        let silent = |v: &ReplicaState| wall - v.last_fetch_timestamp.min(v.last_caught_up_timestamp);
+        let silent =
+            |v: &ReplicaState| wall - v.last_fetch_timestamp.min(v.last_caught_up_timestamp);
         let silent: Vec<i64> = found.current_voters.iter().map(silent).collect();
         assert!(silent.iter().all(|ms| (0..=1_000).contains(ms)), "{silent:?}");
         assert_eq!(silent[leader], 0, "the leader has everything now");
@@ -144,7 +160,11 @@ fn last_fetch_of_a_dead_voter_grows_old() {
         (never.log_end_offset, never.last_fetch_timestamp, never.last_caught_up_timestamp),
         (-1, -1, -1)
     );
-    assert_eq!(never.replica_directory_id, [leader as u8 + 1; 16], "but that it has a vote is known");
+    assert_eq!(
+        never.replica_directory_id,
+        [leader as u8 + 1; 16],
+        "but that it has a vote is known"
+    );
 }
 
 #[test]
@@ -159,7 +179,8 @@ fn node_with_a_new_directory_is_an_observer() {
     let tip = Tip { epoch: LeaderEpoch(-1), end: Offset(0) };
     let fetch = Question::Fetch(Fetch { by, tip, flushed: Offset(0) });
     let epoch = trio.rigs[leader].broker.quorum().unwrap().epoch;
-    let message = PeerMessage::Quorum(Message { correlation: 1, epoch, body: Body::Question(fetch) });
+    let message =
+        PeerMessage::Quorum(Message { correlation: 1, epoch, body: Body::Question(fetch) });
     trio.rigs[leader].step(Input::Peer { from: id, message });
     let told = told_at(&mut trio, leader, 0);
     let voters = |v: &ReplicaState| (v.replica_id, v.log_end_offset);
@@ -171,8 +192,8 @@ fn node_with_a_new_directory_is_an_observer() {
 
 #[test]
 fn broker_without_a_known_leader_answers_at_once() {
-    // A former leader knows that the others refuse connections. A former follower asks for votes, and remembers its
-    // last leader.
+    // A former leader knows that the others refuse connections. A former follower asks for votes,
+    // and remembers its last leader.
     for leads in [true, false] {
         let mut trio = Trio::new();
         let left = if leads { trio.leader() } else { trio.others()[0] };
@@ -196,7 +217,11 @@ fn removed_voter_is_not_reported_after_the_leader_is_lost() {
         let mut voters = broker.image().voters().clone();
         voters.remove(&BrokerId(removed as i32 + 1)).expect("it is a voter");
         let cluster_id = broker.image().cluster_id().expect("the quorum is formed").to_owned();
-        broker.cluster.decide(&mut broker.logs, turn, vec![Fact::QuorumFormed { cluster_id, voters }]);
+        broker.cluster.decide(
+            &mut broker.logs,
+            turn,
+            vec![Fact::QuorumFormed { cluster_id, voters }],
+        );
     });
     trio.run(1_000);
     trio.crash(leader);
@@ -221,12 +246,18 @@ fn fenced_brokers_are_described_on_request() {
     trio.crash(dead);
     trio.run(20_000);
     for include_fenced_brokers in [false, true] {
-        let request =
-            DescribeClusterRequest { endpoint_type: 1, include_fenced_brokers, ..Default::default() };
+        let request = DescribeClusterRequest {
+            endpoint_type: 1,
+            include_fenced_brokers,
+            ..Default::default()
+        };
         let Response::DescribeCluster(told) = trio.rigs[leader].ask(request) else { panic!() };
         let mut brokers: Vec<_> = told.brokers.iter().map(|b| (b.broker_id, b.is_fenced)).collect();
         brokers.sort_unstable();
         let expected = (0..3).map(|at| (at as i32 + 1, at == dead));
-        assert_eq!(brokers, expected.filter(|(_, down)| !down || include_fenced_brokers).collect::<Vec<_>>());
+        assert_eq!(
+            brokers,
+            expected.filter(|(_, down)| !down || include_fenced_brokers).collect::<Vec<_>>()
+        );
     }
 }

@@ -35,8 +35,11 @@ fn topic_id_in_metadata_10_or_11_is_refused() {
     for refused in [by_id.clone(), nameless] {
         for version in [10, 11] {
             let answer = metadata(&mut rig, version, vec![refused.clone(), named.clone()]);
-            let told: Vec<_> =
-                answer.topics.iter().map(|t| (t.name.as_deref(), t.topic_id, t.error_code)).collect();
+            let told: Vec<_> = answer
+                .topics
+                .iter()
+                .map(|t| (t.name.as_deref(), t.topic_id, t.error_code))
+                .collect();
             let refusal = ErrorCode::INVALID_REQUEST;
             assert_eq!(
                 told,

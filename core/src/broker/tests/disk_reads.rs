@@ -16,9 +16,18 @@ impl Rig {
                 message: "Input/output error".into(),
             }));
         }
-        let is_wanted =
-            |b: &&Batch| b.header().last_offset() >= range.from && b.header().next_offset() <= range.below;
-        Ok(self.disk.get(&range.log).into_iter().flatten().filter(is_wanted).take(2).cloned().collect())
+        let is_wanted = |b: &&Batch| {
+            b.header().last_offset() >= range.from && b.header().next_offset() <= range.below
+        };
+        Ok(self
+            .disk
+            .get(&range.log)
+            .into_iter()
+            .flatten()
+            .filter(is_wanted)
+            .take(2)
+            .cloned()
+            .collect())
     }
 
     /// Completes a read.
@@ -29,14 +38,17 @@ impl Rig {
 
     /// Completes a read for a share group.
     pub(super) fn read(&mut self, load: LoadId, range: LogRange) {
-        let result =
-            self.stored_batches(range).map(|all| all.iter().map(Batch::to_bytes).collect::<Vec<_>>().into());
+        let result = self
+            .stored_batches(range)
+            .map(|all| all.iter().map(Batch::to_bytes).collect::<Vec<_>>().into());
         self.step(Input::Read { load, result });
     }
 
     /// Completes the reads that were held back.
     pub(super) fn release_loads(&mut self) {
         self.hold_loads = false;
-        std::mem::take(&mut self.loads).into_iter().for_each(|(load, range)| self.load(load, range));
+        std::mem::take(&mut self.loads)
+            .into_iter()
+            .for_each(|(load, range)| self.load(load, range));
     }
 }

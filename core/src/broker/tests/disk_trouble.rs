@@ -1,4 +1,5 @@
-//! Disks that hang, fill up or fail reads: the broker notices, others take over, and it comes back by itself.
+//! Disks that hang, fill up or fail reads: the broker notices, others take over, and it comes back
+//! by itself.
 
 use super::groups::{commit, committed, offset};
 use super::replicas::{create, ends, leader_of};
@@ -129,12 +130,20 @@ fn stalled_leader_hands_over_and_comes_back() {
         assert_eq!(write(&mut trio, other), ErrorCode::NONE);
 
         let asked = trio.rigs[sick].send(MetadataRequest { topics: None, ..Default::default() });
-        assert!(!trio.rigs[sick].replies.contains_key(&asked), "it would name itself as the leader");
-        assert!(trio.rigs[sick].closed.last().is_some_and(|why| why.contains("until its disk works")));
+        assert!(
+            !trio.rigs[sick].replies.contains_key(&asked),
+            "it would name itself as the leader"
+        );
+        assert!(
+            trio.rigs[sick].closed.last().is_some_and(|why| why.contains("until its disk works"))
+        );
 
         resume(&mut trio.rigs[sick]);
         trio.run(5_000);
-        assert_eq!((in_sync(&trio, sick, log), ends(&trio, log)), (3, vec![(Offset(2), Offset(2)); 3]));
+        assert_eq!(
+            (in_sync(&trio, sick, log), ends(&trio, log)),
+            (3, vec![(Offset(2), Offset(2)); 3])
+        );
     }
 }
 
@@ -161,7 +170,8 @@ fn disks_that_stall_together_cause_no_failover() {
     let before = trio.rigs[0].broker.image().partition(log).cloned();
     trio.rigs.iter_mut().for_each(|rig| rig.prompt = false);
 
-    // First every round takes seven seconds, and then the disks recover one shortly after the other.
+    // First every round takes seven seconds, and then the disks recover one shortly after the
+    // other.
     for _ in 0..6 {
         trio.rigs[controller].produce("t", -1, batch(&["a"]));
         trio.run(7_000);
@@ -174,14 +184,22 @@ fn disks_that_stall_together_cause_no_failover() {
     }
     trio.run(5_000);
 
-    assert!(trio.rigs.iter().all(|rig| has_warned(rig, "the disk is stalled") && !has_warned(rig, "fenced")));
-    assert_eq!((trio.leader(), trio.rigs[0].broker.image().partition(log).cloned()), (controller, before));
+    assert!(
+        trio.rigs
+            .iter()
+            .all(|rig| has_warned(rig, "the disk is stalled") && !has_warned(rig, "fenced"))
+    );
+    assert_eq!(
+        (trio.leader(), trio.rigs[0].broker.image().partition(log).cloned()),
+        (controller, before)
+    );
     assert_eq!(write(&mut trio, controller), ErrorCode::NONE);
 }
 
 #[test]
 fn leader_keeps_followers_that_wait_for_its_reads() {
-    let mut trio = Trio::with(&[("quipu.hot.tail.bytes", "1"), ("replica.lag.time.max.ms", "1000")]);
+    let mut trio =
+        Trio::with(&[("quipu.hot.tail.bytes", "1"), ("replica.lag.time.max.ms", "1000")]);
     create(&mut trio, 0, "t", 1);
     let log = trio.rigs[0].log("t", 0);
     let leader = leader_of(&trio, 0, log).unwrap();
@@ -278,7 +296,10 @@ fn full_leader_hands_over_while_another_disk_has_room() {
         // Any round of writes measures the space.
         trio.decide(1_000 * (full as i64 + 1));
         trio.run(10_000);
-        assert_eq!((leader_of(&trio, 0, log), in_sync(&trio, 0, log)), (Some((full + 1).min(2)), 3));
+        assert_eq!(
+            (leader_of(&trio, 0, log), in_sync(&trio, 0, log)),
+            (Some((full + 1).min(2)), 3)
+        );
     }
     assert_eq!(trio.rigs[0].broker.image().partition(log).unwrap().leader_epoch.0, 2);
 

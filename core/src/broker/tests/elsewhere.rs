@@ -1,5 +1,5 @@
-//! Clients that ask the wrong broker are told the leader (KIP-951), and consumers read from the replica in their rack
-//! (KIP-392).
+//! Clients that ask the wrong broker are told the leader (KIP-951), and consumers read from the
+//! replica in their rack (KIP-392).
 
 use super::trio::Trio;
 use super::{Rig, batch};
@@ -11,15 +11,21 @@ use crate::wire::Response;
 use crate::wire::error::ErrorCode;
 use crate::wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
 use crate::wire::messages::fetch::{FetchRequest, FetchResponse};
-use crate::wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
+use crate::wire::messages::list_offsets::{
+    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
+};
 
 const SELECTOR: (&str, &str) =
     ("replica.selector.class", "org.apache.kafka.common.replica.RackAwareReplicaSelector");
 
 /// Creates a topic with one partition on three brokers. Returns its leader and its log.
 fn topic(trio: &mut Trio) -> (usize, LogId) {
-    let topic =
-        CreatableTopic { name: "t".into(), num_partitions: 1, replication_factor: 3, ..Default::default() };
+    let topic = CreatableTopic {
+        name: "t".into(),
+        num_partitions: 1,
+        replication_factor: 3,
+        ..Default::default()
+    };
     trio.rigs[0].send(CreateTopicsRequest { topics: vec![topic], ..Default::default() });
     trio.run(1_000);
     let log = trio.rigs[0].log("t", 0);
@@ -34,7 +40,9 @@ fn write(trio: &mut Trio, at: usize) {
 }
 
 fn fetched(rig: &mut Rig, version: i16, request: FetchRequest) -> FetchResponse {
-    let Response::Fetch(found) = rig.ask_in(version, request) else { panic!("not an answer to Fetch") };
+    let Response::Fetch(found) = rig.ask_in(version, request) else {
+        panic!("not an answer to Fetch")
+    };
     found
 }
 
@@ -48,8 +56,12 @@ fn follower_names_the_leader_to_a_producer() {
     let Response::Produce(told) = trio.rigs[follower].answer(to) else { panic!("not an answer") };
     let hint = &told.responses[0].partition_responses[0];
     assert_eq!(hint.error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
-    assert_eq!((hint.current_leader.leader_id, hint.current_leader.leader_epoch), (leader as i32 + 1, epoch));
-    let nodes: Vec<_> = told.node_endpoints.iter().map(|n| (n.node_id, n.host.as_str(), n.port)).collect();
+    assert_eq!(
+        (hint.current_leader.leader_id, hint.current_leader.leader_epoch),
+        (leader as i32 + 1, epoch)
+    );
+    let nodes: Vec<_> =
+        told.node_endpoints.iter().map(|n| (n.node_id, n.host.as_str(), n.port)).collect();
     assert_eq!(nodes, [(leader as i32 + 1, ["host-1", "host-2", "host-3"][leader], 9092)]);
 }
 
@@ -88,7 +100,8 @@ fn deposed_leader_returns_no_offset_for_a_timestamp() {
     trio.cut_off.insert(leader);
     trio.run(8_000);
     assert!(trio.rigs[leader].broker.leads(log), "it does not know yet that it leads no more");
-    let asked = ListOffsetsPartition { partition_index: 0, current_leader_epoch: -1, timestamp: -3 };
+    let asked =
+        ListOffsetsPartition { partition_index: 0, current_leader_epoch: -1, timestamp: -3 };
     let topics = vec![ListOffsetsTopic { name: "t".into(), partitions: vec![asked] }];
     let to = trio.rigs[leader].send(ListOffsetsRequest { topics, ..Default::default() });
     let (lookup, _) = trio.rigs[leader].looks.pop().expect("the index is asked");
@@ -110,7 +123,8 @@ fn follower_serves_committed_records_to_consumers() {
     write(&mut trio, leader);
     trio.run(600);
     let asked = trio.rigs[follower].fetch_from("t", 0);
-    let old = fetched(&mut trio.rigs[follower], 10, FetchRequest { max_wait_ms: 0, ..asked.clone() });
+    let old =
+        fetched(&mut trio.rigs[follower], 10, FetchRequest { max_wait_ms: 0, ..asked.clone() });
     assert_eq!(old.responses[0].partitions[0].error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
     let found = fetched(&mut trio.rigs[follower], 12, asked.clone());
     let found = &found.responses[0].partitions[0];
@@ -151,8 +165,11 @@ fn consumer_is_sent_to_an_in_sync_replica_in_its_rack() {
     };
     let preferred = |trio: &mut Trio, version: i16, rack: usize| {
         let request = asked(trio, rack);
-        let found =
-            fetched(&mut trio.rigs[leader], version, request).responses.remove(0).partitions.remove(0);
+        let found = fetched(&mut trio.rigs[leader], version, request)
+            .responses
+            .remove(0)
+            .partitions
+            .remove(0);
         let bytes = found.records.map_or(0, |records| records.held_bytes());
         (found.preferred_read_replica, bytes > 0)
     };

@@ -1,9 +1,11 @@
-//! Leader epochs: all answers agree, an offset comes with the epoch of its record, and clients with a stale epoch get
-//! an error.
+//! Leader epochs: all answers agree, an offset comes with the epoch of its record, and clients with
+//! a stale epoch get an error.
 
 use super::start::restart;
 use super::{Rig, batch};
-use crate::wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
+use crate::wire::messages::list_offsets::{
+    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
+};
 use crate::wire::messages::metadata::{MetadataRequest, MetadataResponse};
 use crate::wire::messages::offset_for_leader_epoch::{
     OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic,
@@ -11,7 +13,8 @@ use crate::wire::messages::offset_for_leader_epoch::{
 use crate::wire::{ErrorCode, Response};
 
 fn all_topics(rig: &mut Rig) -> MetadataResponse {
-    let Response::Metadata(r) = rig.ask(MetadataRequest { topics: None, ..Default::default() }) else {
+    let Response::Metadata(r) = rig.ask(MetadataRequest { topics: None, ..Default::default() })
+    else {
         panic!()
     };
     r
@@ -28,11 +31,13 @@ fn two_lives() -> Rig {
     rig
 }
 
-/// Returns the offset and epoch for a special timestamp. `known` is the leader epoch that the client knows.
+/// Returns the offset and epoch for a special timestamp. `known` is the leader epoch that the
+/// client knows.
 fn list(rig: &mut Rig, timestamp: i64, known: i32) -> (ErrorCode, i64, i32) {
     let asked = ListOffsetsPartition { partition_index: 0, current_leader_epoch: known, timestamp };
     let topics = vec![ListOffsetsTopic { name: "t".into(), partitions: vec![asked] }];
-    let Response::ListOffsets(r) = rig.ask(ListOffsetsRequest { topics, ..Default::default() }) else {
+    let Response::ListOffsets(r) = rig.ask(ListOffsetsRequest { topics, ..Default::default() })
+    else {
         panic!()
     };
     let p = &r.topics[0].partitions[0];
@@ -41,7 +46,8 @@ fn list(rig: &mut Rig, timestamp: i64, known: i32) -> (ErrorCode, i64, i32) {
 
 /// Returns where an epoch ends. `known` is the leader epoch that the client knows.
 fn end_of(rig: &mut Rig, leader_epoch: i32, known: i32) -> (ErrorCode, i32, i64) {
-    let asked = OffsetForLeaderPartition { partition: 0, current_leader_epoch: known, leader_epoch };
+    let asked =
+        OffsetForLeaderPartition { partition: 0, current_leader_epoch: known, leader_epoch };
     let topics = vec![OffsetForLeaderTopic { topic: "t".into(), partitions: vec![asked] }];
     let Response::OffsetForLeaderEpoch(r) =
         rig.ask(OffsetForLeaderEpochRequest { topics, ..Default::default() })
@@ -96,6 +102,9 @@ fn older_client_epoch_is_fenced_and_newer_is_unknown() {
             list(&mut rig, -1, known).0,
             end_of(&mut rig, 0, known).0,
         ];
-        assert_eq!(told, [code; 3], "in Fetch, ListOffsets and OffsetForLeaderEpoch of epoch {known}");
+        assert_eq!(
+            told, [code; 3],
+            "in Fetch, ListOffsets and OffsetForLeaderEpoch of epoch {known}"
+        );
     }
 }

@@ -44,8 +44,12 @@ fn nearly_full_disk_refuses_only_produce_requests() {
     let refused = rig.produce("t", -1, batch(&["b"]));
     let refused = rig.produced(refused);
     assert_eq!(refused.error_code, ErrorCode::KAFKA_STORAGE_ERROR);
-    assert!(refused.error_code.retriable() && refused.error_message.unwrap().contains("nearly full"));
-    assert!(rig.notes.iter().any(|n| matches!(n, Note::Warn(text) if text.contains("nearly full"))));
+    assert!(
+        refused.error_code.retriable() && refused.error_message.unwrap().contains("nearly full")
+    );
+    assert!(
+        rig.notes.iter().any(|n| matches!(n, Note::Warn(text) if text.contains("nearly full")))
+    );
     let request = rig.fetch_from("t", 0);
     assert!(matches!(rig.ask(request), crate::wire::Response::Fetch(_)));
     rig.free_bytes = 2_000_000;
@@ -89,7 +93,10 @@ fn nothing_is_acknowledged_after_a_sync_error() {
     rig.create("t", 1, &[]);
     rig.prompt = false;
     let to = rig.produce("t", 1, batch(&["a"]));
-    rig.step(Input::Stored { lane: LaneId(0), result: Err("sync of t-0: Input/output error".into()) });
+    rig.step(Input::Stored {
+        lane: LaneId(0),
+        result: Err("sync of t-0: Input/output error".into()),
+    });
     assert_eq!(rig.produced(to).error_code, ErrorCode::KAFKA_STORAGE_ERROR);
     assert!(rig.broker.status().dead.unwrap().contains("Input/output error"));
     rig.produce("t", 1, batch(&["b"]));

@@ -1,4 +1,5 @@
-//! Fetch sessions: clients need not repeat what they have said, and a client without a session loses nothing.
+//! Fetch sessions: clients need not repeat what they have said, and a client without a session
+//! loses nothing.
 
 use std::sync::Arc;
 
@@ -55,7 +56,8 @@ impl Reader {
             advertised: ("localhost".into(), 9092),
             ..Client::default()
         };
-        let (dialect, request) = (Dialect::of(ApiKey::Fetch, version), Request::Api(request.into()));
+        let (dialect, request) =
+            (Dialect::of(ApiKey::Fetch, version), Request::Api(request.into()));
         self.rig.step(Input::Request { to, from: Arc::new(from), dialect, request });
         to
     }
@@ -75,21 +77,30 @@ impl Reader {
 /// Returns the partitions in a response, and whether each has records.
 fn told(response: &FetchResponse) -> Vec<(i32, bool)> {
     let all = response.responses.iter().flat_map(|topic| &topic.partitions);
-    all.map(|p| (p.partition_index, p.records.as_ref().is_some_and(|records| !records.is_empty()))).collect()
+    all.map(|p| (p.partition_index, p.records.as_ref().is_some_and(|records| !records.is_empty())))
+        .collect()
 }
 
 #[test]
 fn session_returns_only_changes_after_the_first_fetch() {
     let mut reader = Reader::new(&[], 4);
     let first = reader.ask((0, 0), &[(0, 1), (1, 1), (2, 1), (3, 0)]);
-    assert_eq!(told(&first), [(0, false), (1, false), (2, false), (3, true)], "whatever there is to say");
+    assert_eq!(
+        told(&first),
+        [(0, false), (1, false), (2, false), (3, true)],
+        "whatever there is to say"
+    );
     let id = first.session_id;
     assert!(id > 0);
     assert_eq!(told(&reader.ask((id, 1), &[(3, 1)])), [], "nothing is new");
     reader.rig.produce_in("t", 2, 1, Ok(batch(&["more"])));
     let news = reader.ask((id, 2), &[]);
     assert_eq!((told(&news), news.session_id), (vec![(2, true)], id));
-    assert_eq!(told(&reader.ask((id, 3), &[])), [(2, true)], "the client has not said that it read on");
+    assert_eq!(
+        told(&reader.ask((id, 3), &[])),
+        [(2, true)],
+        "the client has not said that it read on"
+    );
     assert_eq!(told(&reader.ask((id, 4), &[(2, 2)])), []);
 }
 
@@ -105,7 +116,11 @@ fn waiting_session_fetch_returns_the_partition_with_a_new_record() {
     let again = FetchRequest { max_wait_ms: 500, ..reader.request((id, 2), &[(1, 2)]) };
     let first = reader.send_in(13, again);
     assert_eq!(told(&reader.ask((id, 3), &[])), []);
-    assert_eq!(told(&reader.answer(first)), [], "who asks again does not wait for the first any more");
+    assert_eq!(
+        told(&reader.answer(first)),
+        [],
+        "who asks again does not wait for the first any more"
+    );
 }
 
 #[test]
@@ -129,10 +144,21 @@ fn unknown_session_or_epoch_is_refused() {
     assert_eq!(reader.answer(to).error_code, ErrorCode::FETCH_SESSION_TOPIC_ID_ERROR);
     let anew = reader.ask((id, 0), &[(0, 0), (1, 0)]);
     assert!(anew.session_id != id && told(&anew).len() == 2);
-    assert_eq!(reader.ask((id, 1), &[]).error_code, ErrorCode::FETCH_SESSION_ID_NOT_FOUND, "it is over");
+    assert_eq!(
+        reader.ask((id, 1), &[]).error_code,
+        ErrorCode::FETCH_SESSION_ID_NOT_FOUND,
+        "it is over"
+    );
     let none = reader.ask((anew.session_id, -1), &[(0, 0)]);
-    assert_eq!((none.session_id, told(&none)), (0, vec![(0, true)]), "the client wants none any more");
-    assert_eq!(reader.ask((anew.session_id, 1), &[]).error_code, ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
+    assert_eq!(
+        (none.session_id, told(&none)),
+        (0, vec![(0, true)]),
+        "the client wants none any more"
+    );
+    assert_eq!(
+        reader.ask((anew.session_id, 1), &[]).error_code,
+        ErrorCode::FETCH_SESSION_ID_NOT_FOUND
+    );
 }
 
 #[test]
@@ -186,7 +212,11 @@ fn idle_or_smaller_session_is_evicted() {
     let id = reader.ask((0, 0), &[(0, 0), (1, 0)]).session_id;
     reader.conn = ConnId(8);
     reader.rig.pass_ms(100_000);
-    assert_eq!(reader.ask((0, 0), &[(0, 0), (1, 0), (2, 0)]).session_id, 0, "it is safe for a while");
+    assert_eq!(
+        reader.ask((0, 0), &[(0, 0), (1, 0), (2, 0)]).session_id,
+        0,
+        "it is safe for a while"
+    );
     reader.conn = ConnId(7);
     assert_eq!(reader.ask((id, 1), &[]).session_id, id);
     reader.rig.pass_ms(30_000);

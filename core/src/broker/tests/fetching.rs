@@ -1,4 +1,5 @@
-//! Corner cases of Fetch: size limits, order, the epochs of readers, and fields that clients are sensitive to.
+//! Corner cases of Fetch: size limits, order, the epochs of readers, and fields that clients are
+//! sensitive to.
 
 use super::start::restart;
 use super::{Rig, batch};
@@ -20,8 +21,10 @@ fn bytes(partition: &PartitionData) -> usize {
 fn fetch_all(rig: &Rig, topic: &str, indexes: &[i32]) -> FetchRequest {
     let mut request = rig.fetch_from(topic, 0);
     let one = request.topics[0].partitions[0].clone();
-    request.topics[0].partitions =
-        indexes.iter().map(|partition| FetchPartition { partition: *partition, ..one.clone() }).collect();
+    request.topics[0].partitions = indexes
+        .iter()
+        .map(|partition| FetchPartition { partition: *partition, ..one.clone() })
+        .collect();
     request
 }
 
@@ -67,7 +70,8 @@ fn fetch_response_keeps_the_order_of_the_request() {
         .iter()
         .map(|t| (t.topic_id, t.partitions.iter().map(|p| p.partition_index).collect::<Vec<_>>()))
         .collect();
-    let asked = |t: &FetchTopic| (t.topic_id, t.partitions.iter().map(|p| p.partition).collect::<Vec<_>>());
+    let asked =
+        |t: &FetchTopic| (t.topic_id, t.partitions.iter().map(|p| p.partition).collect::<Vec<_>>());
     assert_eq!(told, request.topics.iter().map(asked).collect::<Vec<_>>());
 }
 
@@ -141,7 +145,8 @@ fn waiting_fetch_is_answered_by_the_batch_that_makes_up_min_bytes() {
     let mut rig = Rig::new(&[]);
     rig.create("t", 4, &[]);
     let min_bytes = 5 * batch(&["a record"]).size() as i32;
-    let waiting = rig.send(FetchRequest { min_bytes, max_wait_ms: 500, ..fetch_all(&rig, "t", &[3, 0, 2]) });
+    let waiting =
+        rig.send(FetchRequest { min_bytes, max_wait_ms: 500, ..fetch_all(&rig, "t", &[3, 0, 2]) });
 
     for partition in [0, 2, 1, 0, 3, 1] {
         fill(&mut rig, "t", partition);
@@ -149,5 +154,8 @@ fn waiting_fetch_is_answered_by_the_batch_that_makes_up_min_bytes() {
     }
 
     fill(&mut rig, "t", 2);
-    assert_eq!(partitions(rig.answer(waiting)).iter().map(bytes).sum::<usize>(), min_bytes as usize);
+    assert_eq!(
+        partitions(rig.answer(waiting)).iter().map(bytes).sum::<usize>(),
+        min_bytes as usize
+    );
 }

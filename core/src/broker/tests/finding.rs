@@ -1,4 +1,5 @@
-//! Metadata, DescribeCluster and FindCoordinator: how clients find brokers, topics, ids and coordinators.
+//! Metadata, DescribeCluster and FindCoordinator: how clients find brokers, topics, ids and
+//! coordinators.
 
 use super::start::restart;
 use super::{Rig, batch};
@@ -12,7 +13,8 @@ use crate::wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, Met
 use crate::wire::{self, ErrorCode, Response};
 
 fn named(names: &[&str]) -> MetadataRequest {
-    let topic = |name: &&str| MetadataRequestTopic { name: Some(name.to_string()), ..Default::default() };
+    let topic =
+        |name: &&str| MetadataRequestTopic { name: Some(name.to_string()), ..Default::default() };
     MetadataRequest { topics: Some(names.iter().map(topic).collect()), ..Default::default() }
 }
 
@@ -54,8 +56,10 @@ fn topic_is_described_by_id() {
     let by_id = |topic_id| MetadataRequestTopic { name: None, topic_id };
     let topics = Some(vec![by_id(known), by_id(unknown)]);
     let found = metadata(&mut rig, MetadataRequest { topics, ..Default::default() });
-    let told: Vec<_> = found.topics.iter().map(|t| (t.error_code, t.name.as_deref(), t.topic_id)).collect();
-    let expected = [(ErrorCode::NONE, Some("t"), known), (ErrorCode::UNKNOWN_TOPIC_ID, None, unknown)];
+    let told: Vec<_> =
+        found.topics.iter().map(|t| (t.error_code, t.name.as_deref(), t.topic_id)).collect();
+    let expected =
+        [(ErrorCode::NONE, Some("t"), known), (ErrorCode::UNKNOWN_TOPIC_ID, None, unknown)];
     assert_eq!(told, expected);
 }
 
@@ -67,7 +71,8 @@ fn topic_id_is_constant() {
     let mut ids = Vec::new();
     for _ in 0..2 {
         ids.push(metadata(&mut rig, named(&["t"])).topics[0].topic_id);
-        let Response::DescribeTopicPartitions(page) = rig.ask(DescribeTopicPartitionsRequest::default())
+        let Response::DescribeTopicPartitions(page) =
+            rig.ask(DescribeTopicPartitionsRequest::default())
         else {
             panic!()
         };
@@ -95,7 +100,9 @@ fn metadata_names_a_controller_and_a_constant_cluster_id() {
         assert_eq!((brokers, told.controller_id), (vec![1], 1));
         clusters.push(told.cluster_id.expect("clients take null for a broken cluster"));
     }
-    let Response::DescribeCluster(cluster) = rig.ask(DescribeClusterRequest::default()) else { panic!() };
+    let Response::DescribeCluster(cluster) = rig.ask(DescribeClusterRequest::default()) else {
+        panic!()
+    };
     clusters.push(cluster.cluster_id);
     clusters.dedup();
     assert_eq!(clusters.len(), 1, "{clusters:?}");
@@ -108,9 +115,12 @@ fn addresses_belong_to_the_listener_of_the_request() {
     for (host, port) in [("inside", 9092), ("outside.example", 19092)] {
         let Response::Metadata(m) = ask_at(&mut rig, host, port, named(&["t"])) else { panic!() };
         assert_eq!((m.brokers[0].host.as_str(), m.brokers[0].port), (host, i32::from(port)));
-        let Response::DescribeCluster(c) =
-            ask_at(&mut rig, host, port, DescribeClusterRequest { endpoint_type: 1, ..Default::default() })
-        else {
+        let Response::DescribeCluster(c) = ask_at(
+            &mut rig,
+            host,
+            port,
+            DescribeClusterRequest { endpoint_type: 1, ..Default::default() },
+        ) else {
             panic!()
         };
         assert_eq!((c.brokers[0].host.as_str(), c.brokers[0].port), (host, i32::from(port)));
@@ -145,7 +155,8 @@ fn partition_without_a_leader_has_its_own_error() {
         .iter()
         .map(|p| (p.error_code, p.leader_id, p.leader_epoch, p.offline_replicas.clone()))
         .collect();
-    let expected = [(ErrorCode::LEADER_NOT_AVAILABLE, -1, 0, vec![1]), (ErrorCode::NONE, 1, 0, Vec::new())];
+    let expected =
+        [(ErrorCode::LEADER_NOT_AVAILABLE, -1, 0, vec![1]), (ErrorCode::NONE, 1, 0, Vec::new())];
     assert_eq!((told.topics[0].error_code, &partitions[..]), (ErrorCode::NONE, &expected[..]));
 }
 
@@ -194,7 +205,10 @@ fn topic_requested_by_several_clients_is_created_once() {
     }
     rig.prompt = true;
     let found = metadata(&mut rig, named(&["t"]));
-    assert_eq!((found.topics[0].error_code, found.topics[0].partitions[0].leader_id), (ErrorCode::NONE, 1));
+    assert_eq!(
+        (found.topics[0].error_code, found.topics[0].partitions[0].leader_id),
+        (ErrorCode::NONE, 1)
+    );
     let to = rig.produce("t", -1, batch(&["a"]));
     assert_eq!(rig.produced(to).base_offset, 0);
 }

@@ -18,13 +18,21 @@ fn unreadable_forwarded_request_fails_at_once() {
     garbled.expect("it is forwarded").truncate(5);
     trio.run(100);
     let closed = &trio.rigs[other].closed;
-    assert!(closed[0].contains("CreateTopics") && closed[0].contains("cannot be read"), "{closed:?}");
+    assert!(
+        closed[0].contains("CreateTopics") && closed[0].contains("cannot be read"),
+        "{closed:?}"
+    );
 }
 
-/// Asks a broker to create a topic, which it forwards. Delivers the forwarded request, and returns it.
+/// Asks a broker to create a topic, which it forwards. Delivers the forwarded request, and returns
+/// it.
 fn topic_asked_for(trio: &mut Trio, at: usize) -> (BrokerId, PeerMessage) {
-    let topic =
-        CreatableTopic { name: "t".into(), num_partitions: 1, replication_factor: 3, ..Default::default() };
+    let topic = CreatableTopic {
+        name: "t".into(),
+        num_partitions: 1,
+        replication_factor: 3,
+        ..Default::default()
+    };
     trio.rigs[at].send(CreateTopicsRequest { topics: vec![topic], ..Default::default() });
     let forwards = |(_, message): &&(_, _)| matches!(message, PeerMessage::Forward { .. });
     let sent = trio.rigs[at].sent.iter().find(forwards).expect("it is forwarded").clone();

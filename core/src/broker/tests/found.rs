@@ -22,7 +22,9 @@ pub(super) fn recovered(log: LogId, batches: &[Batch]) -> RecoveredLog {
             });
         }
         match Marker::read(b) {
-            Some(marker) => producers.end_transaction(&marker, header.base_offset, header.max_timestamp),
+            Some(marker) => {
+                producers.end_transaction(&marker, header.base_offset, header.max_timestamp)
+            }
             None => producers.append(header, header.max_timestamp),
         }
     }

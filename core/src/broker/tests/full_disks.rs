@@ -97,7 +97,8 @@ fn truncation_without_room_is_retried_after_a_pause() {
             trio.run(100);
         }
         let rig = &mut trio.rigs[follower];
-        let is_cut = |rig: &Rig| rig.queued.iter().any(|(_, op)| matches!(op, StoreOp::Truncate { .. }));
+        let is_cut =
+            |rig: &Rig| rig.queued.iter().any(|(_, op)| matches!(op, StoreOp::Truncate { .. }));
         if begins_anew {
             let (now, mut out) = (rig.now, Vec::new());
             let turn = &mut Turn { now, out: &mut out };

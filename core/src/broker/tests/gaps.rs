@@ -1,4 +1,5 @@
-//! Gaps in the sequence numbers of idempotent producers: those that the broker has caused, and all others.
+//! Gaps in the sequence numbers of idempotent producers: those that the broker has caused, and all
+//! others.
 
 use super::{Rig, idempotent};
 use crate::ids::{ProducerId, TopicId};
@@ -8,7 +9,8 @@ use crate::time::Timestamp;
 use crate::wire::ErrorCode;
 use crate::wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
 
-/// Returns the error codes for batches of one record each, given by producer id and sequence number.
+/// Returns the error codes for batches of one record each, given by producer id and sequence
+/// number.
 fn told<const N: usize>(rig: &mut Rig, topic: &str, batches: [(i64, i32); N]) -> [ErrorCode; N] {
     batches.map(|(producer, sequence)| {
         let mut batch = BatchBuilder::new().producer(ProducerId(producer), 0, sequence);
@@ -35,7 +37,11 @@ fn batch_after_a_refused_one_is_refused_too() {
     assert_eq!(produce(&mut rig, 2), ErrorCode::LEADER_NOT_AVAILABLE, "it was under way already");
     assert_eq!([1, 2].map(|sequence| produce(&mut rig, sequence)), [ErrorCode::NONE; 2]);
     rig.pass_ms(5_000);
-    assert_eq!(produce(&mut rig, 4), ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER, "a gap of the producer's own");
+    assert_eq!(
+        produce(&mut rig, 4),
+        ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER,
+        "a gap of the producer's own"
+    );
 }
 
 #[test]
@@ -48,7 +54,11 @@ fn new_producer_cannot_start_after_a_refused_batch() {
     };
     assert_eq!(produce(&mut rig, "u", 0), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
     rig.create("u", 1, &[]);
-    assert_eq!(produce(&mut rig, "u", 1), ErrorCode::LEADER_NOT_AVAILABLE, "it was under way already");
+    assert_eq!(
+        produce(&mut rig, "u", 1),
+        ErrorCode::LEADER_NOT_AVAILABLE,
+        "it was under way already"
+    );
     assert_eq!([0, 1].map(|sequence| produce(&mut rig, "u", sequence)), [ErrorCode::NONE; 2]);
     rig.pass_ms(5_000);
     assert_eq!(
@@ -68,10 +78,14 @@ fn refused_batch_does_not_delay_other_producers() {
     assert_eq!(told(&mut rig, "t", [(1, 1)]), [ErrorCode::KAFKA_STORAGE_ERROR]);
     rig.free_bytes = 2_000_000;
     rig.create("third", 1, &[]);
-    // The partition does not know producer 3, which continues where it was. Producer 2 has lost a batch by itself.
+    // The partition does not know producer 3, which continues where it was. Producer 2 has lost a
+    // batch by itself.
     let (gap, later) = (ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER, ErrorCode::LEADER_NOT_AVAILABLE);
     assert_eq!(told(&mut rig, "t", [(3, 5), (2, 2), (1, 2)]), [ErrorCode::NONE, gap, later]);
-    assert_eq!(told(&mut rig, "t", [(1, 1), (1, 3), (1, 2)]), [ErrorCode::NONE, later, ErrorCode::NONE]);
+    assert_eq!(
+        told(&mut rig, "t", [(1, 1), (1, 3), (1, 2)]),
+        [ErrorCode::NONE, later, ErrorCode::NONE]
+    );
 }
 
 #[test]
@@ -104,5 +118,9 @@ fn producer_continues_in_a_recreated_topic() {
     assert_eq!(told(&mut rig, "t", [(1, 2), (1, 3)]), [ErrorCode::NONE; 2]);
     delete(&mut rig, "t");
     rig.create("t", 1, &[]);
-    assert_eq!(told(&mut rig, "t", [(1, 4)]), [ErrorCode::NONE], "what was refused is in the log since");
+    assert_eq!(
+        told(&mut rig, "t", [(1, 4)]),
+        [ErrorCode::NONE],
+        "what was refused is in the log since"
+    );
 }

@@ -46,8 +46,10 @@ pub(super) fn committed(response: Response) -> ErrorCode {
 
 /// Returns the error code of the group, and its committed offset in the topic.
 pub(super) fn offset(rig: &mut Rig) -> (ErrorCode, Option<i64>) {
-    let group = OffsetFetchRequestGroup { group_id: "g".into(), topics: None, ..Default::default() };
-    let Response::OffsetFetch(r) = rig.ask(OffsetFetchRequest { groups: vec![group], ..Default::default() })
+    let group =
+        OffsetFetchRequestGroup { group_id: "g".into(), topics: None, ..Default::default() };
+    let Response::OffsetFetch(r) =
+        rig.ask(OffsetFetchRequest { groups: vec![group], ..Default::default() })
     else {
         panic!()
     };
@@ -95,7 +97,10 @@ fn unconfirmed_offset_commit_times_out() {
     trio.cut_off.extend((0..3).filter(|at| *at != coordinator));
     let waiting = trio.rigs[coordinator].send(commit(7));
     trio.run(4_900);
-    assert!(!trio.rigs[coordinator].replies.contains_key(&waiting), "offsets.commit.timeout.ms is 5000");
+    assert!(
+        !trio.rigs[coordinator].replies.contains_key(&waiting),
+        "offsets.commit.timeout.ms is 5000"
+    );
     trio.run(200);
     let told = committed(trio.rigs[coordinator].answer(waiting));
     assert_eq!(told, ErrorCode::COORDINATOR_NOT_AVAILABLE);
@@ -105,8 +110,12 @@ fn unconfirmed_offset_commit_times_out() {
 fn response_without_an_error_field_closes_its_connection() {
     let mut rig = Rig::new(&[]);
     rig.prompt = false;
-    let topic =
-        CreatableTopic { name: "t".into(), num_partitions: 1, replication_factor: 1, ..Default::default() };
+    let topic = CreatableTopic {
+        name: "t".into(),
+        num_partitions: 1,
+        replication_factor: 1,
+        ..Default::default()
+    };
     let waiting = rig.send(CreateTopicsRequest { topics: vec![topic], ..Default::default() });
     rig.complete(&[LogId::METADATA]);
     assert!(
@@ -120,9 +129,12 @@ fn response_without_an_error_field_closes_its_connection() {
 fn unreadable_group_records_are_counted_in_a_warning() {
     let (mut rig, shard) = rig();
     assert_eq!(committed(rig.ask(commit(3))), ErrorCode::NONE);
-    let junk: Vec<_> = (0..2).map(|_| (Some(Bytes::from_static(b"junk")), Some(Bytes::new()))).collect();
+    let junk: Vec<_> =
+        (0..2).map(|_| (Some(Bytes::from_static(b"junk")), Some(Bytes::new()))).collect();
     let warned = |rig: &Rig| {
-        rig.notes.iter().any(|n| matches!(n, Note::Warn(w) if w.contains("__consumer_offsets-0: 2 records")))
+        rig.notes
+            .iter()
+            .any(|n| matches!(n, Note::Warn(w) if w.contains("__consumer_offsets-0: 2 records")))
     };
     let mut good = restart(rig);
     good.wake();

@@ -1,4 +1,5 @@
-//! Brokers may have different values of `min.insync.replicas`: no acknowledged record depends on that.
+//! Brokers may have different values of `min.insync.replicas`: no acknowledged record depends on
+//! that.
 
 use super::batch;
 use super::replicas::{create, ends, leader_of};
@@ -23,17 +24,22 @@ fn make_active(trio: &mut Trio, at: usize) {
 
 #[test]
 fn commit_waits_for_every_replica_that_may_be_elected() {
-    // As during a rolling restart that changes the config: the first broker requires one replica, the last one all
-    // three.
+    // As during a rolling restart that changes the config: the first broker requires one replica,
+    // the last one all three.
     let mut trio = Trio::with(&[("min.insync.replicas", "{id}")]);
     make_active(&mut trio, 2);
     create(&mut trio, 0, "t", 3);
     let logs = (0..3).map(|partition| trio.rigs[0].log("t", partition));
-    let log = logs.into_iter().find(|log| leader_of(&trio, 0, *log) == Some(0)).expect("it leads one");
+    let log =
+        logs.into_iter().find(|log| leader_of(&trio, 0, *log) == Some(0)).expect("it leads one");
     trio.crash(1);
     trio.run(12_000);
     let state = trio.rigs[0].broker.image().partition(log).unwrap().clone();
-    assert_eq!((state.isr.len(), &state.elr[..]), (2, &[BrokerId(2)][..]), "the controller may elect it yet");
+    assert_eq!(
+        (state.isr.len(), &state.elr[..]),
+        (2, &[BrokerId(2)][..]),
+        "the controller may elect it yet"
+    );
     let to = trio.rigs[0].produce_in("t", log.partition, -1, Ok(batch(&["a"])));
     trio.run(1_000);
     let told = trio.rigs[0].produced(to);

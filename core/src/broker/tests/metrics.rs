@@ -16,8 +16,10 @@ fn pages_of_any_size_list_each_partition_and_offset_once() {
     topics.iter().for_each(|name| rig.create(name, 3, &[]));
     rig.ask(FindCoordinatorRequest { coordinator_keys: vec!["g".into()], ..Default::default() });
     rig.pass_ms(10);
-    let partitions = [0, 1, 2]
-        .map(|partition_index| OffsetCommitRequestPartition { partition_index, ..Default::default() });
+    let partitions = [0, 1, 2].map(|partition_index| OffsetCommitRequestPartition {
+        partition_index,
+        ..Default::default()
+    });
     let topic = |name: &str| OffsetCommitRequestTopic {
         name: name.into(),
         partitions: partitions.to_vec(),
@@ -34,7 +36,8 @@ fn pages_of_any_size_list_each_partition_and_offset_once() {
         );
     }
     for most in 1..9 {
-        let (mut listed, mut offsets, mut cursor) = (Vec::new(), Vec::new(), GroupCursor::default());
+        let (mut listed, mut offsets, mut cursor) =
+            (Vec::new(), Vec::new(), GroupCursor::default());
         for _ in 0..30 {
             let page = rig.broker.partition_metrics(listed.last(), most);
             assert!(page.len() <= most);
@@ -42,7 +45,10 @@ fn pages_of_any_size_list_each_partition_and_offset_once() {
             for group in rig.broker.group_offsets(&mut cursor, most) {
                 assert!(group.offsets.len() <= most);
                 offsets.extend(
-                    group.offsets.iter().map(|(topic, index, _)| format!("{} {topic}{index}", group.id)),
+                    group
+                        .offsets
+                        .iter()
+                        .map(|(topic, index, _)| format!("{} {topic}{index}", group.id)),
                 );
             }
         }

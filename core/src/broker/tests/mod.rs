@@ -59,7 +59,9 @@ use found::recovered;
 use crate::broker::Broker;
 use crate::broker::door::{Caller, Client, Effect, Input, Note, Produce, ProduceTopic, Request};
 use crate::config::{BrokerConfig, Settings};
-use crate::ids::{BrokerId, ConnId, LaneId, LeaderEpoch, LoadId, LogId, LogRange, LookupId, Mark, Offset};
+use crate::ids::{
+    BrokerId, ConnId, LaneId, LeaderEpoch, LoadId, LogId, LogRange, LookupId, Mark, Offset,
+};
 use crate::peer::message::PeerMessage;
 use crate::record::check::Refused;
 use crate::record::{Batch, BatchBuilder};
@@ -120,7 +122,12 @@ struct Rig {
 const CONN: ConnId = ConnId(1);
 
 fn identity() -> Identity {
-    Identity { format: 1, cluster_id: "AAAAAAAAAAAAAAAAAAAAAg".into(), node_id: 1, directory_id: [1; 16] }
+    Identity {
+        format: 1,
+        cluster_id: "AAAAAAAAAAAAAAAAAAAAAg".into(),
+        node_id: 1,
+        directory_id: [1; 16],
+    }
 }
 
 impl Rig {
@@ -257,9 +264,15 @@ impl Rig {
                 | StoreOp::Truncate { log, .. }
                     if full.contains(&log) =>
                 {
-                    failed.push(LogFailure { log, full: true, message: "No space left on device".into() });
+                    failed.push(LogFailure {
+                        log,
+                        full: true,
+                        message: "No space left on device".into(),
+                    });
                 }
-                StoreOp::Append { log, batches, .. } => self.disk.entry(log).or_default().extend(batches),
+                StoreOp::Append { log, batches, .. } => {
+                    self.disk.entry(log).or_default().extend(batches)
+                }
                 StoreOp::Truncate { log, to } => {
                     self.disk.entry(log).or_default().retain(|b| b.header().base_offset < to);
                 }
@@ -272,7 +285,9 @@ impl Rig {
                 StoreOp::Trim { log: LogId::METADATA, start } => self.metadata_start = start,
                 StoreOp::Trim { log, start } => drop(self.trimmed.insert(log, start)),
                 StoreOp::Checkpoint { .. } => self.starts = self.trimmed.clone(),
-                StoreOp::Snapshot { at, epoch, bytes, .. } => self.snapshot = Some((at, epoch, bytes)),
+                StoreOp::Snapshot { at, epoch, bytes, .. } => {
+                    self.snapshot = Some((at, epoch, bytes))
+                }
                 StoreOp::Remove { log } | StoreOp::SetAside { log } => drop(self.disk.remove(&log)),
                 StoreOp::Election { state } => self.election = Some(state),
                 _ => {}
@@ -281,7 +296,15 @@ impl Rig {
         let (free_bytes, total_bytes, replaced) = (self.free_bytes, 1 << 40, Vec::new());
         self.step(Input::Stored {
             lane: LaneId(0),
-            result: Ok(Stored { done, failed, kept: true, more: false, replaced, free_bytes, total_bytes }),
+            result: Ok(Stored {
+                done,
+                failed,
+                kept: true,
+                more: false,
+                replaced,
+                free_bytes,
+                total_bytes,
+            }),
         });
     }
 
@@ -289,7 +312,8 @@ impl Rig {
     fn fail(&mut self, log: LogId) {
         let done = self.queued.last().unwrap().0;
         self.queued.clear();
-        let failed = vec![LogFailure { log, full: false, message: "00.log is shorter than it was".into() }];
+        let failed =
+            vec![LogFailure { log, full: false, message: "00.log is shorter than it was".into() }];
         let stored = Stored {
             done,
             failed,
@@ -350,7 +374,9 @@ impl Rig {
     }
 
     fn answer(&mut self, to: Caller) -> Response {
-        self.replies.remove(&to).unwrap_or_else(|| panic!("{to:?} has no answer; closed: {:?}", self.closed))
+        self.replies
+            .remove(&to)
+            .unwrap_or_else(|| panic!("{to:?} has no answer; closed: {:?}", self.closed))
     }
 
     fn ask(&mut self, request: impl Into<wire::Request>) -> Response {
@@ -364,11 +390,12 @@ impl Rig {
     }
 
     fn create(&mut self, name: &str, partitions: i32, configs: &[(&str, &str)]) {
-        let configs =
-            configs.iter().map(|(name, value)| wire::messages::create_topics::CreatableTopicConfig {
+        let configs = configs.iter().map(|(name, value)| {
+            wire::messages::create_topics::CreatableTopicConfig {
                 name: name.to_string(),
                 value: Some(value.to_string()),
-            });
+            }
+        });
         let topic = CreatableTopic {
             name: name.into(),
             num_partitions: partitions,
@@ -377,8 +404,15 @@ impl Rig {
             ..Default::default()
         };
         let request = CreateTopicsRequest { topics: vec![topic], ..Default::default() };
-        let Response::CreateTopics(made) = self.ask(request) else { panic!("not an answer to CreateTopics") };
-        assert_eq!(made.topics[0].error_code, wire::ErrorCode::NONE, "{:?}", made.topics[0].error_message);
+        let Response::CreateTopics(made) = self.ask(request) else {
+            panic!("not an answer to CreateTopics")
+        };
+        assert_eq!(
+            made.topics[0].error_code,
+            wire::ErrorCode::NONE,
+            "{:?}",
+            made.topics[0].error_message
+        );
     }
 
     fn log(&self, topic: &str, partition: i32) -> LogId {
@@ -396,14 +430,20 @@ impl Rig {
         acks: i16,
         batch: Result<Batch, Refused>,
     ) -> Caller {
-        let topics =
-            vec![ProduceTopic { name: topic.into(), id: None, partitions: vec![(partition, batch)] }];
-        let produce = Produce { transactional_id: None, acks, timeout_ms: 1_000, frame_bytes: 0, topics };
+        let topics = vec![ProduceTopic {
+            name: topic.into(),
+            id: None,
+            partitions: vec![(partition, batch)],
+        }];
+        let produce =
+            Produce { transactional_id: None, acks, timeout_ms: 1_000, frame_bytes: 0, topics };
         self.send_as("test", Request::Produce(produce), Dialect::of(ApiKey::Produce, 11))
     }
 
     fn produced(&mut self, to: Caller) -> PartitionProduceResponse {
-        let Response::Produce(mut response) = self.answer(to) else { panic!("not an answer to Produce") };
+        let Response::Produce(mut response) = self.answer(to) else {
+            panic!("not an answer to Produce")
+        };
         response.responses.remove(0).partition_responses.remove(0)
     }
 
@@ -416,7 +456,8 @@ impl Rig {
             last_fetched_epoch: -1,
             ..Default::default()
         };
-        let topic_id = self.broker.cluster.controller.image().topic(topic).map(|t| t.id).unwrap_or_default();
+        let topic_id =
+            self.broker.cluster.controller.image().topic(topic).map(|t| t.id).unwrap_or_default();
         FetchRequest {
             max_wait_ms: 500,
             min_bytes: 1,
@@ -428,7 +469,8 @@ impl Rig {
 }
 
 fn batch(values: &[&str]) -> Batch {
-    let records: Vec<_> = values.iter().map(|v| (None, Some(Bytes::copy_from_slice(v.as_bytes())))).collect();
+    let records: Vec<_> =
+        values.iter().map(|v| (None, Some(Bytes::copy_from_slice(v.as_bytes())))).collect();
     BatchBuilder::plain(Timestamp(1_700_000_000_000), &records)
 }
 

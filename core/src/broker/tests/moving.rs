@@ -1,4 +1,5 @@
-//! Operators move leaders and replicas in a cluster of three: elections, reassignments, and unregistered brokers.
+//! Operators move leaders and replicas in a cluster of three: elections, reassignments, and
+//! unregistered brokers.
 
 use super::trio::Trio;
 use super::{Rig, batch};
@@ -53,8 +54,9 @@ fn state(trio: &Trio, at: usize, log: LogId) -> PartitionState {
 }
 
 fn election(election_type: i8, named: Option<(&str, &[i32])>) -> ElectLeadersRequest {
-    let named =
-        named.map(|(topic, list)| vec![TopicPartitions { topic: topic.into(), partitions: list.to_vec() }]);
+    let named = named.map(|(topic, list)| {
+        vec![TopicPartitions { topic: topic.into(), partitions: list.to_vec() }]
+    });
     ElectLeadersRequest { election_type, topic_partitions: named, ..Default::default() }
 }
 
@@ -99,7 +101,8 @@ fn under_way(trio: &mut Trio, at: usize) -> Vec<[Vec<i32>; 3]> {
 }
 
 fn unregistered(trio: &mut Trio, at: usize, broker_id: i32) -> ErrorCode {
-    let Response::UnregisterBroker(told) = ask(trio, at, UnregisterBrokerRequest { broker_id }) else {
+    let Response::UnregisterBroker(told) = ask(trio, at, UnregisterBrokerRequest { broker_id })
+    else {
         panic!("not an answer")
     };
     // The response also mentions a remaining vote.
@@ -142,7 +145,10 @@ fn preferred_leader_is_elected_on_request() {
 fn election_for_all_partitions_returns_only_changes() {
     let (mut trio, log) = led_by_another(&[]);
     create(&mut trio, "other", &[3, 1], &[]);
-    assert_eq!(elected(ask(&mut trio, 2, election(0, None))), (ErrorCode::NONE, vec![ErrorCode::NONE]));
+    assert_eq!(
+        elected(ask(&mut trio, 2, election(0, None))),
+        (ErrorCode::NONE, vec![ErrorCode::NONE])
+    );
     assert_eq!(state(&trio, 2, log).leader, Some(BrokerId(1)));
     assert_eq!(elected(ask(&mut trio, 2, election(0, None))), (ErrorCode::NONE, vec![]));
 }
@@ -173,7 +179,11 @@ fn preferred_leaders_are_elected_automatically() {
     for (on, leader) in [("true", 1), ("false", 2)] {
         let (mut trio, log) = led_by_another(&[often, ("auto.leader.rebalance.enable", on)]);
         trio.run(21_000);
-        assert_eq!(state(&trio, 0, log).leader, Some(BrokerId(leader)), "auto.leader.rebalance.enable={on}");
+        assert_eq!(
+            state(&trio, 0, log).leader,
+            Some(BrokerId(leader)),
+            "auto.leader.rebalance.enable={on}"
+        );
     }
 }
 
@@ -193,7 +203,10 @@ fn reassignment_moves_all_records() {
     );
     assert!(!after.is_reassigning() && under_way(&mut trio, 0).is_empty());
     assert!(trio.rigs[0].broker.log(log).is_none() && !trio.rigs[0].disk.contains_key(&log));
-    assert_eq!(trio.rigs[1].broker.log(log).map(|l| (l.high(), l.flushed())), Some((Offset(2), Offset(2))));
+    assert_eq!(
+        trio.rigs[1].broker.log(log).map(|l| (l.high(), l.flushed())),
+        Some((Offset(2), Offset(2)))
+    );
     // Move it back to a broker that has had it before, by way of all three.
     for replicas in [&[1, 2, 3][..], &[3, 1], &[1]] {
         let leader = state(&trio, 0, log).leader.unwrap().0 as usize - 1;
@@ -214,14 +227,21 @@ fn leader_serves_a_new_replica_once_it_knows_it() {
     let [leads, other] = trio.others()[..] else { unreachable!("three of them") };
     let [leads_id, other_id, new_id] = [leads, other, new].map(|at| at as i32 + 1);
     let log = create(&mut trio, "t", &[leads_id, other_id], &[]);
-    // The new replica is the active controller: it fetches before the leader knows of the new replica.
+    // The new replica is the active controller: it fetches before the leader knows of the new
+    // replica.
     trio.uninformed = Some((new, leads));
     trio.rigs[new].send(moves("t", &[(0, Some(&[leads_id, other_id, new_id]))]));
     trio.run(100);
     trio.uninformed = None;
-    assert_eq!((state(&trio, new, log).replicas.len(), state(&trio, leads, log).replicas.len()), (3, 2));
+    assert_eq!(
+        (state(&trio, new, log).replicas.len(), state(&trio, leads, log).replicas.len()),
+        (3, 2)
+    );
     // The lost message is sent again after this time, without waiting for a periodic task.
-    trio.run(i64::try_from(trio.rigs[leads].broker.cluster.config.quorum.request_timeout_ms).unwrap() + 500);
+    trio.run(
+        i64::try_from(trio.rigs[leads].broker.cluster.config.quorum.request_timeout_ms).unwrap()
+            + 500,
+    );
     assert_eq!(state(&trio, new, log).isr.len(), 3);
 }
 
@@ -240,10 +260,16 @@ fn reassignment_waits_for_the_new_replica_and_can_be_cancelled() {
     trio.run(3_000);
     assert_eq!(under_way(&mut trio, second), [[vec![from, to, other], vec![to], vec![other]]]);
     let whole = state(&trio, first, log).isr;
-    assert!(whole.len() == 2 && !whole.contains(&BrokerId(to)), "who has nothing does not count: {whole:?}");
+    assert!(
+        whole.len() == 2 && !whole.contains(&BrokerId(to)),
+        "who has nothing does not count: {whole:?}"
+    );
     assert_eq!(moved(ask(&mut trio, first, moves("t", &[(0, None)]))), [ErrorCode::NONE]);
     let after = state(&trio, first, log);
-    assert_eq!((after.replicas, after.adding, after.removing), (ids(&[from, other]), ids(&[]), ids(&[])));
+    assert_eq!(
+        (after.replicas, after.adding, after.removing),
+        (ids(&[from, other]), ids(&[]), ids(&[]))
+    );
     let told = moved(ask(&mut trio, first, moves("t", &[(0, None)])));
     assert_eq!(told, [ErrorCode::NO_REASSIGNMENT_IN_PROGRESS]);
     trio.cut_off.clear();
@@ -263,7 +289,11 @@ fn impossible_reassignments_are_refused() {
     let before = state(&trio, 0, log);
     let wrong = ErrorCode::INVALID_REPLICA_ASSIGNMENT;
     for replicas in [&[][..], &[1, 9], &[1, 1], &[-1]] {
-        assert_eq!(moved(ask(&mut trio, 1, moves("t", &[(0, Some(replicas))]))), [wrong], "{replicas:?}");
+        assert_eq!(
+            moved(ask(&mut trio, 1, moves("t", &[(0, Some(replicas))]))),
+            [wrong],
+            "{replicas:?}"
+        );
     }
     let twice = moves("t", &[(0, Some(&[1, 3])), (0, Some(&[2, 3])), (1, None)]);
     let unknown = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
@@ -273,7 +303,9 @@ fn impossible_reassignments_are_refused() {
     narrower.allow_replication_factor_change = false;
     assert_eq!(moved(ask(&mut trio, 2, narrower)), [ErrorCode::INVALID_REPLICATION_FACTOR]);
     let many: Vec<(i32, Option<&[i32]>)> = (0..10_001).map(|p| (p, None)).collect();
-    let Response::AlterPartitionReassignments(told) = ask(&mut trio, 0, moves("t", &many)) else { panic!() };
+    let Response::AlterPartitionReassignments(told) = ask(&mut trio, 0, moves("t", &many)) else {
+        panic!()
+    };
     assert_eq!((told.error_code, told.responses.len()), (ErrorCode::POLICY_VIOLATION, 0));
     assert_eq!(state(&trio, 0, log), before);
 }
@@ -287,7 +319,10 @@ fn unregistered_broker_can_register_again() {
     trio.crash(2);
     trio.run(8_000);
     assert_eq!(unregistered(&mut trio, 0, 3), ErrorCode::NONE);
-    assert_eq!(trio.rigs[1].broker.image().brokers().keys().copied().collect::<Vec<_>>(), ids(&[1, 2]));
+    assert_eq!(
+        trio.rigs[1].broker.image().brokers().keys().copied().collect::<Vec<_>>(),
+        ids(&[1, 2])
+    );
     assert_eq!(
         moved(ask(&mut trio, 1, moves("t", &[(0, Some(&[3]))]))),
         [ErrorCode::INVALID_REPLICA_ASSIGNMENT]
@@ -307,8 +342,15 @@ fn running_broker_stays_out_after_it_is_unregistered() {
         let [id, first, second] = [out, others[0], others[1]].map(|at| at as i32 + 1);
         let log = create(&mut trio, "t", &[id, first, second], &[]);
         let alone = create(&mut trio, "alone", &[id], &[]);
-        assert_eq!(unregistered(&mut trio, out, id), ErrorCode::INVALID_REQUEST, "it alone has a partition");
-        assert_eq!(moved(ask(&mut trio, out, moves("alone", &[(0, Some(&[first]))]))), [ErrorCode::NONE]);
+        assert_eq!(
+            unregistered(&mut trio, out, id),
+            ErrorCode::INVALID_REQUEST,
+            "it alone has a partition"
+        );
+        assert_eq!(
+            moved(ask(&mut trio, out, moves("alone", &[(0, Some(&[first]))]))),
+            [ErrorCode::NONE]
+        );
         trio.run(3_000);
         assert_eq!(state(&trio, out, alone).replicas, ids(&[first]));
         if by_snapshot {
@@ -331,10 +373,14 @@ fn running_broker_stays_out_after_it_is_unregistered() {
         for at in 0..3 {
             let mut left = ids(&[first, second]);
             left.sort_unstable();
-            assert_eq!(trio.rigs[at].broker.image().brokers().keys().copied().collect::<Vec<_>>(), left);
+            assert_eq!(
+                trio.rigs[at].broker.image().brokers().keys().copied().collect::<Vec<_>>(),
+                left
+            );
             let now = state(&trio, at, log);
             assert!(
-                now.leader.is_some_and(|leader| leader != BrokerId(id)) && !now.isr.contains(&BrokerId(id))
+                now.leader.is_some_and(|leader| leader != BrokerId(id))
+                    && !now.isr.contains(&BrokerId(id))
             );
         }
         let leader = state(&trio, out, log).leader.expect("another leads it").0 as usize - 1;
@@ -354,9 +400,13 @@ fn running_broker_stays_out_after_it_is_unregistered() {
 fn in_sync_at_least(trio: &mut Trio, (kind, name): (i8, &str), value: &str) -> ErrorCode {
     let (name, value) = (name.to_owned(), Some(value.to_owned()));
     let config = AlterableConfig { name: "min.insync.replicas".into(), config_operation: 0, value };
-    let resource = AlterConfigsResource { resource_type: kind, resource_name: name, configs: vec![config] };
-    let request = IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() };
-    let Response::IncrementalAlterConfigs(told) = ask(trio, 0, request) else { panic!("not an answer") };
+    let resource =
+        AlterConfigsResource { resource_type: kind, resource_name: name, configs: vec![config] };
+    let request =
+        IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() };
+    let Response::IncrementalAlterConfigs(told) = ask(trio, 0, request) else {
+        panic!("not an answer")
+    };
     told.responses[0].error_code
 }
 
@@ -385,9 +435,15 @@ fn single_broker_answers_reassignment_requests() {
     let mut rig = Rig::new(&[]);
     rig.create("t", 1, &[]);
     assert_eq!(elected(rig.ask(election(0, None))), (ErrorCode::NONE, vec![]));
-    assert_eq!(elected(rig.ask(election(0, Some(("t", &[0]))))).1, [ErrorCode::ELECTION_NOT_NEEDED]);
+    assert_eq!(
+        elected(rig.ask(election(0, Some(("t", &[0]))))).1,
+        [ErrorCode::ELECTION_NOT_NEEDED]
+    );
     assert_eq!(moved(rig.ask(moves("t", &[(0, Some(&[1]))]))), [ErrorCode::NONE]);
-    assert_eq!(moved(rig.ask(moves("t", &[(0, Some(&[2]))]))), [ErrorCode::INVALID_REPLICA_ASSIGNMENT]);
+    assert_eq!(
+        moved(rig.ask(moves("t", &[(0, Some(&[2]))]))),
+        [ErrorCode::INVALID_REPLICA_ASSIGNMENT]
+    );
     let Response::UnregisterBroker(told) = rig.ask(UnregisterBrokerRequest { broker_id: 1 }) else {
         panic!()
     };

@@ -1,4 +1,5 @@
-//! Brokers without a vote: they join, store and lead partitions, die, come back, and leave for good.
+//! Brokers without a vote: they join, store and lead partitions, die, come back, and leave for
+//! good.
 
 use super::replicas::{commit, committed, coordinator, create, ends, leader_of};
 use super::trio::{Trio, address};
@@ -10,7 +11,9 @@ use crate::ids::{BrokerId, LogId, Offset};
 use crate::quorum::Quorum;
 use crate::wire::Response;
 use crate::wire::error::ErrorCode;
-use crate::wire::messages::create_topics::{CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest};
+use crate::wire::messages::create_topics::{
+    CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest,
+};
 use crate::wire::messages::metadata::MetadataRequest;
 
 const FOURTH: usize = 3;
@@ -106,7 +109,10 @@ fn observer_leads_partitions_and_returns_in_sync() {
     assert_eq!(leader_of(&all, 0, log), Some(FOURTH));
     writes(&mut all, FOURTH, "t", 0);
     all.run(600);
-    assert_eq!(ends(&all, log), [(1, 1), (1, 1), (-1, -1), (1, 1)].map(|(a, b)| (Offset(a), Offset(b))));
+    assert_eq!(
+        ends(&all, log),
+        [(1, 1), (1, 1), (-1, -1), (1, 1)].map(|(a, b)| (Offset(a), Offset(b)))
+    );
     all.crash(FOURTH);
     all.run(8_000);
     assert_eq!(active(&all, 0), [1, 2, 3]);
@@ -221,7 +227,11 @@ fn two_observers_continue_without_the_only_voter() {
     // Without the voter, nobody can remove it from the ISR.
     let to = all.rigs[1].produce("with", -1, batch(&["waits"]));
     all.run(3_000);
-    assert_eq!(all.rigs[1].produced(to).error_code, ErrorCode::REQUEST_TIMED_OUT, "not all in sync have it");
+    assert_eq!(
+        all.rigs[1].produced(to).error_code,
+        ErrorCode::REQUEST_TIMED_OUT,
+        "not all in sync have it"
+    );
     all.restart(0);
     all.run(8_000);
     let leader = leader_of(&all, 0, with).expect("somebody leads");
@@ -255,8 +265,10 @@ fn unregistered_observer_may_join_again() {
     all.run(4_000);
     let leader = all.leader();
     all.act(leader, |broker, turn| {
-        let view =
-            ControllerView { image: broker.cluster.controller.draft(), config: &broker.cluster.config };
+        let view = ControllerView {
+            image: broker.cluster.controller.draft(),
+            config: &broker.cluster.config,
+        };
         let facts = membership::unregister(&view, BrokerId(4)).expect("it is fenced");
         broker.cluster.decide(&mut broker.logs, turn, facts);
     });

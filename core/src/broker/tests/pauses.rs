@@ -3,7 +3,13 @@
 use super::trio::Trio;
 
 fn fenced(trio: &Trio) -> usize {
-    trio.rigs[trio.leader()].broker.image().brokers().values().filter(|broker| broker.fenced).count()
+    trio.rigs[trio.leader()]
+        .broker
+        .image()
+        .brokers()
+        .values()
+        .filter(|broker| broker.fenced)
+        .count()
 }
 
 /// Lets time pass in which no broker runs. Then each handles its timers before any message.

@@ -1,4 +1,5 @@
-//! Broken links between live brokers: the messages on them are lost, and no request waits for them to time out.
+//! Broken links between live brokers: the messages on them are lost, and no request waits for them
+//! to time out.
 
 use super::batch;
 use super::replicas::{create, leader_of};

@@ -17,7 +17,8 @@ fn committed_metadata_and_voters_are_known_to_all() {
     trio.decide(10);
     trio.run(3_000);
     assert_eq!(trio.known(), [10, 10, 10]);
-    let images: Vec<_> = trio.rigs.iter().map(|rig| rig.broker.cluster.controller.image()).collect();
+    let images: Vec<_> =
+        trio.rigs.iter().map(|rig| rig.broker.cluster.controller.image()).collect();
     assert_eq!(images[0].voters().len(), 3);
     assert_eq!(images[0].encode(), images[1].encode());
     assert_eq!(images[0].encode(), images[2].encode());
@@ -71,7 +72,8 @@ fn metadata_is_committed_once_a_majority_has_synced_it() {
 fn metadata_on_a_leaders_full_disk_is_committed_everywhere_or_nowhere() {
     let mut trio = Trio::new();
     let first = trio.leader();
-    let epoch = |trio: &Trio| trio.rigs[trio.leader()].broker.cluster.quorum.as_ref().map(|q| q.epoch());
+    let epoch =
+        |trio: &Trio| trio.rigs[trio.leader()].broker.cluster.quorum.as_ref().map(|q| q.epoch());
     let before = epoch(&trio);
     trio.others().into_iter().for_each(|at| trio.rigs[at].prompt = false);
     trio.rigs[first].prompt = false;
@@ -145,7 +147,8 @@ fn voter_with_an_emptied_disk_gets_its_vote_back() {
             assert_eq!(voters[&BrokerId(wiped as i32 + 1)], directory, "{:?}", rig.notes);
         }
     }
-    // All three disks have been replaced by now. What was committed at first survives, whichever broker is away.
+    // All three disks have been replaced by now. What was committed at first survives, whichever
+    // broker is away.
     for away in 0..3 {
         trio.crash(away);
         trio.run(8_000);
@@ -171,7 +174,10 @@ fn emptied_voter_has_no_vote_before_it_has_caught_up() {
     trio.restart(other);
     trio.run(12_000);
     assert_eq!(trio.rigs[leader].broker.image().voters().len(), 3);
-    assert_ne!(trio.rigs[leader].broker.image().voters()[&BrokerId(wiped as i32 + 1)], [wiped as u8 + 1; 16]);
+    assert_ne!(
+        trio.rigs[leader].broker.image().voters()[&BrokerId(wiped as i32 + 1)],
+        [wiped as u8 + 1; 16]
+    );
 }
 
 #[test]
@@ -180,11 +186,16 @@ fn topic_exists_once_it_is_committed() {
     let leader = trio.leader();
     coordinator(&mut trio, leader);
     trio.cut_off.insert(leader);
-    let topic =
-        CreatableTopic { name: "t".into(), num_partitions: 1, replication_factor: 1, ..Default::default() };
+    let topic = CreatableTopic {
+        name: "t".into(),
+        num_partitions: 1,
+        replication_factor: 1,
+        ..Default::default()
+    };
     let request = CreateTopicsRequest { topics: vec![topic], ..Default::default() };
     let asked = [0, 1].map(|_| trio.rigs[leader].send(request.clone()));
-    // Answers that contain only committed metadata do not wait: clients use them to find another broker.
+    // Answers that contain only committed metadata do not wait: clients use them to find another
+    // broker.
     let keys = FindCoordinatorRequest { coordinator_keys: vec!["g".into()], ..Default::default() };
     assert!(matches!(trio.rigs[leader].ask(keys), Response::FindCoordinator(_)));
     assert!(matches!(trio.rigs[leader].ask(MetadataRequest::default()), Response::Metadata(_)));
@@ -195,8 +206,11 @@ fn topic_exists_once_it_is_committed() {
     trio.cut_off.clear();
     trio.run(8_000);
     assert_ne!(trio.leader(), leader);
-    for (to, expected) in asked.into_iter().zip([ErrorCode::NONE, ErrorCode::TOPIC_ALREADY_EXISTS]) {
-        let Response::CreateTopics(told) = trio.rigs[leader].answer(to) else { panic!("not an answer") };
+    for (to, expected) in asked.into_iter().zip([ErrorCode::NONE, ErrorCode::TOPIC_ALREADY_EXISTS])
+    {
+        let Response::CreateTopics(told) = trio.rigs[leader].answer(to) else {
+            panic!("not an answer")
+        };
         assert_eq!(told.topics[0].error_code, expected, "the next controller has decided");
     }
 }

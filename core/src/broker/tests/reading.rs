@@ -9,7 +9,9 @@ use crate::ids::{LeaderEpoch, Offset};
 use crate::storage::ops::{Found, Lookup};
 use crate::time::Timestamp;
 use crate::wire::messages::fetch::PartitionData;
-use crate::wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
+use crate::wire::messages::list_offsets::{
+    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
+};
 use crate::wire::{ErrorCode, Records, Response};
 
 fn partition(response: Response) -> PartitionData {
@@ -66,7 +68,9 @@ fn offset_outside_the_log_is_out_of_range() {
     let mut rig = Rig::new(&[]);
     rig.create("t", 1, &[]);
     rig.produce("t", 1, batch(&["a"]));
-    for (offset, code) in [(-1, ErrorCode::OFFSET_OUT_OF_RANGE), (2, ErrorCode::OFFSET_OUT_OF_RANGE)] {
+    for (offset, code) in
+        [(-1, ErrorCode::OFFSET_OUT_OF_RANGE), (2, ErrorCode::OFFSET_OUT_OF_RANGE)]
+    {
         let request = rig.fetch_from("t", offset);
         let got = partition(rig.ask(request));
         assert_eq!((got.error_code, got.high_watermark), (code, -1));
@@ -150,9 +154,12 @@ fn list_offsets_returns_both_ends() {
 fn repeated_partition_is_refused() {
     let mut rig = Rig::new(&[]);
     rig.create("t", 1, &[]);
-    let asked = ListOffsetsPartition { partition_index: 0, current_leader_epoch: -1, timestamp: -1 };
-    let topics = vec![ListOffsetsTopic { name: "t".into(), partitions: vec![asked.clone(), asked] }];
-    let Response::ListOffsets(r) = rig.ask(ListOffsetsRequest { topics, ..Default::default() }) else {
+    let asked =
+        ListOffsetsPartition { partition_index: 0, current_leader_epoch: -1, timestamp: -1 };
+    let topics =
+        vec![ListOffsetsTopic { name: "t".into(), partitions: vec![asked.clone(), asked] }];
+    let Response::ListOffsets(r) = rig.ask(ListOffsetsRequest { topics, ..Default::default() })
+    else {
         panic!()
     };
     let codes: Vec<_> = r.topics[0].partitions.iter().map(|p| p.error_code).collect();
@@ -164,7 +171,8 @@ fn special_timestamp_needs_its_version() {
     let mut rig = Rig::new(&[]);
     rig.create("t", 1, &[]);
     let mut ask = |version, timestamp| {
-        let asked = ListOffsetsPartition { partition_index: 0, current_leader_epoch: -1, timestamp };
+        let asked =
+            ListOffsetsPartition { partition_index: 0, current_leader_epoch: -1, timestamp };
         let topics = vec![ListOffsetsTopic { name: "t".into(), partitions: vec![asked] }];
         let to = rig.send_in(version, ListOffsetsRequest { topics, ..Default::default() });
         // The largest timestamp needs an index lookup.
@@ -184,10 +192,13 @@ fn special_timestamp_needs_its_version() {
 fn timestamp_after_the_last_record_has_no_offset() {
     let mut rig = Rig::new(&[]);
     rig.create("t", 1, &[]);
-    let asked = ListOffsetsPartition { partition_index: 0, current_leader_epoch: -1, timestamp: 1_000 };
+    let asked =
+        ListOffsetsPartition { partition_index: 0, current_leader_epoch: -1, timestamp: 1_000 };
     let topics = vec![ListOffsetsTopic { name: "t".into(), partitions: vec![asked] }];
-    for found in [None, Some(Found { offset: Offset(7), timestamp: Timestamp(1_001), epoch: LeaderEpoch(3) })]
-    {
+    for found in [
+        None,
+        Some(Found { offset: Offset(7), timestamp: Timestamp(1_001), epoch: LeaderEpoch(3) }),
+    ] {
         let to = rig.send(ListOffsetsRequest { topics: topics.clone(), ..Default::default() });
         let (lookup, what) = rig.looks.pop().unwrap();
         assert_eq!(what, Lookup::AtOrAfter(Timestamp(1_000)));
@@ -195,7 +206,10 @@ fn timestamp_after_the_last_record_has_no_offset() {
         let Response::ListOffsets(r) = rig.answer(to) else { panic!() };
         let p = &r.topics[0].partitions[0];
         let expected = found.map_or((-1, -1, -1), |_| (1_001, 7, 3));
-        assert_eq!((p.error_code, (p.timestamp, p.offset, p.leader_epoch)), (ErrorCode::NONE, expected));
+        assert_eq!(
+            (p.error_code, (p.timestamp, p.offset, p.leader_epoch)),
+            (ErrorCode::NONE, expected)
+        );
     }
 }
 
@@ -208,7 +222,12 @@ fn followers_keep_large_batches_in_memory_only_for_consumers_in_their_rack() {
         let leader = leader_of(&trio, 0, log).expect("it has a leader");
         trio.rigs[leader].produce("t", -1, batch(&[&"x".repeat(100_000)]));
         trio.run(1_000);
-        assert!(trio.rigs.iter().all(|rig| rig.broker.log(log).is_some_and(|log| log.high().0 == 1)));
-        assert_eq!(trio.rigs.iter().filter(|rig| rig.broker.status().tail_bytes > 100_000).count(), keepers);
+        assert!(
+            trio.rigs.iter().all(|rig| rig.broker.log(log).is_some_and(|log| log.high().0 == 1))
+        );
+        assert_eq!(
+            trio.rigs.iter().filter(|rig| rig.broker.status().tail_bytes > 100_000).count(),
+            keepers
+        );
     }
 }

@@ -5,7 +5,8 @@ use crate::ids::ProducerId;
 use crate::record::BatchBuilder;
 use crate::time::Timestamp;
 use crate::wire::messages::describe_topic_partitions::{
-    DescribeTopicPartitionsRequest, DescribeTopicPartitionsRequestCursor as Cursor, TopicRequest as Asked,
+    DescribeTopicPartitionsRequest, DescribeTopicPartitionsRequestCursor as Cursor,
+    TopicRequest as Asked,
 };
 use crate::wire::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
@@ -55,14 +56,20 @@ fn page_of_topics_starts_at_the_cursor() {
 fn unknown_config_can_be_deleted_and_fixed_ones_cannot_be_set() {
     let mut rig = Rig::new(&[]);
     rig.create("t", 1, &[]);
-    let mut ask = |resource_type, resource: &str, name: &str, config_operation, value: Option<&str>| {
-        let configs =
-            vec![AlterableConfig { name: name.into(), config_operation, value: value.map(Into::into) }];
-        let resource = AlterConfigsResource { resource_type, resource_name: resource.into(), configs };
-        let request = IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false };
-        let Response::IncrementalAlterConfigs(answer) = rig.ask(request) else { panic!() };
-        answer.responses[0].error_code
-    };
+    let mut ask =
+        |resource_type, resource: &str, name: &str, config_operation, value: Option<&str>| {
+            let configs = vec![AlterableConfig {
+                name: name.into(),
+                config_operation,
+                value: value.map(Into::into),
+            }];
+            let resource =
+                AlterConfigsResource { resource_type, resource_name: resource.into(), configs };
+            let request =
+                IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false };
+            let Response::IncrementalAlterConfigs(answer) = rig.ask(request) else { panic!() };
+            answer.responses[0].error_code
+        };
     assert_eq!(ask(TOPIC, "t", "left.behind", 1, None), ErrorCode::NONE);
     assert_eq!(ask(TOPIC, "t", "left.behind", 0, Some("1")), ErrorCode::INVALID_CONFIG);
     assert_eq!(ask(TOPIC, "t", "retention.ms", 0, None), ErrorCode::INVALID_REQUEST);

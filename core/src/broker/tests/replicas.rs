@@ -1,5 +1,5 @@
-//! Three brokers with the same records: acknowledged records are on the disks of all in-sync replicas, and survive a
-//! new leader.
+//! Three brokers with the same records: acknowledged records are on the disks of all in-sync
+//! replicas, and survive a new leader.
 
 use std::collections::BTreeSet;
 
@@ -42,7 +42,8 @@ pub(super) fn leader_of(trio: &Trio, at: usize, log: LogId) -> Option<usize> {
 }
 
 pub(super) fn ends(trio: &Trio, log: LogId) -> Vec<(Offset, Offset)> {
-    let of = |rig: &Rig| rig.broker.log(log).map_or((Offset(-1), Offset(-1)), |l| (l.high(), l.end()));
+    let of =
+        |rig: &Rig| rig.broker.log(log).map_or((Offset(-1), Offset(-1)), |l| (l.high(), l.end()));
     trio.rigs.iter().map(of).collect()
 }
 
@@ -90,7 +91,8 @@ fn clients_get_no_empty_metadata_after_a_full_restart() {
     create(&mut trio, 0, "t", 1);
     (0..3).for_each(|at| trio.crash(at));
     (0..3).for_each(|at| trio.restart(at));
-    // Ask as soon as the brokers listen: some clients permanently forget every broker that a response does not name.
+    // Ask as soon as the brokers listen: some clients permanently forget every broker that a
+    // response does not name.
     let asked: Vec<_> = trio
         .rigs
         .iter_mut()
@@ -116,9 +118,15 @@ fn all_registered_brokers_are_listed_if_none_is_active() {
     let runs = rig.broker.image().brokers().iter().map(|(id, r)| (*id, r.incarnation));
     for (broker, incarnation) in runs.collect::<Vec<_>>() {
         let (next, epoch) = rig.broker.cluster.controller.position();
-        rig.broker.cluster.controller.replay(&Fact::BrokerFenced { broker, incarnation }, next, epoch);
+        rig.broker.cluster.controller.replay(
+            &Fact::BrokerFenced { broker, incarnation },
+            next,
+            epoch,
+        );
     }
-    let Response::Metadata(told) = rig.ask(MetadataRequest::default()) else { panic!("not an answer") };
+    let Response::Metadata(told) = rig.ask(MetadataRequest::default()) else {
+        panic!("not an answer")
+    };
     assert_eq!(told.brokers.iter().map(|broker| broker.node_id).collect::<Vec<_>>(), [1, 2, 3]);
 }
 
@@ -147,15 +155,19 @@ fn epoch_end_is_computed_from_the_whole_log() {
     create(&mut trio, 0, "t", 1);
     let log = trio.rigs[0].log("t", 0);
     let first = leader_of(&trio, 0, log).unwrap();
-    // A leader that has just come back may not know what was committed. Consumers must not take their records for lost.
+    // A leader that has just come back may not know what was committed. Consumers must not take
+    // their records for lost.
     trio.cut_off.insert(first);
     trio.rigs[first].produce("t", 1, batch(&["a", "b"]));
     assert_eq!(trio.rigs[first].broker.log(log).unwrap().high(), Offset(0));
     let epoch = trio.rigs[first].broker.image().partition(log).unwrap().leader_epoch.0;
-    let partition = OffsetForLeaderPartition { partition: 0, current_leader_epoch: -1, leader_epoch: epoch };
+    let partition =
+        OffsetForLeaderPartition { partition: 0, current_leader_epoch: -1, leader_epoch: epoch };
     let topics = vec![OffsetForLeaderTopic { topic: "t".into(), partitions: vec![partition] }];
     let asked = OffsetForLeaderEpochRequest { topics, ..Default::default() };
-    let Response::OffsetForLeaderEpoch(told) = trio.rigs[first].ask(asked) else { panic!("not an answer") };
+    let Response::OffsetForLeaderEpoch(told) = trio.rigs[first].ask(asked) else {
+        panic!("not an answer")
+    };
     assert_eq!(told.topics[0].partitions[0].end_offset, 2);
 }
 
@@ -174,7 +186,9 @@ fn dead_broker_is_replaced_before_its_session_ends() {
     }
     trio.run(300);
     let other = (gone + 1) % 3;
-    assert!(led.iter().all(|log| leader_of(&trio, other, *log).is_some_and(|leader| leader != gone)));
+    assert!(
+        led.iter().all(|log| leader_of(&trio, other, *log).is_some_and(|leader| leader != gone))
+    );
     // The broker comes back, and is active again.
     trio.restart(gone);
     trio.run(8_000);
@@ -188,7 +202,8 @@ fn hanging_controller_gets_no_second_session() {
     create(&mut trio, 0, "t", 3);
     let hangs = trio.leader();
     let led: Vec<LogId> = (0..3).map(|index| trio.rigs[0].log("t", index)).collect();
-    let mine = *led.iter().find(|log| leader_of(&trio, 0, **log) == Some(hangs)).expect("it leads one");
+    let mine =
+        *led.iter().find(|log| leader_of(&trio, 0, **log) == Some(hangs)).expect("it leads one");
     trio.cut_off.insert(hangs);
     let other = (hangs + 1) % 3;
     let since = trio.now;
@@ -209,7 +224,9 @@ fn every_broker_forwards_to_the_active_controller() {
     (0..3).for_each(|at| create(&mut trio, at, &format!("made-at-{at}"), 2));
     trio.run(1_000);
     for rig in &mut trio.rigs {
-        let Response::Metadata(told) = rig.ask(MetadataRequest { topics: None, ..Default::default() }) else {
+        let Response::Metadata(told) =
+            rig.ask(MetadataRequest { topics: None, ..Default::default() })
+        else {
             panic!("not an answer to Metadata")
         };
         assert_eq!(told.topics.len(), 3);
@@ -249,7 +266,8 @@ fn isolated_leader_acknowledges_nothing() {
 }
 
 pub(super) fn coordinator(trio: &mut Trio, at: usize) -> Option<usize> {
-    let request = FindCoordinatorRequest { coordinator_keys: vec!["g".into()], ..Default::default() };
+    let request =
+        FindCoordinatorRequest { coordinator_keys: vec!["g".into()], ..Default::default() };
     let to = trio.rigs[at].send(request);
     trio.run(1_000);
     let Response::FindCoordinator(told) = trio.rigs[at].answer(to) else { panic!("not an answer") };
@@ -258,7 +276,8 @@ pub(super) fn coordinator(trio: &mut Trio, at: usize) -> Option<usize> {
 }
 
 pub(super) fn commit(rig: &mut Rig, offset: i64) -> crate::broker::door::Caller {
-    let partition = commit::OffsetCommitRequestPartition { committed_offset: offset, ..Default::default() };
+    let partition =
+        commit::OffsetCommitRequestPartition { committed_offset: offset, ..Default::default() };
     rig.send(commit::OffsetCommitRequest {
         group_id: "g".into(),
         generation_id_or_member_epoch: -1,
@@ -331,7 +350,10 @@ fn producer_ids_are_unique_in_the_cluster() {
         trio.run(1_000);
         for (rig, to) in trio.rigs.iter_mut().zip(asked) {
             let Response::InitProducerId(told) = rig.answer(to) else { panic!("not an answer") };
-            assert!(told.producer_id >= 0 && seen.insert(told.producer_id), "{told:?} after {seen:?}");
+            assert!(
+                told.producer_id >= 0 && seen.insert(told.producer_id),
+                "{told:?} after {seen:?}"
+            );
         }
     }
 }
@@ -382,8 +404,8 @@ fn produce_request_during_a_handover_gets_the_new_leader() {
     let first = leader_of(&trio, 0, log).unwrap();
     trio.rigs[first].now.mono = trio.now;
     trio.rigs[first].step(Input::Stop);
-    // The hand-over is on this broker's disk and not on the others': when it is committed, a record is still being
-    // written.
+    // The hand-over is on this broker's disk and not on the others': when it is committed, a record
+    // is still being written.
     let others = [(first + 1) % 3, (first + 2) % 3];
     others.iter().for_each(|at| trio.rigs[*at].prompt = false);
     trio.run(1);
@@ -414,8 +436,8 @@ fn offset_commit_on_one_disk_is_kept_or_lost_completely() {
     create(&mut trio, 0, "t", 1);
     let found = coordinator(&mut trio, 1).or_else(|| coordinator(&mut trio, 1));
     let first = found.expect("the topic of groups is made on first use");
-    // The others receive the next commit, but do not have it on disk: nothing is acknowledged, and one of them will
-    // lead.
+    // The others receive the next commit, but do not have it on disk: nothing is acknowledged, and
+    // one of them will lead.
     let others: Vec<usize> = (0..3).filter(|at| *at != first).collect();
     let to = commit(&mut trio.rigs[first], 7);
     for at in &others {
@@ -428,7 +450,8 @@ fn offset_commit_on_one_disk_is_kept_or_lost_completely() {
     assert!(!trio.rigs[first].replies.contains_key(&to), "it is on one disk alone");
     trio.crash(first);
     for _ in 0..40 {
-        // Their disks are slow: all metadata is on disk by the end of each turn, and with it the log of the group.
+        // Their disks are slow: all metadata is on disk by the end of each turn, and with it the
+        // log of the group.
         trio.run(250);
         others.iter().for_each(|at| trio.rigs[*at].complete(&[]));
     }

@@ -1,4 +1,5 @@
-//! ACLs that change under a client, the audit log of denials, delegation tokens, and the quota on mutations.
+//! ACLs that change under a client, the audit log of denials, delegation tokens, and the quota on
+//! mutations.
 
 use super::transaction_failover::greet;
 use super::trio::Trio;
@@ -26,7 +27,10 @@ fn user(name: &str) -> Client {
 }
 
 fn renamed(is_derivable: bool) -> Client {
-    Client { former_user: Some(FormerUser { name: "former".into(), is_derivable }), ..user("present") }
+    Client {
+        former_user: Some(FormerUser { name: "former".into(), is_derivable }),
+        ..user("present")
+    }
 }
 
 fn send(rig: &mut Rig, from: Client, request: impl Into<wire::Request>) -> Caller {
@@ -41,7 +45,12 @@ fn ask(rig: &mut Rig, name: &str, request: impl Into<wire::Request>) -> Response
 }
 
 /// Creates an ACL for ann and a topic.
-fn acl(rig: &mut Rig, permission: Permission, operation: Operation, (pattern, name): (PatternType, &str)) {
+fn acl(
+    rig: &mut Rig,
+    permission: Permission,
+    operation: Operation,
+    (pattern, name): (PatternType, &str),
+) {
     let acl = m::create_acls::AclCreation {
         resource_type: ResourceType::Topic as i8,
         resource_name: name.into(),
@@ -55,7 +64,10 @@ fn acl(rig: &mut Rig, permission: Permission, operation: Operation, (pattern, na
 }
 
 fn audited(rig: &Rig, words: &str) -> usize {
-    rig.notes.iter().filter(|note| matches!(note, Note::Audit(line) if line.contains(words))).count()
+    rig.notes
+        .iter()
+        .filter(|note| matches!(note, Note::Audit(line) if line.contains(words)))
+        .count()
 }
 
 fn topics(names: &[&str]) -> m::create_topics::CreateTopicsRequest {
@@ -65,7 +77,10 @@ fn topics(names: &[&str]) -> m::create_topics::CreateTopicsRequest {
         replication_factor: 1,
         ..Default::default()
     };
-    m::create_topics::CreateTopicsRequest { topics: names.iter().map(topic).collect(), ..Default::default() }
+    m::create_topics::CreateTopicsRequest {
+        topics: names.iter().map(topic).collect(),
+        ..Default::default()
+    }
 }
 
 #[test]
@@ -73,7 +88,8 @@ fn waiting_fetch_of_a_session_gets_no_record_after_a_denial() {
     let mut rig = Rig::new(&SECURED);
     rig.create("t", 1, &[]);
     acl(&mut rig, Allow, Read, (Literal, "*"));
-    let first = m::fetch::FetchRequest { session_epoch: 0, max_wait_ms: 0, ..rig.fetch_from("t", 0) };
+    let first =
+        m::fetch::FetchRequest { session_epoch: 0, max_wait_ms: 0, ..rig.fetch_from("t", 0) };
     let Response::Fetch(opened) = ask(&mut rig, "ann", first.clone()) else { panic!() };
     let next = m::fetch::FetchRequest {
         session_id: opened.session_id,
@@ -87,8 +103,14 @@ fn waiting_fetch_of_a_session_gets_no_record_after_a_denial() {
     acl(&mut rig, Deny, Read, (Literal, "t"));
     rig.produce("t", -1, batch(&["secret"]));
     let Response::Fetch(fetched) = rig.answer(waiting) else { panic!() };
-    assert_eq!(fetched.responses[0].partitions[0].error_code, ErrorCode::TOPIC_AUTHORIZATION_FAILED);
-    assert_eq!(audited(&rig, "Read on Topic 't' denied: Fetch by client '' at 10.0.0.1 as user 'ann'"), 1);
+    assert_eq!(
+        fetched.responses[0].partitions[0].error_code,
+        ErrorCode::TOPIC_AUTHORIZATION_FAILED
+    );
+    assert_eq!(
+        audited(&rig, "Read on Topic 't' denied: Fetch by client '' at 10.0.0.1 as user 'ann'"),
+        1
+    );
 }
 
 #[test]
@@ -102,7 +124,10 @@ fn cursor_names_no_hidden_topic() {
     };
     let Response::DescribeTopicPartitions(page) = ask(&mut rig, "ann", page) else { panic!() };
     assert_eq!(page.next_cursor.unwrap().topic_name, "c");
-    assert_eq!(page.topics[0].topic_authorized_operations, 1 << Read as u8 | 1 << Operation::Describe as u8);
+    assert_eq!(
+        page.topics[0].topic_authorized_operations,
+        1 << Read as u8 | 1 << Operation::Describe as u8
+    );
 }
 
 #[test]
@@ -116,8 +141,10 @@ fn producer_id_needs_a_topic_that_no_denial_covers() {
         (Deny, (Literal, "*"), false),
     ] {
         acl(&mut rig, permission, Write, pattern);
-        let request =
-            m::init_producer_id::InitProducerIdRequest { transactional_id: None, ..Default::default() };
+        let request = m::init_producer_id::InitProducerIdRequest {
+            transactional_id: None,
+            ..Default::default()
+        };
         let Response::InitProducerId(r) = ask(&mut rig, "ann", request) else { panic!() };
         assert_eq!(r.error_code.is_none(), gets_id, "{permission:?} {pattern:?}");
     }
@@ -163,7 +190,8 @@ fn forwarded_token_belongs_to_its_user_and_begets_no_other() {
     let mut trio = Trio::with(&SECURED);
     greet(&mut trio, 0..3);
     let create = m::create_delegation_token::CreateDelegationTokenRequest::default();
-    let Response::CreateDelegationToken(token) = forward(&mut trio, user("ann"), create.clone()) else {
+    let Response::CreateDelegationToken(token) = forward(&mut trio, user("ann"), create.clone())
+    else {
         panic!()
     };
     let Response::CreateDelegationToken(second) =
@@ -182,7 +210,10 @@ fn forwarded_token_belongs_to_its_user_and_begets_no_other() {
     };
     for (by, stays) in [("bob", true), ("ann", false)] {
         forward(&mut trio, user(by), expire.clone());
-        assert!(trio.rigs.iter().all(|rig| rig.broker.scram_secret(&claimed).is_some() == stays), "{by}");
+        assert!(
+            trio.rigs.iter().all(|rig| rig.broker.scram_secret(&claimed).is_some() == stays),
+            "{by}"
+        );
     }
 }
 
@@ -190,8 +221,10 @@ fn forwarded_token_belongs_to_its_user_and_begets_no_other() {
 fn controller_counts_the_mutations_of_each_user() {
     let mut trio = Trio::new();
     greet(&mut trio, 0..3);
-    let entity =
-        vec![m::describe_client_quotas::EntityData { entity_type: "user".into(), entity_name: None }];
+    let entity = vec![m::describe_client_quotas::EntityData {
+        entity_type: "user".into(),
+        entity_name: None,
+    }];
     let ops = vec![m::alter_client_quotas::QuotaOp {
         key: "controller_mutation_rate".into(),
         value: 1.0,
@@ -204,10 +237,15 @@ fn controller_counts_the_mutations_of_each_user() {
         m::alter_client_quotas::AlterClientQuotasRequest { entries, validate_only: false },
     );
     let mut create = |name, names: &[&str]| {
-        let Response::CreateTopics(r) = forward(&mut trio, user(name), topics(names)) else { panic!() };
+        let Response::CreateTopics(r) = forward(&mut trio, user(name), topics(names)) else {
+            panic!()
+        };
         (r.throttle_time_ms, r.topics.iter().map(|t| t.error_code.0).collect::<Vec<_>>())
     };
-    assert_eq!(create("ann", &["a", "b", "c"]), (5_000, vec![0, 0, ErrorCode::THROTTLING_QUOTA_EXCEEDED.0]));
+    assert_eq!(
+        create("ann", &["a", "b", "c"]),
+        (5_000, vec![0, 0, ErrorCode::THROTTLING_QUOTA_EXCEEDED.0])
+    );
     assert_eq!(create("bob", &["c"]), (0, vec![0]));
 }
 
@@ -230,14 +268,20 @@ fn controller_matches_both_names_of_a_forwarded_user() {
     trio.run(1_000);
 
     let client = renamed(false);
-    let Response::CreateTopics(created) = forward(&mut trio, client, topics(&["a", "b", "c"])) else {
+    let Response::CreateTopics(created) = forward(&mut trio, client, topics(&["a", "b", "c"]))
+    else {
         panic!()
     };
 
-    let codes: Vec<_> = created.topics.iter().map(|topic| (topic.name.as_str(), topic.error_code)).collect();
+    let codes: Vec<_> =
+        created.topics.iter().map(|topic| (topic.name.as_str(), topic.error_code)).collect();
     assert_eq!(
         codes,
-        [("a", ErrorCode::NONE), ("b", ErrorCode::NONE), ("c", ErrorCode::TOPIC_AUTHORIZATION_FAILED)]
+        [
+            ("a", ErrorCode::NONE),
+            ("b", ErrorCode::NONE),
+            ("c", ErrorCode::TOPIC_AUTHORIZATION_FAILED)
+        ]
     );
 }
 

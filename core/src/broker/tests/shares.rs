@@ -8,7 +8,8 @@ use crate::wire::messages::share_fetch::{
     AcknowledgementBatch, FetchPartition, FetchTopic, ShareFetchRequest,
 };
 
-/// Returns a cluster in which broker 1 leads two records, and has a session that has fetched none yet.
+/// Returns a cluster in which broker 1 leads two records, and has a session that has fetched none
+/// yet.
 fn trio(tail_bytes: &'static str) -> Trio {
     let mut trio = Trio::with(&[
         ("quipu.hot.tail.bytes", tail_bytes),
@@ -23,28 +24,41 @@ fn trio(tail_bytes: &'static str) -> Trio {
     trio
 }
 
-/// Accepts a record and fetches one. Returns the result of the first, and the offset and delivery count of the second.
+/// Accepts a record and fetches one. Returns the result of the first, and the offset and delivery
+/// count of the second.
 fn fetch(trio: &mut Trio, at: usize, share_session_epoch: i32, accepts: Option<i64>) -> String {
     let accepted = accepts.map(|offset| AcknowledgementBatch {
         first_offset: offset,
         last_offset: offset,
         acknowledge_types: vec![1],
     });
-    let partitions =
-        vec![FetchPartition { partition_index: 0, acknowledgement_batches: accepted.into_iter().collect() }];
+    let partitions = vec![FetchPartition {
+        partition_index: 0,
+        acknowledgement_batches: accepted.into_iter().collect(),
+    }];
     let (topics, group_id, member_id) = (
         vec![FetchTopic { topic_id: trio.rigs[at].log("t", 0).topic, partitions }],
         Some("g".into()),
         Some("m".into()),
     );
-    let one =
-        ShareFetchRequest { max_wait_ms: 500, max_records: 1, share_acquire_mode: 1, ..Default::default() };
-    let to =
-        trio.rigs[at].send(ShareFetchRequest { group_id, member_id, share_session_epoch, topics, ..one });
+    let one = ShareFetchRequest {
+        max_wait_ms: 500,
+        max_records: 1,
+        share_acquire_mode: 1,
+        ..Default::default()
+    };
+    let to = trio.rigs[at].send(ShareFetchRequest {
+        group_id,
+        member_id,
+        share_session_epoch,
+        topics,
+        ..one
+    });
     trio.run(6_000);
     let Response::ShareFetch(r) = trio.rigs[at].answer(to) else { panic!("another answer") };
     let part = &r.responses[0].partitions[0];
-    let acquired: Vec<_> = part.acquired_records.iter().map(|a| (a.first_offset, a.delivery_count)).collect();
+    let acquired: Vec<_> =
+        part.acquired_records.iter().map(|a| (a.first_offset, a.delivery_count)).collect();
     format!("{} {acquired:?}", part.acknowledge_error_code.name())
 }
 
@@ -55,7 +69,8 @@ fn deposed_leader_neither_delivers_nor_confirms() {
     trio.cut_off.insert(0);
     trio.run(20_000);
     assert_eq!(
-        [(0, None), (1, Some(0)), (2, Some(1))].map(|(epoch, done)| fetch(&mut trio, 1, epoch, done)),
+        [(0, None), (1, Some(0)), (2, Some(1))]
+            .map(|(epoch, done)| fetch(&mut trio, 1, epoch, done)),
         ["NONE [(0, 2)]", "NONE [(1, 1)]", "NONE []"]
     );
     assert_eq!(fetch(&mut trio, 0, 2, Some(0)), "REQUEST_TIMED_OUT []");

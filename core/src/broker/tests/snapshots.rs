@@ -1,5 +1,5 @@
-//! Brokers that trim their metadata logs: a broker that has fallen behind continues from the leader's snapshot and
-//! applies it.
+//! Brokers that trim their metadata logs: a broker that has fallen behind continues from the
+//! leader's snapshot and applies it.
 
 use super::Rig;
 use super::batch;
@@ -17,7 +17,8 @@ fn metadata(rig: &Rig) -> (Offset, Offset) {
     (log.start(), log.end())
 }
 
-/// Lets all brokers but one decide more, and trim everything that is older than their last two snapshots.
+/// Lets all brokers but one decide more, and trim everything that is older than their last two
+/// snapshots.
 fn trim_without(trio: &mut Trio, away: usize) {
     for next in [100, 200, 300] {
         trio.decide(next);
@@ -27,7 +28,10 @@ fn trim_without(trio: &mut Trio, away: usize) {
     }
     let leader = trio.leader();
     assert!(metadata(&trio.rigs[leader]).0 > Offset(0));
-    assert!(metadata(&trio.rigs[away]).1 < metadata(&trio.rigs[leader]).0, "nothing follows on what it has");
+    assert!(
+        metadata(&trio.rigs[away]).1 < metadata(&trio.rigs[leader]).0,
+        "nothing follows on what it has"
+    );
 }
 
 fn same_images(trio: &Trio) {
@@ -41,7 +45,8 @@ pub(super) fn delete(trio: &mut Trio, at: usize, name: &str) {
     trio.run(1_000);
 }
 
-/// What a broker logs when it restarts its metadata log at the end of a snapshot: of the leader, or its own.
+/// What a broker logs when it restarts its metadata log at the end of a snapshot: of the leader, or
+/// its own.
 const RESTARTS_AT_THE_LEADERS: &str = "the end of the leader's snapshot";
 const RESTARTS_AT_ITS_OWN: &str = "does not continue its snapshot";
 
@@ -140,7 +145,9 @@ fn snapshot_updates_partitions_of_a_running_broker() {
     trio.run(10_000);
     assert!(told(&trio.rigs[away], RESTARTS_AT_THE_LEADERS), "{:?}", trio.rigs[away].notes);
     same_images(&trio);
-    assert!(trio.rigs[away].broker.log(goes).is_none() && !trio.rigs[away].disk.contains_key(&goes));
+    assert!(
+        trio.rigs[away].broker.log(goes).is_none() && !trio.rigs[away].disk.contains_key(&goes)
+    );
     let comes = trio.rigs[leader].log("comes", 0);
     assert!(trio.rigs[leader].broker.log(comes).is_some());
     for partition in 0..3 {
@@ -183,8 +190,10 @@ fn broker_registers_again_after_a_snapshot_with_an_older_run() {
     // This registration was sent before the current run began, and arrives late.
     let mut late = trio.rigs[away].broker.cluster.registration();
     late.incarnation ^= 1;
-    trio.rigs[leader]
-        .step(Input::Peer { from: me, message: PeerMessage::ToController(ToController::Register(late)) });
+    trio.rigs[leader].step(Input::Peer {
+        from: me,
+        message: PeerMessage::ToController(ToController::Register(late)),
+    });
     trim_without(&mut trio, away);
     trio.cut_off.clear();
     trio.run(10_000);
@@ -204,7 +213,8 @@ fn metadata_log_restarts_after_the_snapshot_is_synced() {
     trio.rigs[away].prompt = false;
     trio.rigs[away].complete(&[]);
     let is_snapshot = |op: &StoreOp| matches!(op, StoreOp::Snapshot { .. });
-    let restarts = |rig: &Rig| rig.queued.iter().any(|(_, op)| matches!(op, StoreOp::Restart { .. }));
+    let restarts =
+        |rig: &Rig| rig.queued.iter().any(|(_, op)| matches!(op, StoreOp::Restart { .. }));
     for _ in 0..400 {
         trio.run(20);
         let rig = &mut trio.rigs[away];
@@ -229,8 +239,8 @@ fn metadata_log_restarts_after_the_snapshot_is_synced() {
 fn log_that_diverges_from_its_snapshot_restarts_after_it() {
     let mut trio = Trio::new();
     let first = trio.leader();
-    // This leader appends records that no other broker receives: its log extends beyond the snapshot of the others,
-    // which it has when it stops again.
+    // This leader appends records that no other broker receives: its log extends beyond the
+    // snapshot of the others, which it has when it stops again.
     trio.cut_off.insert(first);
     (0..40).for_each(|n| trio.decide(1_000 + n));
     trio.crash(first);

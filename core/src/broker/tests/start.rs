@@ -1,4 +1,5 @@
-//! Starts on existing data: the metadata log is replayed, leader epochs advance, and stray logs are removed.
+//! Starts on existing data: the metadata log is replayed, leader epochs advance, and stray logs are
+//! removed.
 
 use super::{Rig, batch, recovered};
 use crate::broker::door::{Input, Note};
@@ -65,8 +66,14 @@ fn stray_logs_are_removed_or_set_aside_and_missing_ones_created() {
     rig.complete(&[]);
     let ops: Vec<&StoreOp> = rig.queued.iter().map(|(_, op)| op).collect();
     assert!(ops.iter().any(|op| matches!(op, StoreOp::Remove { log } if *log == stray)), "{ops:?}");
-    assert!(ops.iter().any(|op| matches!(op, StoreOp::SetAside { log } if *log == newer)), "{ops:?}");
-    assert!(ops.iter().any(|op| matches!(op, StoreOp::Create { log, .. } if *log == wanted)), "{ops:?}");
+    assert!(
+        ops.iter().any(|op| matches!(op, StoreOp::SetAside { log } if *log == newer)),
+        "{ops:?}"
+    );
+    assert!(
+        ops.iter().any(|op| matches!(op, StoreOp::Create { log, .. } if *log == wanted)),
+        "{ops:?}"
+    );
 }
 
 #[test]
@@ -79,12 +86,16 @@ fn damaged_partition_is_offline_and_reported() {
     }
     let broken = rig.log("t", 0);
     let mut logs: Vec<_> = rig.disk.iter().map(|(log, batches)| recovered(*log, batches)).collect();
-    logs.iter_mut().filter(|l| l.log == broken).for_each(|l| l.damage = Some("00.log at byte 7".into()));
+    logs.iter_mut()
+        .filter(|l| l.log == broken)
+        .for_each(|l| l.damage = Some("00.log at byte 7".into()));
     let mut next = Rig::over(&[], logs);
     next.disk = std::mem::take(&mut rig.disk);
     next.wake();
     assert!(
-        next.notes.iter().any(|n| matches!(n, Note::Warn(w) if w.contains("t-0") && w.contains("at byte 7")))
+        next.notes
+            .iter()
+            .any(|n| matches!(n, Note::Warn(w) if w.contains("t-0") && w.contains("at byte 7")))
     );
     let to = next.produce("t", 1, batch(&["b"]));
     assert_eq!(next.produced(to).error_code, ErrorCode::KAFKA_STORAGE_ERROR);
@@ -151,7 +162,11 @@ fn each_start_leads_the_metadata_log_in_a_later_epoch() {
         rig
     };
     let lost = kept(Err("quorum-state is damaged in both of its places".into()));
-    assert!(lost.notes.iter().any(|n| matches!(n, Note::Warn(w) if w.contains("quorum-state is damaged"))));
+    assert!(
+        lost.notes
+            .iter()
+            .any(|n| matches!(n, Note::Warn(w) if w.contains("quorum-state is damaged")))
+    );
     assert_eq!(epochs(&lost), [1, 2]);
     let older = ElectionState { epoch: LeaderEpoch(9), ..ElectionState::default() };
     assert_eq!(epochs(&kept(Ok(Some(older.encode().into())))), [1, 10]);
@@ -169,12 +184,16 @@ fn topic_logs_without_a_metadata_log_are_not_touched() {
 
 #[test]
 fn gap_between_snapshot_and_metadata_log_prevents_the_start() {
-    for snapshot in [None, Some((Offset(1), LeaderEpoch(0), MetadataImage::default().encode().into()))] {
+    for snapshot in
+        [None, Some((Offset(1), LeaderEpoch(0), MetadataImage::default().encode().into()))]
+    {
         let mut rig = Rig::new(&[]);
         rig.create("t", 1, &[]);
         rig.produce("t", 1, batch(&["a"]));
-        let mut logs: Vec<_> = rig.disk.iter().map(|(log, batches)| recovered(*log, batches)).collect();
-        let metadata = logs.iter_mut().find(|l| l.log == LogId::METADATA).expect("the metadata log");
+        let mut logs: Vec<_> =
+            rig.disk.iter().map(|(log, batches)| recovered(*log, batches)).collect();
+        let metadata =
+            logs.iter_mut().find(|l| l.log == LogId::METADATA).expect("the metadata log");
         (metadata.start, metadata.snapshot) = (metadata.end, snapshot);
         let mut next = Rig::over(&[], logs);
         next.prompt = false;
@@ -185,8 +204,8 @@ fn gap_between_snapshot_and_metadata_log_prevents_the_start() {
     }
 }
 
-/// A broker with the topics `t` and `u`, whose disk has a snapshot, but has lost the metadata log from the second batch
-/// on.
+/// A broker with the topics `t` and `u`, whose disk has a snapshot, but has lost the metadata log
+/// from the second batch on.
 fn behind_its_snapshot() -> (Rig, (Offset, LeaderEpoch, bytes::Bytes)) {
     let mut rig = Rig::new(&[]);
     ["t", "u"].into_iter().for_each(|topic| rig.create(topic, 1, &[]));
@@ -212,7 +231,8 @@ fn metadata_log_that_ends_before_its_snapshot_restarts_after_it() {
     let named = |w: &str| w.contains("ends at offset 1") && w.contains("restarts at offset 3");
     assert!(rig.notes.iter().any(|n| matches!(n, Note::Warn(w) if named(w))), "{:?}", rig.notes);
     rig.create("v", 1, &[]);
-    let bases: Vec<Offset> = rig.disk[&LogId::METADATA].iter().map(|b| b.header().base_offset).collect();
+    let bases: Vec<Offset> =
+        rig.disk[&LogId::METADATA].iter().map(|b| b.header().base_offset).collect();
     assert_eq!(bases, [3, 4].map(Offset), "nothing of the old log is left, and there is no gap");
     let mut next = restart_with(rig, snapshot);
     next.wake();
@@ -241,7 +261,8 @@ fn restart_of_the_metadata_log_precedes_every_append() {
 fn voter_counts_up_to_its_snapshot_while_its_log_restarts() {
     let (alone, snapshot) = behind_its_snapshot();
     let batches = &alone.disk[&LogId::METADATA];
-    let metadata = RecoveredLog { snapshot: Some(snapshot.clone()), ..recovered(LogId::METADATA, batches) };
+    let metadata =
+        RecoveredLog { snapshot: Some(snapshot.clone()), ..recovered(LogId::METADATA, batches) };
     let voters = [("node.id", "1"), ("quipu.voters", "1@a:1,2@b:1,3@c:1")];
     let mut rig = Rig::over_kept(&voters, vec![metadata], (Ok(alone.election.clone()), 42));
     rig.wake();

@@ -12,7 +12,10 @@ fn small_segments_of_coordinators_are_allowed() {
             ("offsets.topic.segment.bytes", &bytes_text),
             ("transaction.state.log.segment.bytes", &bytes_text),
         ]);
-        rig.ask(FindCoordinatorRequest { coordinator_keys: vec!["g".into()], ..Default::default() });
+        rig.ask(FindCoordinatorRequest {
+            coordinator_keys: vec!["g".into()],
+            ..Default::default()
+        });
         rig.ask(find("x"));
         for topic in ["__consumer_offsets", "__transaction_state"] {
             let config = rig.broker.cluster.topic_config(rig.log(topic, 0).topic);

@@ -1,5 +1,5 @@
-//! Throttled replicas in a cluster of three: they catch up at the configured rate, completely, and delay nobody else
-//! (KIP-73).
+//! Throttled replicas in a cluster of three: they catch up at the configured rate, completely, and
+//! delay nobody else (KIP-73).
 
 use super::trio::Trio;
 use super::{Rig, batch};
@@ -7,7 +7,9 @@ use crate::ids::{BrokerId, LogId};
 use crate::wire::messages::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
 };
-use crate::wire::messages::create_topics::{CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest};
+use crate::wire::messages::create_topics::{
+    CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest,
+};
 use crate::wire::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 use crate::wire::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
@@ -15,7 +17,8 @@ use crate::wire::messages::incremental_alter_configs::{
 use crate::wire::resource_type::{BROKER, TOPIC};
 use crate::wire::{ErrorCode, Request, Response};
 
-/// The number of batches that a new replica has to fetch, and the approximate size of each in bytes.
+/// The number of batches that a new replica has to fetch, and the approximate size of each in
+/// bytes.
 const BATCHES: i64 = 30;
 const BYTES: usize = 10_000;
 /// The rate in bytes a second: two batches.
@@ -28,14 +31,26 @@ fn ask(trio: &mut Trio, at: usize, request: impl Into<Request>) -> Response {
 }
 
 /// Alters a config, or resets it to its default.
-fn alter(trio: &mut Trio, at: usize, of: (i8, &str), config: (&str, Option<&str>)) -> (ErrorCode, String) {
+fn alter(
+    trio: &mut Trio,
+    at: usize,
+    of: (i8, &str),
+    config: (&str, Option<&str>),
+) -> (ErrorCode, String) {
     let (name, value) = config;
     let config_operation = if value.is_some() { 0 } else { 1 };
-    let config = AlterableConfig { name: name.into(), config_operation, value: value.map(str::to_string) };
-    let resource =
-        AlterConfigsResource { resource_type: of.0, resource_name: of.1.into(), configs: vec![config] };
-    let request = IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() };
-    let Response::IncrementalAlterConfigs(mut told) = ask(trio, at, request) else { panic!("not an answer") };
+    let config =
+        AlterableConfig { name: name.into(), config_operation, value: value.map(str::to_string) };
+    let resource = AlterConfigsResource {
+        resource_type: of.0,
+        resource_name: of.1.into(),
+        configs: vec![config],
+    };
+    let request =
+        IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() };
+    let Response::IncrementalAlterConfigs(mut told) = ask(trio, at, request) else {
+        panic!("not an answer")
+    };
     let told = told.responses.remove(0);
     (told.error_code, told.error_message.unwrap_or_default())
 }
@@ -60,7 +75,8 @@ fn create(trio: &mut Trio, name: &str, replicas: &[i32]) -> LogId {
     trio.rigs[0].log(name, 0)
 }
 
-/// Three brokers with two topics: `big` on brokers 1 and 2, and `other`, which broker 1 leads and broker 3 follows.
+/// Three brokers with two topics: `big` on brokers 1 and 2, and `other`, which broker 1 leads and
+/// broker 3 follows.
 fn with_much(settings: &[(&'static str, &'static str)]) -> (Trio, LogId) {
     let mut trio = Trio::with(settings);
     let log = create(&mut trio, "big", &[1, 2]);
@@ -90,7 +106,8 @@ fn is_in_sync(trio: &Trio, log: LogId) -> bool {
     state.isr.contains(&BrokerId(3))
 }
 
-/// Checks that a batch for `other` is on both its brokers and acknowledged within a few milliseconds.
+/// Checks that a batch for `other` is on both its brokers and acknowledged within a few
+/// milliseconds.
 fn the_other_is_not_held_up(trio: &mut Trio) {
     let to = trio.rigs[0].produce("other", -1, batch(&["a"]));
     trio.run(5);
@@ -154,8 +171,18 @@ fn only_named_replicas_are_throttled() {
         set(&mut trio, 0, (BROKER, at), ("follower.replication.throttled.rate", Some("1")));
     }
     // The leader is broker 1, and the follower is broker 3.
-    set(&mut trio, 0, (TOPIC, "big"), ("leader.replication.throttled.replicas", Some("0:2,0:3,1:1")));
-    set(&mut trio, 0, (TOPIC, "big"), ("follower.replication.throttled.replicas", Some("0:1,0:2,1:3")));
+    set(
+        &mut trio,
+        0,
+        (TOPIC, "big"),
+        ("leader.replication.throttled.replicas", Some("0:2,0:3,1:1")),
+    );
+    set(
+        &mut trio,
+        0,
+        (TOPIC, "big"),
+        ("follower.replication.throttled.replicas", Some("0:1,0:2,1:3")),
+    );
     move_it(&mut trio);
     trio.run(300);
     assert_eq!(end(&trio.rigs[2], log), BATCHES);
@@ -166,8 +193,10 @@ fn in_sync_replicas_are_never_throttled() {
     let mut trio = Trio::new();
     create(&mut trio, "other", &[1, 3]);
     for (side, rate) in [("leader", "0"), ("follower", "0")] {
-        let (rates, which) =
-            (format!("{side}.replication.throttled.rate"), format!("{side}.replication.throttled.replicas"));
+        let (rates, which) = (
+            format!("{side}.replication.throttled.rate"),
+            format!("{side}.replication.throttled.replicas"),
+        );
         set(&mut trio, 0, (BROKER, ""), (&rates, Some(rate)));
         set(&mut trio, 0, (TOPIC, "other"), (&which, Some("*")));
     }
@@ -179,8 +208,10 @@ fn in_sync_replicas_are_never_throttled() {
 #[test]
 fn changed_throttle_takes_effect_at_once() {
     for side in ["leader", "follower"] {
-        let (rate, which) =
-            (format!("{side}.replication.throttled.rate"), format!("{side}.replication.throttled.replicas"));
+        let (rate, which) = (
+            format!("{side}.replication.throttled.rate"),
+            format!("{side}.replication.throttled.replicas"),
+        );
         let ways: [((i8, &str), &str, Option<&str>); 4] = [
             ((BROKER, ""), &rate, None),
             ((BROKER, ""), &rate, Some("100000000")),
@@ -227,7 +258,9 @@ fn throttles_are_described_and_invalid_ones_refused() {
             configuration_keys: Some(vec![name.into()]),
         };
         let request = DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
-        let Response::DescribeConfigs(told) = ask(&mut trio, 0, request) else { panic!("not an answer") };
+        let Response::DescribeConfigs(told) = ask(&mut trio, 0, request) else {
+            panic!("not an answer")
+        };
         let config = &told.results[0].configs[0];
         (config.value.clone(), config.config_source, config.read_only)
     };

@@ -9,7 +9,8 @@ use crate::wire::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
 use crate::wire::messages::offset_fetch::{
-    OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics, OffsetFetchResponseTopics,
+    OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics,
+    OffsetFetchResponseTopics,
 };
 use crate::wire::messages::produce::TopicProduceResponse;
 use crate::wire::{ApiKey, ErrorCode, Response};
@@ -19,9 +20,12 @@ const NOWHERE: TopicId = TopicId([7; 16]);
 fn produce_by_id(rig: &mut Rig, id: TopicId, partition: i32) -> TopicProduceResponse {
     let partitions = vec![(partition, Ok(batch(&["a"])))];
     let topics = vec![ProduceTopic { name: String::new(), id: Some(id), partitions }];
-    let produce = Produce { transactional_id: None, acks: -1, timeout_ms: 1_000, frame_bytes: 0, topics };
+    let produce =
+        Produce { transactional_id: None, acks: -1, timeout_ms: 1_000, frame_bytes: 0, topics };
     let asked = rig.send_as("test", Request::Produce(produce), Dialect::of(ApiKey::Produce, 13));
-    let Response::Produce(mut answer) = rig.answer(asked) else { panic!("not an answer to Produce") };
+    let Response::Produce(mut answer) = rig.answer(asked) else {
+        panic!("not an answer to Produce")
+    };
     answer.responses.remove(0)
 }
 
@@ -30,11 +34,15 @@ fn produce_finds_topics_by_id() {
     let mut rig = Rig::new(&[]);
     rig.create("t", 1, &[]);
     let id = rig.log("t", 0).topic;
-    let told = |answer: TopicProduceResponse| (answer.topic_id, answer.partition_responses[0].error_code);
+    let told =
+        |answer: TopicProduceResponse| (answer.topic_id, answer.partition_responses[0].error_code);
     assert_eq!(told(produce_by_id(&mut rig, id, 0)), (id, ErrorCode::NONE));
     assert_eq!(told(produce_by_id(&mut rig, id, 5)), (id, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
     for unknown in [NOWHERE, TopicId::ZERO] {
-        assert_eq!(told(produce_by_id(&mut rig, unknown, 0)), (unknown, ErrorCode::UNKNOWN_TOPIC_ID));
+        assert_eq!(
+            told(produce_by_id(&mut rig, unknown, 0)),
+            (unknown, ErrorCode::UNKNOWN_TOPIC_ID)
+        );
     }
 }
 
@@ -53,7 +61,8 @@ fn recreated_topic_gets_no_records_for_the_old_one() {
 }
 
 fn commit(rig: &mut Rig, version: i16, topics: &[(&str, TopicId)]) -> Vec<(TopicId, ErrorCode)> {
-    let partitions = vec![OffsetCommitRequestPartition { committed_offset: 5, ..Default::default() }];
+    let partitions =
+        vec![OffsetCommitRequestPartition { committed_offset: 5, ..Default::default() }];
     let topic = |(name, topic_id): &(&str, TopicId)| OffsetCommitRequestTopic {
         name: name.to_string(),
         topic_id: *topic_id,
@@ -87,8 +96,9 @@ fn offsets_are_committed_and_fetched_by_topic_id() {
     let told = commit(&mut rig, 10, &[("", NOWHERE), ("", id)]);
     assert_eq!(told, [(id, ErrorCode::NONE), (NOWHERE, ErrorCode::UNKNOWN_TOPIC_ID)]);
     let shown = |found: Vec<OffsetFetchResponseTopics>| -> Vec<_> {
-        let shown =
-            found.iter().map(|t| (t.topic_id, t.partitions[0].committed_offset, t.partitions[0].error_code));
+        let shown = found
+            .iter()
+            .map(|t| (t.topic_id, t.partitions[0].committed_offset, t.partitions[0].error_code));
         shown.collect()
     };
     assert_eq!(
@@ -104,5 +114,8 @@ fn offset_commit_9_ignores_topic_ids() {
     rig.create("t", 1, &[]);
     rig.create("__consumer_offsets", 1, &[]);
     assert_eq!(commit(&mut rig, 9, &[("t", NOWHERE)])[0].1, ErrorCode::NONE);
-    assert_eq!(commit(&mut rig, 9, &[("nowhere", NOWHERE)])[0].1, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+    assert_eq!(
+        commit(&mut rig, 9, &[("nowhere", NOWHERE)])[0].1,
+        ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
+    );
 }

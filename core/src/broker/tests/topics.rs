@@ -14,7 +14,8 @@ use crate::wire::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchRequest
 use crate::wire::{ApiKey, ErrorCode, Response};
 
 fn named(names: &[&str], creates: bool) -> MetadataRequest {
-    let topic = |name: &&str| MetadataRequestTopic { name: Some(name.to_string()), ..Default::default() };
+    let topic =
+        |name: &&str| MetadataRequestTopic { name: Some(name.to_string()), ..Default::default() };
     MetadataRequest {
         topics: Some(names.iter().map(topic).collect()),
         allow_auto_topic_creation: creates,
@@ -29,7 +30,8 @@ fn metadata(rig: &mut Rig, request: MetadataRequest) -> MetadataResponse {
 
 fn delete(rig: &mut Rig, name: &str) -> ErrorCode {
     let topics = vec![DeleteTopicState { name: Some(name.into()), ..Default::default() }];
-    let Response::DeleteTopics(r) = rig.ask(DeleteTopicsRequest { topics, ..Default::default() }) else {
+    let Response::DeleteTopics(r) = rig.ask(DeleteTopicsRequest { topics, ..Default::default() })
+    else {
         panic!()
     };
     r.responses[0].error_code
@@ -42,10 +44,20 @@ fn topic_is_created_automatically_if_allowed() {
         metadata(&mut rig, named(&["a"], false)).topics[0].error_code,
         ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
     );
-    assert_eq!(metadata(&mut rig, named(&["a"], true)).topics[0].error_code, ErrorCode::LEADER_NOT_AVAILABLE);
+    assert_eq!(
+        metadata(&mut rig, named(&["a"], true)).topics[0].error_code,
+        ErrorCode::LEADER_NOT_AVAILABLE
+    );
     let found = metadata(&mut rig, named(&["a"], true));
-    assert_eq!((found.topics[0].error_code, found.topics[0].partitions[0].leader_id), (ErrorCode::NONE, 1));
-    assert!(!found.topics[0].topic_id.is_zero() && found.cluster_id.is_some() && found.controller_id == 1);
+    assert_eq!(
+        (found.topics[0].error_code, found.topics[0].partitions[0].leader_id),
+        (ErrorCode::NONE, 1)
+    );
+    assert!(
+        !found.topics[0].topic_id.is_zero()
+            && found.cluster_id.is_some()
+            && found.controller_id == 1
+    );
     let mut strict = Rig::new(&[("auto.create.topics.enable", "false")]);
     assert_eq!(
         metadata(&mut strict, named(&["a"], true)).topics[0].error_code,
@@ -57,7 +69,10 @@ fn topic_is_created_automatically_if_allowed() {
 fn null_requests_all_topics() {
     let mut rig = Rig::new(&[]);
     rig.create("a", 1, &[]);
-    assert_eq!(metadata(&mut rig, MetadataRequest { topics: None, ..Default::default() }).topics.len(), 1);
+    assert_eq!(
+        metadata(&mut rig, MetadataRequest { topics: None, ..Default::default() }).topics.len(),
+        1
+    );
     assert_eq!(metadata(&mut rig, named(&[], false)).topics.len(), 0);
     let oldest = Dialect::of(ApiKey::Metadata, 0);
     let to = rig.send_as("old", crate::broker::door::Request::Api(named(&[], true).into()), oldest);
@@ -96,7 +111,8 @@ fn added_partitions_are_writable_at_once() {
     let mut rig = Rig::new(&[]);
     rig.create("t", 1, &[]);
     let topics = vec![CreatePartitionsTopic { name: "t".into(), count: 3, assignments: None }];
-    let Response::CreatePartitions(r) = rig.ask(CreatePartitionsRequest { topics, ..Default::default() })
+    let Response::CreatePartitions(r) =
+        rig.ask(CreatePartitionsRequest { topics, ..Default::default() })
     else {
         panic!()
     };
@@ -112,7 +128,8 @@ fn delete_records_moves_the_log_start() {
     let ask = |rig: &mut Rig, offset| {
         let partitions = vec![DeleteRecordsPartition { partition_index: 0, offset }];
         let topics = vec![DeleteRecordsTopic { name: "t".into(), partitions }];
-        let Response::DeleteRecords(r) = rig.ask(DeleteRecordsRequest { topics, ..Default::default() })
+        let Response::DeleteRecords(r) =
+            rig.ask(DeleteRecordsRequest { topics, ..Default::default() })
         else {
             panic!()
         };
@@ -159,7 +176,8 @@ fn producer_ids_are_unique_over_restarts() {
     let mut next = Rig::over(&[], logs);
     next.disk = std::mem::take(&mut rig.disk);
     next.wake();
-    let mut all: Vec<i64> = first.into_iter().chain((0..10).map(|_| new_producer_id(&mut next))).collect();
+    let mut all: Vec<i64> =
+        first.into_iter().chain((0..10).map(|_| new_producer_id(&mut next))).collect();
     all.sort_unstable();
     all.dedup();
     assert_eq!(all.len(), 1510);
@@ -208,7 +226,8 @@ fn groups_are_spread_over_all_partitions_of_their_topic() {
     for partitions in [3, 80] {
         let mut rig = Rig::new(&[]);
         rig.create("__consumer_offsets", partitions, &[]);
-        let fetch = OffsetFetchRequestGroup { group_id: "g".into(), topics: None, ..Default::default() };
+        let fetch =
+            OffsetFetchRequestGroup { group_id: "g".into(), topics: None, ..Default::default() };
         let Response::OffsetFetch(r) =
             rig.ask(OffsetFetchRequest { groups: vec![fetch], ..Default::default() })
         else {

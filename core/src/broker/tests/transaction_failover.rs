@@ -159,7 +159,8 @@ fn next_coordinator_writes_the_markers_of_a_committed_decision() {
         world.trio.run(12_000);
         assert_ne!(world.leader(None), before);
         assert_eq!(world.ends(), (2, 2));
-        let aborted = world.trio.rigs[world.leader(Some(0))].broker.log(world.log).expect("it leads it");
+        let aborted =
+            world.trio.rigs[world.leader(Some(0))].broker.log(world.log).expect("it leads it");
         assert_eq!(aborted.aborted(Offset(0), Offset(2)).len(), usize::from(!committed));
         world.begin(1);
     }
@@ -207,18 +208,21 @@ fn marker_that_arrives_late_does_not_end_the_next_transaction() {
 }
 
 #[test]
-fn write_is_refused_if_its_transaction_ends_while_the_coordinator_is_asked_about_another_partition() {
+fn write_is_refused_if_its_transaction_ends_while_the_coordinator_is_asked_about_another_partition()
+{
     let mut world = World::new();
     let (leader, coordinator) = (world.leader(Some(0)), world.leader(None));
     create(&mut world.trio, leader, "s", 3);
-    let is_here =
-        |p: &i32| leader_of(&world.trio, leader, world.trio.rigs[leader].log("s", *p)) == Some(leader);
+    let is_here = |p: &i32| {
+        leader_of(&world.trio, leader, world.trio.rigs[leader].log("s", *p)) == Some(leader)
+    };
     let other = (0..3).find(is_here).expect("each broker leads one");
     world.begin(0);
     let Request::Produce(mut writes) = produce("x", batch(world.by, 1, "late")) else { panic!() };
     let partitions = vec![(other, Ok(batch(world.by, 0, "late")))];
     writes.topics.push(ProduceTopic { name: "s".into(), id: None, partitions });
-    // Partition 0 of t is in the transaction already, so the question is about the other partition only.
+    // Partition 0 of t is in the transaction already, so the question is about the other partition
+    // only.
     world.trio.loses_requests = true;
     let dialect = Dialect::of(ApiKey::Produce, 11);
     let to = world.trio.rigs[leader].send_as("test", Request::Produce(writes), dialect);
@@ -232,7 +236,8 @@ fn write_is_refused_if_its_transaction_ends_while_the_coordinator_is_asked_about
     world.trio.rigs[coordinator].step(Input::Peer { from, message: question });
     world.trio.run(1_000);
     let Response::Produce(r) = world.trio.rigs[leader].answer(to) else { panic!() };
-    let codes: Vec<ErrorCode> = r.responses.iter().map(|t| t.partition_responses[0].error_code).collect();
+    let codes: Vec<ErrorCode> =
+        r.responses.iter().map(|t| t.partition_responses[0].error_code).collect();
     assert_eq!(codes, [ErrorCode::NOT_ENOUGH_REPLICAS, ErrorCode::TRANSACTION_ABORTABLE]);
     assert_eq!(world.ends(), (2, 2), "nothing hangs");
 }

@@ -8,7 +8,9 @@ use crate::wire::dialect::Dialect;
 use crate::wire::messages::describe_producers::{DescribeProducersRequest, TopicRequest};
 use crate::wire::messages::describe_transactions::DescribeTransactionsRequest;
 use crate::wire::messages::fetch::FetchRequest;
-use crate::wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
+use crate::wire::messages::list_offsets::{
+    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
+};
 use crate::wire::messages::offset_fetch::OffsetFetchRequestTopics;
 use crate::wire::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup};
 use crate::wire::records::Records;
@@ -37,10 +39,11 @@ impl Rig {
         assert_eq!(self.write("x", batch(by, sequence, value)), NONE);
     }
 
-    /// Reads the topic t with `read_committed`. Returns the number of batches, the last stable offset, and the first
-    /// offsets of aborted transactions.
+    /// Reads the topic t with `read_committed`. Returns the number of batches, the last stable
+    /// offset, and the first offsets of aborted transactions.
     fn read_committed(&mut self) -> (usize, i64, Vec<i64>) {
-        let request = FetchRequest { isolation_level: 1, max_wait_ms: 0, ..self.fetch_from("t", 0) };
+        let request =
+            FetchRequest { isolation_level: 1, max_wait_ms: 0, ..self.fetch_from("t", 0) };
         let Response::Fetch(mut r) = self.ask(request) else { panic!() };
         let data = r.responses.remove(0).partitions.remove(0);
         let Some(Records::Held(chunks)) = data.records else { panic!("the records are in memory") };
@@ -59,10 +62,14 @@ impl Rig {
 
     /// Returns the committed offset of the group g in the topic t, and its error.
     fn offset(&mut self, require_stable: bool) -> (ErrorCode, i64) {
-        let topic =
-            OffsetFetchRequestTopics { name: "t".into(), partition_indexes: vec![0], ..Default::default() };
+        let topic = OffsetFetchRequestTopics {
+            name: "t".into(),
+            partition_indexes: vec![0],
+            ..Default::default()
+        };
         let topics = Some(vec![topic]);
-        let groups = vec![OffsetFetchRequestGroup { group_id: "g".into(), topics, ..Default::default() }];
+        let groups =
+            vec![OffsetFetchRequestGroup { group_id: "g".into(), topics, ..Default::default() }];
         let request = OffsetFetchRequest { groups, require_stable, ..Default::default() };
         let Response::OffsetFetch(r) = self.ask_in(9, request) else { panic!() };
         let partition = &r.groups[0].topics[0].partitions[0];
@@ -83,7 +90,8 @@ fn committed_readers_stop_at_the_open_transaction() {
     assert_eq!(rig.read_committed(), (0, 0, vec![]));
     assert_eq!((rig.latest(1), rig.latest(0)), (0, 1));
     let topic = TopicRequest { name: "t".into(), partition_indexes: vec![0] };
-    let Response::DescribeProducers(r) = rig.ask(DescribeProducersRequest { topics: vec![topic] }) else {
+    let Response::DescribeProducers(r) = rig.ask(DescribeProducersRequest { topics: vec![topic] })
+    else {
         panic!()
     };
     assert_eq!(r.topics[0].partitions[0].active_producers[0].current_txn_start_offset, 0);
@@ -108,7 +116,8 @@ fn late_batch_does_not_begin_a_transaction() {
     rig.begin(by, 0, "a");
     assert_eq!(error(rig.ask_in(4, end("x", by, false))), NONE);
     assert_eq!(rig.write("x", batch(by, 1, "late")), ErrorCode::TRANSACTION_ABORTABLE);
-    let to = rig.send_as("test", produce("x", batch(by, 1, "late")), Dialect::of(ApiKey::Produce, 10));
+    let to =
+        rig.send_as("test", produce("x", batch(by, 1, "late")), Dialect::of(ApiKey::Produce, 10));
     assert_eq!(error(rig.answer(to)), ErrorCode::INVALID_TXN_STATE, "old clients know no other");
     assert_eq!(rig.read_committed(), (2, 2, vec![0]), "nothing hangs");
 }
@@ -120,7 +129,8 @@ fn batch_that_arrives_behind_its_marker_is_refused() {
     rig.prompt = false;
     // The decision and the marker are written before the disk confirms anything to the coordinator.
     let ending = rig.send_in(4, end("x", by, false));
-    let late = rig.send_as("test", produce("x", batch(by, 0, "late")), Dialect::of(ApiKey::Produce, 11));
+    let late =
+        rig.send_as("test", produce("x", batch(by, 0, "late")), Dialect::of(ApiKey::Produce, 11));
     rig.prompt = true;
     rig.complete(&[]);
     rig.pass_ms(100);
@@ -185,7 +195,11 @@ fn offsets_in_a_transaction_count_once_it_is_committed() {
         assert_eq!(rig.offset(true), (ErrorCode::UNSTABLE_OFFSET_COMMIT, -1));
         rig = restart(rig);
         rig.wake();
-        assert_eq!(rig.offset(true), (ErrorCode::UNSTABLE_OFFSET_COMMIT, -1), "also after a restart");
+        assert_eq!(
+            rig.offset(true),
+            (ErrorCode::UNSTABLE_OFFSET_COMMIT, -1),
+            "also after a restart"
+        );
         assert_eq!(error(rig.ask_in(4, end("x", by, committed))), NONE);
         assert_eq!(rig.offset(true), (NONE, seen));
     }

@@ -12,7 +12,9 @@ use crate::peer::frame;
 use crate::peer::message::PeerMessage;
 use crate::storage::ops::RecoveredLog;
 use crate::time::Instant;
-use crate::wire::messages::create_topics::{CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest};
+use crate::wire::messages::create_topics::{
+    CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest,
+};
 
 /// Runs with lower numbers are the first ones of their brokers.
 const FIRST_RESTART: u64 = 1_000;
@@ -22,8 +24,8 @@ pub(super) struct Trio {
     pub(super) rigs: Vec<Rig>,
     /// The number of brokers that vote: the first ones.
     voters: usize,
-    /// Pairs of brokers of which the second has sent a message to the first since that started. The first can answer,
-    /// even if it knows no address.
+    /// Pairs of brokers of which the second has sent a message to the first since that started. The
+    /// first can answer, even if it knows no address.
     greeted: BTreeSet<(usize, usize)>,
     pub(super) down: BTreeSet<usize>,
     /// Brokers that run, but whose messages are not delivered in either direction.
@@ -58,14 +60,16 @@ fn start(
     let new = if run < FIRST_RESTART { [at as u8 + 1; 16] } else { u128::from(run).to_le_bytes() };
     let directory = before.as_ref().map_or(new, |rig| rig.broker.cluster.identity.directory_id);
     let starts = before.as_ref().map_or_else(Default::default, |rig| rig.starts.clone());
-    let (disk, election, snapshot, metadata_start) = before
-        .map_or_else(Default::default, |rig| (rig.disk, rig.election, rig.snapshot, rig.metadata_start));
+    let (disk, election, snapshot, metadata_start) = before.map_or_else(Default::default, |rig| {
+        (rig.disk, rig.election, rig.snapshot, rig.metadata_start)
+    });
     let mut logs: Vec<RecoveredLog> = disk.iter().map(|(log, all)| recovered(*log, all)).collect();
     for log in &mut logs {
         log.start = log.start.max(starts.get(&log.log).copied().unwrap_or_default());
     }
     for log in logs.iter_mut().filter(|log| log.log == LogId::METADATA) {
-        let left = disk[&LogId::METADATA].iter().filter(|b| b.header().base_offset >= metadata_start);
+        let left =
+            disk[&LogId::METADATA].iter().filter(|b| b.header().base_offset >= metadata_start);
         *log = recovered(LogId::METADATA, &left.cloned().collect::<Vec<_>>());
         (log.start, log.end) = (metadata_start, log.end.max(metadata_start));
         log.segments[0].base = metadata_start;
@@ -74,7 +78,8 @@ fn start(
     let all = all.join(",");
     let more: Vec<(&str, String)> =
         more.iter().map(|(name, value)| (*name, value.replace("{id}", &id))).collect();
-    let mut settings = vec![("node.id", id.as_str()), ("quipu.voters", &all), ("quipu.peer.listen", &own)];
+    let mut settings =
+        vec![("node.id", id.as_str()), ("quipu.voters", &all), ("quipu.peer.listen", &own)];
     settings.extend(more.iter().map(|(name, value)| (*name, value.as_str())));
     let mut rig = Rig::in_directory(&settings, logs, (Ok(election.clone()), run), directory);
     rig.addresses = (1..=voters).map(|id| (BrokerId(id as i32), address(id))).collect();
@@ -178,7 +183,8 @@ impl Trio {
                 let knows = self.rigs[at].addresses.get(&to) == Some(&address(to.0 as usize));
                 let to = to.0 as usize - 1;
                 let is_lost = self.unheard == Some((at, to))
-                    || self.uninformed == Some((at, to)) && matches!(message, PeerMessage::Quorum(_))
+                    || self.uninformed == Some((at, to))
+                        && matches!(message, PeerMessage::Quorum(_))
                     || self.loses_requests && matches!(message, PeerMessage::Request { .. });
                 if self.loses_requests && matches!(message, PeerMessage::Request { .. }) {
                     self.lost_requests.push(message.clone());
@@ -200,7 +206,9 @@ impl Trio {
     }
 
     pub(super) fn leader(&self) -> usize {
-        let leads = |at: &usize| self.rigs[*at].broker.cluster.quorum.as_ref().is_some_and(|q| q.is_leader());
+        let leads = |at: &usize| {
+            self.rigs[*at].broker.cluster.quorum.as_ref().is_some_and(|q| q.is_leader())
+        };
         let leaders: Vec<usize> = self.up().into_iter().filter(leads).collect();
         assert_eq!(leaders.len(), 1, "one of them leads");
         leaders[0]
@@ -215,7 +223,11 @@ impl Trio {
     pub(super) fn decide(&mut self, next: i64) {
         let leader = self.leader();
         self.act(leader, |broker, turn| {
-            broker.cluster.decide(&mut broker.logs, turn, vec![Fact::ProducerIdsAllocated { next }]);
+            broker.cluster.decide(
+                &mut broker.logs,
+                turn,
+                vec![Fact::ProducerIdsAllocated { next }],
+            );
         });
     }
 
@@ -237,7 +249,10 @@ impl Trio {
     }
 
     pub(super) fn known(&self) -> Vec<i64> {
-        self.rigs.iter().map(|rig| rig.broker.cluster.controller.image().next_producer_id()).collect()
+        self.rigs
+            .iter()
+            .map(|rig| rig.broker.cluster.controller.image().next_producer_id())
+            .collect()
     }
 
     pub(super) fn crash(&mut self, at: usize) {

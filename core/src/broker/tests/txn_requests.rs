@@ -5,7 +5,9 @@ use crate::ids::ProducerId;
 use crate::record::{Batch, BatchBuilder};
 use crate::time::Timestamp;
 use crate::wire::messages::add_offsets_to_txn::AddOffsetsToTxnRequest;
-use crate::wire::messages::add_partitions_to_txn::{AddPartitionsToTxnRequest, AddPartitionsToTxnTopic};
+use crate::wire::messages::add_partitions_to_txn::{
+    AddPartitionsToTxnRequest, AddPartitionsToTxnTopic,
+};
 use crate::wire::messages::end_txn::EndTxnRequest;
 use crate::wire::messages::find_coordinator::FindCoordinatorRequest;
 use crate::wire::messages::init_producer_id::InitProducerIdRequest;
@@ -36,13 +38,21 @@ pub(super) fn add(id: &str, by: Identity, topic: &str) -> AddPartitionsToTxnRequ
         v3_and_below_transactional_id: id.into(),
         v3_and_below_producer_id: by.0,
         v3_and_below_producer_epoch: by.1,
-        v3_and_below_topics: vec![AddPartitionsToTxnTopic { name: topic.into(), partitions: vec![0] }],
+        v3_and_below_topics: vec![AddPartitionsToTxnTopic {
+            name: topic.into(),
+            partitions: vec![0],
+        }],
         ..Default::default()
     }
 }
 
 pub(super) fn end(id: &str, by: Identity, committed: bool) -> EndTxnRequest {
-    EndTxnRequest { transactional_id: id.into(), producer_id: by.0, producer_epoch: by.1, committed }
+    EndTxnRequest {
+        transactional_id: id.into(),
+        producer_id: by.0,
+        producer_epoch: by.1,
+        committed,
+    }
 }
 
 pub(super) fn add_offsets(id: &str, by: Identity, group: &str) -> AddOffsetsToTxnRequest {
@@ -55,8 +65,14 @@ pub(super) fn add_offsets(id: &str, by: Identity, group: &str) -> AddOffsetsToTx
 }
 
 /// Commits an offset of partition 0 of the topic t.
-pub(super) fn commit_offset(id: &str, by: Identity, group: &str, offset: i64) -> TxnOffsetCommitRequest {
-    let partition = TxnOffsetCommitRequestPartition { committed_offset: offset, ..Default::default() };
+pub(super) fn commit_offset(
+    id: &str,
+    by: Identity,
+    group: &str,
+    offset: i64,
+) -> TxnOffsetCommitRequest {
+    let partition =
+        TxnOffsetCommitRequestPartition { committed_offset: offset, ..Default::default() };
     TxnOffsetCommitRequest {
         transactional_id: id.into(),
         group_id: group.into(),
@@ -68,22 +84,34 @@ pub(super) fn commit_offset(id: &str, by: Identity, group: &str, offset: i64) ->
 }
 
 pub(super) fn batch(by: Identity, sequence: i32, value: &str) -> Batch {
-    let mut builder = BatchBuilder::new().producer(ProducerId(by.0), by.1, sequence).transactional();
+    let mut builder =
+        BatchBuilder::new().producer(ProducerId(by.0), by.1, sequence).transactional();
     builder.push(Timestamp(1_700_000_000_000), None, Some(value.as_bytes()));
     builder.build()
 }
 
 /// Produces a batch to partition 0 of the topic t.
 pub(super) fn produce(id: &str, batch: Batch) -> Request {
-    let topics = vec![ProduceTopic { name: "t".into(), id: None, partitions: vec![(0, Ok(batch))] }];
+    let topics =
+        vec![ProduceTopic { name: "t".into(), id: None, partitions: vec![(0, Ok(batch))] }];
     let transactional_id = Some(id.into());
-    Request::Produce(Produce { transactional_id, acks: -1, timeout_ms: 1_000, frame_bytes: 0, topics })
+    Request::Produce(Produce {
+        transactional_id,
+        acks: -1,
+        timeout_ms: 1_000,
+        frame_bytes: 0,
+        topics,
+    })
 }
 
 /// Returns the producer in a response to InitProducerId, or the error.
 pub(super) fn identity(response: Response) -> Result<Identity, ErrorCode> {
     let Response::InitProducerId(r) = response else { panic!("{response:?}") };
-    if r.error_code == ErrorCode::NONE { Ok((r.producer_id, r.producer_epoch)) } else { Err(r.error_code) }
+    if r.error_code == ErrorCode::NONE {
+        Ok((r.producer_id, r.producer_epoch))
+    } else {
+        Err(r.error_code)
+    }
 }
 
 /// Returns the error of the first part of a response.

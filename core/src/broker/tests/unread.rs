@@ -23,8 +23,12 @@ fn failed_reads_for_a_follower_are_retried_and_reported_rarely() {
     trio.restart(behind);
     trio.run(5_000);
     let (_, tried) = trio.rigs[leader].unreadable.take().expect("set above");
-    assert!((2..=60).contains(&tried), "tried {tried} times in five seconds, with a backoff of 100 ms");
-    let said = |note: &&Note| matches!(note, Note::Warn(w) if w.contains("cannot be read for a follower"));
+    assert!(
+        (2..=60).contains(&tried),
+        "tried {tried} times in five seconds, with a backoff of 100 ms"
+    );
+    let said =
+        |note: &&Note| matches!(note, Note::Warn(w) if w.contains("cannot be read for a follower"));
     assert_eq!(trio.rigs[leader].notes.iter().filter(said).count(), 5, "and no more");
     assert!(ends(&trio, log)[behind].1 < Offset(5));
     trio.run(1_000);

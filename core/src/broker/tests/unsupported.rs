@@ -17,7 +17,9 @@ use crate::wire::messages::describe_configs::{DescribeConfigsRequest, DescribeCo
 use crate::wire::messages::describe_delegation_token::DescribeDelegationTokenRequest;
 use crate::wire::messages::describe_producers::{DescribeProducersRequest, TopicRequest};
 use crate::wire::messages::describe_topic_partitions::DescribeTopicPartitionsRequest;
-use crate::wire::messages::describe_user_scram_credentials::{DescribeUserScramCredentialsRequest, UserName};
+use crate::wire::messages::describe_user_scram_credentials::{
+    DescribeUserScramCredentialsRequest, UserName,
+};
 use crate::wire::messages::get_telemetry_subscriptions::GetTelemetrySubscriptionsRequest;
 use crate::wire::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
@@ -38,7 +40,11 @@ fn acl_requests_report_the_missing_authorizer() {
     let Response::CreateAcls(created) = rig.ask(CreateAclsRequest { creations }) else { panic!() };
     let filters = vec![DeleteAclsFilter::default(); 2];
     let Response::DeleteAcls(deleted) = rig.ask(DeleteAclsRequest { filters }) else { panic!() };
-    assert_eq!((created.results.len(), deleted.filter_results.len()), (3, 2), "one answer for each");
+    assert_eq!(
+        (created.results.len(), deleted.filter_results.len()),
+        (3, 2),
+        "one answer for each"
+    );
     assert!(created.results.iter().all(|r| r.error_code == ErrorCode::SECURITY_DISABLED));
     assert!(deleted.filter_results.iter().all(|r| r.error_code == ErrorCode::SECURITY_DISABLED));
 }
@@ -46,10 +52,13 @@ fn acl_requests_report_the_missing_authorizer() {
 #[test]
 fn unauthenticated_connection_gets_no_tokens() {
     let mut rig = Rig::new(&[]);
-    let Response::CreateDelegationToken(made) = rig.ask(CreateDelegationTokenRequest::default()) else {
+    let Response::CreateDelegationToken(made) = rig.ask(CreateDelegationTokenRequest::default())
+    else {
         panic!()
     };
-    let Response::DescribeDelegationToken(shown) = rig.ask(DescribeDelegationTokenRequest::default()) else {
+    let Response::DescribeDelegationToken(shown) =
+        rig.ask(DescribeDelegationTokenRequest::default())
+    else {
         panic!()
     };
     let refused = ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED;
@@ -60,7 +69,9 @@ fn unauthenticated_connection_gets_no_tokens() {
 fn topic_page_has_authorized_operations() {
     let mut rig = Rig::new(&[]);
     rig.create("t", 1, &[]);
-    let Response::DescribeTopicPartitions(page) = rig.ask(DescribeTopicPartitionsRequest::default()) else {
+    let Response::DescribeTopicPartitions(page) =
+        rig.ask(DescribeTopicPartitionsRequest::default())
+    else {
         panic!()
     };
     let [read, write, create] = [3, 4, 5].map(|operation| 1 << operation);
@@ -93,7 +104,10 @@ fn unknown_transaction_state_is_returned() {
     else {
         panic!()
     };
-    assert_eq!((told.unknown_state_filters, told.transaction_states.len()), (vec!["Gone".to_owned()], 0));
+    assert_eq!(
+        (told.unknown_state_filters, told.transaction_states.len()),
+        (vec!["Gone".to_owned()], 0)
+    );
 }
 
 #[test]
@@ -120,7 +134,8 @@ fn replica_stays_in_the_only_log_directory() {
     let mut moved = |path: &str, partition| {
         let topic = AlterReplicaLogDirTopic { name: "t".into(), partitions: vec![partition] };
         let dir = AlterReplicaLogDir { path: path.into(), topics: vec![topic] };
-        let Response::AlterReplicaLogDirs(told) = rig.ask(AlterReplicaLogDirsRequest { dirs: vec![dir] })
+        let Response::AlterReplicaLogDirs(told) =
+            rig.ask(AlterReplicaLogDirsRequest { dirs: vec![dir] })
         else {
             panic!()
         };
@@ -135,7 +150,8 @@ fn replica_stays_in_the_only_log_directory() {
 fn features_have_valid_levels() {
     let mut rig = Rig::new(&[]);
     let mut update = |feature: &str, max_version_level| {
-        let update = FeatureUpdateKey { feature: feature.into(), max_version_level, ..Default::default() };
+        let update =
+            FeatureUpdateKey { feature: feature.into(), max_version_level, ..Default::default() };
         let Response::UpdateFeatures(told) =
             rig.ask(UpdateFeaturesRequest { feature_updates: vec![update], ..Default::default() })
         else {
@@ -168,7 +184,8 @@ fn follower_describes_its_producers() {
     trio.run(1_000);
     for rig in &mut trio.rigs {
         let topic = TopicRequest { name: "t".into(), partition_indexes: vec![0] };
-        let Response::DescribeProducers(told) = rig.ask(DescribeProducersRequest { topics: vec![topic] })
+        let Response::DescribeProducers(told) =
+            rig.ask(DescribeProducersRequest { topics: vec![topic] })
         else {
             panic!()
         };
@@ -181,10 +198,15 @@ fn follower_describes_its_producers() {
 #[test]
 fn unknown_broker_config_is_kept_without_showing_its_value() {
     let mut rig = Rig::new(&[]);
-    let config = AlterableConfig { name: "my.plugin".into(), value: Some("x".into()), ..Default::default() };
-    let resource =
-        AlterConfigsResource { resource_type: BROKER, resource_name: "1".into(), configs: vec![config] };
-    let request = IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false };
+    let config =
+        AlterableConfig { name: "my.plugin".into(), value: Some("x".into()), ..Default::default() };
+    let resource = AlterConfigsResource {
+        resource_type: BROKER,
+        resource_name: "1".into(),
+        configs: vec![config],
+    };
+    let request =
+        IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false };
     let Response::IncrementalAlterConfigs(altered) = rig.ask(request) else { panic!() };
     assert_eq!(altered.responses[0].error_code, ErrorCode::NONE);
     let mut shown = |broker: &str| {
@@ -205,11 +227,12 @@ fn unknown_broker_config_is_kept_without_showing_its_value() {
 #[test]
 fn clients_get_an_instance_id_and_are_asked_for_no_metrics() {
     let mut rig = Rig::new(&[]);
-    let mut subscribe =
-        |client_instance_id| match rig.ask(GetTelemetrySubscriptionsRequest { client_instance_id }) {
-            Response::GetTelemetrySubscriptions(response) => response,
-            other => panic!("{other:?}"),
-        };
+    let mut subscribe = |client_instance_id| match rig
+        .ask(GetTelemetrySubscriptionsRequest { client_instance_id })
+    {
+        Response::GetTelemetrySubscriptions(response) => response,
+        other => panic!("{other:?}"),
+    };
     let (first, second) = (subscribe([0; 16]), subscribe([0; 16]));
     assert_ne!(first.client_instance_id, second.client_instance_id);
     assert_eq!(subscribe(first.client_instance_id), first);
@@ -222,8 +245,15 @@ fn clients_get_an_instance_id_and_are_asked_for_no_metrics() {
         ([0; 16], subscription, 0, ErrorCode::INVALID_REQUEST),
     ] {
         let metrics = vec![0; bytes].into();
-        let push =
-            PushTelemetryRequest { client_instance_id, subscription_id, metrics, ..Default::default() };
-        assert!(matches!(rig.ask(push), Response::PushTelemetry(r) if r.error_code == code), "{code}");
+        let push = PushTelemetryRequest {
+            client_instance_id,
+            subscription_id,
+            metrics,
+            ..Default::default()
+        };
+        assert!(
+            matches!(rig.ask(push), Response::PushTelemetry(r) if r.error_code == code),
+            "{code}"
+        );
     }
 }

@@ -1,4 +1,5 @@
-//! Answers that wait until several partitions are committed, until the disk is done, or until they time out.
+//! Answers that wait until several partitions are committed, until the disk is done, or until they
+//! time out.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -66,7 +67,9 @@ impl Answers {
 
     /// Sets the deadline of an answer that has none.
     pub(crate) fn wait_until(&mut self, id: AnswerId, at: Instant) {
-        if let Some(pending) = self.pending.get_mut(&id).filter(|pending| pending.deadline.is_none()) {
+        if let Some(pending) =
+            self.pending.get_mut(&id).filter(|pending| pending.deadline.is_none())
+        {
             pending.deadline = Some(at);
             self.deadlines.insert((at, id));
         }

@@ -1,4 +1,5 @@
-//! Writes of transactions that wait until the transaction's coordinator confirms that their partitions belong to it.
+//! Writes of transactions that wait until the transaction's coordinator confirms that their
+//! partitions belong to it.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -49,13 +50,14 @@ impl TxnWrite {
 pub(crate) struct Question {
     /// The producer id and epoch of the writes.
     pub(crate) producer: (ProducerId, i16),
-    /// The partitions. Each has the offset of the producer's last marker there: if another one arrives before the
-    /// response, the transaction that was confirmed is over.
+    /// The partitions. Each has the offset of the producer's last marker there: if another one
+    /// arrives before the response, the transaction that was confirmed is over.
     pub(crate) partitions: BTreeMap<Place, Option<Offset>>,
 }
 
-/// A write that waits for the coordinator, and the writes of the same transactional id that arrived since. These wait
-/// too, so that the batches of a producer stay in order. The limits of their connections bound their number.
+/// A write that waits for the coordinator, and the writes of the same transactional id that arrived
+/// since. These wait too, so that the batches of a producer stay in order. The limits of their
+/// connections bound their number.
 #[derive(Debug)]
 pub(crate) struct Verification {
     pub(crate) question: Question,
@@ -75,7 +77,8 @@ pub(crate) struct UnverifiedWrites {
 }
 
 impl UnverifiedWrites {
-    /// Lets a write wait behind another one of the same transactional id. Returns it if there is none.
+    /// Lets a write wait behind another one of the same transactional id. Returns it if there is
+    /// none.
     pub(crate) fn queue(&mut self, write: TxnWrite) -> Option<TxnWrite> {
         match self.by_id.get_mut(write.transactional_id()) {
             Some(first) => {

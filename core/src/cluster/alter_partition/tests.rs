@@ -91,7 +91,11 @@ fn fenced_stopping_and_restarted_replicas_stay_out_of_the_isr() {
     assert_eq!(ask(&mut stage, &with_three), ErrorCode::INELIGIBLE_REPLICA);
     stage.register(request(3, 2, 3));
     stage.beat(3, 2);
-    assert_eq!(ask(&mut stage, &with_three), ErrorCode::INELIGIBLE_REPLICA, "the run that caught up is over");
+    assert_eq!(
+        ask(&mut stage, &with_three),
+        ErrorCode::INELIGIBLE_REPLICA,
+        "the run that caught up is over"
+    );
     let isr = vec![member(1, 1), member(2, 1), member(3, 2)];
     assert_eq!(ask(&mut stage, &AlterPartition { isr, ..with_three }), ErrorCode::NONE);
 }
@@ -101,7 +105,10 @@ fn isr_change_must_come_from_leader_and_name_replicas() {
     let mut stage = stage();
     let good = asked(&stage, &[1, 2]);
     let refused = |asked: AlterPartition| code(alter_partition(&stage.view(), &asked));
-    assert_eq!(refused(AlterPartition { leader: member(2, 1), ..good.clone() }), ErrorCode::INVALID_REQUEST);
+    assert_eq!(
+        refused(AlterPartition { leader: member(2, 1), ..good.clone() }),
+        ErrorCode::INVALID_REQUEST
+    );
     assert_eq!(
         refused(AlterPartition { leader: member(1, 7), ..good.clone() }),
         ErrorCode::STALE_BROKER_EPOCH
@@ -115,7 +122,10 @@ fn isr_change_must_come_from_leader_and_name_replicas() {
         ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
     );
     let unknown = LogId { topic: TopicId([99; 16]), partition: 0 };
-    assert_eq!(refused(AlterPartition { log: unknown, ..good.clone() }), ErrorCode::UNKNOWN_TOPIC_ID);
+    assert_eq!(
+        refused(AlterPartition { log: unknown, ..good.clone() }),
+        ErrorCode::UNKNOWN_TOPIC_ID
+    );
     assert_eq!(ask(&mut stage, &good), ErrorCode::NONE);
 }
 

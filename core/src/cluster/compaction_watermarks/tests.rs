@@ -90,7 +90,8 @@ fn replica_that_is_catching_up_or_eligible_is_never_left_behind() {
 fn report_of_an_earlier_epoch_or_run_does_not_count() {
     let mut partition = Partition::new(&[]);
     partition.report(&[3], 90);
-    partition.change(PartitionChange { leader: Some(Some(BrokerId(2))), ..PartitionChange::default() });
+    partition
+        .change(PartitionChange { leader: Some(Some(BrokerId(2))), ..PartitionChange::default() });
     assert_eq!(partition.report(&[1, 2], 90), 0);
 
     let mut partition = Partition::new(&[]);
@@ -108,7 +109,11 @@ fn unclean_election_takes_the_watermark_back() {
     partition.fence(3);
 
     let leader = Some(Some(BrokerId(3)));
-    partition.change(PartitionChange { leader, isr: Some(ids(&[3])), ..PartitionChange::default() });
+    partition.change(PartitionChange {
+        leader,
+        isr: Some(ids(&[3])),
+        ..PartitionChange::default()
+    });
     let image = &partition.stage.image;
     assert_eq!(image.compaction_watermark(partition.log), Offset(0));
     assert!(image.has_lost_watermark_since(partition.log, before));

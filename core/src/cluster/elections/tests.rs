@@ -1,4 +1,5 @@
-//! Elections on request, elections for leaderless partitions, and the return of leadership to preferred leaders.
+//! Elections on request, elections for leaderless partitions, and the return of leadership to
+//! preferred leaders.
 
 use super::*;
 use crate::cluster::facts::ConfigOwner;
@@ -12,7 +13,11 @@ fn preferred_leader_is_elected_on_request() {
     assert_eq!(code(ask(&stage)), ErrorCode::ELECTION_NOT_NEEDED);
     stage.fence(1);
     stage.beat(1, 1);
-    assert_eq!(code(ask(&stage)), ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE, "it has not caught up");
+    assert_eq!(
+        code(ask(&stage)),
+        ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE,
+        "it has not caught up"
+    );
     stage.fold(grown(&stage, &[1, 2]));
     let fact = ask(&stage).unwrap();
     stage.fold([fact]);
@@ -101,7 +106,11 @@ fn rebalance_restores_preferred_leaders_in_limited_steps() {
     };
     (0..3).for_each(|p| led_by_two(&mut stage, "t", p));
     led_by_two(&mut stage, "u", 0);
-    assert_eq!(rebalance(&stage.view(), Some(20), 100, |_| true).len(), 3, "1 misses 75 %, 3 misses 20 %");
+    assert_eq!(
+        rebalance(&stage.view(), Some(20), 100, |_| true).len(),
+        3,
+        "1 misses 75 %, 3 misses 20 %"
+    );
     assert_eq!(rebalance(&stage.view(), Some(19), 100, |_| true).len(), 4);
     assert_eq!(rebalance(&stage.view(), None, 2, |_| true).len(), 2);
     let facts = rebalance(&stage.view(), None, 100, |_| true);

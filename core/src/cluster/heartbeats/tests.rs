@@ -93,12 +93,20 @@ fn controlled_shutdown_waits_until_all_brokers_know() {
     assert_eq!(stage.heartbeat(beat), Ok(BrokerControlState::Stopping));
     stage.heartbeat(late).unwrap();
     assert_eq!(stage.heartbeat(beat), Ok(BrokerControlState::Stopping));
-    assert_eq!(parts(stage.state("t", 0)), (Some(1), vec![1, 2], vec![]), "2 may have died a moment ago");
+    assert_eq!(
+        parts(stage.state("t", 0)),
+        (Some(1), vec![1, 2], vec![]),
+        "2 may have died a moment ago"
+    );
     stage.beat(2, 1);
     assert_eq!(stage.heartbeat(beat), Ok(BrokerControlState::Stopping));
     assert_eq!(parts(stage.state("t", 0)), (Some(2), vec![2], vec![]));
     let beat = stop(&stage);
-    assert_eq!(stage.heartbeat(beat), Ok(BrokerControlState::Stopping), "2 has not heard that it leads");
+    assert_eq!(
+        stage.heartbeat(beat),
+        Ok(BrokerControlState::Stopping),
+        "2 has not heard that it leads"
+    );
     stage.beat(2, 1);
     let beat = stop(&stage);
     assert_eq!(stage.heartbeat(beat), Ok(BrokerControlState::MayStop));

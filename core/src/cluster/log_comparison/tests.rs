@@ -66,12 +66,18 @@ fn longest_log_leads_and_preferred_leader_wins_a_tie() {
 fn damaged_leader_epoch_wins_no_election() {
     let damaged = log(Truncated, &[(0, 0), (4, 9)], 10);
 
-    assert_eq!(verdict(&[1, 2], &[(1, damaged), (2, plain(Crashed, 100)), (3, plain(Intact, 0))]), elect(2));
+    assert_eq!(
+        verdict(&[1, 2], &[(1, damaged), (2, plain(Crashed, 100)), (3, plain(Intact, 0))]),
+        elect(2)
+    );
 }
 
 #[test]
 fn lone_crashed_replica_waits_for_the_others() {
-    assert_eq!(verdict(&[1, 2], &[(1, plain(Crashed, 5))]), Verdict::Doubtful(BrokerId(1), ids(&[2, 3])));
+    assert_eq!(
+        verdict(&[1, 2], &[(1, plain(Crashed, 5))]),
+        Verdict::Doubtful(BrokerId(1), ids(&[2, 3]))
+    );
 }
 
 #[test]
@@ -79,12 +85,16 @@ fn replicas_that_left_before_the_checkpoint_are_not_awaited() {
     let state = leaderless(&[1]);
     let reports = [(1, plain(Truncated, 5))];
 
-    assert_eq!(comparison(&state, &reports).verdict(|_, since| since != Some(CHECKPOINT)), elect(1));
+    assert_eq!(
+        comparison(&state, &reports).verdict(|_, since| since != Some(CHECKPOINT)),
+        elect(1)
+    );
 }
 
 #[test]
 fn damaged_tail_beyond_the_only_whole_log_waits_for_the_absent_replica() {
-    let whole_to = |end| verdict(&[1, 2, 3], &[(1, plain(Damaged(Offset(9)), 5)), (2, plain(Crashed, end))]);
+    let whole_to =
+        |end| verdict(&[1, 2, 3], &[(1, plain(Damaged(Offset(9)), 5)), (2, plain(Crashed, end))]);
 
     assert_eq!(whole_to(5), Verdict::Doubtful(BrokerId(2), ids(&[3])));
     assert_eq!(whole_to(8), Verdict::Doubtful(BrokerId(2), ids(&[3])));
@@ -95,9 +105,13 @@ fn damaged_tail_beyond_the_only_whole_log_waits_for_the_absent_replica() {
 fn two_whole_logs_outweigh_a_damaged_tail() {
     let four = ids(&[1, 2, 3, 4]);
     let state = PartitionState { elr: four.clone(), ..PartitionState::new(&four, |_| false) };
-    let reports = [(1, plain(Damaged(Offset(9)), 5)), (2, plain(Crashed, 7)), (3, plain(Crashed, 7))];
+    let reports =
+        [(1, plain(Damaged(Offset(9)), 5)), (2, plain(Crashed, 7)), (3, plain(Crashed, 7))];
 
-    assert_eq!(comparison(&state, &reports).verdict(|_, _| true), Verdict::Likely(BrokerId(2), ids(&[4])));
+    assert_eq!(
+        comparison(&state, &reports).verdict(|_, _| true),
+        Verdict::Likely(BrokerId(2), ids(&[4]))
+    );
 }
 
 #[test]
@@ -134,7 +148,10 @@ fn high_watermark_of_an_offline_log_shows_the_loss_too() {
     let offline = LogReport { high: Offset(8), ..plain(Offline, 5) };
     let reports = [(1, plain(Crashed, 7)), (2, plain(Crashed, 7)), (3, offline)];
 
-    assert_eq!(comparison(&state, &reports).verdict(|_, _| true), Verdict::Doubtful(BrokerId(1), ids(&[4])));
+    assert_eq!(
+        comparison(&state, &reports).verdict(|_, _| true),
+        Verdict::Doubtful(BrokerId(1), ids(&[4]))
+    );
 }
 
 #[test]
@@ -169,7 +186,9 @@ fn empty_log_is_confirmed_only_by_an_eligible_replica() {
 
 #[test]
 fn out_of_sync_replica_leads_only_if_it_continues_the_log() {
-    let with = |other| verdict(&[1], &[(1, log(Truncated, &[(1, 0)], 6)), (2, other), (3, plain(Intact, 0))]);
+    let with = |other| {
+        verdict(&[1], &[(1, log(Truncated, &[(1, 0)], 6)), (2, other), (3, plain(Intact, 0))])
+    };
 
     assert_eq!(with(log(Intact, &[(1, 0), (2, 6)], 8)), elect(2));
     // The record at offset 5 may have been committed in epoch 3 (figure 8 of the Raft paper).
@@ -181,21 +200,27 @@ fn out_of_sync_replica_leads_only_if_it_continues_the_log() {
 fn uncommitted_tail_does_not_revive_deleted_records() {
     let trimmed = LogReport { start: Offset(3), ..plain(Crashed, 6) };
 
-    assert_eq!(verdict(&[1], &[(1, trimmed), (2, plain(Intact, 8)), (3, plain(Intact, 0))]), elect(1));
+    assert_eq!(
+        verdict(&[1], &[(1, trimmed), (2, plain(Intact, 8)), (3, plain(Intact, 0))]),
+        elect(1)
+    );
 }
 
 #[test]
 fn history_from_before_an_unclean_election_does_not_return() {
     let state = leaderless(&[1]);
     let reports = [(1, plain(Crashed, 6)), (2, plain(Intact, 8)), (3, plain(Intact, 0))];
-    let after_election = Comparison { unclean_epoch: Some(LeaderEpoch(2)), ..comparison(&state, &reports) };
+    let after_election =
+        Comparison { unclean_epoch: Some(LeaderEpoch(2)), ..comparison(&state, &reports) };
 
     assert_eq!(after_election.verdict(|_, _| true), elect(1));
 }
 
 #[test]
 fn offline_log_is_replaced_only_by_one_that_contains_it() {
-    let with = |end| verdict(&[1], &[(1, plain(Offline, 6)), (2, plain(Intact, end)), (3, plain(Intact, 0))]);
+    let with = |end| {
+        verdict(&[1], &[(1, plain(Offline, 6)), (2, plain(Intact, end)), (3, plain(Intact, 0))])
+    };
 
     assert_eq!(with(6), elect(2));
     assert_eq!(with(5), Verdict::Nobody);

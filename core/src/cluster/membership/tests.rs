@@ -25,7 +25,11 @@ fn restarted_broker_replaces_its_previous_run() {
     stage.beat(1, 2);
     assert_eq!(parts(stage.state("alone", 0)), (Some(1), vec![1], vec![]));
     assert_eq!(stage.state("alone", 0).leader_epoch, LeaderEpoch(2));
-    assert_eq!(parts(stage.state("both", 0)), (Some(2), vec![2], vec![]), "it has to catch up first");
+    assert_eq!(
+        parts(stage.state("both", 0)),
+        (Some(2), vec![2], vec![]),
+        "it has to catch up first"
+    );
 }
 
 #[test]
@@ -84,7 +88,10 @@ fn invalid_registrations_are_refused() {
         stage.register(RegistrationRequest { endpoints: Vec::new(), ..request(2, 1, 2) }),
         ErrorCode::INVALID_REGISTRATION
     );
-    stage.fold([Fact::QuorumFormed { cluster_id: "d".into(), voters: [(BrokerId(1), [1; 16])].into() }]);
+    stage.fold([Fact::QuorumFormed {
+        cluster_id: "d".into(),
+        voters: [(BrokerId(1), [1; 16])].into(),
+    }]);
     assert_eq!(stage.register(request(2, 1, 2)), ErrorCode::INCONSISTENT_CLUSTER_ID);
     assert_eq!(
         stage.register(RegistrationRequest { cluster_id: "d".into(), ..request(2, 1, 2) }),

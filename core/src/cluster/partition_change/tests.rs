@@ -86,7 +86,8 @@ fn replicas_stay_eligible_only_below_min_isr() {
     assert_eq!(parts(&none), (None, vec![], vec![1, 2]));
     let back = after(&none, Target::of(&none), &rules(&[2], 2));
     assert_eq!(parts(&back), (Some(2), vec![2], vec![1]));
-    let joined = after(&back, Target { isr: ids(&[1, 2]), ..Target::of(&back) }, &rules(&[1, 2], 2));
+    let joined =
+        after(&back, Target { isr: ids(&[1, 2]), ..Target::of(&back) }, &rules(&[1, 2], 2));
     assert_eq!(parts(&joined), (Some(2), vec![1, 2], vec![]));
 }
 
@@ -94,8 +95,8 @@ fn replicas_stay_eligible_only_below_min_isr() {
 fn sufficient_isr_clears_elr_after_election() {
     let mut none = state(&[1, 2]);
     (none.leader, none.isr, none.elr) = (None, Vec::new(), ids(&[1, 2]));
-    // min.insync.replicas was lowered to 1 in the meantime. Broker 2 now commits alone, so broker 1 must not lead
-    // after it.
+    // min.insync.replicas was lowered to 1 in the meantime. Broker 2 now commits alone, so broker 1
+    // must not lead after it.
     let back = after(&none, Target::of(&none), &rules(&[2], 1));
     assert_eq!(parts(&back), (Some(2), vec![2], vec![]));
 }
@@ -108,7 +109,10 @@ fn replica_with_lost_tail_leads_only_as_last_known_leader() {
     assert_eq!(gone.last_known_elr, ids(&[1]));
     let still = after(&gone, Target::of(&gone), &rules(&[], 1));
     assert_eq!(still.leader, None, "it is away");
-    assert_eq!(parts(&after(&gone, Target::of(&gone), &rules(&[1], 1))), (Some(1), vec![1], vec![]));
+    assert_eq!(
+        parts(&after(&gone, Target::of(&gone), &rules(&[1], 1))),
+        (Some(1), vec![1], vec![])
+    );
 }
 
 #[test]
@@ -139,7 +143,11 @@ fn preferred_leader_must_be_in_sync() {
     led.leader = Some(BrokerId(2));
     let preferred = |awake: &[i32]| Rules { election: Election::Preferred, ..rules(awake, 1) };
     assert_eq!(after(&led, Target::of(&led), &preferred(&[1, 2, 3])).leader, Some(BrokerId(1)));
-    assert_eq!(after(&led, Target::of(&led), &rules(&[1, 2, 3], 1)), led, "an online election leaves it");
+    assert_eq!(
+        after(&led, Target::of(&led), &rules(&[1, 2, 3], 1)),
+        led,
+        "an online election leaves it"
+    );
     led.isr = ids(&[2, 3]);
     assert_eq!(after(&led, Target::of(&led), &preferred(&[1, 2, 3])), led);
 }
@@ -149,12 +157,22 @@ fn reassignment_completes_when_remaining_replicas_are_in_sync() {
     let mut moving = state(&[1, 2]);
     moving.replicas = ids(&[3, 4, 1, 2]);
     (moving.adding, moving.removing) = (ids(&[3, 4]), ids(&[1, 2]));
-    let one =
-        after(&moving, Target { isr: ids(&[1, 2, 3]), ..Target::of(&moving) }, &rules(&[1, 2, 3, 4], 1));
+    let one = after(
+        &moving,
+        Target { isr: ids(&[1, 2, 3]), ..Target::of(&moving) },
+        &rules(&[1, 2, 3, 4], 1),
+    );
     assert!(one.is_reassigning());
-    let both = after(&one, Target { isr: ids(&[1, 2, 3, 4]), ..Target::of(&one) }, &rules(&[1, 2, 3, 4], 1));
+    let both = after(
+        &one,
+        Target { isr: ids(&[1, 2, 3, 4]), ..Target::of(&one) },
+        &rules(&[1, 2, 3, 4], 1),
+    );
     assert!(!both.is_reassigning());
-    assert_eq!((both.replicas.clone(), parts(&both)), (ids(&[3, 4]), (Some(3), vec![3, 4], vec![])));
+    assert_eq!(
+        (both.replicas.clone(), parts(&both)),
+        (ids(&[3, 4]), (Some(3), vec![3, 4], vec![]))
+    );
     assert_eq!(both.leader_epoch, LeaderEpoch(1));
 }
 

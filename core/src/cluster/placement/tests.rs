@@ -36,14 +36,18 @@ fn leaders_and_replicas_are_spread_evenly_over_brokers_without_racks() {
     for seed in 0..50 {
         let placed = placed(&three, 9, 2, seed);
         assert_eq!(counts(placed.iter().map(|r| r[0])), BTreeMap::from([(1, 3), (2, 3), (3, 3)]));
-        assert_eq!(counts(placed.iter().flatten().copied()), BTreeMap::from([(1, 6), (2, 6), (3, 6)]));
+        assert_eq!(
+            counts(placed.iter().flatten().copied()),
+            BTreeMap::from([(1, 6), (2, 6), (3, 6)])
+        );
         assert!(placed.iter().all(|r| r[0] != r[1]), "{placed:?}");
     }
 }
 
 #[test]
 fn every_partition_has_one_replica_in_each_rack_and_every_broker_the_same_load() {
-    let racks = [(1, "a"), (2, "a"), (3, "a"), (4, "b"), (5, "b"), (6, "b"), (7, "c"), (8, "c"), (9, "c")];
+    let racks =
+        [(1, "a"), (2, "a"), (3, "a"), (4, "b"), (5, "b"), (6, "b"), (7, "c"), (8, "c"), (9, "c")];
     for seed in 0..50 {
         let placed = placed(&racks, 18, 3, seed);
         for replicas in &placed {
@@ -51,7 +55,10 @@ fn every_partition_has_one_replica_in_each_rack_and_every_broker_the_same_load()
             of.sort_unstable();
             assert_eq!(of, [0, 1, 2], "seed {seed}: {placed:?}");
         }
-        assert!(counts(placed.iter().map(|r| r[0])).values().all(|n| *n == 2), "seed {seed}: {placed:?}");
+        assert!(
+            counts(placed.iter().map(|r| r[0])).values().all(|n| *n == 2),
+            "seed {seed}: {placed:?}"
+        );
         assert!(counts(placed.iter().flatten().copied()).values().all(|n| *n == 6), "{placed:?}");
     }
 }

@@ -113,7 +113,11 @@ fn invalid_reassignments_are_refused() {
         ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
     );
     for bad in [&[1, 9][..], &[1, 1], &[]] {
-        assert_eq!(refused(wanted(Some(bad)), true), ErrorCode::INVALID_REPLICA_ASSIGNMENT, "{bad:?}");
+        assert_eq!(
+            refused(wanted(Some(bad)), true),
+            ErrorCode::INVALID_REPLICA_ASSIGNMENT,
+            "{bad:?}"
+        );
     }
     assert_eq!(refused(wanted(Some(&[1, 2, 3])), false), ErrorCode::INVALID_REPLICATION_FACTOR);
     assert_eq!(refused(wanted(Some(&[1, 3])), false), ErrorCode::NONE);

@@ -1,5 +1,5 @@
-//! A small cluster for tests of the controller's decisions: brokers with runs and disks. Every decided fact is
-//! applied at once.
+//! A small cluster for tests of the controller's decisions: brokers with runs and disks. Every
+//! decided fact is applied at once.
 
 mod random;
 
@@ -62,7 +62,8 @@ pub(super) fn parts(state: &PartitionState) -> (Option<i32>, Vec<i32>, Vec<i32>)
 }
 
 impl Stage {
-    /// Creates a cluster of these brokers. All are active, in run 1, each on the disk with its own number.
+    /// Creates a cluster of these brokers. All are active, in run 1, each on the disk with its own
+    /// number.
     pub(super) fn new(brokers: &[i32]) -> Stage {
         let image = MetadataImage::default();
         let mut stage = Stage {
@@ -103,7 +104,10 @@ impl Stage {
             id: TopicId([self.topics; 16]),
             name: name.into(),
             replicas: replicas.iter().map(|r| ids(r)).collect(),
-            configs: configs.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect(),
+            configs: configs
+                .iter()
+                .map(|(name, value)| (name.to_string(), value.to_string()))
+                .collect(),
         }]);
     }
 

@@ -1,5 +1,5 @@
-//! Random histories of small clusters, from a seed. Invariants are checked after every fact. After every decision,
-//! each replica that may lead must have all committed records.
+//! Random histories of small clusters, from a seed. Invariants are checked after every fact. After
+//! every decision, each replica that may lead must have all committed records.
 
 mod ghost;
 
@@ -122,11 +122,16 @@ impl World {
         let request = RegistrationRequest { lost_tail, ..request(broker, run + 1, disk) };
         let (now, end) = (self.stage.now, self.stage.end());
         let view = ControllerView { image: &self.stage.image, config: &self.stage.config };
-        let lost = wiped || lost_tail || !self.stage.image.brokers().contains_key(&BrokerId(broker));
-        let facts =
-            register(&view, &mut self.stage.liveness, &request, now, end).expect("its session is over");
+        let lost =
+            wiped || lost_tail || !self.stage.image.brokers().contains_key(&BrokerId(broker));
+        let facts = register(&view, &mut self.stage.liveness, &request, now, end)
+            .expect("its session is over");
         self.runs.insert(broker, (run + 1, disk));
-        self.take("register", facts, if lost { Cause::Lost(BrokerId(broker)) } else { Cause::Plain });
+        self.take(
+            "register",
+            facts,
+            if lost { Cause::Lost(BrokerId(broker)) } else { Cause::Plain },
+        );
     }
 
     fn beat(&mut self) {
@@ -158,7 +163,8 @@ impl World {
     /// Returns a random partition with its topic's name.
     fn partition(&mut self) -> (String, LogId, PartitionState) {
         let at = self.draw.below(self.stage.image.partition_count());
-        let (topic, partition, state) = self.stage.image.partitions().nth(at).expect("it is below the count");
+        let (topic, partition, state) =
+            self.stage.image.partitions().nth(at).expect("it is below the count");
         (topic.name.clone(), LogId { topic: topic.id, partition }, state.clone())
     }
 
@@ -229,19 +235,24 @@ impl World {
         self.take("create", created, Cause::Plain);
         let (name, ..) = self.partition();
         let topic = self.stage.image.topic(&name).expect("it was just there");
-        let grown = topics::grow(&self.stage.image, topic, topic.partitions.len() as i32 + 1, None).ok();
+        let grown =
+            topics::grow(&self.stage.image, topic, topic.partitions.len() as i32 + 1, None).ok();
         self.take("grow", grown, Cause::Plain);
     }
 
     fn change_min_isr(&mut self) {
         let (_, log, _) = self.partition();
         let value = Some((self.draw.below(3) + 1).to_string());
-        let set =
-            Fact::ConfigSet { of: ConfigOwner::Topic(log.topic), name: "min.insync.replicas".into(), value };
+        let set = Fact::ConfigSet {
+            of: ConfigOwner::Topic(log.topic),
+            name: "min.insync.replicas".into(),
+            value,
+        };
         let mut after = self.stage.image.clone();
         after.apply(&set);
         let mut facts = vec![set];
-        facts.extend(settle_eligible(&ControllerView { image: &after, config: &self.stage.config }));
+        facts
+            .extend(settle_eligible(&ControllerView { image: &after, config: &self.stage.config }));
         self.take("min isr", facts, Cause::Plain);
     }
 
@@ -252,8 +263,12 @@ impl World {
             2 => unregister(&self.stage.view(), BrokerId(self.draw.broker())).unwrap_or_default(),
             _ => {
                 let broker = self.draw.broker();
-                let granted =
-                    producer_ids::grant_from(&self.stage.view(), BrokerId(broker), self.runs[&broker].0, 0);
+                let granted = producer_ids::grant_from(
+                    &self.stage.view(),
+                    BrokerId(broker),
+                    self.runs[&broker].0,
+                    0,
+                );
                 granted.into_iter().collect()
             }
         };
@@ -285,7 +300,8 @@ fn look(before: &MetadataImage, fact: &Fact, after: &MetadataImage) {
         assert!(state.leader.is_none_or(|leader| state.isr.contains(&leader)), "{place}");
         assert!(state.leader.is_some() || state.isr.is_empty(), "{place}");
         assert!(state.isr.iter().all(active), "in sync and not active: {place}");
-        for list in [&state.isr, &state.elr, &state.adding, &state.removing, &state.last_known_elr] {
+        for list in [&state.isr, &state.elr, &state.adding, &state.removing, &state.last_known_elr]
+        {
             let ordered: Vec<BrokerId> =
                 state.replicas.iter().copied().filter(|b| list.contains(b)).collect();
             assert_eq!(*list, ordered, "{place}");

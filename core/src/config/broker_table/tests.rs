@@ -24,7 +24,10 @@ fn every_default_is_valid() {
 fn no_name_is_in_the_tables_twice() {
     let names: BTreeSet<_> = broker_configs().map(|def| def.name).collect();
     assert_eq!(names.len(), broker_configs().count());
-    assert!(TOPIC_CONFIGS.windows(2).all(|two| two[0].name < two[1].name), "topic configs in order of name");
+    assert!(
+        TOPIC_CONFIGS.windows(2).all(|two| two[0].name < two[1].name),
+        "topic configs in order of name"
+    );
 }
 
 #[test]
@@ -36,7 +39,8 @@ fn every_config_says_what_it_is() {
 fn every_synonym_is_a_broker_config_with_the_same_default() {
     for def in TOPIC_CONFIGS.iter().filter(|def| !def.synonyms.is_empty()) {
         let of_broker = def.synonyms.iter().find_map(|synonym| {
-            let row = broker_def(synonym.name).unwrap_or_else(|| panic!("{} is in no table", synonym.name));
+            let row = broker_def(synonym.name)
+                .unwrap_or_else(|| panic!("{} is in no table", synonym.name));
             Some(settings::scaled(row.default?, synonym.scale))
         });
         assert_eq!(of_broker.as_deref(), def.default, "{}", def.name);

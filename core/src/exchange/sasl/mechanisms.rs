@@ -1,4 +1,5 @@
-//! The broker's side of PLAIN (RFC 4616), SCRAM (RFC 5802) and OAUTHBEARER (RFC 7628). Errors are for the log.
+//! The broker's side of PLAIN (RFC 4616), SCRAM (RFC 5802) and OAUTHBEARER (RFC 7628). Errors are
+//! for the log.
 
 use std::fmt::Debug;
 
@@ -39,8 +40,11 @@ impl Mechanism {
     /// Returns the mechanism with this name.
     pub fn parse(name: &str) -> Result<Mechanism, String> {
         Self::ALL.into_iter().find(|known| known.name() == name).ok_or_else(|| {
-            let name =
-                if name == "GSSAPI" { "GSSAPI (Kerberos), Kafka's default,".into() } else { quoted(name) };
+            let name = if name == "GSSAPI" {
+                "GSSAPI (Kerberos), Kafka's default,".into()
+            } else {
+                quoted(name)
+            };
             format!("{name} is not supported; use {}", Self::ALL.map(Self::name).join(", "))
         })
     }
@@ -50,7 +54,8 @@ impl Mechanism {
 pub trait Realm: Debug + Send + Sync {
     /// Returns its mechanisms, each with its `connections.max.reauth.ms`; 0 for no limit.
     fn mechanisms(&self) -> &[(Mechanism, i64)];
-    /// Returns whether this is the user's password. The time must not depend on how much of it is right.
+    /// Returns whether this is the user's password. The time must not depend on how much of it is
+    /// right.
     fn verify_password(&self, user: &str, password: &str) -> bool;
     /// Returns the user of a signed token, and when it expires.
     fn verify_bearer(&self, token: &str, now: Timestamp) -> Result<(String, Timestamp), String>;
@@ -120,24 +125,37 @@ impl Verifier<'_> {
             return Err(MALFORMED.into());
         };
         if !self.realm.verify_password(user, password) {
-            return Err(format!("the user '{}' is unknown, or the password is wrong", quoted(user)));
+            return Err(format!(
+                "the user '{}' is unknown, or the password is wrong",
+                quoted(user)
+            ));
         }
-        check_same(acts_as, user).map(|()| Login { user: user.into(), has_token: false, expires: None })
+        check_same(acts_as, user).map(|()| Login {
+            user: user.into(),
+            has_token: false,
+            expires: None,
+        })
     }
 
     fn bearer(&self, message: &str) -> Result<Login, String> {
         let (acts_as, pairs) = header(message).ok_or(MALFORMED)?;
-        let value = pairs.split('\x01').find_map(|pair| pair.strip_prefix("auth=")?.split_once(' '));
+        let value =
+            pairs.split('\x01').find_map(|pair| pair.strip_prefix("auth=")?.split_once(' '));
         let (_, token) =
             value.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer")).ok_or(MALFORMED)?;
         let (user, expires) = self.realm.verify_bearer(token.trim(), self.now)?;
-        check_same(&acts_as, &user).map(|()| Login { user, has_token: false, expires: Some(expires) })
+        check_same(&acts_as, &user).map(|()| Login {
+            user,
+            has_token: false,
+            expires: Some(expires),
+        })
     }
 
     fn challenge(&self, scram: Scram, message: &str) -> Result<(String, Progress), String> {
         let (acts_as, bare) = header(message).ok_or(MALFORMED)?;
         let mut fields = bare.split(',');
-        let mut field = |key| fields.next().and_then(|field| field.strip_prefix(key)).ok_or(MALFORMED);
+        let mut field =
+            |key| fields.next().and_then(|field| field.strip_prefix(key)).ok_or(MALFORMED);
         let (name, theirs) = (unescape(field("n=")?), field("r=")?);
         check_same(&acts_as, &name)?;
         let claimed = ScramName {
@@ -148,16 +166,20 @@ impl Verifier<'_> {
         let (Credential { salt, iterations, .. }, _) = self.credential(&claimed)?;
         let nonce = format!("{theirs}{}", Base64::encode_string(&self.realm.nonce()?));
         let reply = format!("r={nonce},s={},i={iterations}", Base64::encode_string(&salt));
-        let binding =
-            format!("c={},r=", Base64::encode_string(&message.as_bytes()[..message.len() - bare.len()]));
+        let binding = format!(
+            "c={},r=",
+            Base64::encode_string(&message.as_bytes()[..message.len() - bare.len()])
+        );
         let open = Challenge { claimed, binding, nonce, messages: format!("{bare},{reply}") };
         Ok((reply, Progress::Challenged(open.into())))
     }
 
     fn proof(&self, open: &Challenge, message: &str) -> Result<(String, Progress), String> {
         let (signed, proof) = message.rsplit_once(",p=").ok_or(MALFORMED)?;
-        let nonce =
-            signed.strip_prefix(&open.binding).and_then(|rest| rest.split(',').next()).ok_or(MALFORMED)?;
+        let nonce = signed
+            .strip_prefix(&open.binding)
+            .and_then(|rest| rest.split(',').next())
+            .ok_or(MALFORMED)?;
         // librdkafka before 2.6.1 puts its own nonce in front once more.
         if !nonce.ends_with(&open.nonce) {
             return Err("its SCRAM proof belongs to another exchange".into());
@@ -167,8 +189,8 @@ impl Verifier<'_> {
         let proof = Base64::decode_vec(proof).map_err(|_| MALFORMED)?;
         let signature =
             open.claimed.scram.verify(&credential, &format!("{},{signed}", open.messages), &proof);
-        let signature =
-            signature.ok_or_else(|| format!("the password of '{}' is wrong", quoted(&open.claimed.name)))?;
+        let signature = signature
+            .ok_or_else(|| format!("the password of '{}' is wrong", quoted(&open.claimed.name)))?;
         Ok((format!("v={}", Base64::encode_string(&signature)), Progress::Done(login)))
     }
 
@@ -179,7 +201,8 @@ impl Verifier<'_> {
                 Ok((credential, Login { user: name.clone(), has_token: false, expires: None }))
             }
             Some(ScramSecret::Token(token, password)) if token.expires >= self.now => {
-                let login = Login { user: token.owner, has_token: true, expires: Some(token.expires) };
+                let login =
+                    Login { user: token.owner, has_token: true, expires: Some(token.expires) };
                 Ok((self.realm.token_credential(*scram, &password), login))
             }
             _ if *is_token => {
@@ -196,7 +219,8 @@ impl Verifier<'_> {
 
 /// Splits the GS2 header off. Returns whom the client wants to act as, and the rest.
 fn header(message: &str) -> Option<(String, &str)> {
-    let (acts_as, rest) = message.strip_prefix("n,").or(message.strip_prefix("y,"))?.split_once(',')?;
+    let (acts_as, rest) =
+        message.strip_prefix("n,").or(message.strip_prefix("y,"))?.split_once(',')?;
     Some((unescape(if acts_as.is_empty() { "" } else { acts_as.strip_prefix("a=")? }), rest))
 }
 

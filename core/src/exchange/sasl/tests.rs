@@ -15,7 +15,8 @@ use crate::wire::{Out, RequestHeader};
 const PLAIN: &str = "PLAIN";
 const SCRAM: Scram = Scram::Sha256;
 
-/// Each user's password is the name in upper case. A signed token is its expiry. The byte makes the nonce.
+/// Each user's password is the name in upper case. A signed token is its expiry. The byte makes the
+/// nonce.
 #[derive(Debug)]
 struct Shouted(u8);
 
@@ -43,7 +44,8 @@ impl Realm for Shouted {
 
 fn frame(version: i16, request: impl Into<wire::Request>) -> Bytes {
     let (request, mut out) = (request.into(), Out::new());
-    let header = RequestHeader { api_key: request.key(), version, correlation_id: 1, client_id: None };
+    let header =
+        RequestHeader { api_key: request.key(), version, correlation_id: 1, client_id: None };
     wire::encode_request(&mut out, &header, &request).unwrap();
     out.take_joined().slice(4..)
 }
@@ -64,8 +66,9 @@ fn steps(frames: &[&Bytes]) -> String {
 fn steps_with(realm: Shouted, frames: &[&Bytes]) -> String {
     let (mut session, rules) = (Session::new(Arc::new(realm)), &Rules::default());
     let secrets = &|claimed: &ScramName| {
-        (!claimed.is_token)
-            .then(|| ScramSecret::User(Shouted(0).token_credential(SCRAM, &claimed.name.to_uppercase())))
+        (!claimed.is_token).then(|| {
+            ScramSecret::User(Shouted(0).token_credential(SCRAM, &claimed.name.to_uppercase()))
+        })
     };
     let context = |at: i64| Context {
         now: Now { mono: Instant(0).after_ms(at * 1000), wall: Timestamp(at * 1000) },
@@ -86,20 +89,30 @@ fn steps_with(realm: Shouted, frames: &[&Bytes]) -> String {
 
 #[test]
 fn session_lasts_until_it_expires_and_keeps_its_user() {
-    let (plain, ann, ask) = (choose(1, PLAIN), send("\0ann\0ANN"), frame(1, MetadataRequest::default()));
+    let (plain, ann, ask) =
+        (choose(1, PLAIN), send("\0ann\0ANN"), frame(1, MetadataRequest::default()));
     assert_eq!(steps(&[&plain, &ann, &ask, &ask, &ask]), "rrppF");
     assert_eq!(steps(&[&plain, &ann, &ask, &ask, &plain, &ann, &ask]), "rrpprrp");
     assert_eq!(steps(&[&plain, &ann, &plain, &send("\0bob\0BOB"), &ask]), "rrrFF");
     assert_eq!(steps(&[&plain, &ann, &plain, &ask]), "rrrF");
     assert_eq!(steps(&[&choose(0, PLAIN), &"ann\0ann\0ANN".into(), &ask]), "rep");
-    assert_eq!(steps(&[&plain, &send("\0ann\0ANNE"), &plain, &ann]), "rFFF", "one guess for each connection");
+    assert_eq!(
+        steps(&[&plain, &send("\0ann\0ANNE"), &plain, &ann]),
+        "rFFF",
+        "one guess for each connection"
+    );
     assert_eq!(steps(&[&frame(0, ApiVersionsRequest::default()); 5]), "rrrrF");
 }
 
 #[test]
 fn no_order_of_frames_lets_any_api_pass_without_a_password() {
-    let mut frames =
-        vec![choose(0, PLAIN), choose(1, PLAIN), choose(1, "GSSAPI"), Bytes::new(), "\0ann\0".into()];
+    let mut frames = vec![
+        choose(0, PLAIN),
+        choose(1, PLAIN),
+        choose(1, "GSSAPI"),
+        Bytes::new(),
+        "\0ann\0".into(),
+    ];
     frames.extend(["", "\0\0", "\0ann\0ANN\0", "bob\0ann\0ANN", "ann\0ANN"].map(send));
     frames.push(frame(0, ApiVersionsRequest::default()));
     frames.extend([choose(1, SCRAM.name()), send("n,,n=ann,r=x"), proof("BOB", "x")]);
@@ -118,7 +131,8 @@ fn no_order_of_frames_lets_any_api_pass_without_a_password() {
 fn proof(password: &str, own_nonce: &str) -> Bytes {
     let theirs = "A".repeat(32);
     let last = format!("c=biws,r={own_nonce}{theirs}");
-    let (proof, _) = SCRAM.prove(password.as_bytes(), &format!("n=ann,r=x,r=x{theirs},s=YWJj,i=4096,{last}"));
+    let (proof, _) =
+        SCRAM.prove(password.as_bytes(), &format!("n=ann,r=x,r=x{theirs},s=YWJj,i=4096,{last}"));
     send(&format!("{last},p={}", Base64::encode_string(&proof)))
 }
 
@@ -128,11 +142,16 @@ fn scram_proof_counts_only_in_its_own_exchange() {
         (choose(1, SCRAM.name()), send("n,,n=ann,r=x"), frame(1, MetadataRequest::default()));
     let recorded = [&scram, &first, &proof("ANN", "x"), &ask];
     assert_eq!((&*steps(&recorded), &*steps_with(Shouted(1), &recorded)), ("rrrp", "rrFF"));
-    assert_eq!(steps(&[&scram, &first, &proof("ANN", "xx"), &ask]), "rrrp", "as old librdkafka sends it");
+    assert_eq!(
+        steps(&[&scram, &first, &proof("ANN", "xx"), &ask]),
+        "rrrp",
+        "as old librdkafka sends it"
+    );
     for wrong in [proof("ANN", "y"), proof("BOB", "x"), first.clone(), ask.clone()] {
         assert_eq!(steps(&[&scram, &first, &wrong, &ask]), "rrFF");
     }
-    for wrong in ["n,a=bob,n=ann,r=x", "n,,n=ann,r=x,tokenauth=true", "p=tls,,n=ann,r=x", "n,,m=1,n=ann,r=x"]
+    for wrong in
+        ["n,a=bob,n=ann,r=x", "n,,n=ann,r=x,tokenauth=true", "p=tls,,n=ann,r=x", "n,,m=1,n=ann,r=x"]
     {
         assert_eq!(steps(&[&scram, &send(wrong)]), "rF");
     }

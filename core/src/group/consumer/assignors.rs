@@ -45,7 +45,8 @@ pub(super) fn shared(topics: &[Subscribed], members: usize) -> Vec<Partitions> {
     out
 }
 
-/// Evens out the numbers of partitions, and moves few of them. Of those that must move, a member takes near ones first.
+/// Evens out the numbers of partitions, and moves few of them. Of those that must move, a member
+/// takes near ones first.
 pub(super) fn uniform(
     topics: &mut [Subscribed],
     before: &[&Partitions],
@@ -54,10 +55,12 @@ pub(super) fn uniform(
     topics.sort_by_key(|topic| topic.members.len());
     let owners: BTreeMap<Partition, usize> =
         before.iter().enumerate().flat_map(|(m, own)| own.iter().map(move |p| (*p, m))).collect();
-    let (mut out, mut free) = (vec![Partitions::new(); before.len()], vec![Partitions::new(); topics.len()]);
+    let (mut out, mut free) =
+        (vec![Partitions::new(); before.len()], vec![Partitions::new(); topics.len()]);
     for (topic, free) in topics.iter().zip(&mut free) {
         for partition in (0..topic.partitions).map(|index| (topic.id, index)) {
-            let owner = owners.get(&partition).filter(|owner| topic.members.binary_search(owner).is_ok());
+            let owner =
+                owners.get(&partition).filter(|owner| topic.members.binary_search(owner).is_ok());
             owner.map_or(&mut *free, |owner| &mut out[*owner]).insert(partition);
         }
     }
@@ -95,7 +98,12 @@ fn even_out(topic: &Subscribed, out: &mut [Partitions], is_near: IsNear<'_>) -> 
     moved
 }
 
-fn take(from: &mut Partitions, topic: TopicId, member: usize, is_near: IsNear<'_>) -> Option<Partition> {
+fn take(
+    from: &mut Partitions,
+    topic: TopicId,
+    member: usize,
+    is_near: IsNear<'_>,
+) -> Option<Partition> {
     let mut choices = from.range((topic, 0)..=(topic, i32::MAX)).copied().take(CHOICES);
     let chosen = choices.clone().find(|partition| is_near(member, *partition)).or(choices.next())?;
     from.take(&chosen)
@@ -136,7 +144,12 @@ mod tests {
     fn members_get_the_partitions_of_their_racks() {
         let is_near = |member: usize, (_, index): Partition| index as usize / 3 == member;
         let assigned = uniform(&mut topics(&[9], 3), &[&Partitions::new(); 3], &is_near);
-        assert!(assigned.iter().enumerate().all(|(member, own)| own.iter().all(|p| is_near(member, *p))));
+        assert!(
+            assigned
+                .iter()
+                .enumerate()
+                .all(|(member, own)| own.iter().all(|p| is_near(member, *p)))
+        );
     }
 
     #[test]

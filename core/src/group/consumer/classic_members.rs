@@ -1,4 +1,5 @@
-//! Members of a consumer group that speak the classic protocol. Each is a follower with a generation of its own, its epoch.
+//! Members of a consumer group that speak the classic protocol. Each is a follower with a
+//! generation of its own, its epoch.
 
 use bytes::Bytes;
 
@@ -13,10 +14,13 @@ use crate::group::state::Group;
 use crate::group::subscription::CONSUMER;
 use crate::group::turn::Turn;
 use crate::wire::consumer_protocol::{decode_subscription, encode_assignment};
-use crate::wire::messages::consumer_protocol::{AssignmentTopicPartition, ConsumerProtocolAssignment};
+use crate::wire::messages::consumer_protocol::{
+    AssignmentTopicPartition, ConsumerProtocolAssignment,
+};
 use crate::wire::{ErrorCode, messages as m};
 
-/// Returns the profile of a classic member and the partitions that it reports, or `None` if it is no consumer.
+/// Returns the profile of a classic member and the partitions that it reports, or `None` if it is
+/// no consumer.
 pub(super) fn profile(member: &Member, topics: &dyn GroupTopics) -> Option<(Profile, Partitions)> {
     let (_, subscription) = decode_subscription(&member.protocols.first()?.1).ok()?;
     let profile = Profile {
@@ -34,7 +38,10 @@ pub(super) fn profile(member: &Member, topics: &dyn GroupTopics) -> Option<(Prof
     };
     Some((
         profile,
-        with_ids(subscription.owned_partitions.into_iter().map(|t| (t.topic, t.partitions)), topics),
+        with_ids(
+            subscription.owned_partitions.into_iter().map(|t| (t.topic, t.partitions)),
+            topics,
+        ),
     ))
 }
 
@@ -43,11 +50,15 @@ pub(super) fn with_ids(
     named: impl Iterator<Item = (String, Vec<i32>)>,
     topics: &dyn GroupTopics,
 ) -> Partitions {
-    let known =
-        named.filter_map(|(name, indexes)| Some((topics.id(&name)?, 0..topics.partitions(&name)?, indexes)));
+    let known = named.filter_map(|(name, indexes)| {
+        Some((topics.id(&name)?, 0..topics.partitions(&name)?, indexes))
+    });
     known
         .flat_map(|(id, all, indexes)| {
-            indexes.into_iter().filter(move |index| all.contains(index)).map(move |index| (id, index))
+            indexes
+                .into_iter()
+                .filter(move |index| all.contains(index))
+                .map(move |index| (id, index))
         })
         .collect()
 }
@@ -57,11 +68,13 @@ pub(crate) fn encoded<'a>(
     partitions: impl IntoIterator<Item = &'a Partition>,
     name: impl Fn(crate::ids::TopicId) -> Option<String>,
 ) -> Bytes {
-    let named = by_topic(partitions)
-        .into_iter()
-        .filter_map(|(id, partitions)| Some(AssignmentTopicPartition { topic: name(id)?, partitions }));
-    let assignment =
-        ConsumerProtocolAssignment { assigned_partitions: named.collect(), user_data: Some(Bytes::new()) };
+    let named = by_topic(partitions).into_iter().filter_map(|(id, partitions)| {
+        Some(AssignmentTopicPartition { topic: name(id)?, partitions })
+    });
+    let assignment = ConsumerProtocolAssignment {
+        assigned_partitions: named.collect(),
+        user_data: Some(Bytes::new()),
+    };
     encode_assignment(0, &assignment).expect("topic names are short")
 }
 
@@ -110,9 +123,11 @@ impl Group {
         join: &Join,
         topics: &dyn GroupTopics,
     ) -> Result<m::join_group::JoinGroupResponse, ErrorCode> {
-        let protocol = join.protocols.iter().map(|(name, _)| name).find(|name| self.consumer.all_speak(name));
+        let protocol =
+            join.protocols.iter().map(|(name, _)| name).find(|name| self.consumer.all_speak(name));
         let may_mix = turn.config.consumer.upgrades || turn.config.consumer.downgrades;
-        let may_join = may_mix && join.protocol_type == CONSUMER && self.consumer.kind == Kind::Consumer;
+        let may_join =
+            may_mix && join.protocol_type == CONSUMER && self.consumer.kind == Kind::Consumer;
         let (protocol, (profile, owned)) = protocol
             .filter(|_| may_join)
             .zip(profile(&join.member(), topics))
@@ -188,7 +203,8 @@ impl Group {
         Err(ErrorCode::REBALANCE_IN_PROGRESS)
     }
 
-    /// Handles one member of LeaveGroup. An administrator may remove members of both protocols with it.
+    /// Handles one member of LeaveGroup. An administrator may remove members of both protocols with
+    /// it.
     pub(crate) fn classic_leave(
         &mut self,
         turn: &mut Turn<'_>,
@@ -200,8 +216,11 @@ impl Group {
             .filter(|_| member_id.is_empty())
             .and_then(|i| self.consumer.of_instance(i));
         let id = by_instance.unwrap_or(&member_id).clone();
-        let error_code =
-            self.consumer.member(&id, group_instance_id.as_deref()).err().unwrap_or(ErrorCode::NONE);
+        let error_code = self
+            .consumer
+            .member(&id, group_instance_id.as_deref())
+            .err()
+            .unwrap_or(ErrorCode::NONE);
         if error_code.is_none() {
             self.dismiss(turn, &id, &start_of(reason.as_deref().unwrap_or("LeaveGroup")));
         }

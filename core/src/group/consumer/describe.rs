@@ -1,4 +1,5 @@
-//! ConsumerGroupDescribe, and a consumer group in the form of DescribeGroups, for tools that know only that.
+//! ConsumerGroupDescribe, and a consumer group in the form of DescribeGroups, for tools that know
+//! only that.
 
 use super::classic_members::encoded;
 use super::records::{Partitions, by_topic};
@@ -9,7 +10,9 @@ use crate::group::subscription::CONSUMER;
 use crate::ids::TopicId;
 use crate::wire::ErrorCode;
 use crate::wire::consumer_protocol::encode_subscription;
-use crate::wire::messages::consumer_group_describe::{Assignment, DescribedGroup, Member, TopicPartitions};
+use crate::wire::messages::consumer_group_describe::{
+    Assignment, DescribedGroup, Member, TopicPartitions,
+};
 use crate::wire::messages::consumer_protocol::ConsumerProtocolSubscription;
 use crate::wire::messages::describe_groups as classic;
 
@@ -21,9 +24,11 @@ impl ConsumerGroup {
         topics: &dyn GroupTopics,
     ) -> Result<DescribedGroup, ErrorCode> {
         let epoch = self.epoch.ok_or(ErrorCode::GROUP_ID_NOT_FOUND)?;
-        let members: Vec<Member> = self.members.keys().map(|id| self.describe_member(id, topics)).collect();
-        let is_visible =
-            |own: &Assignment| own.topic_partitions.iter().all(|t| topics.is_visible(&t.topic_name));
+        let members: Vec<Member> =
+            self.members.keys().map(|id| self.describe_member(id, topics)).collect();
+        let is_visible = |own: &Assignment| {
+            own.topic_partitions.iter().all(|t| topics.is_visible(&t.topic_name))
+        };
         if !members.iter().all(|m| is_visible(&m.assignment) && is_visible(&m.target_assignment)) {
             return Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED);
         }
@@ -39,7 +44,11 @@ impl ConsumerGroup {
 
     fn describe_member(&self, id: &str, topics: &dyn GroupTopics) -> Member {
         let named = |(topic_id, partitions)| {
-            Some(TopicPartitions { topic_id, topic_name: topics.name(topic_id)?.into(), partitions })
+            Some(TopicPartitions {
+                topic_id,
+                topic_name: topics.name(topic_id)?.into(),
+                partitions,
+            })
         };
         let assignment = |own: &Partitions| Assignment {
             topic_partitions: by_topic(own).into_iter().filter_map(named).collect(),
@@ -60,7 +69,8 @@ impl ConsumerGroup {
         }
     }
 
-    /// Describes the group as a classic one, without its id. A member's assignment is all that it holds.
+    /// Describes the group as a classic one, without its id. A member's assignment is all that it
+    /// holds.
     pub(crate) fn describe_as_classic(
         &self,
         config: &GroupConfig,

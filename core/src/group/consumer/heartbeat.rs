@@ -1,4 +1,5 @@
-//! ConsumerGroupHeartbeat, with which a member joins, learns and reports its partitions, and leaves.
+//! ConsumerGroupHeartbeat, with which a member joins, learns and reports its partitions, and
+//! leaves.
 
 use super::reconcile::Refusal;
 use super::records::{Holding, Kind, Partitions, Profile, Record, by_topic};
@@ -13,14 +14,15 @@ use crate::group::streams::topology::Process;
 use crate::group::turn::Turn;
 use crate::wire::ErrorCode;
 use crate::wire::messages::consumer_group_heartbeat::{
-    Assignment, ConsumerGroupHeartbeatRequest as Heartbeat, ConsumerGroupHeartbeatResponse as Answer,
-    TopicPartitions,
+    Assignment, ConsumerGroupHeartbeatRequest as Heartbeat,
+    ConsumerGroupHeartbeatResponse as Answer, TopicPartitions,
 };
 
 /// The epochs with which a member joins and leaves.
 pub(crate) const JOINS: i32 = 0;
 const LEAVES: i32 = -1;
-/// The heartbeat interval of a member that waits for partitions. Otherwise they would lie idle for a whole interval.
+/// The heartbeat interval of a member that waits for partitions. Otherwise they would lie idle for
+/// a whole interval.
 const WAITING_MS: i32 = 200;
 /// The most bytes of a member id, which is copied for each of its partitions.
 pub(crate) const MOST_ID_BYTES: usize = 300;
@@ -61,8 +63,8 @@ fn validate(turn: &Turn<'_>, r: &Heartbeat) -> Result<(), Refusal> {
     Err((ErrorCode::INVALID_REQUEST, why.into()))
 }
 
-/// A client sends all fields at first and after any error, and else only those that have changed. librdkafka may join
-/// without TopicPartitions.
+/// A client sends all fields at first and after any error, and else only those that have changed.
+/// librdkafka may join without TopicPartitions.
 fn is_full(r: &Heartbeat) -> bool {
     r.rebalance_timeout_ms >= 0
         && (r.topic_partitions.is_some() || r.member_epoch == JOINS)
@@ -75,8 +77,9 @@ fn updated(
     (from, process): (&Client, Option<Process>),
     r: Heartbeat,
 ) -> Option<Profile> {
-    let has_text =
-        [&r.rack_id, &r.subscribed_topic_regex, &r.server_assignor].iter().any(|text| text.is_some());
+    let has_text = [&r.rack_id, &r.subscribed_topic_regex, &r.server_assignor]
+        .iter()
+        .any(|text| text.is_some());
     if !has_text && r.subscribed_topic_names.is_none() && r.rebalance_timeout_ms < 0 {
         return None;
     }
@@ -114,8 +117,9 @@ impl Group {
         if r.member_id.is_empty() {
             r.member_id = turn.ids.next(&from.client_id, turn.now.mono);
         }
-        let each =
-            |t: &TopicPartitions| t.partitions.iter().map(|index| (t.topic_id, *index)).collect::<Vec<_>>();
+        let each = |t: &TopicPartitions| {
+            t.partitions.iter().map(|index| (t.topic_id, *index)).collect::<Vec<_>>()
+        };
         let owned: Option<Partitions> =
             r.topic_partitions.as_ref().map(|all| all.iter().flat_map(each).collect());
         self.check_member(&r, owned.as_ref()).map_err(|code| (code, code.message().into()))?;
@@ -135,20 +139,25 @@ impl Group {
         let facts = turn.out.facts.len();
         self.reconcile(turn, &id, owned.as_ref(), epoch);
         self.renew_session(turn, &id);
-        let is_news =
-            is_full || turn.out.facts.len() > facts || epoch != self.consumer.members[&id].holding.epoch;
+        let is_news = is_full
+            || turn.out.facts.len() > facts
+            || epoch != self.consumer.members[&id].holding.epoch;
         Ok(self.answer(turn, id, is_news))
     }
 
     fn check_member(&self, r: &Heartbeat, owned: Option<&Partitions>) -> Result<(), ErrorCode> {
         let known = self.consumer.members.get(&r.member_id);
-        let claimed =
-            r.instance_id.as_ref().filter(|_| known.is_none_or(|m| m.profile.instance != r.instance_id));
+        let claimed = r
+            .instance_id
+            .as_ref()
+            .filter(|_| known.is_none_or(|m| m.profile.instance != r.instance_id));
         let rival = claimed
             .and_then(|instance| self.consumer.of_instance(instance))
             .map(|id| &self.consumer.members[id]);
         let holding = match (known, rival, r.member_epoch) {
-            (None, Some(rival), JOINS) if rival.holding.epoch != AWAY && rival.profile.classic.is_none() => {
+            (None, Some(rival), JOINS)
+                if rival.holding.epoch != AWAY && rival.profile.classic.is_none() =>
+            {
                 return Err(ErrorCode::UNRELEASED_INSTANCE_ID);
             }
             (None, _, JOINS) => return Ok(()),
@@ -157,8 +166,8 @@ impl Group {
             (Some(member), ..) => &member.holding,
         };
         let holds = |p| holding.has(p);
-        let has_missed_answer =
-            r.member_epoch == holding.previous_epoch && owned.is_some_and(|owned| owned.iter().all(holds));
+        let has_missed_answer = r.member_epoch == holding.previous_epoch
+            && owned.is_some_and(|owned| owned.iter().all(holds));
         if r.member_epoch <= JOINS || r.member_epoch == holding.epoch || has_missed_answer {
             Ok(())
         } else {
@@ -174,7 +183,10 @@ impl Group {
             turn.alarms.cancel(&self.revocation_alarm(&id));
             self.store(
                 turn,
-                Record::Holding(id.clone(), Some(Holding { epoch: AWAY, assigned, ..Holding::default() })),
+                Record::Holding(
+                    id.clone(),
+                    Some(Holding { epoch: AWAY, assigned, ..Holding::default() }),
+                ),
             );
             self.note(turn.now, format!("static member {id} is away, and keeps its partitions"));
         }
@@ -190,7 +202,8 @@ impl Group {
             .and_then(|pattern| target.scans.get(pattern))
             .is_some_and(RegexScan::is_under_way);
         let waits = scans || target.version.is_none() || !self.consumer.has_arrived(&id);
-        let usual_ms = turn.config.consumer.times_of(&self.id, self.consumer.protocol()).heartbeat_ms;
+        let usual_ms =
+            turn.config.consumer.times_of(&self.id, self.consumer.protocol()).heartbeat_ms;
         let topics = || {
             by_topic(&member.holding.assigned)
                 .into_iter()

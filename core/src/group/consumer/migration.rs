@@ -1,7 +1,9 @@
-//! Changes the kind of a group. Between classic and consumer, its members keep their partitions; otherwise it must be empty.
+//! Changes the kind of a group. Between classic and consumer, its members keep their partitions;
+//! otherwise it must be empty.
 //!
-//! A failover may keep only the first facts of a decision. So the fact with the epoch says which kind a group is, and is
-//! written after all that the new kind needs, and before the tombstones of the old one.
+//! A failover may keep only the first facts of a decision. So the fact with the epoch says which
+//! kind a group is, and is written after all that the new kind needs, and before the tombstones of
+//! the old one.
 
 use super::classic_members::{encoded, profile, with_ids};
 use super::reconcile::Refusal;
@@ -17,14 +19,16 @@ use crate::wire::ErrorCode;
 use crate::wire::consumer_protocol::decode_assignment;
 
 impl Group {
-    /// Checks that a member of this protocol fits the group. An empty group changes its kind, unless a share group is involved.
+    /// Checks that a member of this protocol fits the group. An empty group changes its kind,
+    /// unless a share group is involved.
     pub(super) fn check_kind(
         &self,
         turn: &Turn<'_>,
         protocol: Protocol,
         kind: Option<&Kind>,
     ) -> Result<(), Refusal> {
-        let (own, is_new) = (self.consumer.protocol(), self.is_nothing() && !turn.offsets.has_any(&self.id));
+        let (own, is_new) =
+            (self.consumer.protocol(), self.is_nothing() && !turn.offsets.has_any(&self.id));
         let name = if self.consumer.is_active() { own.name() } else { "classic" };
         let refused = |advice| {
             Err((
@@ -42,7 +46,8 @@ impl Group {
                 invalid("The group runs another topology; stop all its members first.")
             }
             Some(kind)
-                if Record::Kind(kind.clone()).fact(&self.id).bytes() > turn.config.max_fact_bytes() =>
+                if Record::Kind(kind.clone()).fact(&self.id).bytes()
+                    > turn.config.max_fact_bytes() =>
             {
                 invalid("The topology exceeds max.message.bytes of __consumer_offsets.")
             }
@@ -111,15 +116,22 @@ impl Group {
         self.start_over();
     }
 
-    /// Returns the members of a stable classic group, or `None` if the coordinator cannot take over from their assignor.
+    /// Returns the members of a stable classic group, or `None` if the coordinator cannot take over
+    /// from their assignor.
     fn as_consumers(&self, topics: &dyn GroupTopics) -> Option<Vec<(String, ConsumerMember)>> {
         self.roster.protocol_type.as_ref().filter(|kind| *kind == CONSUMER)?;
         let (mut all, mut taken) = (Vec::new(), Partitions::new());
         for (id, member) in &self.roster.members {
             let ((profile, revoking), bytes) = (profile(member, topics)?, self.assignment(id));
-            let given = if bytes.is_empty() { Default::default() } else { decode_assignment(&bytes).ok()?.1 };
-            let assigned =
-                with_ids(given.assigned_partitions.into_iter().map(|t| (t.topic, t.partitions)), topics);
+            let given = if bytes.is_empty() {
+                Default::default()
+            } else {
+                decode_assignment(&bytes).ok()?.1
+            };
+            let assigned = with_ids(
+                given.assigned_partitions.into_iter().map(|t| (t.topic, t.partitions)),
+                topics,
+            );
             if given.user_data.is_some_and(|bytes| !bytes.is_empty())
                 || !assigned.iter().all(|p| taken.insert(*p))
             {
@@ -138,7 +150,9 @@ impl Group {
         let is_due = self.consumer.members.values().all(|m| m.profile.classic.is_some())
             && self.consumer.is_stable()
             && self.consumer.kind != Kind::Share;
-        let Some(stored) = is_due.then(|| self.as_classic(turn, topics)).flatten() else { return false };
+        let Some(stored) = is_due.then(|| self.as_classic(turn, topics)).flatten() else {
+            return false;
+        };
         let fact = group_stored(&self.id, &stored);
         if fact.bytes() > turn.config.max_fact_bytes() {
             return false;
@@ -148,7 +162,10 @@ impl Group {
         (self.stored, self.consumer.target) = (Some(stored), Target::default());
         self.take_over(turn);
         if self.state == State::Stable {
-            self.prepare_rebalance(turn, "only classic members are left, and their assignor takes over");
+            self.prepare_rebalance(
+                turn,
+                "only classic members are left, and their assignor takes over",
+            );
         }
         true
     }
@@ -162,19 +179,25 @@ impl Group {
             .flat_map(|m| &m.profile.classic)
             .flat_map(|c| &c.protocols);
         let protocol = offered.map(|(name, _)| name).find(|name| self.consumer.all_speak(name));
-        let members = self.consumer.members.iter().map(|(id, ConsumerMember { profile, holding })| {
-            let classic = profile.classic.as_ref()?;
-            let member = StoredMember {
-                instance: profile.instance.as_deref().map(Id::from),
-                client_id: profile.client_id.clone(),
-                client_host: profile.client_host.clone(),
-                rebalance_timeout_ms: profile.rebalance_timeout_ms,
-                session_timeout_ms: classic.session_timeout_ms,
-                subscription: classic.protocols.iter().find(|(name, _)| Some(name) == protocol)?.1.clone(),
-                assignment: encoded(&holding.assigned, |id| topics.name(id).map(Into::into)),
-            };
-            Some((Id::from(id.as_str()), member))
-        });
+        let members =
+            self.consumer.members.iter().map(|(id, ConsumerMember { profile, holding })| {
+                let classic = profile.classic.as_ref()?;
+                let member = StoredMember {
+                    instance: profile.instance.as_deref().map(Id::from),
+                    client_id: profile.client_id.clone(),
+                    client_host: profile.client_host.clone(),
+                    rebalance_timeout_ms: profile.rebalance_timeout_ms,
+                    session_timeout_ms: classic.session_timeout_ms,
+                    subscription: classic
+                        .protocols
+                        .iter()
+                        .find(|(name, _)| Some(name) == protocol)?
+                        .1
+                        .clone(),
+                    assignment: encoded(&holding.assigned, |id| topics.name(id).map(Into::into)),
+                };
+                Some((Id::from(id.as_str()), member))
+            });
         let (generation, members) = (self.consumer.epoch?, members.collect::<Option<_>>()?);
         let (protocol_type, protocol) = (Some(CONSUMER.into()), protocol.cloned());
         Some(StoredGroup {
@@ -187,7 +210,8 @@ impl Group {
         })
     }
 
-    /// Starts the timers of a group of either kind from its facts, and removes what is left of the other kind.
+    /// Starts the timers of a group of either kind from its facts, and removes what is left of the
+    /// other kind.
     pub(crate) fn take_over(&mut self, turn: &mut Turn<'_>) {
         if !self.consumer.is_active() {
             while let Some(id) = self.consumer.members.keys().next().cloned() {

@@ -1,11 +1,13 @@
-//! Groups with the consumer protocol (KIP-848): the coordinator assigns partitions, and moves them one member at a time.
+//! Groups with the consumer protocol (KIP-848): the coordinator assigns partitions, and moves them
+//! one member at a time.
 //!
 //! ```text
 //! a member or topic changes ──► new epoch and target ──► the old owner revokes ──► it reports that ──► the new owner gets it
 //! ```
 //!
-//! The epoch, the members and what they hold are facts. The target is not: a new coordinator computes it from what the
-//! members hold. A decision applies its facts at once, to go on from them; applying them a second time changes nothing.
+//! The epoch, the members and what they hold are facts. The target is not: a new coordinator
+//! computes it from what the members hold. A decision applies its facts at once, to go on from
+//! them; applying them a second time changes nothing.
 
 mod assignors;
 pub(super) mod classic_members;

@@ -1,4 +1,5 @@
-//! Adds and removes the members of a consumer group, and moves each towards its target (Kafka: `CurrentAssignmentBuilder`).
+//! Adds and removes the members of a consumer group, and moves each towards its target (Kafka:
+//! `CurrentAssignmentBuilder`).
 
 use super::records::{Holding, Kind, Partition, Partitions, Profile, Record};
 use super::state::{ConsumerGroup, Target};
@@ -22,7 +23,12 @@ impl Group {
     }
 
     /// Checks that the group has room for a member with this profile.
-    pub(super) fn check_room(&self, turn: &Turn<'_>, id: &str, profile: &Profile) -> Result<(), Refusal> {
+    pub(super) fn check_room(
+        &self,
+        turn: &Turn<'_>,
+        id: &str,
+        profile: &Profile,
+    ) -> Result<(), Refusal> {
         let protocol = self.consumer.protocol();
         let (members, most) = (
             self.consumer.members.len().max(self.roster.members.len()),
@@ -49,7 +55,8 @@ impl Group {
         }
     }
 
-    /// Stores the profile of a new or known member. A static member takes over from its predecessor.
+    /// Stores the profile of a new or known member. A static member takes over from its
+    /// predecessor.
     pub(super) fn admit(&mut self, turn: &mut Turn<'_>, id: &str, profile: Profile) {
         let old = profile
             .instance
@@ -65,7 +72,10 @@ impl Group {
         match &before {
             None => self.outdate(
                 turn,
-                &format!("member {id} of client '{}' at {} joined", profile.client_id, profile.client_host),
+                &format!(
+                    "member {id} of client '{}' at {} joined",
+                    profile.client_id, profile.client_host
+                ),
             ),
             Some(known) if differs(&known.profile, &profile) => {
                 self.outdate(turn, &format!("member {id} changed its subscription"))
@@ -84,8 +94,8 @@ impl Group {
         self.store(turn, Record::Profile(id.into(), Some(profile)));
     }
 
-    /// Takes from a member that joins in another process the tasks that a thread of that process holds in either role.
-    /// They need no revocation: a member that joins runs no task.
+    /// Takes from a member that joins in another process the tasks that a thread of that process
+    /// holds in either role. They need no revocation: a member that joins runs no task.
     fn drop_tasks_of_process(&mut self, turn: &mut Turn<'_>, id: &str, process: &str) {
         let Some(member) = self.consumer.members.get(id) else { return };
         if self.consumer.protocol() != Protocol::Streams {
@@ -102,16 +112,21 @@ impl Group {
         }
     }
 
-    /// Lets the first member of a streams group wait for others, since tasks with state are costly to move.
+    /// Lets the first member of a streams group wait for others, since tasks with state are costly
+    /// to move.
     fn delay_first_target(&mut self, turn: &Turn<'_>) {
         if self.is_empty() && self.consumer.protocol() == Protocol::Streams {
-            let delay_ms =
-                turn.config.consumer.number(&self.id, Protocol::Streams, "initial.rebalance.delay.ms");
+            let delay_ms = turn.config.consumer.number(
+                &self.id,
+                Protocol::Streams,
+                "initial.rebalance.delay.ms",
+            );
             self.consumer.target.not_before = turn.now.mono.after_ms(delay_ms.into());
         }
     }
 
-    /// Moves a member as far as it can go. `owned` is what it reports, and `known` the epoch in its request.
+    /// Moves a member as far as it can go. `owned` is what it reports, and `known` the epoch in its
+    /// request.
     pub(super) fn reconcile(
         &mut self,
         turn: &mut Turn<'_>,
@@ -137,12 +152,16 @@ impl Group {
     /// Gives a member its rebalance timeout, unless that is running.
     pub(super) fn await_revocation(&self, turn: &mut Turn<'_>, id: &str) {
         if !turn.alarms.is_set(&self.revocation_alarm(id)) {
-            turn.alarm(self.revocation_alarm(id), self.consumer.members[id].profile.rebalance_timeout_ms);
+            turn.alarm(
+                self.revocation_alarm(id),
+                self.consumer.members[id].profile.rebalance_timeout_ms,
+            );
         }
     }
 
     fn session_ms(&self, turn: &Turn<'_>, id: &str) -> i32 {
-        let classic = self.consumer.members.get(id).and_then(|member| member.profile.classic.as_ref());
+        let classic =
+            self.consumer.members.get(id).and_then(|member| member.profile.classic.as_ref());
         classic.map_or_else(
             || turn.config.consumer.times_of(&self.id, self.consumer.protocol()).session_ms,
             |classic| classic.session_timeout_ms,
@@ -150,7 +169,10 @@ impl Group {
     }
 
     pub(super) fn renew_session(&self, turn: &mut Turn<'_>, id: &str) {
-        turn.alarm(Alarm::Session { group: self.id.clone(), member: id.into() }, self.session_ms(turn, id));
+        turn.alarm(
+            Alarm::Session { group: self.id.clone(), member: id.into() },
+            self.session_ms(turn, id),
+        );
     }
 
     pub(crate) fn session_ended(&mut self, turn: &mut Turn<'_>, id: &str) {
@@ -163,7 +185,8 @@ impl Group {
             self.forget_member(turn, id);
             self.outdate(turn, &format!("member {id} left: {reason}"));
             if self.consumer.members.is_empty() {
-                (self.consumer.target, self.consumer.emptied) = (Target::default(), Some(turn.now.wall));
+                (self.consumer.target, self.consumer.emptied) =
+                    (Target::default(), Some(turn.now.wall));
                 self.rebalance_ends(turn, 0);
             }
         }
@@ -180,10 +203,16 @@ impl Group {
 
 impl ConsumerGroup {
     /// Returns what a member holds next, or `None` if that stays.
-    pub(super) fn next_holding(&self, id: &str, owned: Option<&Partitions>, known: i32) -> Option<Holding> {
+    pub(super) fn next_holding(
+        &self,
+        id: &str,
+        owned: Option<&Partitions>,
+        known: i32,
+    ) -> Option<Holding> {
         let (now, target) = (&self.members[id].holding, self.target_of(id));
-        let still_has =
-            |some: &Partitions| !some.is_empty() && owned.is_none_or(|owned| !owned.is_disjoint(some));
+        let still_has = |some: &Partitions| {
+            !some.is_empty() && owned.is_none_or(|owned| !owned.is_disjoint(some))
+        };
         if still_has(&now.revoking) || Some(now.epoch) == self.epoch && self.has_arrived(id) {
             return None;
         }
@@ -191,7 +220,8 @@ impl ConsumerGroup {
         if still_has(&revoking) && now.epoch > 0 {
             return Some(Holding { assigned: &now.assigned & target, revoking, ..*now });
         }
-        let is_free = |partition: &_| now.assigned.contains(partition) || self.is_free(id, *partition);
+        let is_free =
+            |partition: &_| now.assigned.contains(partition) || self.is_free(id, *partition);
         let (epoch, assigned) = (self.epoch?, target.iter().copied().filter(is_free).collect());
         let previous_epoch = if epoch == now.epoch { now.previous_epoch } else { known };
         Some(Holding { epoch, previous_epoch, assigned, revoking: Partitions::new() })
@@ -207,13 +237,14 @@ impl ConsumerGroup {
             Kind::Streams(_) => {
                 let [_, standby] = both(partition);
                 let process = self.members[id].profile.process_id();
-                (has_no_owner || partition == standby) && !self.other_thread_holds(id, process, partition)
+                (has_no_owner || partition == standby)
+                    && !self.other_thread_holds(id, process, partition)
             }
         }
     }
 
-    /// Returns whether a member of `process` other than `id` holds a task in either role. The threads of a process have
-    /// one directory for the state of a task.
+    /// Returns whether a member of `process` other than `id` holds a task in either role. The
+    /// threads of a process have one directory for the state of a task.
     fn other_thread_holds(&self, id: &str, process: &str, task: Partition) -> bool {
         let roles = both(task);
         self.members
@@ -227,7 +258,8 @@ impl ConsumerGroup {
         if self.kind == Kind::Share { Err(ErrorCode::GROUP_ID_NOT_FOUND) } else { Ok(()) }
     }
 
-    /// Checks who commits offsets. An older epoch is enough for partitions that the member has held since then (KIP-1251).
+    /// Checks who commits offsets. An older epoch is enough for partitions that the member has held
+    /// since then (KIP-1251).
     pub(crate) fn check_commit(
         &self,
         request: &OffsetCommitRequest,
@@ -244,16 +276,24 @@ impl ConsumerGroup {
         }
         let member = self.members.get(id).ok_or(ErrorCode::UNKNOWN_MEMBER_ID)?;
         let has_held = |name: &str, index| {
-            let topic = self.topology().map_or(topics.id(name), |topology| topology.reader_of(name));
+            let topic =
+                self.topology().map_or(topics.id(name), |topology| topology.reader_of(name));
             let held = topic.and_then(|topic| self.owners.get(&(topic, index)));
-            held.is_some_and(|(owner, since)| owner == id && (*since..member.holding.epoch).contains(&epoch))
+            held.is_some_and(|(owner, since)| {
+                owner == id && (*since..member.holding.epoch).contains(&epoch)
+            })
         };
         let has_held_all = || {
-            request.topics.iter().all(|t| t.partitions.iter().all(|p| has_held(&t.name, p.partition_index)))
+            request
+                .topics
+                .iter()
+                .all(|t| t.partitions.iter().all(|p| has_held(&t.name, p.partition_index)))
         };
         match () {
             () if epoch >= 0 && (epoch == member.holding.epoch || has_held_all()) => Ok(()),
-            () if in_transaction || member.profile.classic.is_some() => Err(ErrorCode::ILLEGAL_GENERATION),
+            () if in_transaction || member.profile.classic.is_some() => {
+                Err(ErrorCode::ILLEGAL_GENERATION)
+            }
             () => Err(ErrorCode::STALE_MEMBER_EPOCH),
         }
     }
@@ -263,7 +303,9 @@ impl ConsumerGroup {
         self.check_has_offsets()?;
         match id.and_then(|id| self.members.get(id)) {
             _ if epoch < 0 || !self.is_active() => Ok(()),
-            Some(member) if member.holding.epoch == epoch || member.profile.classic.is_some() => Ok(()),
+            Some(member) if member.holding.epoch == epoch || member.profile.classic.is_some() => {
+                Ok(())
+            }
             Some(_) => Err(ErrorCode::STALE_MEMBER_EPOCH),
             None => Err(ErrorCode::UNKNOWN_MEMBER_ID),
         }

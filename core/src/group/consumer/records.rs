@@ -1,6 +1,7 @@
 //! The facts of a consumer group in `__consumer_offsets`, in Kafka's formats.
 //!
-//! Share groups and streams groups have the same facts. What else they need has a key and a tag that Kafka does not use.
+//! Share groups and streams groups have the same facts. What else they need has a key and a tag
+//! that Kafka does not use.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +13,8 @@ use crate::coordinator::{Fact, Unreadable};
 use crate::group::streams::topology::{Process, Topology};
 use crate::ids::TopicId;
 
-/// `ConsumerGroupMetadataKey`, `ConsumerGroupMemberMetadataKey` and `ConsumerGroupCurrentMemberAssignmentKey`.
+/// `ConsumerGroupMetadataKey`, `ConsumerGroupMemberMetadataKey` and
+/// `ConsumerGroupCurrentMemberAssignmentKey`.
 const EPOCH_KEY: i16 = 3;
 const PROFILE_KEY: i16 = 5;
 const HOLDING_KEY: i16 = 8;
@@ -96,17 +98,25 @@ pub(crate) enum Record {
 }
 
 /// Groups partitions by topic.
-pub(crate) fn by_topic<'a>(partitions: impl IntoIterator<Item = &'a Partition>) -> Vec<(TopicId, Vec<i32>)> {
+pub(crate) fn by_topic<'a>(
+    partitions: impl IntoIterator<Item = &'a Partition>,
+) -> Vec<(TopicId, Vec<i32>)> {
     let all: Vec<&Partition> = partitions.into_iter().collect();
-    all.chunk_by(|a, b| a.0 == b.0).map(|same| (same[0].0, same.iter().map(|p| p.1).collect())).collect()
+    all.chunk_by(|a, b| a.0 == b.0)
+        .map(|same| (same[0].0, same.iter().map(|p| p.1).collect()))
+        .collect()
 }
 
 impl Record {
     pub(crate) fn fact(&self, group: &str) -> Fact {
         let mut w = Writer::new(0);
         let (kind, member, has_value) = match self {
-            Record::Kind(kind) => (KIND_KEY, None, (*kind != Kind::Consumer).then(|| w.raw(&encoded(kind)))),
-            Record::Epoch(epoch) => (EPOCH_KEY, None, epoch.map(|epoch| write_epoch(&mut w, epoch))),
+            Record::Kind(kind) => {
+                (KIND_KEY, None, (*kind != Kind::Consumer).then(|| w.raw(&encoded(kind))))
+            }
+            Record::Epoch(epoch) => {
+                (EPOCH_KEY, None, epoch.map(|epoch| write_epoch(&mut w, epoch)))
+            }
             Record::Profile(id, profile) => {
                 (PROFILE_KEY, Some(id), profile.as_ref().map(|p| write_profile(&mut w, p)))
             }
@@ -126,13 +136,19 @@ impl Record {
         let kind @ (KIND_KEY | EPOCH_KEY | PROFILE_KEY | HOLDING_KEY) = key.version()? else {
             return Ok(None);
         };
-        let (group, value) =
-            (key.string()?, fact.value.as_ref().map(|bytes| Reader::value(bytes, 0, 0)).transpose()?);
+        let (group, value) = (
+            key.string()?,
+            fact.value.as_ref().map(|bytes| Reader::value(bytes, 0, 0)).transpose()?,
+        );
         let mut value = value.map(|(reader, _)| reader);
         let record = match kind {
-            KIND_KEY => Record::Kind(value.as_mut().map(Reader::postcard).transpose()?.unwrap_or_default()),
+            KIND_KEY => {
+                Record::Kind(value.as_mut().map(Reader::postcard).transpose()?.unwrap_or_default())
+            }
             EPOCH_KEY => Record::Epoch(value.as_mut().map(Reader::i32).transpose()?),
-            PROFILE_KEY => Record::Profile(key.string()?, value.as_mut().map(read_profile).transpose()?),
+            PROFILE_KEY => {
+                Record::Profile(key.string()?, value.as_mut().map(read_profile).transpose()?)
+            }
             _ => Record::Holding(key.string()?, value.as_mut().map(read_holding).transpose()?),
         };
         Ok(Some((group, record)))

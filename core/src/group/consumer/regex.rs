@@ -1,5 +1,5 @@
-//! Finds the topics of a regular expression, a few with each heartbeat. The engine takes time linear in a name. After a
-//! whole pass, only the names of new and deleted topics are matched.
+//! Finds the topics of a regular expression, a few with each heartbeat. The engine takes time
+//! linear in a name. After a whole pass, only the names of new and deleted topics are matched.
 
 use std::collections::BTreeSet;
 
@@ -18,7 +18,8 @@ pub(crate) struct RegexScan {
     regex: Regex,
     /// The result of the last whole pass.
     pub topics: Option<BTreeSet<String>>,
-    /// The version of the metadata when the newest pass began, or up to which its result was updated since.
+    /// The version of the metadata when the newest pass began, or up to which its result was
+    /// updated since.
     version: Option<u64>,
     /// The next name and the matches so far, during a pass.
     pass: Option<(String, BTreeSet<String>)>,
@@ -29,8 +30,8 @@ impl RegexScan {
     pub(super) fn new(pattern: &str) -> Result<RegexScan, String> {
         let compile = |pattern: &str| RegexBuilder::new(pattern).size_limit(MOST_BYTES).build();
         let regex = compile(pattern).and_then(|_| compile(&format!("^(?:{pattern})$")));
-        let regex =
-            regex.map_err(|why| format!("The subscription is not a valid regular expression: {why}."))?;
+        let regex = regex
+            .map_err(|why| format!("The subscription is not a valid regular expression: {why}."))?;
         Ok(RegexScan { regex, topics: None, version: None, pass: None })
     }
 
@@ -38,7 +39,8 @@ impl RegexScan {
         self.pass.is_some()
     }
 
-    /// Continues a pass, or catches up with changed metadata. Returns whether the result may have changed.
+    /// Continues a pass, or catches up with changed metadata. Returns whether the result may have
+    /// changed.
     pub(super) fn advance(&mut self, topics: &dyn GroupTopics) -> bool {
         if self.pass.is_none() {
             let before = self.version.replace(topics.version());
@@ -47,8 +49,9 @@ impl RegexScan {
             }
 
             let changed = before.and_then(|version| topics.changed_since(version));
-            let is_few =
-                |names: &Vec<&str>| names.iter().map(|name| name.len()).sum::<usize>() <= BYTES_AT_ONCE;
+            let is_few = |names: &Vec<&str>| {
+                names.iter().map(|name| name.len()).sum::<usize>() <= BYTES_AT_ONCE
+            };
             if let Some(names) = changed.filter(is_few) {
                 return self.match_again(&names, topics);
             }

@@ -1,4 +1,5 @@
-//! The state of a consumer group: what its facts add up to, and the target that its members move towards.
+//! The state of a consumer group: what its facts add up to, and the target that its members move
+//! towards.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,7 +21,8 @@ pub(crate) struct ConsumerMember {
     pub holding: Holding,
 }
 
-/// A consumer, share or streams group. Only [`ConsumerGroup::apply`] changes the fields before `target`.
+/// A consumer, share or streams group. Only [`ConsumerGroup::apply`] changes the fields before
+/// `target`.
 #[derive(Debug, Default)]
 pub(crate) struct ConsumerGroup {
     /// `None` while the group is a classic one.
@@ -29,7 +31,8 @@ pub(crate) struct ConsumerGroup {
     /// Counts the facts.
     pub changes: u64,
     pub members: BTreeMap<String, ConsumerMember>,
-    /// The member that holds each partition, and since which of its epochs. Of no use for what several may hold.
+    /// The member that holds each partition, and since which of its epochs. Of no use for what
+    /// several may hold.
     pub owners: BTreeMap<Partition, (String, i32)>,
     pub target: Target,
     /// When the last member left, if this coordinator has seen it.
@@ -72,7 +75,9 @@ impl ConsumerGroup {
         match record {
             Record::Kind(kind) => self.kind = kind,
             Record::Epoch(epoch) => self.epoch = epoch,
-            Record::Profile(id, Some(profile)) => self.members.entry(id).or_default().profile = profile,
+            Record::Profile(id, Some(profile)) => {
+                self.members.entry(id).or_default().profile = profile
+            }
             Record::Holding(id, Some(holding)) => self.hold(id, holding),
             Record::Profile(id, None) | Record::Holding(id, None) => {
                 self.hold(id.clone(), Holding::default());
@@ -85,9 +90,12 @@ impl ConsumerGroup {
         let own = &mut self.members.entry(id.clone()).or_default().holding;
         let mut before = BTreeMap::new();
         for partition in own.all() {
-            before.extend(self.owners.extract_if(partition..=partition, |_, (owner, _)| *owner == id));
+            before.extend(
+                self.owners.extract_if(partition..=partition, |_, (owner, _)| *owner == id),
+            );
         }
-        let since = |p: &Partition| (*p, before.remove(p).unwrap_or_else(|| (id.clone(), holding.epoch)));
+        let since =
+            |p: &Partition| (*p, before.remove(p).unwrap_or_else(|| (id.clone(), holding.epoch)));
         self.owners.extend(holding.all().map(since));
         *own = holding;
     }
@@ -113,7 +121,10 @@ impl ConsumerGroup {
     }
 
     pub(crate) fn of_instance(&self, instance: &str) -> Option<&String> {
-        self.members.iter().find(|(_, m)| m.profile.instance.as_deref() == Some(instance)).map(|(id, _)| id)
+        self.members
+            .iter()
+            .find(|(_, m)| m.profile.instance.as_deref() == Some(instance))
+            .map(|(id, _)| id)
     }
 
     /// Returns the topics of all members, or `None` while a regular expression is not resolved.

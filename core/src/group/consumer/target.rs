@@ -14,7 +14,8 @@ use crate::group::streams::{assignor, layout::Layout};
 use crate::group::turn::Turn;
 use crate::ids::TopicId;
 
-/// Between two computations, a group pauses for a millisecond for each member beyond these, up to its `assignment.interval.ms`.
+/// Between two computations, a group pauses for a millisecond for each member beyond these, up to
+/// its `assignment.interval.ms`.
 const FEW_MEMBERS: usize = 20;
 
 impl Group {
@@ -48,8 +49,11 @@ impl Group {
 
     fn compute_target(&mut self, turn: &mut Turn<'_>, topics: &dyn GroupTopics) {
         let (sizes, next) = self.consumer.compute(&self.id, turn.config, topics);
-        let longest_ms =
-            turn.config.consumer.number(&self.id, self.consumer.protocol(), "assignment.interval.ms");
+        let longest_ms = turn.config.consumer.number(
+            &self.id,
+            self.consumer.protocol(),
+            "assignment.interval.ms",
+        );
         let moves = next.iter().any(|(id, own)| own != self.consumer.target_of(id));
         if moves && !self.consumer.target.is_outdated {
             self.outdate(turn, &what_changed(&self.consumer.target.topics, &sizes));
@@ -61,12 +65,15 @@ impl Group {
             );
         }
         let ConsumerGroup { members, target, .. } = &mut self.consumer;
-        let patterns: BTreeSet<&String> = members.values().flat_map(|member| &member.profile.regex).collect();
+        let patterns: BTreeSet<&String> =
+            members.values().flat_map(|member| &member.profile.regex).collect();
         target.scans.retain(|pattern, _| patterns.contains(pattern));
         (target.topics, target.partitions, target.version, target.is_outdated) =
             (sizes, next, Some(topics.version()), false);
-        target.not_before =
-            turn.now.mono.after_ms(members.len().saturating_sub(FEW_MEMBERS).min(longest_ms as usize) as i64);
+        target.not_before = turn
+            .now
+            .mono
+            .after_ms(members.len().saturating_sub(FEW_MEMBERS).min(longest_ms as usize) as i64);
     }
 }
 
@@ -81,16 +88,24 @@ impl ConsumerGroup {
         config.consumer.assignors.iter().rev().max_by_key(votes).map_or("uniform", String::as_str)
     }
 
-    /// Returns a member's topics. Until its regular expression is resolved, it keeps those that it has.
+    /// Returns a member's topics. Until its regular expression is resolved, it keeps those that it
+    /// has.
     fn subscription<'a>(
         &'a self,
         member: &'a ConsumerMember,
         topics: &'a dyn GroupTopics,
     ) -> BTreeSet<&'a str> {
         let mut all: BTreeSet<&str> = member.profile.topics.iter().map(String::as_str).collect();
-        match member.profile.regex.as_ref().map(|pattern| self.target.scans.get(pattern)?.topics.as_ref()) {
+        match member
+            .profile
+            .regex
+            .as_ref()
+            .map(|pattern| self.target.scans.get(pattern)?.topics.as_ref())
+        {
             Some(Some(matched)) => all.extend(matched.iter().map(String::as_str)),
-            Some(None) => all.extend(member.holding.assigned.iter().filter_map(|(id, _)| topics.name(*id))),
+            Some(None) => {
+                all.extend(member.holding.assigned.iter().filter_map(|(id, _)| topics.name(*id)))
+            }
             None => {}
         }
         all
@@ -113,7 +128,9 @@ impl ConsumerGroup {
         }
         let sizes: Sizes = readers
             .keys()
-            .filter_map(|name| Some((name.to_string(), (topics.id(name)?, topics.partitions(name)?))))
+            .filter_map(|name| {
+                Some((name.to_string(), (topics.id(name)?, topics.partitions(name)?)))
+            })
             .collect();
         let existing = readers.into_iter().filter_map(|(name, members)| {
             sizes.get(name).map(|&(id, partitions)| Subscribed { id, partitions, members })
@@ -121,14 +138,26 @@ impl ConsumerGroup {
         let mut subscribed: Vec<Subscribed> = existing.collect();
         let before: Vec<&Partitions> = members.iter().map(|(id, _)| self.target_of(id)).collect();
         let is_near = |at: usize, partition| {
-            members[at].1.profile.rack.as_ref().is_none_or(|rack| topics.is_in_rack(partition, rack))
+            members[at]
+                .1
+                .profile
+                .rack
+                .as_ref()
+                .is_none_or(|rack| topics.is_in_rack(partition, rack))
         };
         let assigned = match self.assignor(config) {
             _ if self.kind == Kind::Share => assignors::shared(&subscribed, members.len()),
             _ if self.topology().is_some() => {
-                let processes: Vec<&str> = members.iter().map(|(_, m)| m.profile.process_id()).collect();
-                let standbys = config.consumer.number(group, Protocol::Streams, "num.standby.replicas");
-                assignor::assign(&self.target.streams.layout.tasks, &processes, &before, standbys as usize)
+                let processes: Vec<&str> =
+                    members.iter().map(|(_, m)| m.profile.process_id()).collect();
+                let standbys =
+                    config.consumer.number(group, Protocol::Streams, "num.standby.replicas");
+                assignor::assign(
+                    &self.target.streams.layout.tasks,
+                    &processes,
+                    &before,
+                    standbys as usize,
+                )
             }
             "range" => assignors::range(&subscribed, members.len()),
             _ => assignors::uniform(&mut subscribed, &before, &is_near),

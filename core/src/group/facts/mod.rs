@@ -1,8 +1,9 @@
-//! The facts of consumer groups, as stored in `__consumer_offsets` in Kafka's key and value formats.
+//! The facts of consumer groups, as stored in `__consumer_offsets` in Kafka's key and value
+//! formats.
 //!
-//! Keys begin with an int16 for their type: 0 and 1 for a committed offset, 2 for a classic group. Values begin with
-//! an int16 schema version. All versions that Kafka has ever written are read. The versions that Kafka 4 writes are
-//! written.
+//! Keys begin with an int16 for their type: 0 and 1 for a committed offset, 2 for a classic group.
+//! Values begin with an int16 schema version. All versions that Kafka has ever written are read.
+//! The versions that Kafka 4 writes are written.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -31,10 +32,12 @@ pub(crate) enum Key {
     Group { group: String },
 }
 
-/// A classic group as stored in the log (`GroupMetadataValue`): its last generation that was synced or became empty.
+/// A classic group as stored in the log (`GroupMetadataValue`): its last generation that was synced
+/// or became empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct StoredGroup {
-    /// The protocol type, such as `consumer` or `connect`, or `None` for a group that never had a member.
+    /// The protocol type, such as `consumer` or `connect`, or `None` for a group that never had a
+    /// member.
     pub protocol_type: Option<String>,
     /// The generation, which rises with each rebalance.
     pub generation: i32,
@@ -98,7 +101,9 @@ pub(crate) fn group_removed(group: &str) -> Fact {
 pub(crate) fn read_key(bytes: &Bytes) -> Result<Key, Unreadable> {
     let mut r = Reader::new(bytes);
     match r.version()? {
-        0 | OFFSET_KEY => Ok(Key::Offset { group: r.string()?, topic: r.string()?, partition: r.i32()? }),
+        0 | OFFSET_KEY => {
+            Ok(Key::Offset { group: r.string()?, topic: r.string()?, partition: r.i32()? })
+        }
         GROUP_KEY => Ok(Key::Group { group: r.string()? }),
         other => Err(Unreadable::Unknown(other)),
     }

@@ -9,12 +9,12 @@ use crate::time::{Now, Timestamp};
 use crate::wire::ErrorCode;
 use crate::wire::messages::offset_commit as oc;
 
-/// The size of a committed offset without its names and metadata: a few numbers, and the structures that hold them in
-/// memory.
+/// The size of a committed offset without its names and metadata: a few numbers, and the structures
+/// that hold them in memory.
 const FACT_BYTES: usize = 100;
 
-/// Decides each partition of an OffsetCommit. `verdict` is the result for the whole group: whether the sender may
-/// commit.
+/// Decides each partition of an OffsetCommit. `verdict` is the result for the whole group: whether
+/// the sender may commit.
 pub(crate) fn commit(
     turn: &mut Turn<'_>,
     request: oc::OffsetCommitRequest,
@@ -36,7 +36,8 @@ pub(crate) fn commit(
             return ErrorCode::OFFSET_METADATA_TOO_LARGE;
         }
         // The size is checked before the fact is created.
-        let Some(left) = room.checked_sub(group.len() + topic.len() + metadata.len() + FACT_BYTES) else {
+        let Some(left) = room.checked_sub(group.len() + topic.len() + metadata.len() + FACT_BYTES)
+        else {
             return ErrorCode::INVALID_COMMIT_OFFSET_SIZE;
         };
         room = left;
@@ -56,8 +57,8 @@ pub(crate) fn commit(
     oc::OffsetCommitResponse { topics: answer.collect(), ..Default::default() }
 }
 
-/// Returns when an offset expires, if the client has set a retention time. Clients can do this up to version 4; a
-/// negative value means that they have not.
+/// Returns when an offset expires, if the client has set a retention time. Clients can do this up
+/// to version 4; a negative value means that they have not.
 fn expiry(now: Now, retention_time_ms: i64) -> Option<Timestamp> {
     (retention_time_ms >= 0).then(|| Timestamp(now.wall.0.saturating_add(retention_time_ms)))
 }

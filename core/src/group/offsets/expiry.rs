@@ -16,8 +16,8 @@ pub(crate) enum Since<'a> {
     Commit(BTreeSet<&'a str>),
 }
 
-/// Deletes the expired offsets of a group. Returns whether any offset is left. An offset does not expire while a
-/// transaction may replace it.
+/// Deletes the expired offsets of a group. Returns whether any offset is left. An offset does not
+/// expire while a transaction may replace it.
 pub(crate) fn expire(turn: &mut Turn<'_>, group: &str, since: &Since<'_>) -> bool {
     let offsets = turn.offsets;
     let mut left = offsets.pending().has_group(group);

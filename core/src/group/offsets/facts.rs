@@ -1,4 +1,5 @@
-//! The facts about committed offsets, in the formats of Kafka's `OffsetCommitKey` and `OffsetCommitValue`.
+//! The facts about committed offsets, in the formats of Kafka's `OffsetCommitKey` and
+//! `OffsetCommitValue`.
 
 use bytes::Bytes;
 
@@ -27,7 +28,12 @@ pub(crate) struct Committed {
 }
 
 /// Returns the fact that a group has committed an offset.
-pub(crate) fn offset_committed(group: &str, topic: &str, partition: i32, value: &Committed) -> Fact {
+pub(crate) fn offset_committed(
+    group: &str,
+    topic: &str,
+    partition: i32,
+    value: &Committed,
+) -> Fact {
     let version = if value.expires.is_some() { OFFSET_VALUE_WITH_EXPIRY } else { OFFSET_VALUE };
     let mut w = Writer::new(version);
     w.i64(value.offset);

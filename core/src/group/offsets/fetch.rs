@@ -20,14 +20,22 @@ pub(crate) fn asked(request: &mut of::OffsetFetchRequestGroup) -> Asked {
 
 /// Returns the committed offsets of a group. A group without any is no error
 /// (`OffsetMetadataManager.fetchOffsets`).
-pub(crate) fn fetched(offsets: Option<&ByTopic>, asked: Asked) -> Vec<of::OffsetFetchResponseTopics> {
+pub(crate) fn fetched(
+    offsets: Option<&ByTopic>,
+    asked: Asked,
+) -> Vec<of::OffsetFetchResponseTopics> {
     let Some(asked) = asked else {
         return offsets.map_or_else(Vec::new, all_offsets);
     };
     let topics = asked.into_iter().map(|(name, partitions)| {
         let known = offsets.and_then(|all| all.get(&name));
-        let partitions = partitions.into_iter().map(|p| partition(p, known.and_then(|o| o.get(&p))));
-        of::OffsetFetchResponseTopics { partitions: partitions.collect(), name, ..Default::default() }
+        let partitions =
+            partitions.into_iter().map(|p| partition(p, known.and_then(|o| o.get(&p))));
+        of::OffsetFetchResponseTopics {
+            partitions: partitions.collect(),
+            name,
+            ..Default::default()
+        }
     });
     topics.collect()
 }
@@ -35,14 +43,17 @@ pub(crate) fn fetched(offsets: Option<&ByTopic>, asked: Asked) -> Vec<of::Offset
 fn all_offsets(offsets: &ByTopic) -> Vec<of::OffsetFetchResponseTopics> {
     let topics = offsets.iter().map(|(name, partitions)| of::OffsetFetchResponseTopics {
         name: name.clone(),
-        partitions: partitions.iter().map(|(p, committed)| partition(*p, Some(committed))).collect(),
+        partitions: partitions
+            .iter()
+            .map(|(p, committed)| partition(*p, Some(committed)))
+            .collect(),
         ..Default::default()
     });
     topics.collect()
 }
 
-/// Replaces the offsets that an open transaction may change by an error, for a client that requires stable offsets
-/// (KIP-447). It asks again until the transaction has ended.
+/// Replaces the offsets that an open transaction may change by an error, for a client that requires
+/// stable offsets (KIP-447). It asks again until the transaction has ended.
 pub(crate) fn hide_unstable(
     topics: &mut [of::OffsetFetchResponseTopics],
     group: &str,
@@ -50,15 +61,22 @@ pub(crate) fn hide_unstable(
 ) {
     for topic in topics.iter_mut().filter(|_| pending.has_group(group)) {
         let name = &topic.name;
-        for found in topic.partitions.iter_mut().filter(|p| pending.has(group, name, p.partition_index)) {
+        for found in
+            topic.partitions.iter_mut().filter(|p| pending.has(group, name, p.partition_index))
+        {
             let error_code = ErrorCode::UNSTABLE_OFFSET_COMMIT;
-            *found =
-                of::OffsetFetchResponsePartitions { error_code, ..partition(found.partition_index, None) };
+            *found = of::OffsetFetchResponsePartitions {
+                error_code,
+                ..partition(found.partition_index, None)
+            };
         }
     }
 }
 
-fn partition(partition_index: i32, committed: Option<&Committed>) -> of::OffsetFetchResponsePartitions {
+fn partition(
+    partition_index: i32,
+    committed: Option<&Committed>,
+) -> of::OffsetFetchResponsePartitions {
     of::OffsetFetchResponsePartitions {
         partition_index,
         committed_offset: committed.map_or(NO_OFFSET, |c| c.offset),
@@ -68,8 +86,8 @@ fn partition(partition_index: i32, committed: Option<&Committed>) -> of::OffsetF
     }
 }
 
-/// Returns the topics in the response for a group that is refused. Version 1 has only errors per partition, so the
-/// partitions must be listed there (KAFKA-19439).
+/// Returns the topics in the response for a group that is refused. Version 1 has only errors per
+/// partition, so the partitions must be listed there (KAFKA-19439).
 pub(crate) fn refused(asked: Asked, beside: bool) -> Vec<of::OffsetFetchResponseTopics> {
     if beside { Vec::new() } else { fetched(None, asked) }
 }

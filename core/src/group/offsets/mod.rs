@@ -1,7 +1,8 @@
-//! Committed offsets: they are committed, fetched, deleted, and expire, whatever protocol the members of their group use
-//! (Kafka's `OffsetMetadataManager`).
+//! Committed offsets: they are committed, fetched, deleted, and expire, whatever protocol the
+//! members of their group use (Kafka's `OffsetMetadataManager`).
 //!
-//! The rules that depend on members are decided by the group: whether a commit is allowed, and which topics are in use.
+//! The rules that depend on members are decided by the group: whether a commit is allowed, and
+//! which topics are in use.
 
 mod commit;
 mod delete;
@@ -47,14 +48,16 @@ impl Offsets {
 
     /// Returns the groups that have committed or pending offsets in a topic.
     pub(crate) fn groups_with<'a>(&'a self, topic: &'a str) -> BTreeSet<&'a Id> {
-        let committed = self.committed.iter().filter(move |(_, offsets)| offsets.contains_key(topic));
+        let committed =
+            self.committed.iter().filter(move |(_, offsets)| offsets.contains_key(topic));
         committed.map(|(group, _)| group).chain(self.pending.groups_with(topic)).collect()
     }
 
     /// Returns the partitions in which a group has committed or pending offsets.
     pub(crate) fn places(&self, group: &str) -> BTreeSet<(&str, i32)> {
         let committed = self.of(group).into_iter().flatten();
-        let committed = committed.flat_map(|(topic, of)| of.keys().map(|index| (topic.as_str(), *index)));
+        let committed =
+            committed.flat_map(|(topic, of)| of.keys().map(|index| (topic.as_str(), *index)));
         committed.chain(self.pending.places(group)).collect()
     }
 
@@ -69,7 +72,13 @@ impl Offsets {
     }
 
     /// Stores a committed offset. It replaces the pending ones, which are older.
-    pub(crate) fn insert(&mut self, group: &Id, topic: String, partition: i32, committed: Committed) {
+    pub(crate) fn insert(
+        &mut self,
+        group: &Id,
+        topic: String,
+        partition: i32,
+        committed: Committed,
+    ) {
         self.pending.forget(group, &topic, partition);
         let offsets = self.committed.entry(group.clone()).or_default();
         offsets.entry(topic).or_default().insert(partition, committed);
@@ -86,7 +95,8 @@ impl Offsets {
         self.pending.insert(producer, group, (topic, partition), committed);
     }
 
-    /// Ends the transaction of a producer. Returns the groups whose pending offsets were committed or dropped.
+    /// Ends the transaction of a producer. Returns the groups whose pending offsets were committed
+    /// or dropped.
     pub(crate) fn end_transaction(&mut self, producer: ProducerId, is_committed: bool) -> Vec<Id> {
         let mut groups = Vec::new();
         for (group, offsets) in self.pending.take(producer) {
@@ -100,8 +110,8 @@ impl Offsets {
         groups
     }
 
-    /// Removes a committed offset, if it exists. Compaction may have removed it before its tombstone (KAFKA-17306).
-    /// The pending offsets of the partition are removed too.
+    /// Removes a committed offset, if it exists. Compaction may have removed it before its
+    /// tombstone (KAFKA-17306). The pending offsets of the partition are removed too.
     pub(crate) fn remove(&mut self, group: &str, topic: &str, partition: i32) {
         self.pending.forget(group, topic, partition);
         let Some(offsets) = self.committed.get_mut(group) else { return };

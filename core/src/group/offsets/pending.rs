@@ -1,5 +1,5 @@
-//! Pending offsets: they were committed in a transaction (KIP-98, KIP-447), and take effect when its marker is written
-//! (Kafka: `OffsetMetadataManager.pendingTransactionalOffsets`).
+//! Pending offsets: they were committed in a transaction (KIP-98, KIP-447), and take effect when
+//! its marker is written (Kafka: `OffsetMetadataManager.pendingTransactionalOffsets`).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,8 +15,9 @@ pub(super) type OfProducer = BTreeMap<Place, Pending>;
 /// A pending offset.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Pending {
-    /// Its position among all pending offsets of the shard: if several transactions commit an offset of the same
-    /// partition, the last one in the log counts, whichever transaction ends last.
+    /// Its position among all pending offsets of the shard: if several transactions commit an
+    /// offset of the same partition, the last one in the log counts, whichever transaction ends
+    /// last.
     pub number: u64,
     pub value: Committed,
 }
@@ -45,17 +46,27 @@ impl PendingOffsets {
 
     /// Returns the partitions of a group that have pending offsets. A partition may be repeated.
     pub(crate) fn places(&self, group: &str) -> impl Iterator<Item = (&str, i32)> {
-        let places = self.groups.get(group).into_iter().flat_map(BTreeMap::values).flat_map(BTreeMap::keys);
+        let places =
+            self.groups.get(group).into_iter().flat_map(BTreeMap::values).flat_map(BTreeMap::keys);
         places.map(|(topic, index)| (topic.as_str(), *index))
     }
 
     /// Returns the groups that have pending offsets in a topic.
     pub(crate) fn groups_with<'a>(&'a self, topic: &'a str) -> impl Iterator<Item = &'a Id> {
         let has_topic = move |offsets: &OfProducer| offsets.keys().any(|(name, _)| name == topic);
-        self.groups.iter().filter(move |(_, all)| all.values().any(has_topic)).map(|(group, _)| group)
+        self.groups
+            .iter()
+            .filter(move |(_, all)| all.values().any(has_topic))
+            .map(|(group, _)| group)
     }
 
-    pub(super) fn insert(&mut self, producer: ProducerId, group: &Id, place: Place, value: Committed) {
+    pub(super) fn insert(
+        &mut self,
+        producer: ProducerId,
+        group: &Id,
+        place: Place,
+        value: Committed,
+    ) {
         self.last += 1;
         let offsets = self.groups.entry(group.clone()).or_default().entry(producer).or_default();
         offsets.insert(place, Pending { number: self.last, value });
@@ -82,7 +93,12 @@ impl PendingOffsets {
     }
 
     /// Forgets the pending offsets of a partition that are older than the one with this number.
-    pub(super) fn forget_before(&mut self, group: &str, (topic, partition): (&str, i32), number: u64) {
+    pub(super) fn forget_before(
+        &mut self,
+        group: &str,
+        (topic, partition): (&str, i32),
+        number: u64,
+    ) {
         let Some(all) = self.groups.get_mut(group) else { return };
         let place = (topic.to_owned(), partition);
         all.retain(|producer, offsets| {

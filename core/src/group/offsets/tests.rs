@@ -1,4 +1,5 @@
-//! The encoding of facts about offsets, compared with bytes from Kafka and tested with damaged ones.
+//! The encoding of facts about offsets, compared with bytes from Kafka and tested with damaged
+//! ones.
 
 use bytes::Bytes;
 

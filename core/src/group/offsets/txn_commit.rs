@@ -31,10 +31,11 @@ fn partition(asked: tc::TxnOffsetCommitRequestPartition) -> oc::OffsetCommitRequ
 
 /// Returns the response to an OffsetCommit as one to TxnOffsetCommit.
 pub(crate) fn as_txn_response(response: oc::OffsetCommitResponse) -> tc::TxnOffsetCommitResponse {
-    let partition = |decided: oc::OffsetCommitResponsePartition| tc::TxnOffsetCommitResponsePartition {
-        partition_index: decided.partition_index,
-        error_code: decided.error_code,
-    };
+    let partition =
+        |decided: oc::OffsetCommitResponsePartition| tc::TxnOffsetCommitResponsePartition {
+            partition_index: decided.partition_index,
+            error_code: decided.error_code,
+        };
     let topics = response.topics.into_iter().map(|topic| tc::TxnOffsetCommitResponseTopic {
         name: topic.name,
         partitions: topic.partitions.into_iter().map(partition).collect(),

@@ -1,4 +1,5 @@
-//! Assigns tasks: evenly within each subtopology and over all, where their state is, and standby tasks to other processes.
+//! Assigns tasks: evenly within each subtopology and over all, where their state is, and standby
+//! tasks to other processes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +16,8 @@ struct Assignor<'a> {
     out: Vec<BTreeSet<Task>>,
 }
 
-/// Returns the tasks of each member. `tasks` has their number in each subtopology, and whether they have state.
+/// Returns the tasks of each member. `tasks` has their number in each subtopology, and whether they
+/// have state.
 pub(crate) fn assign(
     tasks: &[(i32, bool)],
     processes: &[&str],
@@ -34,7 +36,8 @@ pub(crate) fn assign(
     }
     let mut stateful = Vec::new();
     for (at, (count, has_state)) in tasks.iter().enumerate() {
-        let placed = all.place_active((0..*count).map(|index| (Role::Active.of(at), index)).collect());
+        let placed =
+            all.place_active((0..*count).map(|index| (Role::Active.of(at), index)).collect());
         stateful.extend(placed.into_iter().filter(|_| *has_state));
     }
     all.place_standbys(&stateful, standbys.min(all.threads.len().saturating_sub(1)));
@@ -46,7 +49,8 @@ impl Assignor<'_> {
         self.holders.get(&task).into_iter().flatten().copied()
     }
 
-    /// Returns how many of the tasks each member gets. The first threads of all processes get one more before the second ones.
+    /// Returns how many of the tasks each member gets. The first threads of all processes get one
+    /// more before the second ones.
     fn quotas(&self, tasks: &[Task]) -> Vec<usize> {
         let members = self.out.len();
         let (mut quotas, mut had) = (vec![tasks.len() / members; members], vec![0; members]);
@@ -63,29 +67,34 @@ impl Assignor<'_> {
         quotas
     }
 
-    /// Places the tasks of one subtopology: with their owners, then in processes with their state, then anywhere.
+    /// Places the tasks of one subtopology: with their owners, then in processes with their state,
+    /// then anywhere.
     fn place_active(&mut self, mut tasks: Vec<Task>) -> Vec<(Task, usize)> {
         let (mut room, mut placed) = (self.quotas(&tasks), Vec::new());
         for may_move in [false, true] {
             tasks.retain(|task| {
-                let warm = || both(*task).into_iter().flat_map(|role| self.had(role)).filter(|_| may_move);
-                let beside = warm().flat_map(|member| &self.threads[self.processes[member]]).copied();
-                let taker = self.had(*task).chain(warm()).chain(beside).find(|member| room[*member] > 0);
-                placed.extend(taker.inspect(|member| room[*member] -= 1).map(|member| (*task, member)));
+                let warm =
+                    || both(*task).into_iter().flat_map(|role| self.had(role)).filter(|_| may_move);
+                let beside =
+                    warm().flat_map(|member| &self.threads[self.processes[member]]).copied();
+                let taker =
+                    self.had(*task).chain(warm()).chain(beside).find(|member| room[*member] > 0);
+                placed.extend(
+                    taker.inspect(|member| room[*member] -= 1).map(|member| (*task, member)),
+                );
                 taker.is_none()
             });
         }
-        placed.extend(
-            tasks
-                .into_iter()
-                .zip(room.iter().enumerate().flat_map(|(member, left)| std::iter::repeat_n(member, *left))),
-        );
+        placed.extend(tasks.into_iter().zip(
+            room.iter().enumerate().flat_map(|(member, left)| std::iter::repeat_n(member, *left)),
+        ));
         placed.iter().for_each(|(task, member)| self.out[*member].extend([*task]));
         placed
     }
 
     fn place_standbys(&mut self, stateful: &[(Task, usize)], copies: usize) {
-        let mut loads: BTreeSet<(usize, usize)> = self.out.iter().map(BTreeSet::len).zip(0..).collect();
+        let mut loads: BTreeSet<(usize, usize)> =
+            self.out.iter().map(BTreeSet::len).zip(0..).collect();
         for (task, owner) in stateful {
             let (mut used, [active, standby]) = (vec![self.processes[*owner]], both(*task));
             for _ in 0..copies {

@@ -8,13 +8,20 @@ use super::topology::{Internal, Topology};
 use crate::coordinator::GroupTopics;
 use crate::group::consumer::state::{ConsumerGroup, ConsumerMember};
 use crate::wire::ErrorCode;
-use crate::wire::messages::streams_group_describe::{self as wire, Assignment, DescribedGroup, Member};
+use crate::wire::messages::streams_group_describe::{
+    self as wire, Assignment, DescribedGroup, Member,
+};
 use crate::wire::messages::streams_group_heartbeat::{Endpoint, KeyValue, TopicInfo};
 
 impl ConsumerGroup {
-    /// Describes a streams group, without its id. Fails if the client may not describe one of its topics.
-    pub(crate) fn describe_streams(&self, topics: &dyn GroupTopics) -> Result<DescribedGroup, ErrorCode> {
-        let (epoch, topology) = self.epoch.zip(self.topology()).ok_or(ErrorCode::GROUP_ID_NOT_FOUND)?;
+    /// Describes a streams group, without its id. Fails if the client may not describe one of its
+    /// topics.
+    pub(crate) fn describe_streams(
+        &self,
+        topics: &dyn GroupTopics,
+    ) -> Result<DescribedGroup, ErrorCode> {
+        let (epoch, topology) =
+            self.epoch.zip(self.topology()).ok_or(ErrorCode::GROUP_ID_NOT_FOUND)?;
         if !topology.topics().all(|name| topics.is_visible(name)) {
             return Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED);
         }

@@ -15,7 +15,9 @@ use crate::group::state::Group;
 use crate::group::turn::Turn;
 use crate::mix::mix;
 use crate::wire::ErrorCode;
-use crate::wire::messages::consumer_group_heartbeat::{ConsumerGroupHeartbeatRequest, TopicPartitions};
+use crate::wire::messages::consumer_group_heartbeat::{
+    ConsumerGroupHeartbeatRequest, TopicPartitions,
+};
 use crate::wire::messages::streams_group_heartbeat::{
     Endpoint, EndpointToPartitions, Status, StreamsGroupHeartbeatRequest as Heartbeat,
     StreamsGroupHeartbeatResponse as Answer, TaskIds, TopicPartition,
@@ -48,7 +50,10 @@ fn take_join(r: &mut Heartbeat) -> Result<(Option<Topology>, Option<Process>), R
 }
 
 /// Returns the heartbeat of a consumer that says the same.
-fn as_consumer(r: Heartbeat, topology: &Topology) -> Result<ConsumerGroupHeartbeatRequest, Refusal> {
+fn as_consumer(
+    r: Heartbeat,
+    topology: &Topology,
+) -> Result<ConsumerGroupHeartbeatRequest, Refusal> {
     let owned = |role: Role, tasks: Vec<TaskIds>| {
         tasks.into_iter().filter_map(move |TaskIds { subtopology_id, partitions }| {
             let at = topology.parts.binary_search_by(|part| part.id.cmp(&subtopology_id)).ok()?;
@@ -105,7 +110,8 @@ impl Group {
         let (member_id, shuts_down, known_endpoints) =
             (r.member_id.clone(), r.shutdown_application, r.endpoint_information_epoch);
         let request = as_consumer(r, topology)?;
-        let sender = Sender { from, protocol: Protocol::Streams, kind: sent.map(Kind::Streams), process };
+        let sender =
+            Sender { from, protocol: Protocol::Streams, kind: sent.map(Kind::Streams), process };
         let beat = self.consumer_heartbeat(turn, sender, request, topics)?;
         if shuts_down && !self.is_empty() && self.consumer.target.streams.shutdown_by.is_none() {
             self.note(turn.now, format!("member {member_id} asked all members to shut down"));
@@ -127,22 +133,25 @@ impl Group {
     /// Every response has the tasks: a request does not show whether the last one was lost.
     fn add_tasks(&self, turn: &Turn<'_>, answer: &mut Answer, known_endpoints: i32) {
         let Some(topology) = self.consumer.topology() else { return };
-        let own =
-            |role| Some(topology.named(&self.consumer.members[&answer.member_id].holding.assigned, role));
+        let own = |role| {
+            Some(topology.named(&self.consumer.members[&answer.member_id].holding.assigned, role))
+        };
         (answer.active_tasks, answer.standby_tasks, answer.warmup_tasks) =
             (own(Role::Active), own(Role::Standby), Some(Vec::new()));
         let version = mix(turn.config.id_seed ^ self.consumer.changes)
             ^ self.consumer.target.streams.version.unwrap_or(0);
         answer.endpoint_information_epoch = mix(version) as i32 & i32::MAX | 1;
-        answer.partitions_by_user_endpoint =
-            (answer.endpoint_information_epoch != known_endpoints).then(|| self.endpoints(topology));
+        answer.partitions_by_user_endpoint = (answer.endpoint_information_epoch != known_endpoints)
+            .then(|| self.endpoints(topology));
     }
 
     fn endpoints(&self, topology: &Topology) -> Vec<EndpointToPartitions> {
         let mut all: BTreeMap<&(String, u16), Partitions> = BTreeMap::new();
         for member in self.consumer.members.values() {
             let endpoint = member.profile.process.iter().flat_map(|process| &process.endpoint);
-            endpoint.for_each(|endpoint| all.entry(endpoint).or_default().extend(&member.holding.assigned));
+            endpoint.for_each(|endpoint| {
+                all.entry(endpoint).or_default().extend(&member.holding.assigned)
+            });
         }
         let each = all.into_iter().map(|((host, port), tasks)| {
             let mut lists = [Vec::new(), Vec::new()];
@@ -169,15 +178,19 @@ impl Group {
 
     fn add_status(&mut self, turn: &mut Turn<'_>, answer: &mut Answer) {
         let (target, now) = (&mut self.consumer.target, turn.now.mono);
-        let (usual_ms, streams) =
-            (turn.config.consumer.times_of(&self.id, Protocol::Streams).heartbeat_ms, &mut target.streams);
+        let (usual_ms, streams) = (
+            turn.config.consumer.times_of(&self.id, Protocol::Streams).heartbeat_ms,
+            &mut target.streams,
+        );
         let all = answer.status.insert(Vec::new());
         if let Some(mut problem) = streams.layout.problem.clone() {
             // The client gives up on missing source topics after two intervals.
             answer.heartbeat_interval_ms = usual_ms;
             match (problem.status_code, &streams.creation_error) {
                 (MISSING_INTERNAL_TOPICS, Some(why)) => problem.status_detail.extend([" ", why]),
-                (MISSING_INTERNAL_TOPICS, None) => answer.heartbeat_interval_ms = usual_ms.min(CREATION_MS),
+                (MISSING_INTERNAL_TOPICS, None) => {
+                    answer.heartbeat_interval_ms = usual_ms.min(CREATION_MS)
+                }
                 _ => {}
             }
             all.push(problem);

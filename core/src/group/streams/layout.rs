@@ -1,4 +1,5 @@
-//! How many partitions the internal topics of a topology need, how many tasks it has, and why it cannot run yet.
+//! How many partitions the internal topics of a topology need, how many tasks it has, and why it
+//! cannot run yet.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,7 +24,8 @@ const MOST_NAMED: usize = 50;
 pub(crate) struct Layout {
     /// The partitions that each topic has or needs.
     pub sizes: BTreeMap<String, i32>,
-    /// The number of tasks of each subtopology, and whether they have state. Empty while there is a problem.
+    /// The number of tasks of each subtopology, and whether they have state. Empty while there is a
+    /// problem.
     pub tasks: Vec<(i32, bool)>,
     pub problem: Option<Status>,
     /// The next topics to create.
@@ -33,7 +35,10 @@ pub(crate) struct Layout {
 impl Layout {
     pub(crate) fn new(topology: &Topology, topics: &dyn TopicView) -> Layout {
         let mut layout = Layout::default();
-        match layout.size(&topology.parts, topics).and_then(|()| layout.compare(&topology.parts, topics)) {
+        match layout
+            .size(&topology.parts, topics)
+            .and_then(|()| layout.compare(&topology.parts, topics))
+        {
             Ok(()) => {
                 layout.tasks = topology
                     .parts
@@ -41,7 +46,9 @@ impl Layout {
                     .map(|part| (layout.largest(part.inputs()), !part.changelogs.is_empty()))
                     .collect()
             }
-            Err((status_code, status_detail)) => layout.problem = Some(Status { status_code, status_detail }),
+            Err((status_code, status_detail)) => {
+                layout.problem = Some(Status { status_code, status_detail })
+            }
         }
         layout
     }
@@ -54,23 +61,33 @@ impl Layout {
         topics.map(|name| self.size_of(name)).max().unwrap_or(0)
     }
 
-    /// Follows the rules of Kafka Streams with the classic protocol, so that the topics that it has created fit.
+    /// Follows the rules of Kafka Streams with the classic protocol, so that the topics that it has
+    /// created fit.
     fn size(&mut self, parts: &[Subtopology], topics: &dyn TopicView) -> Result<(), (i8, String)> {
         let sources = parts.iter().flat_map(|part| &part.sources);
-        let missing = listed(sources.clone().filter(|name| topics.partitions(name).is_none()).cloned());
+        let missing =
+            listed(sources.clone().filter(|name| topics.partitions(name).is_none()).cloned());
         if !missing.is_empty() {
             return Err((
                 MISSING_SOURCE_TOPICS,
                 format!("Source topics {missing} are missing; create them."),
             ));
         }
-        self.sizes.extend(sources.filter_map(|name| Some((name.clone(), topics.partitions(name)?))));
-        let given =
-            parts.iter().flat_map(|part| &part.repartitions).filter(|(_, topic)| topic.partitions > 0);
+        self.sizes
+            .extend(sources.filter_map(|name| Some((name.clone(), topics.partitions(name)?))));
+        let given = parts
+            .iter()
+            .flat_map(|part| &part.repartitions)
+            .filter(|(_, topic)| topic.partitions > 0);
         self.sizes.extend(given.map(|(name, topic)| (name.clone(), topic.partitions)));
         let fixed: BTreeSet<String> = self.sizes.keys().cloned().collect();
         for _ in 0..MOST_DEPTH {
-            if parts.iter().map(|part| self.grow(part, part.sinks.difference(&fixed))).sum::<usize>() == 0 {
+            if parts
+                .iter()
+                .map(|part| self.grow(part, part.sinks.difference(&fixed)))
+                .sum::<usize>()
+                == 0
+            {
                 break;
             }
         }
@@ -81,7 +98,9 @@ impl Layout {
                 .map_or(self.largest(joined.iter()), |name| self.size_of(name));
             if joined.intersection(&fixed).any(|name| self.size_of(name) != size) {
                 let each = listed(
-                    joined.intersection(&fixed).map(|name| format!("{name} has {}", self.size_of(name))),
+                    joined
+                        .intersection(&fixed)
+                        .map(|name| format!("{name} has {}", self.size_of(name))),
                 );
                 return Err((
                     INCORRECTLY_PARTITIONED_TOPICS,
@@ -96,33 +115,52 @@ impl Layout {
         Ok(())
     }
 
-    /// Gives topics at least one partition for each task that writes to them. Returns how many have grown.
-    fn grow<'a>(&mut self, writer: &Subtopology, topics: impl Iterator<Item = &'a String>) -> usize {
+    /// Gives topics at least one partition for each task that writes to them. Returns how many have
+    /// grown.
+    fn grow<'a>(
+        &mut self,
+        writer: &Subtopology,
+        topics: impl Iterator<Item = &'a String>,
+    ) -> usize {
         let tasks = self.largest(writer.inputs());
         let small: Vec<&String> = topics.filter(|name| self.size_of(name) < tasks).collect();
         self.sizes.extend(small.iter().map(|name| (name.to_string(), tasks)));
         small.len()
     }
 
-    fn compare(&mut self, parts: &[Subtopology], topics: &dyn TopicView) -> Result<(), (i8, String)> {
-        let internal: BTreeMap<_, _> =
-            parts.iter().flat_map(|part| part.repartitions.iter().chain(&part.changelogs)).collect();
+    fn compare(
+        &mut self,
+        parts: &[Subtopology],
+        topics: &dyn TopicView,
+    ) -> Result<(), (i8, String)> {
+        let internal: BTreeMap<_, _> = parts
+            .iter()
+            .flat_map(|part| part.repartitions.iter().chain(&part.changelogs))
+            .collect();
         for name in internal.keys() {
             let why = match (topics.partitions(name), self.size_of(name)) {
-                (_, 0) => format!("No records from a source topic reach {name}; correct the topology."),
+                (_, 0) => {
+                    format!("No records from a source topic reach {name}; correct the topology.")
+                }
                 (Some(has), needs) if has != needs => format!(
-                    "{name} has {has} partitions, but needs {needs}; run kafka-streams-application-reset."
+                    "{name} has {has} partitions, but needs {needs}; run \
+                     kafka-streams-application-reset."
                 ),
                 _ => continue,
             };
             return Err((INCORRECTLY_PARTITIONED_TOPICS, why));
         }
-        let missing =
-            internal.into_iter().filter(|(name, _)| topics.partitions(name).is_none()).take(MOST_NAMED);
-        self.missing = missing.map(|(name, topic)| creatable(name, topic, self.size_of(name))).collect();
+        let missing = internal
+            .into_iter()
+            .filter(|(name, _)| topics.partitions(name).is_none())
+            .take(MOST_NAMED);
+        self.missing =
+            missing.map(|(name, topic)| creatable(name, topic, self.size_of(name))).collect();
         match listed(self.missing.iter().map(|topic| topic.name.clone())) {
             names if names.is_empty() => Ok(()),
-            names => Err((MISSING_INTERNAL_TOPICS, format!("Internal topics {names} are missing."))),
+            names => {
+                Err((MISSING_INTERNAL_TOPICS, format!("Internal topics {names} are missing.")))
+            }
         }
     }
 }
@@ -138,6 +176,13 @@ fn creatable(name: &str, topic: &Internal, num_partitions: i32) -> CreatableTopi
         .into_iter()
         .map(|(name, value)| CreatableTopicConfig { name, value: Some(value) })
         .collect();
-    let replication_factor = if topic.replication_factor == 0 { -1 } else { topic.replication_factor };
-    CreatableTopic { name: name.into(), num_partitions, replication_factor, assignments: Vec::new(), configs }
+    let replication_factor =
+        if topic.replication_factor == 0 { -1 } else { topic.replication_factor };
+    CreatableTopic {
+        name: name.into(),
+        num_partitions,
+        replication_factor,
+        assignments: Vec::new(),
+        configs,
+    }
 }

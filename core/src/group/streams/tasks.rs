@@ -1,4 +1,5 @@
-//! Tasks as partitions. Each subtopology has two ids in place of a topic's: for its active tasks, and for its standby tasks.
+//! Tasks as partitions. Each subtopology has two ids in place of a topic's: for its active tasks,
+//! and for its standby tasks.
 
 use crate::ids::TopicId;
 

@@ -1,4 +1,5 @@
-//! What a streams application says about itself. These types are stored as postcard, so their fields cannot change.
+//! What a streams application says about itself. These types are stored as postcard, so their
+//! fields cannot change.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -70,9 +71,12 @@ impl Topology {
             1 + part.source_topics.len() + internal + joined.sum::<usize>()
         };
         if subtopologies.iter().map(entries).sum::<usize>() > MOST_ENTRIES {
-            return Err("The topology has more than 10,000 parts and topics; split the application.");
+            return Err(
+                "The topology has more than 10,000 parts and topics; split the application.",
+            );
         }
-        let mut parts = subtopologies.into_iter().map(Subtopology::new).collect::<Result<Vec<_>, _>>()?;
+        let mut parts =
+            subtopologies.into_iter().map(Subtopology::new).collect::<Result<Vec<_>, _>>()?;
         parts.sort_by(|a, b| a.id.cmp(&b.id));
         let mut read = BTreeSet::new();
         if parts.windows(2).any(|two| two[0].id == two[1].id)
@@ -85,13 +89,16 @@ impl Topology {
 
     /// Returns all topics that are read or written.
     pub(super) fn topics(&self) -> impl Iterator<Item = &String> {
-        self.parts.iter().flat_map(|part| part.inputs().chain(&part.sinks).chain(part.changelogs.keys()))
+        self.parts
+            .iter()
+            .flat_map(|part| part.inputs().chain(&part.sinks).chain(part.changelogs.keys()))
     }
 
     /// Returns the id of the active tasks that read a topic.
     pub(crate) fn reader_of(&self, topic: &str) -> Option<TopicId> {
-        let reads =
-            |part: &Subtopology| part.sources.contains(topic) || part.repartitions.contains_key(topic);
+        let reads = |part: &Subtopology| {
+            part.sources.contains(topic) || part.repartitions.contains_key(topic)
+        };
         self.parts.iter().position(reads).map(|at| Role::Active.of(at))
     }
 
@@ -113,10 +120,13 @@ impl Subtopology {
         if !part.source_topic_regex.is_empty() {
             return Err("Source topics must be named; for a pattern, set group.protocol=classic.");
         } else if part.state_changelog_topics.iter().any(|topic| topic.partitions != 0) {
-            return Err("A changelog topic has one partition for each task, and cannot set their number.");
+            return Err(
+                "A changelog topic has one partition for each task, and cannot set their number.",
+            );
         }
         let joined = part.copartition_groups.iter().map(|group| {
-            let sources = group.source_topics.iter().map(|at| part.source_topics.get(*at as usize).cloned());
+            let sources =
+                group.source_topics.iter().map(|at| part.source_topics.get(*at as usize).cloned());
             let others = group
                 .repartition_source_topics
                 .iter()
@@ -127,7 +137,9 @@ impl Subtopology {
             (name, Internal { partitions, replication_factor, configs: by_key(topic_configs) })
         };
         Ok(Subtopology {
-            joined: joined.collect::<Option<_>>().ok_or("A copartition group refers to no source topic.")?,
+            joined: joined
+                .collect::<Option<_>>()
+                .ok_or("A copartition group refers to no source topic.")?,
             id: part.subtopology_id,
             sources: part.source_topics.into_iter().collect(),
             repartitions: part.repartition_source_topics.into_iter().map(internal).collect(),

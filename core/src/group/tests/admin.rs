@@ -8,7 +8,10 @@ use crate::wire::messages::list_groups::ListGroupsRequest;
 fn describe(w: &mut World, version: i16, group: &str, operations: bool) -> DescribedGroup {
     let number = w.ask_in(
         version,
-        DescribeGroupsRequest { groups: vec![group.into()], include_authorized_operations: operations },
+        DescribeGroupsRequest {
+            groups: vec![group.into()],
+            include_authorized_operations: operations,
+        },
     );
     match w.answer(number) {
         Response::DescribeGroups(r) => r.groups[0].clone(),
@@ -31,7 +34,10 @@ fn list(w: &mut World, states: &[&str], types: &[&str]) -> Vec<String> {
     match w.answer(number) {
         Response::ListGroups(r) => {
             assert!(r.groups.iter().all(|g| g.group_type == "classic"));
-            r.groups.iter().map(|g| format!("{} {} {}", g.group_id, g.protocol_type, g.group_state)).collect()
+            r.groups
+                .iter()
+                .map(|g| format!("{} {} {}", g.group_id, g.protocol_type, g.group_state))
+                .collect()
         }
         other => panic!("{other:?}"),
     }
@@ -45,16 +51,27 @@ fn metadata_and_assignments_are_described_only_for_stable_groups() {
     assert_eq!((stable.group_state.as_str(), stable.protocol_data.as_str()), ("Stable", "range"));
     assert_eq!((stable.protocol_type.as_str(), stable.authorized_operations), ("consumer", 3400));
     let member = &stable.members[0];
-    assert_eq!((&member.member_id, member.client_id.as_str(), member.client_host.as_str()), (&id, "c", "/h"));
+    assert_eq!(
+        (&member.member_id, member.client_id.as_str(), member.client_host.as_str()),
+        (&id, "c", "/h")
+    );
     assert_eq!(
         (&member.member_metadata, &member.member_assignment[..]),
         (&subscription(&["t"]), &b"all"[..])
     );
     w.enter("g");
     let joining = describe(&mut w, 6, "g", false);
-    assert_eq!((joining.group_state.as_str(), joining.protocol_data.as_str()), ("PreparingRebalance", ""));
+    assert_eq!(
+        (joining.group_state.as_str(), joining.protocol_data.as_str()),
+        ("PreparingRebalance", "")
+    );
     assert_eq!((joining.members.len(), joining.authorized_operations), (2, i32::MIN));
-    assert!(joining.members.iter().all(|m| m.member_metadata.is_empty() && m.member_assignment.is_empty()));
+    assert!(
+        joining
+            .members
+            .iter()
+            .all(|m| m.member_metadata.is_empty() && m.member_assignment.is_empty())
+    );
 }
 
 #[test]
@@ -69,8 +86,10 @@ fn a_missing_group_is_described_as_dead_with_an_error_from_v6() {
 
 #[test]
 fn list_filters_ignore_case() {
-    let mut w =
-        World::with_shards(GroupConfig { initial_rebalance_delay_ms: 0, ..GroupConfig::default() }, 5);
+    let mut w = World::with_shards(
+        GroupConfig { initial_rebalance_delay_ms: 0, ..GroupConfig::default() },
+        5,
+    );
     w.stable("busy");
     w.commit("simple", "", -1);
     let mut all = list(&mut w, &[], &[]);
@@ -103,7 +122,8 @@ fn deleting_a_group_drops_its_unused_member_ids() {
     assert_eq!(delete(&mut w, &["g"]), [ErrorCode::NONE]);
     let late = w.ask(join("g", &pending));
     assert_eq!(w.joined(late).error_code, ErrorCode::UNKNOWN_MEMBER_ID);
-    let alarm = super::super::timers::Alarm::Session { group: "g".into(), member: pending.as_str().into() };
+    let alarm =
+        super::super::timers::Alarm::Session { group: "g".into(), member: pending.as_str().into() };
     assert!(!w.groups.shards.state(0).alarms.is_set(&alarm));
 }
 

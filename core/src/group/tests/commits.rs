@@ -11,7 +11,11 @@ fn a_consumer_without_membership_commits_while_the_group_is_empty() {
     assert_eq!(w.fetched("g"), 7);
     w.stable("g");
     assert_eq!(w.commit("g", "", -1), ErrorCode::UNKNOWN_MEMBER_ID);
-    assert_eq!(w.commit("", "", -1), ErrorCode::NONE, "an empty group id is allowed for historical reasons");
+    assert_eq!(
+        w.commit("", "", -1),
+        ErrorCode::NONE,
+        "an empty group id is allowed for historical reasons"
+    );
     assert_eq!(w.fetched(""), 7);
 }
 
@@ -24,7 +28,11 @@ fn a_commit_needs_the_current_member_and_generation() {
     assert_eq!(w.commit("g", &id, generation + 1), ErrorCode::ILLEGAL_GENERATION);
     assert_eq!(w.commit("g", "x", generation), ErrorCode::UNKNOWN_MEMBER_ID);
     let (_, waiting) = w.enter("g");
-    assert_eq!(w.commit("g", &id, generation), ErrorCode::NONE, "members may commit until they rejoin");
+    assert_eq!(
+        w.commit("g", &id, generation),
+        ErrorCode::NONE,
+        "members may commit until they rejoin"
+    );
     w.ask(join("g", &id));
     assert_eq!(w.joined(waiting).generation_id, generation + 1);
     assert_eq!(w.commit("g", &id, generation), ErrorCode::ILLEGAL_GENERATION);
@@ -34,7 +42,9 @@ fn a_commit_needs_the_current_member_and_generation() {
 #[test]
 fn a_commit_to_a_missing_group_fails_with_an_error_that_its_version_has() {
     let mut w = World::quick();
-    for (version, expected) in [(8, ErrorCode::ILLEGAL_GENERATION), (9, ErrorCode::GROUP_ID_NOT_FOUND)] {
+    for (version, expected) in
+        [(8, ErrorCode::ILLEGAL_GENERATION), (9, ErrorCode::GROUP_ID_NOT_FOUND)]
+    {
         let number = w.ask_in(version, commit("none", "m", 1));
         let Response::OffsetCommit(told) = w.answer(number) else { panic!() };
         assert_eq!(told.topics[0].partitions[0].error_code, expected);
@@ -70,9 +80,11 @@ fn each_partition_of_a_commit_has_its_own_error() {
         ),
         topic("none", vec![partition(0, "")]),
     ];
-    let number = w.ask(oc::OffsetCommitRequest { group_id: "g".into(), topics, ..Default::default() });
+    let number =
+        w.ask(oc::OffsetCommitRequest { group_id: "g".into(), topics, ..Default::default() });
     let Response::OffsetCommit(told) = w.answer(number) else { panic!() };
-    let errors: Vec<i16> = told.topics.iter().flat_map(|t| &t.partitions).map(|p| p.error_code.0).collect();
+    let errors: Vec<i16> =
+        told.topics.iter().flat_map(|t| &t.partitions).map(|p| p.error_code.0).collect();
     assert_eq!(errors, [0, 12, 0, 3, 3, 3]);
     assert_eq!(w.log.len(), 2);
 }
@@ -80,13 +92,19 @@ fn each_partition_of_a_commit_has_its_own_error() {
 #[test]
 fn the_size_of_a_commit_counts_the_group_id_in_each_fact() {
     let mut w = World::quick();
-    let partition = |_| oc::OffsetCommitRequestPartition { committed_offset: 5, ..Default::default() };
+    let partition =
+        |_| oc::OffsetCommitRequestPartition { committed_offset: 5, ..Default::default() };
     let partitions = (0..1000).map(partition).collect();
-    let topics = vec![oc::OffsetCommitRequestTopic { name: "t".into(), partitions, ..Default::default() }];
-    let number =
-        w.ask(oc::OffsetCommitRequest { group_id: "g".repeat(32_000), topics, ..Default::default() });
+    let topics =
+        vec![oc::OffsetCommitRequestTopic { name: "t".into(), partitions, ..Default::default() }];
+    let number = w.ask(oc::OffsetCommitRequest {
+        group_id: "g".repeat(32_000),
+        topics,
+        ..Default::default()
+    });
     let Response::OffsetCommit(told) = w.answer(number) else { panic!() };
-    let taken = told.topics[0].partitions.iter().filter(|p| p.error_code == ErrorCode::NONE).count();
+    let taken =
+        told.topics[0].partitions.iter().filter(|p| p.error_code == ErrorCode::NONE).count();
     assert_eq!(taken, (16 << 20) / 32_101);
     assert_eq!(told.topics[0].partitions[999].error_code, ErrorCode::INVALID_COMMIT_OFFSET_SIZE);
     assert_eq!(w.log.len(), taken);
@@ -96,8 +114,10 @@ fn the_size_of_a_commit_counts_the_group_id_in_each_fact() {
 fn a_fetched_offset_has_leader_epoch_and_metadata() {
     let mut w = World::quick();
     w.commit("g", "", -1);
-    let asked = vec![of::OffsetFetchRequestTopic { name: "t".into(), partition_indexes: vec![0, 3] }];
-    let request = |topics| of::OffsetFetchRequest { group_id: "g".into(), topics, ..Default::default() };
+    let asked =
+        vec![of::OffsetFetchRequestTopic { name: "t".into(), partition_indexes: vec![0, 3] }];
+    let request =
+        |topics| of::OffsetFetchRequest { group_id: "g".into(), topics, ..Default::default() };
     for version in [1, 5, 7] {
         let number = w.ask_in(version, request(Some(asked.clone())));
         let Response::OffsetFetch(told) = w.answer(number) else { panic!() };
@@ -116,8 +136,11 @@ fn a_fetched_offset_has_leader_epoch_and_metadata() {
 fn one_request_fetches_the_offsets_of_several_groups() {
     let mut w = World::with_shards(GroupConfig::default(), 7);
     w.commit("g", "", -1);
-    let group =
-        |id: &str| of::OffsetFetchRequestGroup { group_id: id.into(), topics: None, ..Default::default() };
+    let group = |id: &str| of::OffsetFetchRequestGroup {
+        group_id: id.into(),
+        topics: None,
+        ..Default::default()
+    };
     let request = of::OffsetFetchRequest {
         groups: vec![group("g"), group("h")],
         require_stable: true,

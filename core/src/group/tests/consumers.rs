@@ -3,15 +3,17 @@
 use super::{World, topic_id};
 use crate::group::consumer::records::{Partitions, by_topic};
 use crate::wire::messages::consumer_group_heartbeat::{
-    ConsumerGroupHeartbeatRequest as Beat, ConsumerGroupHeartbeatResponse as Answer, TopicPartitions,
+    ConsumerGroupHeartbeatRequest as Beat, ConsumerGroupHeartbeatResponse as Answer,
+    TopicPartitions,
 };
 use crate::wire::messages::delete_groups::DeleteGroupsRequest;
 use crate::wire::{ErrorCode, Response};
 
 /// Returns a heartbeat with all fields, of a member that reads `t`.
 pub(super) fn full(id: &str, member_epoch: i32, owned: &Partitions) -> Beat {
-    let owned =
-        by_topic(owned).into_iter().map(|(topic_id, partitions)| TopicPartitions { topic_id, partitions });
+    let owned = by_topic(owned)
+        .into_iter()
+        .map(|(topic_id, partitions)| TopicPartitions { topic_id, partitions });
     Beat {
         group_id: "g".into(),
         member_id: id.into(),
@@ -65,9 +67,15 @@ fn revoking() -> World {
 fn partition_moves_once_it_is_released_also_across_a_failover() {
     let mut w = revoking();
     w.fail_over();
-    assert_eq!([beat("a", 2, &[0, 2, 3]), beat("b", 3, &[])].map(|b| w.told(b)), ["2 [2, 3]", "4 []"]);
+    assert_eq!(
+        [beat("a", 2, &[0, 2, 3]), beat("b", 3, &[])].map(|b| w.told(b)),
+        ["2 [2, 3]", "4 []"]
+    );
     assert_eq!(w.commit("g", "a", 2), ErrorCode::NONE);
-    assert_eq!([beat("a", 2, &[2, 3]), beat("b", 4, &[])].map(|b| w.told(b)), ["4 [2, 3]", "4 [0, 1]"]);
+    assert_eq!(
+        [beat("a", 2, &[2, 3]), beat("b", 4, &[])].map(|b| w.told(b)),
+        ["4 [2, 3]", "4 [0, 1]"]
+    );
     assert_eq!(
         [("a", 2), ("b", 3), ("c", 4), ("", -1)].map(|(id, epoch)| w.commit("g", id, epoch).0),
         [113, 113, 25, 25]
@@ -78,7 +86,10 @@ fn partition_moves_once_it_is_released_also_across_a_failover() {
     );
     let facts = w.log.len();
     w.fail_over();
-    assert_eq!((&*w.told(beat("b", 4, &[0, 1])), &*w.state("g"), w.log.len()), ("4 [0, 1]", "Stable", facts));
+    assert_eq!(
+        (&*w.told(beat("b", 4, &[0, 1])), &*w.state("g"), w.log.len()),
+        ("4 [0, 1]", "Stable", facts)
+    );
 }
 
 #[test]
@@ -92,18 +103,28 @@ fn member_that_does_not_release_is_removed_with_a_reason() {
     let (_, last) = w.groups.history("g").unwrap().pop().unwrap();
     assert_eq!(
         last,
-        "rebalanced to 1 member in 20001 ms: member b of client 'c' at /h joined; member a left: it kept partitions beyond its rebalance timeout"
+        "rebalanced to 1 member in 20001 ms: member b of client 'c' at /h joined; member a left: \
+         it kept partitions beyond its rebalance timeout"
     );
 }
 
 #[test]
 fn static_member_comes_back_without_a_rebalance() {
-    let (mut w, own) =
-        (World::quick(), |id, epoch| Beat { instance_id: Some("i".into()), ..beat(id, epoch, &[]) });
-    let told = [own("a", 0), own("b", 0), own("a", -2), own("b", 0), own("a", 2)].map(|b| w.told(b));
+    let (mut w, own) = (World::quick(), |id, epoch| Beat {
+        instance_id: Some("i".into()),
+        ..beat(id, epoch, &[])
+    });
+    let told =
+        [own("a", 0), own("b", 0), own("a", -2), own("b", 0), own("a", 2)].map(|b| w.told(b));
     assert_eq!(
         told,
-        ["2 [0, 1, 2, 3]", "UNRELEASED_INSTANCE_ID", "-2 []", "2 [0, 1, 2, 3]", "FENCED_INSTANCE_ID"]
+        [
+            "2 [0, 1, 2, 3]",
+            "UNRELEASED_INSTANCE_ID",
+            "-2 []",
+            "2 [0, 1, 2, 3]",
+            "FENCED_INSTANCE_ID"
+        ]
     );
 }
 
@@ -115,7 +136,10 @@ fn regex_finds_new_topics_among_many_and_keeps_them_after_a_failover() {
         subscribed_topic_names: None,
         ..beat("a", epoch, &[])
     };
-    assert_eq!([by("u)|(t", 0), by("u.?", 0)].map(|b| w.told(b)), ["INVALID_REGULAR_EXPRESSION", "2 [0, 1]"]);
+    assert_eq!(
+        [by("u)|(t", 0), by("u.?", 0)].map(|b| w.told(b)),
+        ["INVALID_REGULAR_EXPRESSION", "2 [0, 1]"]
+    );
     w.topics.0.extend((0..1_000).map(|n| (format!("a-menu-{n:04}"), 1)).chain([("u2".into(), 1)]));
     w.fail_over();
     assert_eq!([by("u.?", 2), by("u.?", 2)].map(|b| w.told(b)), ["2 [0, 1]", "3 [0, 1, 0]"]);
@@ -126,7 +150,10 @@ fn offsets_stay_while_there_are_members_and_the_empty_group_goes() {
     let mut w = World::quick();
     w.told(Beat { topic_partitions: None, ..beat("a", 0, &[]) });
     w.topics.0.insert("t".into(), 5);
-    assert_eq!((&*w.told(beat("a", 2, &[0])), w.commit("g", "a", 2)), ("3 [0, 1, 2, 3, 4]", ErrorCode::NONE));
+    assert_eq!(
+        (&*w.told(beat("a", 2, &[0])), w.commit("g", "a", 2)),
+        ("3 [0, 1, 2, 3, 4]", ErrorCode::NONE)
+    );
     w.now.wall.0 += 30 * 86_400_000;
     for _ in 0..20 {
         w.pass(40_000);

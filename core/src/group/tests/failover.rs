@@ -1,4 +1,5 @@
-//! Leadership of a shard: the answers before, during and after loading, and the state that survives.
+//! Leadership of a shard: the answers before, during and after loading, and the state that
+//! survives.
 
 use super::*;
 
@@ -70,12 +71,20 @@ fn a_loading_shard_refuses_requests_except_heartbeats() {
     let number = w.ask(join("g", ""));
     assert_eq!(w.joined(number).error_code, ErrorCode::COORDINATOR_LOAD_IN_PROGRESS);
     for version in [1, 7, 9] {
-        let asked = vec![of::OffsetFetchRequestTopic { name: "t".into(), partition_indexes: vec![0] }];
+        let asked =
+            vec![of::OffsetFetchRequestTopic { name: "t".into(), partition_indexes: vec![0] }];
         let request = if version < 8 {
-            of::OffsetFetchRequest { group_id: "g".into(), topics: Some(asked), ..Default::default() }
+            of::OffsetFetchRequest {
+                group_id: "g".into(),
+                topics: Some(asked),
+                ..Default::default()
+            }
         } else {
-            let group =
-                of::OffsetFetchRequestGroup { group_id: "g".into(), topics: None, ..Default::default() };
+            let group = of::OffsetFetchRequestGroup {
+                group_id: "g".into(),
+                topics: None,
+                ..Default::default()
+            };
             of::OffsetFetchRequest { groups: vec![group], ..Default::default() }
         };
         let number = w.ask_in(version, request);
@@ -99,7 +108,8 @@ fn early_tombstones_and_unknown_records_do_not_stop_loading() {
     let written = w.log[0].1.clone();
     w.groups.resign(0);
     w.groups.shards.lead(0);
-    let mut replay = |key: Bytes, value: Option<Bytes>| w.groups.shards.replay(0, &Fact { key, value }, None);
+    let mut replay =
+        |key: Bytes, value: Option<Bytes>| w.groups.shards.replay(0, &Fact { key, value }, None);
     replay(written.key.clone(), None);
     replay(Bytes::from_static(b"\0\x02\0\x01g"), None);
     replay(Bytes::from_static(b"\0\x63\0\x01g"), Some(Bytes::from_static(b"\0\0\0\0\0\x07")));
@@ -140,7 +150,10 @@ fn an_answer_whose_facts_are_not_appended_becomes_an_error() {
             ..Default::default()
         }
         .into(),
-        crate::wire::messages::delete_groups::DeleteGroupsRequest { groups_names: vec!["g".into()] }.into(),
+        crate::wire::messages::delete_groups::DeleteGroupsRequest {
+            groups_names: vec!["g".into()],
+        }
+        .into(),
         crate::wire::messages::list_groups::ListGroupsRequest::default().into(),
     ];
     for request in requests {

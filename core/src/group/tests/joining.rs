@@ -18,7 +18,10 @@ fn a_new_member_gets_an_id_before_it_joins() {
     let second = w.ask(join("g", &answer.member_id));
     let joined = w.joined(second);
     assert_eq!((joined.error_code, joined.generation_id), (ErrorCode::NONE, 1));
-    assert_eq!((joined.leader.as_str(), joined.member_id.as_str()), (&*answer.member_id, &*answer.member_id));
+    assert_eq!(
+        (joined.leader.as_str(), joined.member_id.as_str()),
+        (&*answer.member_id, &*answer.member_id)
+    );
 }
 
 #[test]
@@ -44,7 +47,11 @@ fn joins_in_v0_use_the_session_timeout_for_rebalances() {
     }
     assert!(w.waits(waiting), "the rebalance waits for the first member");
     w.pass(2_000);
-    assert_eq!(w.joined(waiting).generation_id, 2, "but no longer than its session timeout of 10 s");
+    assert_eq!(
+        w.joined(waiting).generation_id,
+        2,
+        "but no longer than its session timeout of 10 s"
+    );
 }
 
 #[test]
@@ -122,7 +129,8 @@ fn metadata_of_other_protocol_types_is_not_parsed() {
             (ErrorCode::NONE, &[0xff, 0, 0xfe][..])
         );
         let request = sync("g", &joined.member_id, 1, &[(&joined.member_id, "opaque")]);
-        let synced = w.ask_in(4, SyncGroupRequest { protocol_type: None, protocol_name: None, ..request });
+        let synced =
+            w.ask_in(4, SyncGroupRequest { protocol_type: None, protocol_name: None, ..request });
         assert_eq!(w.synced(synced).assignment, "opaque");
     }
 }
@@ -144,7 +152,11 @@ fn invalid_session_timeouts_and_empty_group_ids_are_refused() {
 
 #[test]
 fn a_full_group_refuses_new_members() {
-    let mut w = World::new(GroupConfig { max_size: 2, initial_rebalance_delay_ms: 0, ..Default::default() });
+    let mut w = World::new(GroupConfig {
+        max_size: 2,
+        initial_rebalance_delay_ms: 0,
+        ..Default::default()
+    });
     let (id, generation) = w.stable("g");
     let (_, second) = w.enter("g");
     let leader = w.ask(join("g", &id));
@@ -157,26 +169,39 @@ fn a_full_group_refuses_new_members() {
 
 #[test]
 fn a_member_whose_metadata_does_not_fit_into_the_record_is_refused() {
-    let config =
-        GroupConfig { max_message_bytes: 2_100, initial_rebalance_delay_ms: 0, ..Default::default() };
+    let config = GroupConfig {
+        max_message_bytes: 2_100,
+        initial_rebalance_delay_ms: 0,
+        ..Default::default()
+    };
     let mut w = World::new(config);
     let (id, generation) = w.stable("g");
-    let of = |bytes| JoinGroupRequest { protocols: vec![protocol("range", vec![0; bytes])], ..join("g", "") };
+    let of = |bytes| JoinGroupRequest {
+        protocols: vec![protocol("range", vec![0; bytes])],
+        ..join("g", "")
+    };
     assert_eq!(
         error(&mut w, of(1_850)),
         ErrorCode::GROUP_MAX_SIZE_REACHED,
         "too much with the one that is in"
     );
     assert_eq!(error(&mut w, of(2_000)), ErrorCode::MESSAGE_TOO_LARGE, "too large for any group");
-    assert!(w.warnings.iter().all(|warning| warning.contains("max.message.bytes of __consumer_offsets")));
+    assert!(
+        w.warnings
+            .iter()
+            .all(|warning| warning.contains("max.message.bytes of __consumer_offsets"))
+    );
     assert_eq!(w.warnings.len(), 2);
     assert_eq!(w.beat("g", &id, generation), ErrorCode::NONE);
 }
 
 #[test]
 fn unused_member_ids_and_groups_are_limited() {
-    let mut w =
-        World::new(GroupConfig { max_pending_members: 2, max_groups_per_shard: 1, ..Default::default() });
+    let mut w = World::new(GroupConfig {
+        max_pending_members: 2,
+        max_groups_per_shard: 1,
+        ..Default::default()
+    });
     for _ in 0..2 {
         assert_eq!(error(&mut w, join("g", "")), ErrorCode::MEMBER_ID_REQUIRED);
     }
@@ -211,8 +236,10 @@ fn a_rejoining_leader_starts_a_rebalance_and_an_unchanged_follower_does_not() {
     let leader = w.ask(join("g", &a));
     assert!(w.waits(leader));
     assert_eq!(w.beat("g", &b, 1), ErrorCode::REBALANCE_IN_PROGRESS);
-    let changed =
-        JoinGroupRequest { protocols: vec![protocol("range", subscription(&["u"]))], ..join("g", &b) };
+    let changed = JoinGroupRequest {
+        protocols: vec![protocol("range", subscription(&["u"]))],
+        ..join("g", &b)
+    };
     let follower = w.ask(changed);
     assert_eq!((w.joined(leader).generation_id, w.joined(follower).generation_id), (2, 2));
 }
@@ -226,8 +253,10 @@ fn a_join_is_answered_again_until_the_assignment_arrives() {
     assert_eq!((w.joined(again).generation_id, w.joined(again).members.len()), (1, 1));
     let waiting = w.ask(sync("g", "nobody", 1, &[]));
     assert_eq!(w.synced(waiting).error_code, ErrorCode::UNKNOWN_MEMBER_ID);
-    let changed =
-        JoinGroupRequest { protocols: vec![protocol("range", subscription(&["u"]))], ..join("g", &id) };
+    let changed = JoinGroupRequest {
+        protocols: vec![protocol("range", subscription(&["u"]))],
+        ..join("g", &id)
+    };
     let again = w.ask(changed);
     assert_eq!(w.joined(again).generation_id, 2);
 }

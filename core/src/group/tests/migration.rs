@@ -1,5 +1,5 @@
-//! Members of both protocols come and go at random, while coordinators fail over and their log is compacted. No two members
-//! ever use one partition, and in the end all partitions are used.
+//! Members of both protocols come and go at random, while coordinators fail over and their log is
+//! compacted. No two members ever use one partition, and in the end all partitions are used.
 
 use std::collections::BTreeMap;
 
@@ -30,7 +30,8 @@ struct Consumer {
 
 impl Consumer {
     fn step(&mut self, w: &mut World, is_lost: bool) {
-        let has_revoked = std::mem::replace(&mut self.owned, self.assigned.clone()) != self.assigned;
+        let has_revoked =
+            std::mem::replace(&mut self.owned, self.assigned.clone()) != self.assigned;
         match self.waits {
             Some(number) if w.waits(number) => {}
             Some(number) => self.answered(w, w.answer(number).clone()),
@@ -47,8 +48,10 @@ impl Consumer {
         let answer = w.consume(full(&self.id, self.epoch, &self.owned));
         assert!(matches!(answer.error_code.0, 0 | 14), "{answer:?}");
         if let Some(all) = answer.assignment.filter(|_| !is_lost) {
-            (self.epoch, self.assigned) =
-                (answer.member_epoch, of_t(all.topic_partitions.into_iter().flat_map(|t| t.partitions)));
+            (self.epoch, self.assigned) = (
+                answer.member_epoch,
+                of_t(all.topic_partitions.into_iter().flat_map(|t| t.partitions)),
+            );
         }
     }
 
@@ -56,15 +59,15 @@ impl Consumer {
         match response {
             Response::JoinGroup(r) if r.error_code.is_none() => {
                 (self.id, self.epoch) = (r.member_id.clone(), r.generation_id);
-                self.waits =
-                    Some(w.ask(SyncGroupRequest {
-                        assignments: lead(&r),
-                        ..sync("g", &self.id, self.epoch, &[])
-                    }));
+                self.waits = Some(w.ask(SyncGroupRequest {
+                    assignments: lead(&r),
+                    ..sync("g", &self.id, self.epoch, &[])
+                }));
             }
             Response::SyncGroup(r) if r.error_code.is_none() => {
                 let topics = decode_assignment(&r.assignment).unwrap().1.assigned_partitions;
-                (self.waits, self.assigned) = (None, of_t(topics.into_iter().flat_map(|t| t.partitions)));
+                (self.waits, self.assigned) =
+                    (None, of_t(topics.into_iter().flat_map(|t| t.partitions)));
             }
             Response::JoinGroup(r) => self.rejoin(w, r.error_code),
             Response::SyncGroup(r) => self.rejoin(w, r.error_code),
@@ -105,10 +108,13 @@ fn lead(joined: &JoinGroupResponse) -> Vec<SyncGroupRequestAssignment> {
     let shares = joined.members.iter().enumerate().map(|(at, member)| {
         let is_free = |index: &i32| owned[at].contains(index) || !owned.concat().contains(index);
         let partitions = (0..4).skip(at).step_by(owned.len()).filter(is_free).collect();
-        let assigned_partitions = vec![cp::AssignmentTopicPartition { topic: "t".into(), partitions }];
-        let assignment =
-            encode_assignment(0, &cp::ConsumerProtocolAssignment { assigned_partitions, user_data: None })
-                .unwrap();
+        let assigned_partitions =
+            vec![cp::AssignmentTopicPartition { topic: "t".into(), partitions }];
+        let assignment = encode_assignment(
+            0,
+            &cp::ConsumerProtocolAssignment { assigned_partitions, user_data: None },
+        )
+        .unwrap();
         SyncGroupRequestAssignment { member_id: member.member_id.clone(), assignment }
     });
     shares.collect()
@@ -116,10 +122,17 @@ fn lead(joined: &JoinGroupResponse) -> Vec<SyncGroupRequestAssignment> {
 
 /// Keeps the last fact of each key among the first `count`.
 fn compact(w: &mut World, count: usize) {
-    let last: BTreeMap<_, _> =
-        w.log.iter().take(count).enumerate().map(|(at, (_, fact, _))| (fact.key.clone(), at)).collect();
+    let last: BTreeMap<_, _> = w
+        .log
+        .iter()
+        .take(count)
+        .enumerate()
+        .map(|(at, (_, fact, _))| (fact.key.clone(), at))
+        .collect();
     let mut places = 0..;
-    w.log.retain(|(_, fact, _)| places.next().is_some_and(|at| at >= count || last[&fact.key] == at));
+    w.log.retain(|(_, fact, _)| {
+        places.next().is_some_and(|at| at >= count || last[&fact.key] == at)
+    });
 }
 
 /// Returns the number of partitions in use.
@@ -162,7 +175,8 @@ proptest! {
 #[test]
 fn any_beginning_of_an_upgrade_keeps_the_owner() {
     for kept in 0..9 {
-        let (mut w, mut classic) = (World::quick(), Consumer { is_classic: true, ..Consumer::default() });
+        let (mut w, mut classic) =
+            (World::quick(), Consumer { is_classic: true, ..Consumer::default() });
         (0..3).for_each(|_| classic.step(&mut w, false));
         let (before, mut new) = (w.log.len(), Consumer { id: "new".into(), ..Consumer::default() });
         new.step(&mut w, true);

@@ -1,5 +1,5 @@
-//! A coordinator with one shard, a clock and a log. Every fact is applied and stored, and every answer is encoded as
-//! a check.
+//! A coordinator with one shard, a clock and a log. Every fact is applied and stored, and every
+//! answer is encoded as a check.
 
 mod admin;
 mod commits;
@@ -28,11 +28,15 @@ use crate::time::{Instant, Now, Timestamp};
 use crate::wire::by_id::newest_version;
 use crate::wire::dialect::Dialect;
 use crate::wire::messages::heartbeat::HeartbeatRequest;
-use crate::wire::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse};
+use crate::wire::messages::join_group::{
+    JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse,
+};
 use crate::wire::messages::leave_group::{LeaveGroupRequest, MemberIdentity};
 use crate::wire::messages::offset_commit as oc;
 use crate::wire::messages::offset_fetch as of;
-use crate::wire::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment, SyncGroupResponse};
+use crate::wire::messages::sync_group::{
+    SyncGroupRequest, SyncGroupRequestAssignment, SyncGroupResponse,
+};
 use crate::wire::{
     ApiKey, ErrorCode, Out, Request, RequestHeader, Response, decode_request, decode_response,
     encode_request, encode_response,
@@ -114,13 +118,14 @@ impl World {
         world
     }
 
-    /// Creates a coordinator without the initial rebalance delay, so that the first join completes at once.
+    /// Creates a coordinator without the initial rebalance delay, so that the first join completes
+    /// at once.
     pub(super) fn quick() -> World {
         World::new(GroupConfig { initial_rebalance_delay_ms: 0, ..GroupConfig::default() })
     }
 
-    /// Sends a request in the newest version, each on its own connection. Returns a number that identifies the
-    /// answer.
+    /// Sends a request in the newest version, each on its own connection. Returns a number that
+    /// identifies the answer.
     pub(super) fn ask(&mut self, request: impl Into<Request>) -> u64 {
         let request = request.into();
         let version = newest_version(&request);
@@ -145,7 +150,8 @@ impl World {
         number
     }
 
-    /// Applies and stores the facts of a decision, and collects its answers. No request may be answered twice.
+    /// Applies and stores the facts of a decision, and collects its answers. No request may be
+    /// answered twice.
     pub(super) fn absorb(&mut self, decision: Decision) {
         self.warnings.extend(decision.warnings);
         let transaction = decision.transaction.map(|(producer, _)| producer);
@@ -158,9 +164,11 @@ impl World {
             assert!(!self.gone.contains(&number), "the connection of request {number} is closed");
             let (key, version) = self.open[&number];
             let mut out = Out::default();
-            encode_response(&mut out, 0, version, &answer.response).expect("every answer fits its version");
+            encode_response(&mut out, 0, version, &answer.response)
+                .expect("every answer fits its version");
             let frame = out.take_joined().slice(4..);
-            let (_, seen) = decode_response(key, version, &frame).expect("every answer can be decoded");
+            let (_, seen) =
+                decode_response(key, version, &frame).expect("every answer can be decoded");
             let before = self.answers.insert(number, seen);
             assert!(before.is_none(), "request {number} is answered twice");
         }
@@ -192,7 +200,8 @@ impl World {
     }
 
     pub(super) fn unanswered(&self) -> Vec<u64> {
-        let open = self.open.keys().filter(|n| !self.answers.contains_key(n) && !self.gone.contains(n));
+        let open =
+            self.open.keys().filter(|n| !self.answers.contains_key(n) && !self.gone.contains(n));
         open.copied().collect()
     }
 
@@ -218,7 +227,8 @@ impl World {
         }
     }
 
-    /// Joins a dynamic member, with the member id that it is given. Returns the id and the waiting request.
+    /// Joins a dynamic member, with the member id that it is given. Returns the id and the waiting
+    /// request.
     pub(super) fn enter(&mut self, group: &str) -> (String, u64) {
         let first = self.ask(join(group, ""));
         let id = self.joined(first);
@@ -334,8 +344,12 @@ impl World {
 
 /// Encodes and decodes a request in this version, as if a client had sent it.
 fn through_the_wire(version: i16, request: &Request) -> Request {
-    let header =
-        RequestHeader { api_key: request.key(), version, correlation_id: 0, client_id: Some("c".into()) };
+    let header = RequestHeader {
+        api_key: request.key(),
+        version,
+        correlation_id: 0,
+        client_id: Some("c".into()),
+    };
     let mut out = Out::default();
     encode_request(&mut out, &header, request).expect("every request fits its version");
     decode_request(&out.take_joined().slice(4..)).expect("every request can be decoded").1

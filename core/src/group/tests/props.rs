@@ -1,5 +1,5 @@
-//! Random requests, delays and failures. Every request is answered once, each generation has one owner, and the state
-//! results from the log.
+//! Random requests, delays and failures. Every request is answered once, each generation has one
+//! owner, and the state results from the log.
 
 use proptest::prelude::*;
 
@@ -51,7 +51,8 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 struct Run {
     w: World,
     ids: Vec<String>,
-    /// The member that owns the whole topic in each generation of a group, according to the responses.
+    /// The member that owns the whole topic in each generation of a group, according to the
+    /// responses.
     owners: BTreeMap<(usize, i32), String>,
 }
 
@@ -107,7 +108,8 @@ impl Run {
         }
     }
 
-    /// Syncs a member. A leader assigns the whole topic to one member, and each SyncGroup response shows its owner.
+    /// Syncs a member. A leader assigns the whole topic to one member, and each SyncGroup response
+    /// shows its owner.
     fn sync(&mut self, group: usize, member: usize, lag: i32) {
         let (id, generation) = (self.id(member), self.generation(group) - lag);
         self.w.ask(sync(GROUPS[group], &id, generation, &[(&id, "all")]));
@@ -153,9 +155,12 @@ impl Run {
         let owners = self.w.log.iter().filter_map(|(_, fact, _)| owner(fact)).collect::<Vec<_>>();
         for (group, generation, owner) in owners {
             let known = self.owners.entry((group, generation)).or_insert_with(|| owner.clone());
-            // A static member keeps its assignment under its new id. No other member takes it over within a
-            // generation.
-            assert!(*known == owner || instance_of(known) == instance_of(&owner), "{known} and {owner}");
+            // A static member keeps its assignment under its new id. No other member takes it over
+            // within a generation.
+            assert!(
+                *known == owner || instance_of(known) == instance_of(&owner),
+                "{known} and {owner}"
+            );
             *known = owner;
         }
         for group in self.w.groups.shards.state(0).groups.values() {
@@ -164,8 +169,8 @@ impl Run {
     }
 }
 
-/// Returns the owner of the topic in a stored generation. A deleted group starts again at the first generation, so
-/// its time distinguishes the two.
+/// Returns the owner of the topic in a stored generation. A deleted group starts again at the first
+/// generation, so its time distinguishes the two.
 fn owner(fact: &Fact) -> Option<(usize, i32, String)> {
     let facts::Key::Group { group } = facts::read_key(&fact.key).ok()? else { return None };
     let stored: StoredGroup = facts::read_group(fact.value.as_ref()?).ok()?;
@@ -184,13 +189,21 @@ fn instance_of(id: &str) -> Option<&str> {
 
 fn check_group(w: &World, group: &super::super::state::Group) {
     let alarms = &w.groups.shards.state(0).alarms;
-    assert_eq!(alarms.is_set(&group.join_alarm()), group.state == State::PreparingRebalance, "{group:?}");
+    assert_eq!(
+        alarms.is_set(&group.join_alarm()),
+        group.state == State::PreparingRebalance,
+        "{group:?}"
+    );
     assert!(group.state != State::Empty || group.roster.members.is_empty());
     assert!(group.roster.leader.is_some() || group.roster.members.is_empty());
     let owing = group.roster.members.values().any(|m| m.owes_sync);
-    assert!(!owing || alarms.is_set(&group.sync_alarm()), "the sync timer is set while members owe a sync");
+    assert!(
+        !owing || alarms.is_set(&group.sync_alarm()),
+        "the sync timer is set while members owe a sync"
+    );
     for (id, member) in &group.roster.members {
-        let alarm = super::super::timers::Alarm::Session { group: group.id.clone(), member: Id::clone(id) };
+        let alarm =
+            super::super::timers::Alarm::Session { group: group.id.clone(), member: Id::clone(id) };
         assert!(alarms.is_set(&alarm) || member.waits(), "{id} could never expire");
         let preparing = group.state == State::PreparingRebalance;
         assert!(member.joining.is_none() || preparing, "a join waits only while members join");

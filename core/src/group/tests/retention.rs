@@ -64,8 +64,8 @@ fn a_group_that_just_became_empty_keeps_its_offsets() {
     keep_alive(&mut w, &id, generation, 9);
     w.pass(1_000_000);
     assert_eq!(w.beat("g", &id, generation), ErrorCode::NONE);
-    // The broker does nothing for a day. Then the member's session timeout and the check for expired offsets are
-    // handled in the same wake.
+    // The broker does nothing for a day. Then the member's session timeout and the check for
+    // expired offsets are handled in the same wake.
     w.stand_still(DAY);
     w.pass(1);
     assert_eq!((w.fetched("g"), w.state("g").as_str()), (7, "Empty"));

@@ -9,8 +9,10 @@ fn stable(w: &mut World) -> String {
     let joined = w.joined(number);
     assert_eq!((joined.error_code, joined.generation_id), (ErrorCode::NONE, 1));
     let id = joined.member_id;
-    let request =
-        SyncGroupRequest { group_instance_id: Some("i".into()), ..sync("g", &id, 1, &[(&id, "all")]) };
+    let request = SyncGroupRequest {
+        group_instance_id: Some("i".into()),
+        ..sync("g", &id, 1, &[(&id, "all")])
+    };
     let synced = w.ask(request);
     assert_eq!(w.synced(synced).assignment, "all");
     id
@@ -92,11 +94,17 @@ fn a_static_member_that_changes_the_chosen_protocol_starts_a_rebalance() {
     let mut w = World::quick();
     stable(&mut w);
     let other = JoinGroupRequest {
-        protocols: vec![protocol("a", subscription(&["t"])), protocol("range", subscription(&["t"]))],
+        protocols: vec![
+            protocol("a", subscription(&["t"])),
+            protocol("range", subscription(&["t"])),
+        ],
         ..static_join("g", "", "i")
     };
     let number = w.ask(other);
-    assert_eq!((w.joined(number).generation_id, w.joined(number).protocol_name.as_deref()), (2, Some("a")));
+    assert_eq!(
+        (w.joined(number).generation_id, w.joined(number).protocol_name.as_deref()),
+        (2, Some("a"))
+    );
 }
 
 #[test]
@@ -134,12 +142,15 @@ fn a_replaced_static_member_is_fenced_in_all_requests() {
     let new = w.joined(number).member_id;
     let joins = w.ask(static_join("g", &old, "i"));
     assert_eq!(w.joined(joins).error_code, ErrorCode::FENCED_INSTANCE_ID);
-    let request = SyncGroupRequest { group_instance_id: Some("i".into()), ..sync("g", &old, 1, &[]) };
+    let request =
+        SyncGroupRequest { group_instance_id: Some("i".into()), ..sync("g", &old, 1, &[]) };
     let syncs = w.ask(request);
     assert_eq!(w.synced(syncs).error_code, ErrorCode::FENCED_INSTANCE_ID);
     assert_eq!(w.leave("g", &old, Some("i")), ErrorCode::FENCED_INSTANCE_ID);
-    let commits =
-        w.ask(oc::OffsetCommitRequest { group_instance_id: Some("i".into()), ..commit("g", &old, 1) });
+    let commits = w.ask(oc::OffsetCommitRequest {
+        group_instance_id: Some("i".into()),
+        ..commit("g", &old, 1)
+    });
     let Response::OffsetCommit(told) = w.answer(commits) else { panic!() };
     assert_eq!(told.topics[0].partitions[0].error_code, ErrorCode::FENCED_INSTANCE_ID);
     assert_eq!(w.leave("g", &new, Some("other")), ErrorCode::UNKNOWN_MEMBER_ID);
@@ -167,6 +178,7 @@ fn a_static_member_that_misses_a_rebalance_stays_until_its_session_ends() {
     let joined = w.joined(waiting);
     assert_eq!((joined.leader, joined.members.len()), (b, 2));
     w.pass(7_000);
-    let left: Vec<String> = w.groups.history("g").unwrap().into_iter().map(|(_, event)| event).collect();
+    let left: Vec<String> =
+        w.groups.history("g").unwrap().into_iter().map(|(_, event)| event).collect();
     assert!(left.iter().any(|e| e.starts_with(&format!("member {old} left"))), "{left:?}");
 }

@@ -8,7 +8,8 @@ use crate::group::GroupConfig;
 use crate::wire::messages::delete_groups::DeleteGroupsRequest;
 use crate::wire::messages::share_group_heartbeat::ShareGroupHeartbeatRequest;
 use crate::wire::messages::streams_group_heartbeat::{
-    CopartitionGroup, StreamsGroupHeartbeatRequest as Beat, Subtopology, TaskIds, TopicInfo, Topology,
+    CopartitionGroup, StreamsGroupHeartbeatRequest as Beat, Subtopology, TaskIds, TopicInfo,
+    Topology,
 };
 use crate::wire::{ErrorCode, Request, Response};
 
@@ -22,8 +23,11 @@ fn join(change: impl FnOnce(&mut [Subtopology])) -> Beat {
     let (mut parts, internal) = (vec![part("0", "u"), part("1", "t")], |name: &str| {
         vec![TopicInfo { name: name.into(), ..Default::default() }]
     });
-    (parts[0].repartition_source_topics, parts[0].state_changelog_topics, parts[1].repartition_sink_topics) =
-        (internal("moved"), internal("store"), vec!["moved".into()]);
+    (
+        parts[0].repartition_source_topics,
+        parts[0].state_changelog_topics,
+        parts[1].repartition_sink_topics,
+    ) = (internal("moved"), internal("store"), vec!["moved".into()]);
     parts[0].copartition_groups = vec![CopartitionGroup {
         source_topics: vec![0],
         repartition_source_topics: vec![0],
@@ -31,7 +35,8 @@ fn join(change: impl FnOnce(&mut [Subtopology])) -> Beat {
     }];
     change(&mut parts);
     let [active_tasks, standby_tasks, warmup_tasks] = [(); 3].map(|()| Some(Vec::new()));
-    let (topology, process_id) = (Some(Topology { epoch: 0, subtopologies: parts }), Some("p".into()));
+    let (topology, process_id) =
+        (Some(Topology { epoch: 0, subtopologies: parts }), Some("p".into()));
     Beat {
         topology,
         process_id,
@@ -52,7 +57,8 @@ fn told(w: &mut World, request: impl Into<Request>) -> String {
     let number = w.ask(request);
     match w.answer(number).clone() {
         Response::StreamsGroupHeartbeat(r) => {
-            let tasks: Vec<_> = r.active_tasks.into_iter().flatten().map(|t| t.partitions).collect();
+            let tasks: Vec<_> =
+                r.active_tasks.into_iter().flatten().map(|t| t.partitions).collect();
             r.error_message
                 .or(r.status.and_then(|mut all| all.pop()).map(|s| s.status_detail))
                 .unwrap_or(format!("{tasks:?}"))
@@ -89,9 +95,15 @@ fn topology_and_protocol_change_only_while_the_group_is_empty() {
     w.topics.0.extend([("store".into(), 2), ("moved".into(), 2)]);
     assert_eq!(told(&mut w, join(|_| {})), "The group waits for more members.");
     w.fail_over();
-    assert_eq!((&*told(&mut w, beat(1)), w.commit("g", "a", 2)), ("[[0, 1], [0, 1, 2, 3]]", ErrorCode::NONE));
+    assert_eq!(
+        (&*told(&mut w, beat(1)), w.commit("g", "a", 2)),
+        ("[[0, 1], [0, 1, 2, 3]]", ErrorCode::NONE)
+    );
     assert!(told(&mut w, other()).contains("another topology"));
-    assert_eq!(w.consume(full("c", 0, &Default::default())).error_code, ErrorCode::GROUP_ID_NOT_FOUND);
+    assert_eq!(
+        w.consume(full("c", 0, &Default::default())).error_code,
+        ErrorCode::GROUP_ID_NOT_FOUND
+    );
     assert!(told(&mut w, Beat { shutdown_application: true, ..beat(2) }).contains("shut down"));
     assert_eq!(
         [beat(-1), other(), beat(-1)].map(|b| told(&mut w, b)),
@@ -103,7 +115,8 @@ fn topology_and_protocol_change_only_while_the_group_is_empty() {
     );
 }
 
-/// Joins with a topology of two tasks with state. Returns the numbers of the member's active and standby tasks.
+/// Joins with a topology of two tasks with state. Returns the numbers of the member's active and
+/// standby tasks.
 fn join_thread(w: &mut World, member: &str, instance: &str, process: &str) -> [usize; 2] {
     let subtopology = Subtopology {
         subtopology_id: "0".into(),
@@ -119,15 +132,19 @@ fn join_thread(w: &mut World, member: &str, instance: &str, process: &str) -> [u
         ..join(|_| {})
     });
 
-    let Response::StreamsGroupHeartbeat(answer) = w.answer(number).clone() else { panic!("a heartbeat") };
+    let Response::StreamsGroupHeartbeat(answer) = w.answer(number).clone() else {
+        panic!("a heartbeat")
+    };
     assert_eq!(answer.error_code, ErrorCode::NONE);
     let count = |tasks: Vec<TaskIds>| tasks.iter().map(|ids| ids.partitions.len()).sum();
     [answer.active_tasks, answer.standby_tasks].map(|tasks| tasks.map_or(0, count))
 }
 
-/// Returns a group whose members `a` in process `p` and `b` in process `q` each have the standby of the other's task.
+/// Returns a group whose members `a` in process `p` and `b` in process `q` each have the standby of
+/// the other's task.
 fn two_processes() -> World {
-    let configs = [("streams.num.standby.replicas", "1"), ("streams.initial.rebalance.delay.ms", "0")];
+    let configs =
+        [("streams.num.standby.replicas", "1"), ("streams.initial.rebalance.delay.ms", "0")];
     let configs = configs.map(|(name, value)| (name.to_string(), value.to_string()));
     let mut config = GroupConfig::default();
     config.consumer.overrides = Arc::new([("g".to_string(), configs.into())].into());
@@ -185,5 +202,8 @@ fn share_group_stays_one_until_it_is_deleted() {
     w.ask(DeleteGroupsRequest { groups_names: vec!["g".into()] });
     w.fail_over();
     assert_eq!(w.commit("g", "", -1), ErrorCode::NONE);
-    assert_eq!(told(&mut w, share(0)), "This is a classic group, not a share group; take another group.id.");
+    assert_eq!(
+        told(&mut w, share(0)),
+        "This is a classic group, not a share group; take another group.id."
+    );
 }

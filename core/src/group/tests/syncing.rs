@@ -19,7 +19,10 @@ fn syncs_wait_for_the_assignment_of_the_leader() {
     assert!(w.waits(follower));
     assert_eq!(w.log.len(), 0, "nothing is stored before the leader sends the assignment");
     let leader = w.ask(sync("g", &a, 1, &[(&a, "left"), (&b, "right")]));
-    assert_eq!((w.synced(leader).assignment, w.synced(follower).assignment), ("left".into(), "right".into()));
+    assert_eq!(
+        (w.synced(leader).assignment, w.synced(follower).assignment),
+        ("left".into(), "right".into())
+    );
     assert_eq!(w.synced(follower).protocol_name.as_deref(), Some("range"));
     assert_eq!((w.log.len(), w.state("g").as_str()), (1, "Stable"));
     let again = w.ask(sync("g", &b, 1, &[]));
@@ -28,7 +31,8 @@ fn syncs_wait_for_the_assignment_of_the_leader() {
 
 #[test]
 fn answers_wait_for_the_facts_of_their_shard() {
-    let mut w = World::with_shards(GroupConfig { initial_rebalance_delay_ms: 0, ..Default::default() }, 50);
+    let mut w =
+        World::with_shards(GroupConfig { initial_rebalance_delay_ms: 0, ..Default::default() }, 50);
     let shard = w.groups.shard_of("g");
     let from = Client {
         client_id: "c".into(),
@@ -38,7 +42,8 @@ fn answers_wait_for_the_facts_of_their_shard() {
     };
     let to = Caller { conn: ConnId(1), seq: 0 };
     let dialect = Dialect::of(ApiKey::OffsetCommit, 8);
-    let decision = w.groups.handle(w.now, to, &from, dialect, commit("g", "", -1).into(), &w.topics);
+    let decision =
+        w.groups.handle(w.now, to, &from, dialect, commit("g", "", -1).into(), &w.topics);
     assert_eq!(decision.facts[0].0, shard);
     assert_eq!(decision.replies[0].after, [shard]);
 }
@@ -86,7 +91,10 @@ fn a_new_member_ends_waiting_syncs_with_a_rebalance() {
     assert_eq!(w.synced(late).error_code, ErrorCode::REBALANCE_IN_PROGRESS);
     let (join_a, join_b) = (w.ask(join("g", &a)), w.ask(join("g", &b)));
     for number in [third, join_a, join_b] {
-        assert_eq!((w.joined(number).error_code, w.joined(number).generation_id), (ErrorCode::NONE, 2));
+        assert_eq!(
+            (w.joined(number).error_code, w.joined(number).generation_id),
+            (ErrorCode::NONE, 2)
+        );
     }
 }
 
@@ -129,7 +137,8 @@ fn a_group_is_stored_as_empty_when_its_last_member_leaves() {
     let (id, generation) = w.stable("g");
     assert_eq!(w.leave("g", &id, None), ErrorCode::NONE);
     assert_eq!(w.state("g"), "Empty");
-    let stored = super::super::facts::read_group(w.log.last().unwrap().1.value.as_ref().unwrap()).unwrap();
+    let stored =
+        super::super::facts::read_group(w.log.last().unwrap().1.value.as_ref().unwrap()).unwrap();
     assert_eq!((stored.generation, stored.members.len(), stored.leader), (generation + 1, 0, None));
     assert_eq!(stored.protocol_type.as_deref(), Some("consumer"));
     assert_eq!(w.leave("g", &id, None), ErrorCode::UNKNOWN_MEMBER_ID);
@@ -153,8 +162,11 @@ fn a_leave_before_v3_has_one_member_and_one_error() {
     let mut w = World::quick();
     let (id, _) = w.stable("g");
     for (member_id, expected) in [("x", ErrorCode::UNKNOWN_MEMBER_ID), (&id, ErrorCode::NONE)] {
-        let request =
-            LeaveGroupRequest { group_id: "g".into(), member_id: member_id.into(), ..Default::default() };
+        let request = LeaveGroupRequest {
+            group_id: "g".into(),
+            member_id: member_id.into(),
+            ..Default::default()
+        };
         let number = w.ask_in(1, request);
         let Response::LeaveGroup(left) = w.answer(number) else { panic!() };
         assert_eq!((left.error_code, left.members.len()), (expected, 0));

@@ -51,7 +51,8 @@ fn a_member_without_heartbeats_is_removed_after_its_session_timeout() {
         (w.beat("g", &id, generation), w.state("g").as_str()),
         (ErrorCode::UNKNOWN_MEMBER_ID, "Empty")
     );
-    let events: Vec<String> = w.groups.history("g").unwrap().into_iter().map(|(_, event)| event).collect();
+    let events: Vec<String> =
+        w.groups.history("g").unwrap().into_iter().map(|(_, event)| event).collect();
     assert!(events.iter().any(|e| e.ends_with("left: session timeout of 10000 ms")), "{events:?}");
 }
 
@@ -137,7 +138,8 @@ fn an_unused_member_id_delays_a_rebalance_for_one_session_timeout_at_most() {
 
 #[test]
 fn a_new_member_may_wait_five_minutes_in_a_join() {
-    let mut w = World::new(GroupConfig { new_member_join_timeout_ms: 20_000, ..GroupConfig::default() });
+    let mut w =
+        World::new(GroupConfig { new_member_join_timeout_ms: 20_000, ..GroupConfig::default() });
     let (a, _) = w.stable("g");
     let waiting = w.ask_in(3, join("g", ""));
     for _ in 0..2 {

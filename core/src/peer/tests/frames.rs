@@ -1,4 +1,5 @@
-//! Frames are decoded to the same message, share the bytes of its records, and are refused with a message if damaged.
+//! Frames are decoded to the same message, share the bytes of its records, and are refused with a
+//! message if damaged.
 
 use bytes::Bytes;
 
@@ -97,7 +98,8 @@ fn framed(header: &[u8], payload: &[u8]) -> Bytes {
 
 #[test]
 fn records_without_a_list_for_them_and_lists_without_records_are_refused() {
-    let header = |sizes: &[u64], message: &PeerMessage| postcard::to_stdvec(&(sizes, message)).unwrap();
+    let header =
+        |sizes: &[u64], message: &PeerMessage| postcard::to_stdvec(&(sizes, message)).unwrap();
     let question = message(Body::Question(Question::Begin));
     let payload = batch(10, b"x").to_bytes();
     let size = payload.len() as u64;

@@ -1,4 +1,5 @@
-//! The bytes of every kind of message, pinned: a change here needs a new protocol version (see [`crate::peer`]).
+//! The bytes of every kind of message, pinned: a change here needs a new protocol version (see
+//! [`crate::peer`]).
 
 use super::{every_kind, joined, rest};
 use crate::caller::FormerUser;
@@ -8,7 +9,9 @@ use crate::ids::{LeaderEpoch, LogId, Offset, TopicId};
 use crate::peer::frame::decode;
 use crate::peer::message::{ForwardId, HandOver, Origin, PeerMessage, ToController};
 use crate::replica::divergence::Tip;
-use crate::replica::messages::{Incarnation, News, PartitionAnswer, ReplicaAnswer, ReplicaFetch, Window};
+use crate::replica::messages::{
+    Incarnation, News, PartitionAnswer, ReplicaAnswer, ReplicaFetch, Window,
+};
 
 const BYTES: [(&str, &str); 12] = [
     ("vote", "000000200000001c0000ac020a000001060707070707070707070707070707070708d00f"),
@@ -35,9 +38,12 @@ const BYTES: [(&str, &str); 12] = [
 fn every_kind_of_message_has_the_bytes_of_version_1() {
     let now: Vec<(&str, String)> = every_kind()
         .iter()
-        .map(|(name, message)| (*name, joined(message).iter().map(|byte| format!("{byte:02x}")).collect()))
+        .map(|(name, message)| {
+            (*name, joined(message).iter().map(|byte| format!("{byte:02x}")).collect())
+        })
         .collect();
-    let pinned: Vec<(&str, String)> = BYTES.iter().map(|(name, hex)| (*name, hex.replace(' ', ""))).collect();
+    let pinned: Vec<(&str, String)> =
+        BYTES.iter().map(|(name, hex)| (*name, hex.replace(' ', ""))).collect();
     assert_eq!(now, pinned);
 }
 
@@ -59,7 +65,10 @@ fn log_reports_have_the_bytes_of_version_4() {
     let message = PeerMessage::ToController(ToController::Logs(Incarnation(8), vec![log_report()]));
 
     let bytes: String = joined(&message).iter().map(|byte| format!("{byte:02x}")).collect();
-    assert_eq!(bytes, "00000025000000210001090801070707070707070707070707070707070206080a0c01040802010212");
+    assert_eq!(
+        bytes,
+        "00000025000000210001090801070707070707070707070707070707070206080a0c01040802010212"
+    );
     assert_eq!(message.protocol(), 4);
 }
 

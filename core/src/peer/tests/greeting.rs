@@ -1,4 +1,5 @@
-//! Which greetings are accepted, which are refused and with which message; and the wait before a broker connects again.
+//! Which greetings are accepted, which are refused and with which message; and the wait before a
+//! broker connects again.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -6,7 +7,8 @@ use std::time::Duration;
 use crate::ids::BrokerId;
 use crate::peer::backoff::Backoff;
 use crate::peer::handshake::{
-    Hello, LONGEST_GREETING, Me, Reception, SPEAKS, judge, judge_welcome, newest_read, recent_enough,
+    Hello, LONGEST_GREETING, Me, Reception, SPEAKS, judge, judge_welcome, newest_read,
+    recent_enough,
 };
 use crate::peer::message::Channel;
 use crate::peer::stream_prefix::FRONT;
@@ -53,9 +55,13 @@ fn refusals_name_cause_and_setting() {
         &["\"A\"", "\"B\"", "empty data directory"],
     );
     refused(&Hello { to: BrokerId(3), ..good.clone() }, &["looks for broker 3", "quipu.voters"]);
-    refused(&Hello { from: BrokerId(9), ..good.clone() }, &["no broker 9", "[1, 3]", "quipu.voters"]);
+    refused(
+        &Hello { from: BrokerId(9), ..good.clone() },
+        &["no broker 9", "[1, 3]", "quipu.voters"],
+    );
     for address in [None, Some("nowhere"), Some(":9192"), Some("a b:1"), Some("a:0")] {
-        let stranger = Hello { from: BrokerId(9), address: address.map(str::to_owned), ..good.clone() };
+        let stranger =
+            Hello { from: BrokerId(9), address: address.map(str::to_owned), ..good.clone() };
         refused(&stranger, &["no broker 9", "not told where to answer", "quipu.peer.advertised"]);
     }
     let far = Some(format!("{}:9192", "a".repeat(300)));
@@ -69,7 +75,10 @@ fn unknown_broker_is_accepted_with_an_address() {
     let newcomer = Me { address: Some("d:9192".into()), ..me(9, None) };
     assert_eq!(verdict(&newcomer.hello(BrokerId(2))), Ok(()));
     let stranger = Me { cluster: Some("B".into()), ..newcomer };
-    refused(&stranger.hello(BrokerId(2)), &["broker 9 belongs to cluster \"B\"", "empty data directory"]);
+    refused(
+        &stranger.hello(BrokerId(2)),
+        &["broker 9 belongs to cluster \"B\"", "empty data directory"],
+    );
 }
 
 #[test]
@@ -81,7 +90,8 @@ fn a_greeting_of_another_version_is_told_apart_from_one_that_is_broken() {
 
 #[test]
 fn a_refused_version_names_the_newest_that_is_read() {
-    let of_release_0_1_0 = "the other broker speaks version 3 of the brokers' protocol, this one reads 2 to 2: upgrade the older one first";
+    let of_release_0_1_0 = "the other broker speaks version 3 of the brokers' protocol, this one \
+                            reads 2 to 2: upgrade the older one first";
     assert_eq!(newest_read(of_release_0_1_0), Some(2));
     let why = Hello::read(&[SPEAKS as u8 + 1, 0]).unwrap_err();
     assert_eq!(newest_read(&why), Some(SPEAKS), "{why}");
@@ -96,7 +106,8 @@ fn a_broker_that_cannot_read_the_metadata_is_refused() {
     assert_eq!(recent_enough(&hello, 2), Ok(()));
     let why = recent_enough(&hello, 3).unwrap_err();
     assert!(
-        why.contains("broker 1 speaks version 2") && why.contains("the release that the others run"),
+        why.contains("broker 1 speaks version 2")
+            && why.contains("the release that the others run"),
         "{why}"
     );
 }

@@ -48,7 +48,10 @@ fn every_kind() -> Vec<(&'static str, PeerMessage)> {
         ("end", Body::Question(Question::End { successors: vec![BrokerId(2), BrokerId(1)] })),
         ("fetch", Body::Question(Question::Fetch(fetch))),
         ("voted", Body::Answer(granted)),
-        ("nothing new", Body::Answer(QuorumAnswer::Records { batches: Vec::new(), high: Offset(12) })),
+        (
+            "nothing new",
+            Body::Answer(QuorumAnswer::Records { batches: Vec::new(), high: Offset(12) }),
+        ),
         ("diverging", Body::Answer(QuorumAnswer::Diverging(TIP))),
         ("refused, another epoch", refused(QuorumRefusal::Epoch)),
         ("refused, no leader", refused(QuorumRefusal::NotLeader)),

@@ -45,11 +45,19 @@ impl World {
             }
             Body::Question(Question::Fetch(fetch)) => {
                 let durable = self.nodes[id as usize - 1].disk.tail.end();
-                assert!(fetch.flushed.0 <= durable, "{id} acknowledges what it has not\n{}", story());
+                assert!(
+                    fetch.flushed.0 <= durable,
+                    "{id} acknowledges what it has not\n{}",
+                    story()
+                );
             }
             Body::Flushed(to) => {
                 let durable = self.nodes[id as usize - 1].disk.tail.end();
-                assert!(to.0 <= durable, "{id} acknowledges {to}, its disk has {durable}\n{}", story());
+                assert!(
+                    to.0 <= durable,
+                    "{id} acknowledges {to}, its disk has {durable}\n{}",
+                    story()
+                );
             }
             _ => {}
         }

@@ -1,4 +1,5 @@
-//! Tests of the quorum: a simulated quorum with faults of the network and disks, random faults, and scenarios.
+//! Tests of the quorum: a simulated quorum with faults of the network and disks, random faults, and
+//! scenarios.
 
 mod checks;
 mod nemesis;

@@ -1,4 +1,5 @@
-//! Random faults. Committed records stay, no epoch has two leaders, and all nodes agree after the faults have ended.
+//! Random faults. Committed records stay, no epoch has two leaders, and all nodes agree after the
+//! faults have ended.
 
 use super::world::World;
 
@@ -36,7 +37,9 @@ fn strike(world: &mut World, nodes: u64) {
         }
         12 => {
             let gone = world.draw(nodes) as i32 + 1;
-            (1..=nodes as i32).filter(|other| *other != gone).for_each(|other| world.lost(other, gone));
+            (1..=nodes as i32)
+                .filter(|other| *other != gone)
+                .for_each(|other| world.lost(other, gone));
         }
         _ => (1..=nodes as i32).filter(|id| id % 2 == 0).for_each(|id| world.crash(id)),
     }
@@ -68,18 +71,28 @@ fn round(seed: u64, snapshots: bool) -> World {
     world.heal();
     world.run(30_000);
     let story = |world: &World| world.story.join("\n");
-    let leader = world.leader().unwrap_or_else(|| panic!("seed {seed}: nobody leads\n{}", story(&world)));
+    let leader =
+        world.leader().unwrap_or_else(|| panic!("seed {seed}: nobody leads\n{}", story(&world)));
     world.propose(leader);
     world.run(3_000);
     let end = world.process(leader).log.end();
     for id in 1..=nodes {
         let log = &world.process(id).log;
         let marks = (log.end(), log.high(), log.flushed());
-        assert_eq!(marks, (end, end, end), "seed {seed}: {id} is behind {leader}\n{}", story(&world));
+        assert_eq!(
+            marks,
+            (end, end, end),
+            "seed {seed}: {id} is behind {leader}\n{}",
+            story(&world)
+        );
     }
     assert_eq!(world.committed.len() as i64, end.0);
     for id in 1..=nodes {
-        assert_eq!(world.process(id).facts(), world.committed, "seed {seed}: {id} has another history");
+        assert_eq!(
+            world.process(id).facts(),
+            world.committed,
+            "seed {seed}: {id} has another history"
+        );
     }
     world
 }
@@ -105,5 +118,8 @@ fn logs_converge_with_snapshots() {
         replaced += world.replaced;
     }
     let all = (trims, caught_up, truncations, replaced);
-    assert!(trims > 1_000 && caught_up > 50 && truncations > 0 && replaced > 0, "nothing happened: {all:?}");
+    assert!(
+        trims > 1_000 && caught_up > 50 && truncations > 0 && replaced > 0,
+        "nothing happened: {all:?}"
+    );
 }

@@ -1,4 +1,5 @@
-//! A node of the simulated quorum: its process, and its disk, which loses writes that were not complete.
+//! A node of the simulated quorum: its process, and its disk, which loses writes that were not
+//! complete.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -81,7 +82,10 @@ impl NodeSnapshot {
 
     pub(super) fn decode(of: Tip, bytes: &[u8]) -> NodeSnapshot {
         let facts: Vec<(i32, Vec<u8>)> = postcard::from_bytes(bytes).expect("it reads back");
-        NodeSnapshot { of, facts: facts.into_iter().map(|(epoch, value)| (epoch, value.into())).collect() }
+        NodeSnapshot {
+            of,
+            facts: facts.into_iter().map(|(epoch, value)| (epoch, value.into())).collect(),
+        }
     }
 }
 
@@ -111,7 +115,9 @@ impl NodeTail {
 
     /// Returns the epoch of the record before an offset, if the log has it.
     fn before(&self, offset: i64) -> Option<i32> {
-        self.batches.get(usize::try_from(offset - 1 - self.start).ok()?).map(|b| b.header().leader_epoch.0)
+        self.batches
+            .get(usize::try_from(offset - 1 - self.start).ok()?)
+            .map(|b| b.header().leader_epoch.0)
     }
 }
 
@@ -120,20 +126,26 @@ impl NodeDisk {
         self.tail.write(&write);
         match write {
             Write::Keep(_, election) => self.election = election,
-            Write::Snapshot(new) if self.snapshot.as_ref().is_none_or(|old| old.of.end <= new.of.end) => {
+            Write::Snapshot(new)
+                if self.snapshot.as_ref().is_none_or(|old| old.of.end <= new.of.end) =>
+            {
                 self.snapshot = Some(new);
             }
             _ => {}
         }
     }
 
-    /// Recovers the disk as a starting broker does. If the log does not continue the snapshot, it restarts at the
-    /// snapshot's end.
+    /// Recovers the disk as a starting broker does. If the log does not continue the snapshot, it
+    /// restarts at the snapshot's end.
     pub(super) fn recover(&mut self) {
         let Some(snapshot) = &self.snapshot else { return };
         let of = snapshot.of;
-        let continues = self.tail.start >= of.end.0 || self.tail.before(of.end.0) == Some(of.epoch.0);
-        assert!(self.tail.start <= of.end.0, "what lies between the snapshot and the log is missing");
+        let continues =
+            self.tail.start >= of.end.0 || self.tail.before(of.end.0) == Some(of.epoch.0);
+        assert!(
+            self.tail.start <= of.end.0,
+            "what lies between the snapshot and the log is missing"
+        );
         if self.tail.end() < of.end.0 || !continues {
             self.tail = NodeTail { start: of.end.0, batches: Vec::new() };
         }

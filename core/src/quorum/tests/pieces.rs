@@ -19,10 +19,11 @@ fn piece(of: Tip, range: std::ops::Range<usize>) -> Piece {
     Piece { of, from, whole, crc: crc32c(CONTENTS), bytes: CONTENTS[range].to_vec() }
 }
 
-/// Returns a follower of node 2 in epoch 3 whose fetch was answered with a snapshot, and the number of its request
-/// for the first piece.
+/// Returns a follower of node 2 in epoch 3 whose fetch was answered with a snapshot, and the number
+/// of its request for the first piece.
 fn gathers(of: Tip) -> (One, u64) {
-    let mut one = One::new(&[1, 1], ElectionState { epoch: LeaderEpoch(1), ..ElectionState::default() });
+    let mut one =
+        One::new(&[1, 1], ElectionState { epoch: LeaderEpoch(1), ..ElectionState::default() });
     let out = one.hear(2, 3, 1, Body::Question(Question::Begin));
     let fetch = questions(&one.kept(write_last(&out)))[0].1;
     let out = one.answer(2, 3, fetch, QuorumAnswer::Snapshot(of));
@@ -38,15 +39,17 @@ fn write_last(out: &[Output]) -> crate::quorum::WriteId {
 
 fn wanted(out: &[Output]) -> Option<(SnapshotFetch, u64)> {
     out.iter().find_map(|o| match o {
-        Output::Send(_, Message { correlation, body: Body::Question(Question::Piece(wanted)), .. }) => {
-            Some((*wanted, *correlation))
-        }
+        Output::Send(
+            _,
+            Message { correlation, body: Body::Question(Question::Piece(wanted)), .. },
+        ) => Some((*wanted, *correlation)),
         _ => None,
     })
 }
 
 fn kept(out: &[Output]) -> Option<&[u8]> {
-    out.iter().find_map(|o| if let Output::KeepSnapshot(_, bytes) = o { Some(&bytes[..]) } else { None })
+    out.iter()
+        .find_map(|o| if let Output::KeepSnapshot(_, bytes) = o { Some(&bytes[..]) } else { None })
 }
 
 fn warned(out: &[Output]) -> bool {
@@ -75,7 +78,9 @@ fn snapshot_pieces_are_requested_and_joined_in_order() {
 #[test]
 fn unexpected_piece_restarts_the_fetch() {
     let of = tip(2, 50);
-    for wrong in [piece(tip(2, 60), 0..7), piece(tip(1, 50), 0..7), piece(of, 3..7), piece(of, 0..0)] {
+    for wrong in
+        [piece(tip(2, 60), 0..7), piece(tip(1, 50), 0..7), piece(of, 3..7), piece(of, 0..0)]
+    {
         let (mut one, first) = gathers(of);
         let out = one.answer(2, 3, first, QuorumAnswer::Piece(wrong));
         assert!(warned(&out) && wanted(&out).is_none(), "{out:?}");
@@ -125,7 +130,8 @@ fn snapshot_is_fetched_again_later_if_disk_is_full() {
 
 #[test]
 fn snapshot_below_high_watermark_is_fatal() {
-    let mut one = One::new(&[1, 1, 1], ElectionState { epoch: LeaderEpoch(1), ..ElectionState::default() });
+    let mut one =
+        One::new(&[1, 1, 1], ElectionState { epoch: LeaderEpoch(1), ..ElectionState::default() });
     one.log.raise_high(Offset(2));
     let out = one.hear(2, 3, 1, Body::Question(Question::Begin));
     let fetch = asked_of(&one.kept(write_last(&out)), 2);
@@ -137,7 +143,8 @@ fn snapshot_below_high_watermark_is_fatal() {
 
 #[test]
 fn uncommitted_tail_beyond_snapshot_is_truncated() {
-    let mut one = One::new(&[1, 1, 1], ElectionState { epoch: LeaderEpoch(1), ..ElectionState::default() });
+    let mut one =
+        One::new(&[1, 1, 1], ElectionState { epoch: LeaderEpoch(1), ..ElectionState::default() });
     one.log.raise_high(Offset(2));
     let out = one.hear(2, 3, 1, Body::Question(Question::Begin));
     let fetch = asked_of(&one.kept(write_last(&out)), 2);
@@ -145,7 +152,8 @@ fn uncommitted_tail_beyond_snapshot_is_truncated() {
     assert!(matches!(out[..], [Output::Cut(Offset(2))]), "{out:?}");
 }
 
-/// Returns a leader in epoch 4 with records of epochs 1, 1, 2, 2 and 4. Its log starts at offset 3, after a snapshot.
+/// Returns a leader in epoch 4 with records of epochs 1, 1, 2, 2 and 4. Its log starts at offset 3,
+/// after a snapshot.
 fn trimmed() -> One {
     let mut one = One::elected(&[1, 1, 2, 2], 4);
     one.log.raise_high(Offset(3));
@@ -190,7 +198,8 @@ fn follower_at_snapshot_end_fetches_from_log_start() {
 
 #[test]
 fn snapshot_fetch_counts_as_contact_with_the_leader() {
-    let ask = || Body::Question(Question::Piece(SnapshotFetch { by: voter(2), of: tip(2, 3), from: 5 }));
+    let ask =
+        || Body::Question(Question::Piece(SnapshotFetch { by: voter(2), of: tip(2, 3), from: 5 }));
     let mut one = trimmed();
     let out = one.hear(2, 4, 70, ask());
     let served = |o: &Output| matches!(o, Output::ServePiece(s) if s.to == BrokerId(2) && s.from == 5 && s.correlation == 70);
@@ -198,21 +207,24 @@ fn snapshot_fetch_counts_as_contact_with_the_leader() {
     assert_eq!(one.quorum.progress().next().map(|(_, p)| p.fetched), Some(one.now));
     let out = one.hear(3, 4, 71, ask());
     assert!(out.is_empty(), "in another's name: {out:?}");
-    let mut one = One::new(&[1], ElectionState { epoch: LeaderEpoch(4), ..ElectionState::default() });
+    let mut one =
+        One::new(&[1], ElectionState { epoch: LeaderEpoch(4), ..ElectionState::default() });
     let out = one.hear(2, 4, 70, ask());
     assert!(!out.iter().any(|o| matches!(o, Output::ServePiece(_))), "{out:?}");
 }
 
 #[test]
 fn empty_log_after_snapshot_has_the_snapshots_epoch() {
-    let mut one = One::new(&[1, 3, 3], ElectionState { epoch: LeaderEpoch(3), ..ElectionState::default() });
+    let mut one =
+        One::new(&[1, 3, 3], ElectionState { epoch: LeaderEpoch(3), ..ElectionState::default() });
     one.log.raise_high(Offset(2));
     one.log.raise_start(Offset(2));
     one.quorum.set_snapshot(tip(3, 2));
     one.log.truncate(Offset(2), &mut one.space);
     assert_eq!(one.log.epochs().last(), None, "the log itself has forgotten it");
     let vote = |one: &mut One, epoch, end| {
-        let vote = crate::quorum::messages::Vote { pre: true, candidate: voter(2), tip: tip(epoch, end) };
+        let vote =
+            crate::quorum::messages::Vote { pre: true, candidate: voter(2), tip: tip(epoch, end) };
         let out = one.hear(2, 3, 1, Body::Question(Question::Vote(vote)));
         super::rules::votes(&out)
     };

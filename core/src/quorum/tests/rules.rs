@@ -30,15 +30,22 @@ pub(super) struct One {
 }
 
 impl One {
-    /// Creates a node with flushed records of these epochs, and with this election state on its disk.
+    /// Creates a node with flushed records of these epochs, and with this election state on its
+    /// disk.
     pub(super) fn new(epochs: &[i32], found: ElectionState) -> One {
         One::among(3, epochs, found)
     }
 
     fn among(voters: i32, epochs: &[i32], found: ElectionState) -> One {
-        let config =
-            Config { me: voter(1), times: TIMES, seed: 9, listed: Vec::new(), leads_after: Duration::ZERO };
-        let voters = Voters::Formed((1..=voters).map(|id| (BrokerId(id), voter(id).directory)).collect());
+        let config = Config {
+            me: voter(1),
+            times: TIMES,
+            seed: 9,
+            listed: Vec::new(),
+            leads_after: Duration::ZERO,
+        };
+        let voters =
+            Voters::Formed((1..=voters).map(|id| (BrokerId(id), voter(id).directory)).collect());
         let now = Instant(0);
         let mut one = One {
             now,
@@ -53,13 +60,20 @@ impl One {
     }
 
     fn append(&mut self, epoch: i32) {
-        let mut batch = BatchBuilder::plain(Timestamp(0), &[(None, Some(Bytes::from_static(b"x")))]);
+        let mut batch =
+            BatchBuilder::plain(Timestamp(0), &[(None, Some(Bytes::from_static(b"x")))]);
         let shape = Shape { bytes: 1 << 20, age_ms: i64::MAX };
         let context = AppendContext { epoch: LeaderEpoch(epoch), shape, at: Timestamp(0) };
         self.log.append(&mut batch, &context, &mut self.space);
     }
 
-    pub(super) fn hear(&mut self, from: i32, epoch: i32, correlation: u64, body: Body) -> Vec<Output> {
+    pub(super) fn hear(
+        &mut self,
+        from: i32,
+        epoch: i32,
+        correlation: u64,
+        body: Body,
+    ) -> Vec<Output> {
         let message = Message { correlation, epoch: LeaderEpoch(epoch), body };
         self.quorum.receive(self.now, BrokerId(from), message, &self.log, &mut self.out);
         std::mem::take(&mut self.out)
@@ -93,8 +107,10 @@ impl One {
 
     /// Returns a leader that was elected with the vote of node 2.
     pub(super) fn elected(epochs: &[i32], epoch: i32) -> One {
-        let mut one =
-            One::new(epochs, ElectionState { epoch: LeaderEpoch(epoch - 1), ..ElectionState::default() });
+        let mut one = One::new(
+            epochs,
+            ElectionState { epoch: LeaderEpoch(epoch - 1), ..ElectionState::default() },
+        );
         let asked = questions(&one.wait());
         let granted = |granted| QuorumAnswer::Vote { by: voter(2), granted, leader: None };
         let out = one.answer(2, epoch - 1, asked[0].1, granted(true));
@@ -121,7 +137,9 @@ pub(super) fn write(out: &[Output]) -> WriteId {
 /// Returns the questions that are sent: the receivers and the numbers.
 pub(super) fn questions(out: &[Output]) -> Vec<(i32, u64)> {
     let question = |o: &Output| match o {
-        Output::Send(to, Message { correlation, body: Body::Question(_), .. }) => Some((to.0, *correlation)),
+        Output::Send(to, Message { correlation, body: Body::Question(_), .. }) => {
+            Some((to.0, *correlation))
+        }
         _ => None,
     };
     out.iter().filter_map(question).collect()
@@ -156,8 +174,10 @@ fn vote_is_sent_only_after_it_is_durable() {
     let mut one = One::new(&[1], ElectionState::default());
     let out = one.hear(2, 5, 1, ask_for_vote(2, 1, 1, false));
     assert!(votes(&out).is_empty(), "{out:?}");
-    let keeps: Vec<WriteId> =
-        out.iter().filter_map(|o| if let Output::Keep(write, _) = o { Some(*write) } else { None }).collect();
+    let keeps: Vec<WriteId> = out
+        .iter()
+        .filter_map(|o| if let Output::Keep(write, _) = o { Some(*write) } else { None })
+        .collect();
     assert_eq!(keeps.len(), 2, "the epoch, and the vote in it");
     assert!(votes(&one.kept(keeps[0])).is_empty(), "the epoch alone");
     assert_eq!(votes(&one.kept(keeps[1])), [true]);
@@ -165,21 +185,28 @@ fn vote_is_sent_only_after_it_is_durable() {
 
 #[test]
 fn votes_do_not_count_after_candidate_lost_records() {
-    let mut one = One::new(&[1], ElectionState { epoch: LeaderEpoch(1), ..ElectionState::default() });
+    let mut one =
+        One::new(&[1], ElectionState { epoch: LeaderEpoch(1), ..ElectionState::default() });
     let asked = questions(&one.wait());
     let granted = || QuorumAnswer::Vote { by: voter(2), granted: true, leader: None };
     let out = one.answer(2, 1, asked[0].1, granted());
     let asked = questions(&one.kept(write(&out)));
     one.quorum.found_no_room(one.now);
     let out = one.answer(2, 2, asked[0].1, granted());
-    assert!(!one.quorum.is_leader(), "it would write where others have committed something: {out:?}");
+    assert!(
+        !one.quorum.is_leader(),
+        "it would write where others have committed something: {out:?}"
+    );
 }
 
 #[test]
 fn single_voter_leads_after_its_vote_is_durable() {
     let mut one = One::among(1, &[1], ElectionState::default());
     let out = one.wait();
-    assert!(!one.quorum.is_leader(), "a crash now, and it would lead the same epoch twice: {out:?}");
+    assert!(
+        !one.quorum.is_leader(),
+        "a crash now, and it would lead the same epoch twice: {out:?}"
+    );
     let out = one.kept(write(&out));
     assert!(out.iter().any(|o| matches!(o, Output::Lead { .. })), "{out:?}");
 }
@@ -197,7 +224,11 @@ fn restarted_node_keeps_its_vote() {
     let wiped = Voter { directory: [99; 16], ..voter(2) };
     let tip = Tip { epoch: LeaderEpoch(4), end: Offset(9) };
     let again = Body::Question(Question::Vote(Vote { pre: false, candidate: wiped, tip }));
-    assert_eq!(votes(&one.hear(2, 5, 3, again)), [false], "the same node with another disk is another");
+    assert_eq!(
+        votes(&one.hear(2, 5, 3, again)),
+        [false],
+        "the same node with another disk is another"
+    );
 }
 
 #[test]
@@ -216,22 +247,29 @@ fn requests_in_the_name_of_another_node_are_ignored() {
 fn messages_that_wait_for_a_slow_disk_are_bounded() {
     let mut one = One::new(&[1], ElectionState::default());
     let out = one.hear(2, 5, 0, ask_for_vote(2, 1, 1, false));
-    let last = out.iter().filter_map(|o| if let Output::Keep(w, _) = o { Some(*w) } else { None }).max();
+    let last =
+        out.iter().filter_map(|o| if let Output::Keep(w, _) = o { Some(*w) } else { None }).max();
     (1..5_000).for_each(|n| drop(one.hear(2, 5, n, ask_for_vote(2, 1, 1, false))));
     assert_eq!(votes(&one.kept(last.expect("the vote is kept"))).len(), 1_000);
 }
 
 #[test]
 fn candidate_with_shorter_log_gets_no_vote() {
-    let mut one = One::new(&[1, 2, 2], ElectionState { epoch: LeaderEpoch(2), ..ElectionState::default() });
+    let mut one =
+        One::new(&[1, 2, 2], ElectionState { epoch: LeaderEpoch(2), ..ElectionState::default() });
     assert_eq!(votes(&one.hear(2, 2, 1, ask_for_vote(2, 2, 2, true))), [false], "shorter");
-    assert_eq!(votes(&one.hear(2, 2, 2, ask_for_vote(2, 1, 9, true))), [false], "longer, of an older epoch");
+    assert_eq!(
+        votes(&one.hear(2, 2, 2, ask_for_vote(2, 1, 9, true))),
+        [false],
+        "longer, of an older epoch"
+    );
     assert_eq!(votes(&one.hear(2, 2, 3, ask_for_vote(2, 2, 3, true))), [true]);
 }
 
 #[test]
 fn restarted_leader_does_not_lead_in_the_same_epoch() {
-    let led = ElectionState { epoch: LeaderEpoch(5), voted: Some(voter(1)), leader: Some(BrokerId(1)) };
+    let led =
+        ElectionState { epoch: LeaderEpoch(5), voted: Some(voter(1)), leader: Some(BrokerId(1)) };
     let mut one = One::new(&[1, 5], led);
     assert!(!one.quorum.is_leader() && one.quorum.leader().is_none());
     let asked = questions(&one.wait());
@@ -242,7 +280,8 @@ fn restarted_leader_does_not_lead_in_the_same_epoch() {
 
 #[test]
 fn records_of_earlier_epochs_commit_with_first_record_of_this_one() {
-    // Figure 8 of the Raft paper: a record of epoch 2 is on a majority, and could still be replaced by one of epoch 3.
+    // Figure 8 of the Raft paper: a record of epoch 2 is on a majority, and could still be replaced
+    // by one of epoch 3.
     let mut one = One::elected(&[1, 2], 4);
     let fetch = |end: i64, epoch: i32| {
         let tip = Tip { epoch: LeaderEpoch(epoch), end: Offset(end) };
@@ -277,9 +316,11 @@ fn abandoned_leader_is_followed_again_only_on_its_own_message() {
     };
     let asked = questions(&given_up(&mut one));
     let number = |of: i32| asked.iter().rev().find(|(to, _)| *to == of).expect("it was asked").1;
-    let refused = |id| QuorumAnswer::Vote { by: voter(id), granted: false, leader: Some(BrokerId(2)) };
-    let fetches =
-        |out: &[Output]| out.iter().any(|o| matches!(o, Output::Send(to, m) if to.0 == 2 && is_fetch(m)));
+    let refused =
+        |id| QuorumAnswer::Vote { by: voter(id), granted: false, leader: Some(BrokerId(2)) };
+    let fetches = |out: &[Output]| {
+        out.iter().any(|o| matches!(o, Output::Send(to, m) if to.0 == 2 && is_fetch(m)))
+    };
     let out = one.answer(3, 3, number(3), refused(3));
     assert!(!fetches(&out), "3 may not know yet that 2 is gone");
     let out = one.answer(2, 3, number(2), refused(2));
@@ -296,13 +337,18 @@ fn is_fetch(message: &Message) -> bool {
 
 #[test]
 fn stale_diverging_answer_does_not_truncate() {
-    let mut one = One::new(&[1, 1, 1], ElectionState { epoch: LeaderEpoch(1), ..ElectionState::default() });
+    let mut one =
+        One::new(&[1, 1, 1], ElectionState { epoch: LeaderEpoch(1), ..ElectionState::default() });
     let out = one.hear(2, 3, 1, Body::Question(Question::Begin));
-    let asked = out.iter().filter_map(|o| if let Output::Keep(w, _) = o { Some(*w) } else { None }).max();
+    let asked =
+        out.iter().filter_map(|o| if let Output::Keep(w, _) = o { Some(*w) } else { None }).max();
     let fetch = questions(&one.kept(asked.expect("the epoch is kept")))[0].1;
     let diverging = || QuorumAnswer::Diverging(Tip { epoch: LeaderEpoch(1), end: Offset(1) });
     let cut = |out: &[Output]| out.iter().any(|o| matches!(o, Output::Cut(Offset(1))));
-    assert!(!cut(&one.answer(2, 3, fetch.wrapping_sub(1), diverging())), "it answers another fetch");
+    assert!(
+        !cut(&one.answer(2, 3, fetch.wrapping_sub(1), diverging())),
+        "it answers another fetch"
+    );
     assert!(!cut(&one.answer(3, 3, fetch, diverging())), "another node says so");
     assert!(!cut(&one.answer(2, 2, fetch, diverging())), "it was said in another epoch");
     assert!(cut(&one.answer(2, 3, fetch, diverging())));
@@ -313,12 +359,19 @@ fn stale_diverging_answer_does_not_truncate() {
 
 #[test]
 fn log_is_never_truncated_below_high_watermark() {
-    let mut one = One::new(&[1, 1, 1], ElectionState { epoch: LeaderEpoch(1), ..ElectionState::default() });
+    let mut one =
+        One::new(&[1, 1, 1], ElectionState { epoch: LeaderEpoch(1), ..ElectionState::default() });
     one.log.raise_high(Offset(2));
     let out = one.hear(2, 3, 1, Body::Question(Question::Begin));
-    let kept = out.iter().filter_map(|o| if let Output::Keep(w, _) = o { Some(*w) } else { None }).max();
+    let kept =
+        out.iter().filter_map(|o| if let Output::Keep(w, _) = o { Some(*w) } else { None }).max();
     let fetch = questions(&one.kept(kept.expect("the epoch is kept")))[0].1;
-    let out = one.answer(2, 3, fetch, QuorumAnswer::Diverging(Tip { epoch: LeaderEpoch(1), end: Offset(1) }));
+    let out = one.answer(
+        2,
+        3,
+        fetch,
+        QuorumAnswer::Diverging(Tip { epoch: LeaderEpoch(1), end: Offset(1) }),
+    );
     let epoch = LeaderEpoch(3);
     let conflict = Conflict::CommittedDiffers { epoch, from: Offset(1), high: Offset(2) };
     assert!(matches!(&out[0], Output::Fatal(found) if *found == conflict), "{out:?}");
@@ -328,7 +381,12 @@ fn log_is_never_truncated_below_high_watermark() {
 fn flushed_offset_counts_only_up_to_fetched_offset() {
     let mut one = One::elected(&[1], 2);
     let tip = Tip { epoch: LeaderEpoch(1), end: Offset(1) };
-    one.hear(3, 2, 7, Body::Question(Question::Fetch(Fetch { by: voter(3), tip, flushed: Offset(9) })));
+    one.hear(
+        3,
+        2,
+        7,
+        Body::Question(Question::Fetch(Fetch { by: voter(3), tip, flushed: Offset(9) })),
+    );
     let out = one.hear(3, 2, 0, Body::Flushed(Offset(2)));
     assert_eq!(committed(&out), None, "its log was at 1 when it asked");
 }
@@ -336,8 +394,9 @@ fn flushed_offset_counts_only_up_to_fetched_offset() {
 #[test]
 fn election_timeout_depends_on_node_epoch_and_attempt() {
     let base = Duration::from_secs(1);
-    let at =
-        |me, epoch, attempt| super::super::jitter::within(base, 7, BrokerId(me), LeaderEpoch(epoch), attempt);
+    let at = |me, epoch, attempt| {
+        super::super::jitter::within(base, 7, BrokerId(me), LeaderEpoch(epoch), attempt)
+    };
     assert_eq!(at(1, 1, 1), at(1, 1, 1));
     let all = [at(1, 1, 1), at(2, 1, 1), at(1, 2, 1), at(1, 1, 2)];
     assert!(all.iter().all(|t| (base..base * 2).contains(t)), "{all:?}");
@@ -366,7 +425,8 @@ fn caught_up_time_is_the_previous_fetch_while_log_grows() {
     let mut fetch = |one: &mut One, ms: u64, end: i64| {
         one.now = one.now + Duration::from_millis(ms);
         let epoch = LeaderEpoch(if end > 1 { 2 } else { 1 });
-        let fetch = Fetch { by: voter(2), tip: Tip { epoch, end: Offset(end) }, flushed: Offset(end) };
+        let fetch =
+            Fetch { by: voter(2), tip: Tip { epoch, end: Offset(end) }, flushed: Offset(end) };
         correlation += 1;
         one.hear(2, 2, correlation, Body::Question(Question::Fetch(fetch)));
         let (_, progress) = one.quorum.progress().next().expect("it has fetched");

@@ -42,7 +42,11 @@ fn wiped_voter_has_no_vote() {
     world.start(wiped);
     world.cuts.clear();
     world.run(30_000);
-    assert_eq!(world.leader(), None, "a majority of nodes, but not of those that formed the quorum");
+    assert_eq!(
+        world.leader(),
+        None,
+        "a majority of nodes, but not of those that formed the quorum"
+    );
     world.start(leader);
     world.run(10_000);
     assert_eq!(world.leader(), Some(leader), "who has it all");
@@ -117,7 +121,8 @@ fn voters_stand_for_election_one_after_another() {
         world.run(100);
         world.crash(leader);
         world.run(TIMES.fetch.as_millis() as i64 + 300);
-        let next = world.leader().unwrap_or_else(|| panic!("nobody was elected at once, seed {seed}"));
+        let next =
+            world.leader().unwrap_or_else(|| panic!("nobody was elected at once, seed {seed}"));
         assert_eq!(world.process(next).quorum.epoch().0, epoch.0 + 1, "seed {seed}");
     }
 }
@@ -130,7 +135,11 @@ fn leader_with_majority_stays_despite_failed_connections() {
     world.lost(wrong, leader);
     world.run(5_000);
     assert_eq!((world.leader(), world.process(leader).quorum.epoch()), (Some(leader), epoch));
-    assert_eq!(world.process(wrong).quorum.leader().map(|id| id.0), Some(leader), "it follows it again");
+    assert_eq!(
+        world.process(wrong).quorum.leader().map(|id| id.0),
+        Some(leader),
+        "it follows it again"
+    );
 }
 
 #[test]

@@ -1,5 +1,5 @@
-//! Snapshots in the simulated quorum: nodes write them, trim their logs, and continue from another node's snapshot.
-//! Also scenarios with them.
+//! Snapshots in the simulated quorum: nodes write them, trim their logs, and continue from another
+//! node's snapshot. Also scenarios with them.
 
 use super::node::{NodeSnapshot, Write};
 use super::world::World;
@@ -14,7 +14,8 @@ use crate::replica::divergence::Tip;
 const PIECE: usize = 100;
 
 impl World {
-    /// Writes a snapshot of all committed records. Later, the log is trimmed to this snapshot or to the previous one.
+    /// Writes a snapshot of all committed records. Later, the log is trimmed to this snapshot or to
+    /// the previous one.
     pub(super) fn keep_snapshot(&mut self, id: i32) {
         let Some(process) = &self.nodes[id as usize - 1].process else { return };
         let high = process.log.high();
@@ -81,13 +82,14 @@ impl World {
 
     pub(super) fn keep_fetched(&mut self, id: i32, of: Tip, bytes: &[u8]) {
         if self.running(id).on_its_way.is_some() {
-            return self.step(id, |quorum, now, log, out| quorum.snapshot_kept(now, of, false, log, out));
+            return self
+                .step(id, |quorum, now, log, out| quorum.snapshot_kept(now, of, false, log, out));
         }
         self.store_snapshot(id, NodeSnapshot::decode(of, bytes), true);
     }
 
-    /// Restarts a node's log at the end of another node's snapshot. The snapshot is durable and has only committed
-    /// records.
+    /// Restarts a node's log at the end of another node's snapshot. The snapshot is durable and has
+    /// only committed records.
     pub(super) fn begin_at(&mut self, id: i32, of: Tip) {
         let due = self.due(id);
         let node = self.node(id);
@@ -102,14 +104,24 @@ impl World {
         process.store(due, Write::Restart(of));
         process.quorum.set_snapshot(of);
         self.tell(format!("{id} begins its log anew at {}: it ended at {from}", of.end));
-        assert!(kept >= Some(of.end), "its disk could forget the snapshot\n{}", self.story.join("\n"));
+        assert!(
+            kept >= Some(of.end),
+            "its disk could forget the snapshot\n{}",
+            self.story.join("\n")
+        );
         let known = self.committed.get(..facts.len());
-        assert_eq!(known, Some(&facts[..]), "{id} takes over other records\n{}", self.story.join("\n"));
+        assert_eq!(
+            known,
+            Some(&facts[..]),
+            "{id} takes over other records\n{}",
+            self.story.join("\n")
+        );
         self.caught_up += 1;
     }
 }
 
-/// Returns a leader of three nodes that has trimmed its log while another node was down, and that other node.
+/// Returns a leader of three nodes that has trimmed its log while another node was down, and that
+/// other node.
 fn behind(seed: u64) -> (World, i32, i32) {
     let mut world = World::new(3, 0, seed);
     // No message is late until the scenario begins.
@@ -150,7 +162,10 @@ fn lagging_follower_catches_up_from_leaders_snapshot() {
         world.start(away);
         world.run(3_000);
         let (mine, theirs) = (&world.process(away).log, &world.process(leader).log);
-        assert_eq!((mine.end(), mine.high(), mine.flushed()), (theirs.end(), theirs.high(), theirs.end()));
+        assert_eq!(
+            (mine.end(), mine.high(), mine.flushed()),
+            (theirs.end(), theirs.high(), theirs.end())
+        );
         assert_eq!(world.caught_up, 1);
         assert_eq!(world.process(away).facts(), world.process(leader).facts());
     }
@@ -173,7 +188,8 @@ fn fetch_restarts_if_snapshot_is_replaced() {
         let (mut world, leader, away) = behind(seed);
         world.start(away);
         assert!(until(&mut world, |world| gathers(world, away)));
-        // The snapshot has so many pieces that a newer one may replace it while it is being fetched.
+        // The snapshot has so many pieces that a newer one may replace it while it is being
+        // fetched.
         for _ in 0..3 {
             (0..5).for_each(|_| world.propose(leader));
             world.run(3);

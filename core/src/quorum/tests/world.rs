@@ -1,5 +1,5 @@
-//! A simulated quorum: time, a network, disks that lose writes that were not synced, and claims that must hold at all
-//! times.
+//! A simulated quorum: time, a network, disks that lose writes that were not synced, and claims
+//! that must hold at all times.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -95,8 +95,8 @@ impl World {
     /// Returns a pseudorandom number less than `below`.
     pub(super) fn draw(&mut self, below: u64) -> u64 {
         self.draws += 1;
-        let mut z =
-            (self.seed ^ self.draws.wrapping_mul(0xd134_2543_de82_ef95)).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        let mut z = (self.seed ^ self.draws.wrapping_mul(0xd134_2543_de82_ef95))
+            .wrapping_mul(0x9e37_79b9_7f4a_7c15);
         z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
         (z ^ (z >> 31)) % below.max(1)
@@ -120,14 +120,16 @@ impl World {
         let mut space = TailSpace::new(1 << 20);
         let log = disk.log(&mut space);
         let voters = voters_in(&disk.facts(), &initial);
-        let config = Config { me, times: TIMES, seed, listed: Vec::new(), leads_after: Duration::ZERO };
+        let config =
+            Config { me, times: TIMES, seed, listed: Vec::new(), leads_after: Duration::ZERO };
         let mut quorum = Quorum::new(config, voters, disk.election, now);
         if let Some(snapshot) = &disk.snapshot {
             quorum.set_snapshot(snapshot.of);
         }
         let (tail, snapshot, writes) = (disk.tail, disk.snapshot, VecDeque::new());
         let (on_its_way, taken) = (None, None);
-        node.process = Some(Process { quorum, log, tail, space, writes, snapshot, on_its_way, taken });
+        node.process =
+            Some(Process { quorum, log, tail, space, writes, snapshot, on_its_way, taken });
         self.tell(format!("{id} starts in epoch {}", disk.election.epoch));
     }
 
@@ -165,8 +167,11 @@ impl World {
     /// Returns the running leader of the latest epoch.
     pub(super) fn leader(&self) -> Option<i32> {
         let leads = |n: &&Node| n.process.as_ref().is_some_and(|p| p.quorum.is_leader());
-        let newest =
-            self.nodes.iter().filter(leads).max_by_key(|n| n.process.as_ref().map(|p| p.quorum.epoch()));
+        let newest = self
+            .nodes
+            .iter()
+            .filter(leads)
+            .max_by_key(|n| n.process.as_ref().map(|p| p.quorum.epoch()));
         newest.map(|n| n.me.id.0)
     }
 
@@ -182,7 +187,8 @@ impl World {
         let due = self.due(id);
         let Some(process) = &mut self.node(id).process else { return };
         let mut batch = BatchBuilder::plain(Timestamp(0), &[(None, Some(value))]);
-        let context = AppendContext { epoch: process.quorum.epoch(), shape: SHAPE, at: Timestamp(0) };
+        let context =
+            AppendContext { epoch: process.quorum.epoch(), shape: SHAPE, at: Timestamp(0) };
         process.log.append(&mut batch, &context, &mut process.space);
         process.store(due, Write::Append(batch));
     }
@@ -192,7 +198,8 @@ impl World {
         let most = self.node(id).slow_us;
         let took = self.draw(most) + 50;
         let due = self.now + Duration::from_micros(took);
-        let last = self.node(id).process.as_ref().and_then(|p| p.writes.back().map(|(due, ..)| *due));
+        let last =
+            self.node(id).process.as_ref().and_then(|p| p.writes.back().map(|(due, ..)| *due));
         last.map_or(due, |last| last.max(due))
     }
 
@@ -206,7 +213,11 @@ impl World {
     }
 
     /// Gives a node an input, and carries out all outputs that follow.
-    pub(super) fn step(&mut self, id: i32, act: impl FnOnce(&mut Quorum, Instant, &Log, &mut Vec<Output>)) {
+    pub(super) fn step(
+        &mut self,
+        id: i32,
+        act: impl FnOnce(&mut Quorum, Instant, &Log, &mut Vec<Output>),
+    ) {
         let now = self.now;
         let mut out = Vec::new();
         let Some(process) = &mut self.node(id).process else { return };
@@ -241,7 +252,10 @@ impl World {
             Output::Take(batches) => batches.into_iter().for_each(|batch| {
                 let due = self.due(id);
                 let process = self.running(id);
-                process.log.follow(&batch, SHAPE, Timestamp(0), &mut process.space).expect("it follows");
+                process
+                    .log
+                    .follow(&batch, SHAPE, Timestamp(0), &mut process.space)
+                    .expect("it follows");
                 process.store(due, Write::Append(batch));
             }),
             Output::Cut(to) => {
@@ -254,7 +268,9 @@ impl World {
                 self.tell(format!("{id} cuts its log from {from} to {to}"));
             }
             Output::Commit(high) => self.commit(id, high),
-            Output::Leader(epoch, leader) => self.tell(format!("{id} in epoch {epoch}: leader {leader:?}")),
+            Output::Leader(epoch, leader) => {
+                self.tell(format!("{id} in epoch {epoch}: leader {leader:?}"))
+            }
             Output::Fatal(why) => panic!("{id}: {why}\n{}", self.story.join("\n")),
         }
     }
@@ -269,7 +285,9 @@ impl World {
         let other = self.leaders.insert(epoch.0, BrokerId(id));
         assert_eq!(other, None, "two leaders in epoch {epoch}\n{}", self.story.join("\n"));
         let opening = match forms {
-            Some(voters) => postcard::to_extend(&voters, b"voters ".to_vec()).expect("it has a form"),
+            Some(voters) => {
+                postcard::to_extend(&voters, b"voters ".to_vec()).expect("it has a form")
+            }
             None => format!("epoch {epoch}").into_bytes(),
         };
         self.append(id, opening.into());
@@ -291,7 +309,8 @@ impl World {
             if self.draw(100) < self.loss {
                 continue;
             }
-            // Most messages arrive soon. A few are late and arrive after messages that were sent later.
+            // Most messages arrive soon. A few are late and arrive after messages that were sent
+            // later.
             let late = if self.draw(100) < self.late { 700_000 } else { 4_000 };
             let arrives = self.now + Duration::from_micros(100 + self.draw(late));
             self.fly(arrives, from, to, message.clone());
@@ -344,7 +363,9 @@ impl World {
             if paused > self.now {
                 self.fly(paused, from, to, flight.message);
             } else if !self.cuts.contains(&(from.0, to.0)) {
-                self.step(to.0, |quorum, now, log, out| quorum.receive(now, from, flight.message, log, out));
+                self.step(to.0, |quorum, now, log, out| {
+                    quorum.receive(now, from, flight.message, log, out)
+                });
             }
         }
     }
@@ -371,7 +392,9 @@ impl World {
                 self.running(id).log.flushed_to(Offset(durable));
             }
             match kept {
-                Some(write) => self.step(id, |quorum, now, log, out| quorum.kept(now, write, log, out)),
+                Some(write) => {
+                    self.step(id, |quorum, now, log, out| quorum.kept(now, write, log, out))
+                }
                 None => self.settle(id),
             }
         }

@@ -1,4 +1,5 @@
-//! How a broker of the simulated cluster drives its state machines. The real broker must do the same.
+//! How a broker of the simulated cluster drives its state machines. The real broker must do the
+//! same.
 
 use super::controller::Image;
 use super::node::{Process, ReplicaRole, SHAPE, Write};
@@ -17,8 +18,8 @@ use crate::replica::messages::{
 use crate::time::Timestamp;
 
 impl World {
-    /// Applies newer metadata. Metadata from before the broker's own registration is ignored, because an epoch in it
-    /// may be one that its previous run led.
+    /// Applies newer metadata. Metadata from before the broker's own registration is ignored,
+    /// because an epoch in it may be one that its previous run led.
     pub(super) fn learn(&mut self, id: i32, image: Image) {
         let now = self.now;
         let me = BrokerId(id);
@@ -38,7 +39,10 @@ impl World {
             };
             if partition.epoch.0 > epoch {
                 replica.waiting.clear();
-                asking.values_mut().filter(|a| Some(a.leader()) == leader).for_each(|a| a.unfollow(*log));
+                asking
+                    .values_mut()
+                    .filter(|a| Some(a.leader()) == leader)
+                    .for_each(|a| a.unfollow(*log));
                 match partition.leader {
                     None => replica.role = ReplicaRole::Idle,
                     Some(leader) if leader == me => {
@@ -55,7 +59,8 @@ impl World {
                     }
                     Some(leader) => {
                         let run = *run;
-                        replica.role = ReplicaRole::Follows(Following::new(leader, partition.epoch));
+                        replica.role =
+                            ReplicaRole::Follows(Following::new(leader, partition.epoch));
                         let new = || Asking::new(leader, run, LIMITS);
                         asking.entry(leader).or_insert_with(new).follow(*log);
                     }
@@ -117,7 +122,9 @@ impl World {
         let process = self.running(id);
         let replica = process.replicas.get_mut(&log).expect("it is kept here");
         match step {
-            FollowerStep::Take(batches) => batches.into_iter().for_each(|batch| self.take(id, log, batch)),
+            FollowerStep::Take(batches) => {
+                batches.into_iter().for_each(|batch| self.take(id, log, batch))
+            }
             FollowerStep::Cut(to) => {
                 let from = replica.log.end();
                 replica.log.truncate(to, &mut process.space);
@@ -138,7 +145,9 @@ impl World {
             FollowerStep::Start(to) => self.raise_start(id, log, to),
             FollowerStep::Lost { to, high, .. } => {
                 let told = self.told();
-                panic!("{id} has {log:?} committed up to {high}, its leader only up to {to}\n{told}")
+                panic!(
+                    "{id} has {log:?} committed up to {high}, its leader only up to {to}\n{told}"
+                )
             }
             FollowerStep::Wait(_) => {}
         }
@@ -152,8 +161,8 @@ impl World {
         self.store(id, log, Write::Append(batch));
     }
 
-    /// Does what follows from new input or elapsed time: raises watermarks, proposes ISR changes, answers fetches and
-    /// sends them.
+    /// Does what follows from new input or elapsed time: raises watermarks, proposes ISR changes,
+    /// answers fetches and sends them.
     pub(super) fn settle(&mut self, id: i32) {
         let logs: Vec<LogId> = self.ghosts.keys().copied().collect();
         for log in logs {
@@ -166,7 +175,9 @@ impl World {
 
     fn commit(&mut self, id: i32, log: LogId) {
         let (now, min_isr) = (self.now, MinIsr::new(self.min_isr));
-        let Some(Process { replicas, image, serving, .. }) = &mut self.node(id).process else { return };
+        let Some(Process { replicas, image, serving, .. }) = &mut self.node(id).process else {
+            return;
+        };
         let replica = replicas.get_mut(&log).expect("it is kept here");
         let ReplicaRole::Leads(leading) = &mut replica.role else { return };
         let terms = LeaderTerms { lag_max: LAG_MAX, min_isr, retry: RETRY, alive: &image.alive };

@@ -1,4 +1,5 @@
-//! The claims that must hold in the simulated cluster at all times. They have the same names as in the simulator.
+//! The claims that must hold in the simulated cluster at all times. They have the same names as in
+//! the simulator.
 
 use bytes::Bytes;
 
@@ -43,15 +44,19 @@ impl World {
         );
     }
 
-    /// S1: records below a high watermark are the same on every replica, for ever. S5: all in-sync replicas have
-    /// flushed them.
+    /// S1: records below a high watermark are the same on every replica, for ever. S5: all in-sync
+    /// replicas have flushed them.
     pub(super) fn check_committed(&mut self, id: i32, log: LogId) {
         let replica = self.replica(id, log);
         let (start, high) = (replica.log.start(), replica.log.high());
-        let there: Vec<(i32, Bytes)> = (start.0..high.0).map(|at| replica.kept.said(Offset(at))).collect();
+        let there: Vec<(i32, Bytes)> =
+            (start.0..high.0).map(|at| replica.kept.said(Offset(at))).collect();
         let known = &self.ghosts[&log].committed;
         let leads = matches!(replica.role, ReplicaRole::Leads(_));
-        assert!(start.0 <= known.len() as i64, "{id} has {log:?} from {start} on, nobody committed so far");
+        assert!(
+            start.0 <= known.len() as i64,
+            "{id} has {log:?} from {start} on, nobody committed so far"
+        );
         let both = there.len().min(known.len() - start.0 as usize);
         assert_eq!(
             there[..both],
@@ -60,7 +65,11 @@ impl World {
             self.told()
         );
         if there.len() > both {
-            assert!(leads, "{id} follows, and commits more of {log:?} than its leader\n{}", self.told());
+            assert!(
+                leads,
+                "{id} follows, and commits more of {log:?} than its leader\n{}",
+                self.told()
+            );
             self.ghost(log).committed.extend(there.into_iter().skip(both));
             self.check_in_sync(log);
         }
@@ -94,42 +103,66 @@ impl World {
     fn check_holds(&self, log: LogId, kept: &DiskLog, who: &str) {
         let known = &self.ghosts[&log].committed;
         let end = kept.end().0.min(known.len() as i64);
-        assert!(end == known.len() as i64, "{who} ends {log:?} at {end} of {}\n{}", known.len(), self.told());
+        assert!(
+            end == known.len() as i64,
+            "{who} ends {log:?} at {end} of {}\n{}",
+            known.len(),
+            self.told()
+        );
         for at in kept.start.0..end {
             let (here, there) = (kept.said(Offset(at)), &known[at as usize]);
-            assert_eq!(here, *there, "{who} has another record of {log:?} at {at}\n{}", self.told());
+            assert_eq!(
+                here,
+                *there,
+                "{who} has another record of {log:?} at {at}\n{}",
+                self.told()
+            );
         }
     }
 
-    /// S10: acknowledged records are committed, and flushed on at least min.insync.replicas brokers.
+    /// S10: acknowledged records are committed, and flushed on at least min.insync.replicas
+    /// brokers.
     pub(super) fn acknowledge(&mut self, id: i32, log: LogId) {
         let min_isr = self.min_isr;
         let process = self.node(id).process.as_mut().expect("it runs");
         let replica = process.replicas.get_mut(&log).expect("it is kept here");
         let ReplicaRole::Leads(_) = &replica.role else { return };
-        let done: Vec<Offset> = replica.waiting.extract_if(.., |end| *end <= replica.log.high()).collect();
+        let done: Vec<Offset> =
+            replica.waiting.extract_if(.., |end| *end <= replica.log.high()).collect();
         for end in done {
             let at = end + -1;
             let Some((_, value)) = self.ghosts[&log].committed.get(at.0 as usize).cloned() else {
                 panic!("{id} acknowledges {at} of {log:?}\n{}", self.told())
             };
-            let has = |kept: &DiskLog| kept.start > at || kept.end() > at && kept.said(at).1 == value;
+            let has =
+                |kept: &DiskLog| kept.start > at || kept.end() > at && kept.said(at).1 == value;
             let disks = self.nodes.iter().filter(|node| has(&node.disk[&log])).count();
-            assert!(disks >= min_isr, "{at} of {log:?} is acknowledged on {disks} disks\n{}", self.told());
+            assert!(
+                disks >= min_isr,
+                "{at} of {log:?} is acknowledged on {disks} disks\n{}",
+                self.told()
+            );
             self.seen.acked += 1;
             self.ghost(log).acked.insert(at, value);
         }
     }
 
-    /// Checks that all replicas are equal after all faults have ended, and have every acknowledged record.
+    /// Checks that all replicas are equal after all faults have ended, and have every acknowledged
+    /// record.
     pub(super) fn check_converged(&self) {
         for (log, ghost) in &self.ghosts {
-            let leader = self.leader(*log).unwrap_or_else(|| panic!("{log:?} is not led\n{}", self.told()));
+            let leader =
+                self.leader(*log).unwrap_or_else(|| panic!("{log:?} is not led\n{}", self.told()));
             let end = self.replica(leader, *log).log.end();
             for id in 1..=self.nodes.len() as i32 {
                 let here = &self.replica(id, *log).log;
                 let marks = (here.end(), here.flushed(), here.high());
-                assert_eq!(marks, (end, end, end), "{id} is not where {leader} is\n{}", self.told());
+                assert_eq!(
+                    marks,
+                    (end, end, end),
+                    "{id} is not where {leader} is\n{}",
+                    self.told()
+                );
                 self.check_holds(*log, &self.replica(id, *log).kept, &id.to_string());
             }
             let isr = self.controller.image.partitions[log].isr.len();

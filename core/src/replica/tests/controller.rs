@@ -1,5 +1,5 @@
-//! A controller that never fails. It fences silent brokers, elects in-sync replicas as leaders, and checks the epochs
-//! of each proposal.
+//! A controller that never fails. It fences silent brokers, elects in-sync replicas as leaders, and
+//! checks the epochs of each proposal.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -72,14 +72,21 @@ impl ModelController {
 
     /// Fences the brokers that have been silent for too long.
     pub(super) fn tick(&mut self, now: Instant) {
-        let silent: Vec<BrokerId> =
-            self.heard.iter().filter(|(_, then)| now.since(**then) > SESSION).map(|(id, _)| *id).collect();
-        for id in silent.into_iter().filter(|id| self.image.alive.contains_key(id)).collect::<Vec<_>>() {
+        let silent: Vec<BrokerId> = self
+            .heard
+            .iter()
+            .filter(|(_, then)| now.since(**then) > SESSION)
+            .map(|(id, _)| *id)
+            .collect();
+        for id in
+            silent.into_iter().filter(|id| self.image.alive.contains_key(id)).collect::<Vec<_>>()
+        {
             self.fence(id);
         }
     }
 
-    /// Fences a broker: it leads no partition, and is in sync only where it is the last in-sync replica.
+    /// Fences a broker: it leads no partition, and is in sync only where it is the last in-sync
+    /// replica.
     pub(super) fn fence(&mut self, id: BrokerId) {
         self.image.alive.remove(&id);
         self.image.version += 1;
@@ -124,8 +131,8 @@ impl ModelController {
     ) -> Result<(), NotChanged> {
         let alive = &self.image.alive;
         let partition = self.image.partitions.get_mut(&log).expect("there is one");
-        let knows =
-            partition.epoch == proposal.epoch && partition.partition_epoch == proposal.partition_epoch;
+        let knows = partition.epoch == proposal.epoch
+            && partition.partition_epoch == proposal.partition_epoch;
         if partition.leader != Some(from) || self.image.runs.get(&from) != Some(&run) || !knows {
             return Err(NotChanged::Stale);
         }

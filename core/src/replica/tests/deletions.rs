@@ -1,5 +1,5 @@
-//! One leader that learns the durable log starts of its followers: how far the low watermark rises, and which
-//! replicas join the ISR.
+//! One leader that learns the durable log starts of its followers: how far the low watermark rises,
+//! and which replicas join the ISR.
 
 use super::rules::{Leads, on_disk, run};
 use crate::ids::{BrokerId, LeaderEpoch, Offset};
@@ -11,13 +11,23 @@ use crate::replica::messages::{Follower, Position};
 fn fetch(one: &mut Leads, from: i32, start: i64) {
     let (tip, flushed) = (Tip::of(&one.kept.log), one.kept.log.end());
     let at = Position { epoch: LeaderEpoch(5), tip, flushed, start: Offset(start) };
-    one.leading.fetched(one.now, Follower { id: BrokerId(from), run: run(from) }, &at, &one.kept.log);
+    one.leading.fetched(
+        one.now,
+        Follower { id: BrokerId(from), run: run(from) },
+        &at,
+        &one.kept.log,
+    );
     one.raise();
 }
 
 fn tell(one: &mut Leads, from: i32, start: i64) -> bool {
     let told = on_disk(5, one.kept.log.end().0, start);
-    one.leading.flushed(one.now, Follower { id: BrokerId(from), run: run(from) }, &told, &one.kept.log)
+    one.leading.flushed(
+        one.now,
+        Follower { id: BrokerId(from), run: run(from) },
+        &told,
+        &one.kept.log,
+    )
 }
 
 /// Raises the leader's log start, on disk as well.

@@ -1,4 +1,5 @@
-//! One follower that gets answers from its leader: what it appends, what it ignores, and where it truncates its log.
+//! One follower that gets answers from its leader: what it appends, what it ignores, and where it
+//! truncates its log.
 
 use bytes::Bytes;
 
@@ -44,8 +45,11 @@ fn follower_reports_flushed_offset_after_logs_agree() {
     assert_eq!(following.flushed(&kept.log), None);
     let records = News::Records { records: more, high: Offset(9), start: Offset(3) };
     let steps = following.answered(answer(5, records), &kept.log);
-    let [FollowerStep::Take(batches), FollowerStep::Commit(Offset(4)), FollowerStep::Start(Offset(3))] =
-        &steps[..]
+    let [
+        FollowerStep::Take(batches),
+        FollowerStep::Commit(Offset(4)),
+        FollowerStep::Start(Offset(3)),
+    ] = &steps[..]
     else {
         panic!("{steps:?}")
     };
@@ -72,7 +76,9 @@ fn log_is_never_truncated_below_high_watermark() {
     for (news, begins) in [(diverging, 0), (News::Restart(Offset(1)), 1)] {
         following.ask(&kept.log);
         let steps = following.answered(answer(5, news), &kept.log);
-        let [FollowerStep::Lost { high: Offset(3), anew, .. }] = steps[..] else { panic!("{steps:?}") };
+        let [FollowerStep::Lost { high: Offset(3), anew, .. }] = steps[..] else {
+            panic!("{steps:?}")
+        };
         assert_eq!(anew, Offset(begins), "what both have is not lacked afterwards");
     }
     following.ask(&kept.log);
@@ -89,7 +95,8 @@ fn empty_log_inside_a_batch_starts_at_its_base_offset() {
         let log = Log::begun_at(log_id(0), Offset(begins));
         let mut following = Following::new(BrokerId(1), LeaderEpoch(5));
         following.ask(&log);
-        let news = News::Records { records: vec![batch.clone()], high: Offset(8), start: Offset(7) };
+        let news =
+            News::Records { records: vec![batch.clone()], high: Offset(8), start: Offset(7) };
         match &following.answered(answer(5, news), &log)[..] {
             [
                 FollowerStep::Restart(Offset(5)),
@@ -100,7 +107,11 @@ fn empty_log_inside_a_batch_starts_at_its_base_offset() {
                 assert!(whole, "from {begins} on");
             }
             // Compaction on the leader may have removed the batches in between.
-            [FollowerStep::Take(_), FollowerStep::Commit(Offset(8)), FollowerStep::Start(Offset(7))] => {
+            [
+                FollowerStep::Take(_),
+                FollowerStep::Commit(Offset(8)),
+                FollowerStep::Start(Offset(7)),
+            ] => {
                 assert_eq!(begins, 4)
             }
             steps => assert!(!whole && steps.is_empty(), "from {begins} on: {steps:?}"),
@@ -108,8 +119,8 @@ fn empty_log_inside_a_batch_starts_at_its_base_offset() {
     }
 }
 
-/// Lets a follower find where its log diverges from a leader's. Returns the epochs of the records that it keeps, and
-/// how many times it has truncated.
+/// Lets a follower find where its log diverges from a leader's. Returns the epochs of the records
+/// that it keeps, and how many times it has truncated.
 fn reconcile(leader: &[i32], follower: &[i32]) -> (Vec<i32>, usize) {
     let given = Leadership {
         me: BrokerId(1),
@@ -123,7 +134,12 @@ fn reconcile(leader: &[i32], follower: &[i32]) -> (Vec<i32>, usize) {
     let mut following = Following::new(BrokerId(1), LeaderEpoch(50));
     for cuts in 0..20 {
         let at = following.ask(&ours.log);
-        let news = leading.fetched(Instant(0), Follower { id: BrokerId(2), run: run(2) }, &at, &theirs.log);
+        let news = leading.fetched(
+            Instant(0),
+            Follower { id: BrokerId(2), run: run(2) },
+            &at,
+            &theirs.log,
+        );
         let parts = matches!(news, News::Diverging(_));
         match following.answered(answer(50, news.map(|_| Vec::new())), &ours.log)[..] {
             [] if parts => {}
@@ -140,7 +156,8 @@ fn log_is_truncated_at_the_end_of_an_epoch_that_it_has() {
     let kept = FollowerLog::of(&[1, 1, 1, 1, 4]);
     let mut following = Following::new(BrokerId(1), LeaderEpoch(5));
     following.ask(&kept.log);
-    // The leader's epoch 2 ends at offset 3, which may be inside a batch of this log. No record there is the same.
+    // The leader's epoch 2 ends at offset 3, which may be inside a batch of this log. No record
+    // there is the same.
     let tip = |epoch, end| Tip { epoch: LeaderEpoch(epoch), end: Offset(end) };
     assert!(following.answered(answer(5, News::Diverging(tip(2, 3))), &kept.log).is_empty());
     assert_eq!(following.ask(&kept.log).tip, tip(1, 4), "it asks about what it has");
@@ -151,8 +168,16 @@ fn log_is_truncated_at_the_end_of_an_epoch_that_it_has() {
 
 #[test]
 fn logs_are_truncated_exactly_where_they_diverge() {
-    assert_eq!(reconcile(&[1, 1, 1, 3], &[1, 1, 1, 1, 1]), (vec![1, 1, 1], 1), "KIP-101: it wrote on, alone");
-    assert_eq!(reconcile(&[1, 1, 3, 3, 3], &[1, 1, 2, 2]), (vec![1, 1], 1), "KIP-279: two fast elections");
+    assert_eq!(
+        reconcile(&[1, 1, 1, 3], &[1, 1, 1, 1, 1]),
+        (vec![1, 1, 1], 1),
+        "KIP-101: it wrote on, alone"
+    );
+    assert_eq!(
+        reconcile(&[1, 1, 3, 3, 3], &[1, 1, 2, 2]),
+        (vec![1, 1], 1),
+        "KIP-279: two fast elections"
+    );
     assert_eq!(reconcile(&[1, 3, 3, 3, 5], &[1, 2, 2, 4, 4]), (vec![1], 2), "epochs by turns");
     assert_eq!(reconcile(&[1, 1], &[1]), (vec![1], 0));
     assert_eq!(reconcile(&[], &[1, 2]), (vec![], 1));
@@ -171,7 +196,8 @@ fn random_logs_are_truncated_where_they_diverge() {
         let last = shared.last().copied().unwrap_or(0);
         // The records that only one log has are from epochs in which the other log has no records.
         let mut alone = |odd: i32| {
-            let mut epochs: Vec<i32> = (0..draw(7)).map(|_| last + 1 + odd + 2 * draw(5) as i32).collect();
+            let mut epochs: Vec<i32> =
+                (0..draw(7)).map(|_| last + 1 + odd + 2 * draw(5) as i32).collect();
             epochs.sort_unstable();
             [shared.clone(), epochs].concat()
         };

@@ -13,8 +13,9 @@ fn taken(records: Vec<Batch>) -> Vec<i64> {
     following.ask(&kept.log);
     let news = News::Records { records, high: Offset(0), start: Offset(0) };
     let steps = following.answered(PartitionAnswer::new(LeaderEpoch(5), news), &kept.log);
-    let batches =
-        steps.iter().flat_map(|step| if let FollowerStep::Take(batches) = step { &batches[..] } else { &[] });
+    let batches = steps
+        .iter()
+        .flat_map(|step| if let FollowerStep::Take(batches) = step { &batches[..] } else { &[] });
     batches.map(|batch| batch.header().base_offset.0).collect()
 }
 

@@ -17,8 +17,11 @@ use crate::time::Instant;
 const LEADER: BrokerId = BrokerId(1);
 const FOLLOWER: BrokerId = BrokerId(2);
 const RUN: Incarnation = Incarnation(77);
-const LIMITS: FetchLimits =
-    FetchLimits { patience: Duration::from_secs(3), backoff: Duration::from_millis(200), max_bytes: 1_000 };
+const LIMITS: FetchLimits = FetchLimits {
+    patience: Duration::from_secs(3),
+    backoff: Duration::from_millis(200),
+    max_bytes: 1_000,
+};
 
 /// Both ends of a link. A record has 100 bytes. The numbers are log end offsets.
 struct Link {
@@ -89,7 +92,9 @@ impl Link {
             _ => panic!("nothing else is said here"),
         };
         let taken: Vec<_> = taken.into_iter().map(records).collect();
-        taken.iter().for_each(|(log, records)| *self.here.get_mut(log).expect("followed") += records);
+        taken
+            .iter()
+            .for_each(|(log, records)| *self.here.get_mut(log).expect("followed") += records);
         taken
     }
 
@@ -177,7 +182,10 @@ fn unexpected_answer_is_ignored_and_lost_one_is_repeated() {
     let answer = link.answer().expect("records");
     let other = ReplicaAnswer { incarnation: Incarnation(5), ..answer.clone() };
     assert!(link.take(other).is_empty(), "an answer to another run");
-    assert!(link.asking.take(link.now, BrokerId(3), answer.clone()).is_empty(), "of another leader");
+    assert!(
+        link.asking.take(link.now, BrokerId(3), answer.clone()).is_empty(),
+        "of another leader"
+    );
     link.now = link.now + LIMITS.patience;
     let again = link.ask().expect("there was no answer");
     assert_eq!((again.amends, again.partitions.len()), (None, 1), "everything is said anew");
@@ -200,7 +208,11 @@ fn unknown_base_fetch_requires_all_positions() {
     assert!(link.take(resync).is_empty());
     let all = link.ask().expect("at once");
     assert_eq!((all.amends, all.partitions.len()), (None, 2));
-    assert_eq!(link.serving.receive(link.now, FOLLOWER, &all, None), Received::Resync, "an unknown run");
+    assert_eq!(
+        link.serving.receive(link.now, FOLLOWER, &all, None),
+        Received::Resync,
+        "an unknown run"
+    );
     link.take(ReplicaAnswer::resync(3, RUN));
     assert_eq!(link.ask(), None, "it rests: the leader has to hear of it first");
     link.now = link.now + LIMITS.backoff;

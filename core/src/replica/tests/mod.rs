@@ -1,4 +1,5 @@
-//! Tests of replicas: the rules for one replica, and a simulated cluster with faults of the network and disks.
+//! Tests of replicas: the rules for one replica, and a simulated cluster with faults of the network
+//! and disks.
 
 mod broker;
 mod checks;

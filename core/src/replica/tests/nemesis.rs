@@ -1,5 +1,5 @@
-//! Random faults. Committed records stay, every epoch has one leader, and all replicas are in sync after the faults
-//! have ended.
+//! Random faults. Committed records stay, every epoch has one leader, and all replicas are in sync
+//! after the faults have ended.
 
 use super::node::log_id;
 use super::world::{LIMITS, World};
@@ -79,7 +79,8 @@ pub(super) fn round(seed: u64) -> World {
     world.heal();
     world.run(20_000);
     for log in 0..LOGS as u8 {
-        let leader = world.leader(log_id(log)).unwrap_or_else(|| panic!("nobody leads\n{}", world.told()));
+        let leader =
+            world.leader(log_id(log)).unwrap_or_else(|| panic!("nobody leads\n{}", world.told()));
         assert!(world.produce(leader, log_id(log)), "too few are in sync\n{}", world.told());
     }
     world.run(3_000);

@@ -1,4 +1,5 @@
-//! A broker of the simulated cluster: its process, and its disk, which loses writes that were not complete.
+//! A broker of the simulated cluster: its process, and its disk, which loses writes that were not
+//! complete.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -89,7 +90,8 @@ pub(super) struct ReplicaNode {
     pub(super) waiting: Vec<Offset>,
 }
 
-/// A write in progress: when it is complete, and how many times its log had been truncated when it began.
+/// A write in progress: when it is complete, and how many times its log had been truncated when it
+/// began.
 pub(super) struct UnderWay {
     pub(super) due: Instant,
     pub(super) log: LogId,

@@ -3,7 +3,8 @@
 use super::rules::Leads;
 use crate::replica::overload::FollowerLags;
 
-/// Returns a leader whose followers 2 and 3 have stored so many of 100 records, 20 s after they were appended.
+/// Returns a leader whose followers 2 and 3 have stored so many of 100 records, 20 s after they
+/// were appended.
 fn lagging(isr: &[i32], stored: [i64; 2]) -> Leads {
     let mut leads = Leads::new(&[], isr);
     leads.fetch(2, 5, (-1, 0), 0);
@@ -16,8 +17,8 @@ fn lagging(isr: &[i32], stored: [i64; 2]) -> Leads {
     leads
 }
 
-/// Checks a partition. Returns whether its producers are slowed down, and the seconds that a follower may lag beyond
-/// the limit.
+/// Checks a partition. Returns whether its producers are slowed down, and the seconds that a
+/// follower may lag beyond the limit.
 fn check(lags: &mut FollowerLags, leads: &Leads) -> (bool, u64) {
     let terms = leads.terms();
     lags.note(leads.now, &leads.leading, &leads.kept.log);

@@ -26,7 +26,11 @@ fn used_up_quota_delays_the_next_bytes() {
     assert_eq!(quota.room(START), Err(again), "two seconds too much, and a tenth to come together");
     assert_eq!(quota.room(again - Duration::from_micros(1)), Err(again));
     assert_eq!((quota.room(again), quota.opens()), (Ok(100), again));
-    assert_eq!(quota.room(again + Duration::from_secs(60)), Ok(1_000), "of a minute one second is good");
+    assert_eq!(
+        quota.room(again + Duration::from_secs(60)),
+        Ok(1_000),
+        "of a minute one second is good"
+    );
 }
 
 #[test]
@@ -98,7 +102,8 @@ fn quota_is_kept_and_used_over_any_period() {
             let mut bytes = 0;
             for (to, more) in &gone[at..] {
                 bytes += more;
-                let allowed = u128::from(rate) * u128::from(to.since(*from).as_micros() as u64) / 1_000_000;
+                let allowed =
+                    u128::from(rate) * u128::from(to.since(*from).as_micros() as u64) / 1_000_000;
                 let most = allowed + u128::from(rate + largest + 1);
                 assert!(u128::from(bytes) <= most, "seed {seed}: {bytes} in {:?}", to.since(*from));
             }

@@ -30,15 +30,19 @@ pub(super) struct FollowerLog {
 
 impl FollowerLog {
     pub(super) fn of(epochs: &[i32]) -> FollowerLog {
-        let mut kept =
-            FollowerLog { log: Log::empty(log_id(0)), batches: Vec::new(), space: TailSpace::new(1 << 20) };
+        let mut kept = FollowerLog {
+            log: Log::empty(log_id(0)),
+            batches: Vec::new(),
+            space: TailSpace::new(1 << 20),
+        };
         epochs.iter().for_each(|epoch| kept.append(*epoch));
         kept.log.flushed_to(kept.log.end());
         kept
     }
 
     pub(super) fn append(&mut self, epoch: i32) {
-        let mut batch = BatchBuilder::plain(Timestamp(0), &[(None, Some(Bytes::from_static(b"x")))]);
+        let mut batch =
+            BatchBuilder::plain(Timestamp(0), &[(None, Some(Bytes::from_static(b"x")))]);
         let context = AppendContext { epoch: LeaderEpoch(epoch), shape: SHAPE, at: Timestamp(0) };
         self.log.append(&mut batch, &context, &mut self.space);
         self.batches.push(batch);
@@ -85,7 +89,12 @@ impl Leads {
     }
 
     pub(super) fn terms(&self) -> LeaderTerms<'_> {
-        LeaderTerms { lag_max: LAG_MAX, min_isr: MinIsr::new(self.min_isr), retry: RETRY, alive: &self.alive }
+        LeaderTerms {
+            lag_max: LAG_MAX,
+            min_isr: MinIsr::new(self.min_isr),
+            retry: RETRY,
+            alive: &self.alive,
+        }
     }
 
     pub(super) fn fetch(
@@ -96,8 +105,14 @@ impl Leads {
         flushed: i64,
     ) -> News<RecordRange> {
         let tip = Tip { epoch: LeaderEpoch(tip.0), end: Offset(tip.1) };
-        let at = Position { epoch: LeaderEpoch(epoch), tip, flushed: Offset(flushed), start: Offset(0) };
-        self.leading.fetched(self.now, Follower { id: BrokerId(from), run: run(from) }, &at, &self.kept.log)
+        let at =
+            Position { epoch: LeaderEpoch(epoch), tip, flushed: Offset(flushed), start: Offset(0) };
+        self.leading.fetched(
+            self.now,
+            Follower { id: BrokerId(from), run: run(from) },
+            &at,
+            &self.kept.log,
+        )
     }
 
     pub(super) fn high(&self) -> i64 {
@@ -155,9 +170,11 @@ impl Leads {
 #[test]
 fn fetch_answer_depends_on_where_logs_diverge() {
     let mut one = Leads::new(&[1, 1, 3, 3, 3], &[1, 2]);
-    let parts = |epoch: i32, end: i64| News::Diverging(Tip { epoch: LeaderEpoch(epoch), end: Offset(end) });
+    let parts =
+        |epoch: i32, end: i64| News::Diverging(Tip { epoch: LeaderEpoch(epoch), end: Offset(end) });
     let (from, below) = (Offset(4), Offset(5));
-    let records = News::Records { records: RecordRange { from, below }, high: Offset(0), start: Offset(0) };
+    let records =
+        News::Records { records: RecordRange { from, below }, high: Offset(0), start: Offset(0) };
     assert_eq!(one.fetch(2, 5, (3, 4), 4), records);
     assert_eq!(one.fetch(2, 5, (3, 9), 9), parts(3, 5), "it has more of an epoch");
     assert_eq!(one.fetch(2, 5, (2, 4), 4), parts(1, 2), "an epoch that is not here (KIP-279)");
@@ -168,9 +185,17 @@ fn fetch_answer_depends_on_where_logs_diverge() {
     one.kept.log.raise_high(Offset(4));
     one.kept.log.raise_start(Offset(3));
     assert_eq!(one.fetch(2, 5, (1, 2), 2), News::Restart(Offset(3)));
-    assert_eq!(one.fetch(2, 5, (2, 3), 3), News::Restart(Offset(3)), "nobody can tell how it came there");
+    assert_eq!(
+        one.fetch(2, 5, (2, 3), 3),
+        News::Restart(Offset(3)),
+        "nobody can tell how it came there"
+    );
     assert!(matches!(one.fetch(2, 5, (3, 3), 3), News::Records { .. }));
-    assert_eq!(one.fetch(3, 5, (-1, 9), 9), News::Restart(Offset(3)), "an empty log beyond the end");
+    assert_eq!(
+        one.fetch(3, 5, (-1, 9), 9),
+        News::Restart(Offset(3)),
+        "an empty log beyond the end"
+    );
 }
 
 #[test]
@@ -197,8 +222,18 @@ fn diverging_or_outdated_fetch_is_no_progress() {
     one.fetch(2, 5, (1, 3), 1);
     let log = &one.kept.log;
     let (now, leading) = (one.now, &mut one.leading);
-    assert!(!leading.flushed(now, Follower { id: BrokerId(2), run: run(2) }, &on_disk(4, 3, 0), log));
-    assert!(!leading.flushed(now, Follower { id: BrokerId(2), run: run(7) }, &on_disk(5, 3, 0), log));
+    assert!(!leading.flushed(
+        now,
+        Follower { id: BrokerId(2), run: run(2) },
+        &on_disk(4, 3, 0),
+        log
+    ));
+    assert!(!leading.flushed(
+        now,
+        Follower { id: BrokerId(2), run: run(7) },
+        &on_disk(5, 3, 0),
+        log
+    ));
     assert_eq!(one.high(), 1);
 }
 
@@ -258,8 +293,12 @@ fn unanswered_isr_proposal_is_resent_unchanged() {
     one.wait(31);
     assert_eq!(one.shrink(), Some(vec![1]));
     let again = |one: &mut Leads| {
-        let terms =
-            LeaderTerms { lag_max: LAG_MAX, min_isr: MinIsr::new(1), retry: RETRY, alive: &one.alive };
+        let terms = LeaderTerms {
+            lag_max: LAG_MAX,
+            min_isr: MinIsr::new(1),
+            retry: RETRY,
+            alive: &one.alive,
+        };
         one.leading.resend(one.now, &terms).map(|p| (p.partition_epoch, p.isr.len()))
     };
     assert_eq!(again(&mut one), None);
@@ -282,7 +321,11 @@ fn lagging_replica_leaves_isr_and_silent_complete_one_stays() {
     one.wait(20);
     assert_eq!(one.shrink(), None, "3 was in sync when the epoch began");
     one.wait(11);
-    assert_eq!(one.shrink(), Some(vec![1, 2]), "3 has said nothing; 2 has all that there is (KAFKA-7152)");
+    assert_eq!(
+        one.shrink(),
+        Some(vec![1, 2]),
+        "3 has said nothing; 2 has all that there is (KAFKA-7152)"
+    );
     one.decided(&[1, 2], 8);
     one.append(1);
     one.wait(29);

@@ -11,7 +11,8 @@ fn log() -> LogId {
     log_id(0)
 }
 
-/// Starts three brokers that are all in sync and have one record. Returns the leader and the followers.
+/// Starts three brokers that are all in sync and have one record. Returns the leader and the
+/// followers.
 fn settled(seed: u64) -> (World, i32, [i32; 2]) {
     let mut world = World::new(3, 1, seed);
     world.run(3_000);
@@ -28,7 +29,8 @@ fn committed(world: &World) -> usize {
 }
 
 fn isr(world: &World) -> Vec<i32> {
-    let mut isr: Vec<i32> = world.controller.image.partitions[&log()].isr.iter().map(|id| id.0).collect();
+    let mut isr: Vec<i32> =
+        world.controller.image.partitions[&log()].isr.iter().map(|id| id.0).collect();
     isr.sort_unstable();
     isr
 }
@@ -46,13 +48,15 @@ fn ends_well(mut world: World) -> World {
 
 /// Removes matching messages in flight from the network.
 fn intercept(world: &mut World, which: impl Fn(&Flight) -> bool) -> Vec<Flight> {
-    let keys: Vec<_> = world.flights.iter().filter(|(_, f)| which(f)).map(|(key, _)| *key).collect();
+    let keys: Vec<_> =
+        world.flights.iter().filter(|(_, f)| which(f)).map(|(key, _)| *key).collect();
     keys.into_iter().map(|key| world.flights.remove(&key).expect("it is there")).collect()
 }
 
 #[test]
 fn isolated_leader_truncates_by_epoch() {
-    // KIP-101: no committed record is truncated, even if the old leader knows an older high watermark.
+    // KIP-101: no committed record is truncated, even if the old leader knows an older high
+    // watermark.
     let (mut world, old, _) = settled(1);
     world.cut_off(old);
     (0..3).for_each(|_| assert!(world.produce(old, log())));
@@ -68,7 +72,8 @@ fn isolated_leader_truncates_by_epoch() {
 
 #[test]
 fn follower_with_old_high_watermark_keeps_its_records() {
-    // KIP-101: the follower restarts before it learns that its records are committed, and then the leader dies.
+    // KIP-101: the follower restarts before it learns that its records are committed, and then the
+    // leader dies.
     let (mut world, leader, [one, other]) = settled(2);
     world.crash(other, false);
     world.run(3_000);
@@ -128,7 +133,8 @@ fn duplicate_diverging_answer_does_not_truncate() {
 
 #[test]
 fn high_watermark_waits_for_follower_joining_the_isr() {
-    // KIP-497: a proposal adds a replica, the replica dies, and the controller still accepts the proposal.
+    // KIP-497: a proposal adds a replica, the replica dies, and the controller still accepts the
+    // proposal.
     let (mut world, leader, [_, away]) = settled(4);
     world.crash(away, false);
     world.run(4_000);
@@ -151,12 +157,17 @@ fn high_watermark_waits_for_follower_joining_the_isr() {
     world.run(MS * 5);
     assert_eq!(isr(&world).len(), 3);
     world.crash(leader, true);
-    assert_eq!(committed(&ends_well(world)), before + 1 + 1, "what the leader had is not lost either");
+    assert_eq!(
+        committed(&ends_well(world)),
+        before + 1 + 1,
+        "what the leader had is not lost either"
+    );
 }
 
 #[test]
 fn high_watermark_waits_for_proposed_replicas() {
-    // The replica is fenced and returns before the proposal arrives. The partition epoch stays the same in that time.
+    // The replica is fenced and returns before the proposal arrives. The partition epoch stays the
+    // same in that time.
     let (mut world, leader, [_, away]) = settled(12);
     world.crash(away, false);
     world.run(4_000);
@@ -219,8 +230,8 @@ fn isr_proposal_of_previous_leader_is_refused() {
 
 #[test]
 fn last_in_sync_replica_keeps_committed_records_after_power_loss() {
-    // The replica has flushed all records that it has acknowledged alone. Records that it has not flushed were never
-    // committed.
+    // The replica has flushed all records that it has acknowledged alone. Records that it has not
+    // flushed were never committed.
     let (mut world, leader, others) = settled(6);
     others.into_iter().for_each(|id| world.crash(id, true));
     world.run(3_000);
@@ -292,7 +303,8 @@ fn replica_with_stalled_disk_leaves_isr_and_returns() {
 
 #[test]
 fn restarted_leader_gets_a_new_epoch() {
-    // The records that were not flushed are lost. In the same epoch, their offsets could hold other records.
+    // The records that were not flushed are lost. In the same epoch, their offsets could hold other
+    // records.
     let (mut world, leader, _) = settled(10);
     world.node(leader).slow_us = 60_000_000;
     (0..3).for_each(|_| assert!(world.produce(leader, log())));
@@ -305,7 +317,9 @@ fn restarted_leader_gets_a_new_epoch() {
     assert!(world.controller.image.partitions[&log()].epoch > epoch);
     let leads = |id: i32| matches!(world.replica(id, log()).role, ReplicaRole::Leads(_));
     assert_eq!((1..=3).filter(|id| leads(*id)).count(), 1);
-    assert!(world.controller.image.partitions[&log()].leader.is_some_and(|id| id != BrokerId(leader)));
+    assert!(
+        world.controller.image.partitions[&log()].leader.is_some_and(|id| id != BrokerId(leader))
+    );
     ends_well(world);
 }
 

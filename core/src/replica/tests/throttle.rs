@@ -1,5 +1,6 @@
-//! Followers on the links of one leader, some of which catch up under a quota. There are no faults, and no follower
-//! may be forgotten. Fetches are parked for a month, so that a timeout cannot hide a missing wake-up.
+//! Followers on the links of one leader, some of which catch up under a quota. There are no faults,
+//! and no follower may be forgotten. Fetches are parked for a month, so that a timeout cannot hide
+//! a missing wake-up.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -11,7 +12,9 @@ use crate::replica::divergence::Tip;
 use crate::replica::fetch_requests::{Asking, FetchLimits};
 use crate::replica::fetch_responses::{Received, Serving};
 use crate::replica::follower_read::{FollowerRead, Share};
-use crate::replica::messages::{Incarnation, News, PartitionAnswer, Position, ReplicaAnswer, ReplicaFetch};
+use crate::replica::messages::{
+    Incarnation, News, PartitionAnswer, Position, ReplicaAnswer, ReplicaFetch,
+};
 use crate::replica::throttle::Quota;
 use crate::time::Instant;
 
@@ -42,7 +45,8 @@ struct World {
     in_sync: BTreeSet<(i32, LogId)>,
     /// The messages in flight, with the times when they arrive.
     sent: Vec<(Instant, i32, Said)>,
-    /// What was sent under the quota: when, to which follower, of which partition, and how many bytes.
+    /// What was sent under the quota: when, to which follower, of which partition, and how many
+    /// bytes.
     shares: Vec<(Instant, i32, LogId, usize)>,
     /// Since when a follower that the quota does not hold back has lacked records.
     waits: BTreeMap<(i32, LogId), Instant>,
@@ -62,7 +66,9 @@ impl World {
             serving: Serving::new(MONTH),
             quota: Quota::default(),
             rate: 0,
-            askings: (2..2 + FOLLOWERS).map(|id| (id, Asking::new(BrokerId(1), RUN, limits))).collect(),
+            askings: (2..2 + FOLLOWERS)
+                .map(|id| (id, Asking::new(BrokerId(1), RUN, limits)))
+                .collect(),
             ends: (0..LOGS).map(|n| (log_id(n), 0)).collect(),
             there: BTreeMap::new(),
             throttled: BTreeSet::new(),
@@ -104,7 +110,8 @@ impl World {
     fn send(&mut self, id: i32, said: Said) {
         // A connection keeps messages in order.
         let before = self.sent.iter().filter(|(_, to, _)| *to == id).map(|(at, ..)| *at).max();
-        let at = (self.now + Duration::from_micros(200 + self.draw(2_000))).max(before.unwrap_or_default());
+        let at = (self.now + Duration::from_micros(200 + self.draw(2_000)))
+            .max(before.unwrap_or_default());
         self.sent.push((at, id, said));
     }
 
@@ -181,7 +188,8 @@ impl World {
         };
         assert!(next > self.now, "it goes in circles");
         self.now = next;
-        let (come, sent) = std::mem::take(&mut self.sent).into_iter().partition(|(at, ..)| *at <= next);
+        let (come, sent) =
+            std::mem::take(&mut self.sent).into_iter().partition(|(at, ..)| *at <= next);
         self.sent = sent;
         let come: Vec<(Instant, i32, Said)> = come;
         come.into_iter().for_each(|(_, id, said)| self.arrive(id, said));
@@ -189,7 +197,8 @@ impl World {
         true
     }
 
-    /// Checks that followers that are in sync or not throttled get their records while others wait for the quota.
+    /// Checks that followers that are in sync or not throttled get their records while others wait
+    /// for the quota.
     fn check_those_not_held_back(&mut self) {
         for ((id, log), there) in self.there.clone() {
             let behind = there < self.ends[&log] && !self.is_bounded(id, log);
@@ -223,8 +232,8 @@ impl World {
                 }
                 self.serving.isr_changed(log);
             }
-            // The partition is followed again: all positions are sent again, and the answer to the fetch in flight is
-            // ignored.
+            // The partition is followed again: all positions are sent again, and the answer to the
+            // fetch in flight is ignored.
             3 => self.askings.get_mut(&id).expect("it asks").follow(log),
             _ => {
                 let more = 1 + self.draw(5) as i64;
@@ -250,12 +259,14 @@ fn throttled_partitions_do_not_block_others() {
             while world.step(until) {}
             world.change();
         }
-        // Nothing is appended any more. The remaining records must arrive in the time that the quota needs, although
-        // no fetch times out.
+        // Nothing is appended any more. The remaining records must arrive in the time that the
+        // quota needs, although no fetch times out.
         let left: i64 = world.there.iter().map(|((_, log), there)| world.ends[log] - there).sum();
         let batches = u64::try_from(left).expect("nobody is ahead");
         let until = world.now + Duration::from_secs(batches * BYTES as u64 / world.rate + 20);
-        while world.step(until) && world.there.iter().any(|((_, log), there)| *there < world.ends[log]) {}
+        while world.step(until)
+            && world.there.iter().any(|((_, log), there)| *there < world.ends[log])
+        {}
         for ((id, log), there) in &world.there {
             assert_eq!(*there, world.ends[log], "seed {seed}: {id} has not all of {log:?}");
         }
@@ -277,7 +288,8 @@ fn throttled_replication_stays_within_the_quota() {
             let mut bytes = 0;
             for (to, _, _, more) in &world.shares[at..] {
                 bytes += *more as u64;
-                let most = world.rate * (to.since(*from).as_millis() as u64 + 1_001) / 1_000 + BYTES as u64;
+                let most = world.rate * (to.since(*from).as_millis() as u64 + 1_001) / 1_000
+                    + BYTES as u64;
                 assert!(bytes <= most, "seed {seed}: {bytes} in {:?}", to.since(*from));
             }
         }
@@ -289,7 +301,8 @@ fn throttled_followers_take_turns() {
     for (rate, max_bytes) in [(40, 1 << 20), (1_000, BYTES), (5_000, 1 << 20)] {
         let mut world = World::new(3);
         (world.rate, world.quota) = (rate, Quota::new(Some(rate)));
-        let limits = FetchLimits { patience: MONTH * 2, backoff: MONTH, max_bytes: max_bytes as u32 };
+        let limits =
+            FetchLimits { patience: MONTH * 2, backoff: MONTH, max_bytes: max_bytes as u32 };
         for (id, asking) in &mut world.askings {
             *asking = Asking::new(BrokerId(1), RUN, limits);
             (0..LOGS).for_each(|n| asking.follow(log_id(n)));

@@ -1,4 +1,5 @@
-//! Several answers in flight: how many, what each continues, and what happens when one is lost or not used.
+//! Several answers in flight: how many, what each continues, and what happens when one is lost or
+//! not used.
 
 use std::time::Duration;
 
@@ -10,7 +11,9 @@ use crate::replica::divergence::Tip;
 use crate::replica::fetch_requests::{Asking, FetchLimits};
 use crate::replica::fetch_responses::Serving;
 use crate::replica::follower_read::{FollowerRead, Share};
-use crate::replica::messages::{Incarnation, News, PartitionAnswer, Position, ReplicaAnswer, ReplicaFetch};
+use crate::replica::messages::{
+    Incarnation, News, PartitionAnswer, Position, ReplicaAnswer, ReplicaFetch,
+};
 use crate::time::{Instant, Timestamp};
 
 const LEADER: BrokerId = BrokerId(1);
@@ -36,7 +39,8 @@ fn record(offset: i64) -> Batch {
 }
 
 fn offsets(answers: &[Answer]) -> Vec<i64> {
-    let news = answers.iter().flat_map(|answer| &answer.partitions).map(|(_, partition)| &partition.news);
+    let news =
+        answers.iter().flat_map(|answer| &answer.partitions).map(|(_, partition)| &partition.news);
     let batches = news.flat_map(|news| match news {
         News::Records { records, .. } => &records[..],
         _ => &[],
@@ -46,7 +50,8 @@ fn offsets(answers: &[Answer]) -> Vec<i64> {
 }
 
 impl Link {
-    /// Returns an idle link whose follower allows so many records in flight, and whose leader has 100 to send.
+    /// Returns an idle link whose follower allows so many records in flight, and whose leader has
+    /// 100 to send.
     fn new(window: usize) -> Link {
         let size = record(0).size();
         let limits = FetchLimits {
@@ -59,7 +64,8 @@ impl Link {
         asking.follow(log_id(0));
 
         let serving = Serving::new(Duration::from_millis(500));
-        let mut link = Link { now: Instant(1_000), asking, serving, leader_end: 100, follower_end: 0 };
+        let mut link =
+            Link { now: Instant(1_000), asking, serving, leader_end: 100, follower_end: 0 };
         link.fetch();
         link
     }
@@ -88,8 +94,10 @@ impl Link {
             let records: Vec<Batch> = (from..self.leader_end).take(1).map(record).collect();
             let bytes = records.iter().map(Batch::size).sum();
 
-            let answer =
-                PartitionAnswer::new(EPOCH, News::Records { records, high: Offset(0), start: Offset(0) });
+            let answer = PartitionAnswer::new(
+                EPOCH,
+                News::Records { records, high: Offset(0), start: Offset(0) },
+            );
             FollowerRead { answer, bytes, more: false, in_sync: true, quota: Share::None }
         })?;
 

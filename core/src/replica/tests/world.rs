@@ -1,5 +1,5 @@
-//! A simulated cluster: time, a network that loses, duplicates and reorders messages, and how each broker reacts to
-//! them.
+//! A simulated cluster: time, a network that loses, duplicates and reorders messages, and how each
+//! broker reacts to them.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -75,8 +75,10 @@ pub(super) struct World {
 impl World {
     pub(super) fn new(brokers: i32, logs: u8, seed: u64) -> World {
         let ids: Vec<BrokerId> = (1..=brokers).map(BrokerId).collect();
-        let disk: BTreeMap<LogId, DiskLog> = (0..logs).map(|n| (log_id(n), DiskLog::default())).collect();
-        let node = |_| Node { disk: disk.clone(), slow_us: 3_000, paused: Instant(0), process: None };
+        let disk: BTreeMap<LogId, DiskLog> =
+            (0..logs).map(|n| (log_id(n), DiskLog::default())).collect();
+        let node =
+            |_| Node { disk: disk.clone(), slow_us: 3_000, paused: Instant(0), process: None };
         let mut world = World {
             now: Instant(10_000_000),
             nodes: (1..=brokers).map(node).collect(),
@@ -125,8 +127,12 @@ impl World {
         let mut space = TailSpace::new(1 << 22);
         let of = |(log, kept): (&LogId, &DiskLog)| {
             let found = recovered(*log, kept, &mut space);
-            let replica =
-                ReplicaNode { log: found, kept: kept.clone(), role: ReplicaRole::Idle, waiting: Vec::new() };
+            let replica = ReplicaNode {
+                log: found,
+                kept: kept.clone(),
+                role: ReplicaRole::Idle,
+                waiting: Vec::new(),
+            };
             (*log, replica)
         };
         let replicas = self.node(id).disk.iter().map(of).collect();
@@ -142,7 +148,8 @@ impl World {
         self.tell(format!("{id} starts as run {}", run.0));
     }
 
-    /// Kills a broker. With a power loss, its disk has completed only some of its writes, otherwise all.
+    /// Kills a broker. With a power loss, its disk has completed only some of its writes, otherwise
+    /// all.
     pub(super) fn crash(&mut self, id: i32, power_lost: bool) {
         let Some(process) = self.node(id).process.take() else { return };
         let all = process.writes.len();
@@ -220,7 +227,8 @@ impl World {
             if self.draw(100) < self.loss || self.cuts.contains(&(from, to)) {
                 continue;
             }
-            // Most messages arrive soon. A few are late and arrive after messages that were sent later.
+            // Most messages arrive soon. A few are late and arrive after messages that were sent
+            // later.
             let late = if self.doubles > 0 && self.draw(20) == 0 { 3_000_000 } else { 3_000 };
             let at = self.now + Duration::from_micros(100 + self.draw(late));
             self.fly(at, Flight { from, to, talk: talk.clone() });
@@ -252,10 +260,9 @@ impl World {
     }
 
     fn next_event(&self) -> Option<Instant> {
-        let disks = self
-            .nodes
-            .iter()
-            .filter_map(|n| n.process.as_ref()?.writes.front().map(|write| write.due.max(n.paused)));
+        let disks = self.nodes.iter().filter_map(|n| {
+            n.process.as_ref()?.writes.front().map(|write| write.due.max(n.paused))
+        });
         disks.chain(self.flights.keys().map(|(at, _)| *at)).min()
     }
 
@@ -277,9 +284,12 @@ impl World {
     }
 
     fn arrive(&mut self) {
-        while let Some((&key, _)) = self.flights.first_key_value().filter(|(key, _)| key.0 <= self.now) {
+        while let Some((&key, _)) =
+            self.flights.first_key_value().filter(|(key, _)| key.0 <= self.now)
+        {
             let flight = self.flights.remove(&key).expect("it is the first");
-            let paused = if flight.to == CONTROLLER { Instant(0) } else { self.node(flight.to).paused };
+            let paused =
+                if flight.to == CONTROLLER { Instant(0) } else { self.node(flight.to).paused };
             if paused > self.now {
                 self.fly(paused, flight);
             } else if flight.to == CONTROLLER {

@@ -1,4 +1,5 @@
-//! The cleaner: compacts one log at a time, in steps that read and write little (Kafka: `Cleaner.doClean`).
+//! The cleaner: compacts one log at a time, in steps that read and write little (Kafka:
+//! `Cleaner.doClean`).
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -54,7 +55,8 @@ impl<D: Disk> Cleaner<D> {
         Cleaner { shelf, next, job: None }
     }
 
-    /// Does one step of a compaction. After [`Progress::Done`] and after an error, the next order must begin another one.
+    /// Does one step of a compaction. After [`Progress::Done`] and after an error, the next order
+    /// must begin another one.
     ///
     /// # Errors
     /// See [`CleanerError`].
@@ -78,7 +80,8 @@ impl<D: Disk> Cleaner<D> {
             job.discard();
         }
         let state = self.shelf.log(order.log);
-        let sources = state.map(|state| Source::all(&state, order.log, order.below)).unwrap_or_default();
+        let sources =
+            state.map(|state| Source::all(&state, order.log, order.below)).unwrap_or_default();
         let source = sources.partition_point(|source| source.end <= order.from);
         let keys = KeyOffsets::new(order.keys_bytes);
         let phase = Phase::Keys { keys, source, at: None, aborted: Aborted::default() };
@@ -139,7 +142,12 @@ impl<D: Disk> Job<D> {
 
     /// Begins to write the segments below `to` again.
     fn begin_segments(&mut self, to: Offset) {
-        let idle = Phase::Keys { keys: KeyOffsets::new(0), source: 0, at: None, aborted: Aborted::default() };
+        let idle = Phase::Keys {
+            keys: KeyOffsets::new(0),
+            source: 0,
+            at: None,
+            aborted: Aborted::default(),
+        };
         let Phase::Keys { keys, .. } = std::mem::replace(&mut self.phase, idle) else {
             unreachable!("the keys are read once")
         };
@@ -228,7 +236,8 @@ impl<D: Disk> Job<D> {
         let size = written.indexes.bytes();
         shelf.indexes.put(key, Arc::new(written.indexes), size);
         let replaces = group.group.iter().map(|s| (s.view.key.base, s.view.key.birth)).collect();
-        let segment = CleanedSegment { span: written.span, birth: key.birth, replaces, end, has_aborted };
+        let segment =
+            CleanedSegment { span: written.span, birth: key.birth, replaces, end, has_aborted };
         Ok(Progress::Cleaned { bytes: bytes + written.span.bytes as usize, segment })
     }
 
@@ -239,8 +248,8 @@ impl<D: Disk> Job<D> {
     }
 }
 
-/// Divides segments into groups that are written to one new segment each. At most one segment of a group has aborted
-/// transactions, so that their index stays small.
+/// Divides segments into groups that are written to one new segment each. At most one segment of a
+/// group has aborted transactions, so that their index stays small.
 fn groups<'a>(sources: impl Iterator<Item = &'a Source>, most_bytes: u64) -> VecDeque<Vec<Source>> {
     let mut groups: VecDeque<Vec<Source>> = VecDeque::new();
     let (mut bytes, mut has_aborted) = (0, false);
@@ -282,7 +291,8 @@ fn aborted_in<D: Disk>(shelf: &Shelf<D>, source: &Source) -> Result<Aborted, Cle
     if start >= source.end {
         return Ok(Aborted::default());
     }
-    let found = Reader::new(shelf.clone()).aborted(log, source.view.span.base.max(start), source.end);
+    let found =
+        Reader::new(shelf.clone()).aborted(log, source.view.span.base.max(start), source.end);
     found.map(|all| Aborted::new(&all)).map_err(|e| CleanerError::Failed(e.to_string()))
 }
 

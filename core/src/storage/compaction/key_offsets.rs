@@ -9,8 +9,8 @@ const FIRST_SLOTS: (usize, usize) = (4, 1 << 10);
 /// The largest part of the slots that is used, in percent.
 const MOST_USED: usize = 75;
 
-/// A hash table from keys to offsets. It holds a hash of 128 bits in place of each key: that two keys of a log have the
-/// same one is less likely than an undetected memory error.
+/// A hash table from keys to offsets. It holds a hash of 128 bits in place of each key: that two
+/// keys of a log have the same one is less likely than an undetected memory error.
 #[derive(Debug)]
 pub(super) struct KeyOffsets {
     slots: Vec<Slot>,
@@ -34,8 +34,9 @@ impl KeyOffsets {
         KeyOffsets { slots: vec![FREE; slots], used: 0, limit_bytes }
     }
 
-    /// Returns true if there is hardly room for another key. The caller stops after the batch that it is reading: the
-    /// table still takes the other keys of that batch, and exceeds its limit if need be.
+    /// Returns true if there is hardly room for another key. The caller stops after the batch that
+    /// it is reading: the table still takes the other keys of that batch, and exceeds its limit if
+    /// need be.
     pub(super) fn is_full(&self) -> bool {
         self.must_grow() && self.grown().is_none()
     }
@@ -44,7 +45,9 @@ impl KeyOffsets {
     pub(super) fn put(&mut self, key: &[u8], offset: Offset) {
         if self.must_grow() {
             let slots = vec![FREE; self.grown().unwrap_or(self.slots.len() * 2)];
-            for slot in std::mem::replace(&mut self.slots, slots).into_iter().filter(|slot| slot.offset >= 0)
+            for slot in std::mem::replace(&mut self.slots, slots)
+                .into_iter()
+                .filter(|slot| slot.offset >= 0)
             {
                 let at = self.place(slot.hash);
                 self.slots[at] = slot;
@@ -66,8 +69,8 @@ impl KeyOffsets {
         self.used * 100 >= self.slots.len() * MOST_USED
     }
 
-    /// Returns the next number of slots, or `None` if the memory is used up. The old slots are needed until all keys have
-    /// moved to the new ones.
+    /// Returns the next number of slots, or `None` if the memory is used up. The old slots are
+    /// needed until all keys have moved to the new ones.
     fn grown(&self) -> Option<usize> {
         let (now, most) = (self.slots.len(), self.limit_bytes / size_of::<Slot>());
         Some(most.saturating_sub(now).min(now * 2)).filter(|grown| *grown > now + now / 4)
@@ -103,7 +106,10 @@ mod tests {
         for offset in 0..30_000_i64 {
             keys.put(&(offset % 10_000).to_be_bytes(), Offset(offset));
         }
-        assert!((0..10_000_i64).all(|key| keys.newest(&key.to_be_bytes()) == Some(Offset(20_000 + key))));
+        assert!(
+            (0..10_000_i64)
+                .all(|key| keys.newest(&key.to_be_bytes()) == Some(Offset(20_000 + key)))
+        );
         assert_eq!(keys.newest(&10_000_i64.to_be_bytes()), None);
     }
 

@@ -15,8 +15,9 @@ pub(crate) struct SegmentFiles<'a> {
     pub(crate) cleaned: &'a BTreeMap<(Offset, u64), u64>,
 }
 
-/// Puts the compacted segments that the recovery point names in their places, and adds the files that they have replaced
-/// to `leftovers`. If the recovery point does not name a compacted segment, the old ones count, and it is left over.
+/// Puts the compacted segments that the recovery point names in their places, and adds the files
+/// that they have replaced to `leftovers`. If the recovery point does not name a compacted segment,
+/// the old ones count, and it is left over.
 pub(crate) fn finish_compaction<D: Disk>(
     disk: &D,
     dir: &str,
@@ -26,8 +27,8 @@ pub(crate) fn finish_compaction<D: Disk>(
 ) -> DiskResult<()> {
     let is_moving = point.is_some_and(|point| !point.compaction.moving.is_empty());
     if is_moving {
-        // The recovery point may have its name only in memory. If a power loss brought back the one before it, the old
-        // segments would have to be there.
+        // The recovery point may have its name only in memory. If a power loss brought back the one
+        // before it, the old segments would have to be there.
         disk.sync(&[], &[""])?;
     }
     for ((base, n), bytes) in files.cleaned {
@@ -40,7 +41,8 @@ pub(crate) fn finish_compaction<D: Disk>(
         }
     }
     if is_moving {
-        // The next recovery point relies on the new names, also on those that an earlier run gave without a sync.
+        // The next recovery point relies on the new names, also on those that an earlier run gave
+        // without a sync.
         disk.sync(&[], &[dir])?;
     }
     let Some(point) = point else { return Ok(()) };

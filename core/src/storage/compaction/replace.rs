@@ -1,13 +1,15 @@
 //! Putting a compacted segment in the place of the old ones.
 //!
-//! The recovery point decides which segments exist, so an old segment stays on disk until a recovery point names the new
-//! one:
-//! - The lane uses the new segment from `Replace` on, and its file keeps the name `<base>.<n>.cleaned`.
+//! The recovery point decides which segments exist, so an old segment stays on disk until a
+//! recovery point names the new one:
+//! - The lane uses the new segment from `Replace` on, and its file keeps the name
+//!   `<base>.<n>.cleaned`.
 //! - The next recovery point names the new segment, with its `n`.
 //! - Then the file is renamed over the old one, and the other files that it replaces are removed.
 //!
-//! After a crash before the second step, the old segments count. After a crash in the third step, the start finishes it
-//! ([`super::recover`]). The lane needs no sync of its own for any of this, only the one after the renames.
+//! After a crash before the second step, the old segments count. After a crash in the third step,
+//! the start finishes it ([`super::recover`]). The lane needs no sync of its own for any of this,
+//! only the one after the renames.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -23,7 +25,8 @@ use crate::storage::shared_state::{LogState, Segment, View, read, write};
 use crate::storage::store::{Reclaim, Replaced, Store, Trouble};
 
 impl<D: Disk> Store<D> {
-    /// Uses a compacted segment from now on, or discards it if the log has changed since it was written.
+    /// Uses a compacted segment from now on, or discards it if the log has changed since it was
+    /// written.
     pub(crate) fn replace(&mut self, log: LogId, new: CleanedSegment) -> Result<(), Trouble> {
         let state = Arc::clone(&self.lane(log).state);
         let dir = Arc::clone(&read(&state).dir);
@@ -31,7 +34,10 @@ impl<D: Disk> Store<D> {
         // From now on, offsets may have gaps. Without room for the mark, the old segments stay.
         let is_marked = place.is_some() && self.has_mark(log)?;
         let Some(first) = place.filter(|_| is_marked) else {
-            return Ok(remove_if_there(&self.shelf.disk, &names::cleaned(&dir, new.span.base, new.birth))?);
+            return Ok(remove_if_there(
+                &self.shelf.disk,
+                &names::cleaned(&dir, new.span.base, new.birth),
+            )?);
         };
         let gone: Vec<View> = {
             let state = read(&state);
@@ -42,7 +48,8 @@ impl<D: Disk> Store<D> {
             remove_indexes(&self.shelf.disk, old)?;
             self.shelf.files.forget(&old.key);
             self.shelf.indexes.forget(&old.key);
-            // After a crash before the next recovery point, the old segment counts. It must stay as durable as it is.
+            // After a crash before the next recovery point, the old segment counts. It must stay as
+            // durable as it is.
             if !self.options.synced {
                 self.unsynced.remove(&old.key);
             }
@@ -53,7 +60,8 @@ impl<D: Disk> Store<D> {
         Ok(())
     }
 
-    /// Marks a log as compacted. Returns false if there is no room, in which case appends to the log may go on.
+    /// Marks a log as compacted. Returns false if there is no room, in which case appends to the
+    /// log may go on.
     fn has_mark(&mut self, log: LogId) -> Result<bool, Trouble> {
         let was_full = self.full.contains(&log);
         match self.mark_compacted(log) {
@@ -71,7 +79,8 @@ impl<D: Disk> Store<D> {
     /// Shows the new segment to readers.
     fn take_over(&self, new: &CleanedSegment, gone: &[View]) {
         let (log, base, birth) = (gone[0].key.log, new.span.base, new.birth);
-        // The cleaner has left the indexes in the cache. They are written to files with the next checkpoint.
+        // The cleaner has left the indexes in the cache. They are written to files with the next
+        // checkpoint.
         let key = SegmentKey { log, base, birth };
         let loaded = self.shelf.indexes.get(&key).map(|indexes| Box::new((*indexes).clone()));
         let segment = Segment { span: new.span, birth, loaded, filed: None, filed_bytes: 0 };
@@ -87,8 +96,8 @@ impl<D: Disk> Store<D> {
         state.replacements += 1;
     }
 
-    /// Returns the state of a log that is to be truncated, with all compacted segments in their places. Otherwise a crash
-    /// could bring back an old segment that has what was truncated.
+    /// Returns the state of a log that is to be truncated, with all compacted segments in their
+    /// places. Otherwise a crash could bring back an old segment that has what was truncated.
     pub(crate) fn with_segments_in_place(
         &mut self,
         log: LogId,
@@ -100,21 +109,23 @@ impl<D: Disk> Store<D> {
         self.sync_everything()?;
         if !self.save_point(false)? {
             self.full.insert(log);
-            let message =
-                "the disk is too full to truncate the log: there is no room for a new recovery point";
+            let message = "the disk is too full to truncate the log: there is no room for a new \
+                           recovery point";
             return Err(Trouble::Log(LogFailure { log, full: true, message: message.into() }));
         }
         Ok(read(&self.lane(log).state).clone())
     }
 
-    /// Gives compacted segments their final names, and removes the files that they replace. The recovery point on disk
-    /// names the new segments already.
+    /// Gives compacted segments their final names, and removes the files that they replace. The
+    /// recovery point on disk names the new segments already.
     pub(crate) fn finish_replacements(&mut self) -> Result<(), Trouble> {
         let replaced = std::mem::take(&mut self.replaced);
         let (mut dirs, disk) = (BTreeSet::new(), self.shelf.disk.clone());
         for Replaced { log, base, n, merged } in &replaced {
             let dir = Arc::clone(&read(&self.lane(*log).state).dir);
-            match disk.rename(&names::cleaned(&dir, *base, *n), &names::file(&dir, *base, FileKind::Log)) {
+            match disk
+                .rename(&names::cleaned(&dir, *base, *n), &names::file(&dir, *base, FileKind::Log))
+            {
                 // Its readers find out, as with any other missing file.
                 Err(e) if e.kind == DiskErrorKind::NotFound => {}
                 renamed => renamed?,
@@ -133,8 +144,9 @@ impl<D: Disk> Store<D> {
         Ok(())
     }
 
-    /// Removes the file of a compacted segment that is trimmed before it was in its place. The files that it has replaced
-    /// are sent away like trimmed segments, because the recovery point still names them.
+    /// Removes the file of a compacted segment that is trimmed before it was in its place. The
+    /// files that it has replaced are sent away like trimmed segments, because the recovery point
+    /// still names them.
     pub(crate) fn drop_replacement(&mut self, view: &View) -> Result<(), Trouble> {
         let Some(n) = view.moving else { return Ok(()) };
         let disk = self.shelf.disk.clone();
@@ -150,7 +162,8 @@ impl<D: Disk> Store<D> {
     }
 }
 
-/// Returns the index of the first segment that the new one replaces, if all of them are as they were and closed.
+/// Returns the index of the first segment that the new one replaces, if all of them are as they
+/// were and closed.
 fn place_of(state: &LogState, new: &CleanedSegment) -> Option<usize> {
     let first = state.segment_of(new.span.base);
     let old = state.segments.get(first..first + new.replaces.len())?;

@@ -1,11 +1,14 @@
-//! What stays of each batch when a log is compacted (Kafka: `Cleaner.shouldRetainRecord`, `CleanedTransactionMetadata`).
+//! What stays of each batch when a log is compacted (Kafka: `Cleaner.shouldRetainRecord`,
+//! `CleanedTransactionMetadata`).
 //!
-//! A record goes if its key has a newer record, if it has no key, or if its transaction was aborted. A tombstone also
-//! goes some time after it was the only record of its key, and a marker some time after the last record of its
-//! transaction has gone: consumers that have read the older records need that time to see them deleted (KIP-534).
+//! A record goes if its key has a newer record, if it has no key, or if its transaction was
+//! aborted. A tombstone also goes some time after it was the only record of its key, and a marker
+//! some time after the last record of its transaction has gone: consumers that have read the older
+//! records need that time to see them deleted (KIP-534).
 //!
-//! Replicas need them, too, so both go only below the compaction watermark. The batches of a committed transaction lose
-//! their transactional flag: once every replica has compacted them, no copy of them depends on the marker.
+//! Replicas need them, too, so both go only below the compaction watermark. The batches of a
+//! committed transaction lose their transactional flag: once every replica has compacted them, no
+//! copy of them depends on the marker.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -34,7 +37,8 @@ pub(super) struct Retention {
     pub(super) keyless: u64,
 }
 
-/// The aborted transactions in a part of the log, by producer: their first offsets and those of their markers.
+/// The aborted transactions in a part of the log, by producer: their first offsets and those of
+/// their markers.
 #[derive(Debug, Default)]
 pub(super) struct Aborted(BTreeMap<ProducerId, Vec<(Offset, Offset)>>);
 
@@ -55,7 +59,10 @@ impl Aborted {
     pub(super) fn new(all: &[AbortedTransaction]) -> Aborted {
         let mut by_producer: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for one in all {
-            by_producer.entry(one.producer_id).or_default().push((one.first_offset, one.last_offset));
+            by_producer
+                .entry(one.producer_id)
+                .or_default()
+                .push((one.first_offset, one.last_offset));
         }
         Aborted(by_producer)
     }
@@ -70,7 +77,8 @@ impl Aborted {
 }
 
 impl Retention {
-    /// Returns the rules for a log whose records are known by their keys from `Compaction::from` on and below `to`.
+    /// Returns the rules for a log whose records are known by their keys from `Compaction::from` on
+    /// and below `to`.
     pub(super) fn new(order: &Compaction, keys: KeyOffsets, to: Offset) -> Retention {
         Retention {
             keys,
@@ -169,16 +177,19 @@ impl Retention {
         if self.remembered.contains(&header.base_offset) { Rest::Header } else { Rest::Nothing }
     }
 
-    /// Returns whether neither consumers nor replicas need the tombstone or marker at this offset any more.
+    /// Returns whether neither consumers nor replicas need the tombstone or marker at this offset
+    /// any more.
     fn is_removable(&self, header: &BatchHeader, offset: Offset) -> bool {
-        offset < self.removable_below && header.delete_horizon().is_some_and(|horizon| horizon <= self.now)
+        offset < self.removable_below
+            && header.delete_horizon().is_some_and(|horizon| horizon <= self.now)
     }
 }
 
-/// Returns the first offsets of all batches and markers that a table of producers remembers. While they stay, a replay of
-/// the log gives the same table.
+/// Returns the first offsets of all batches and markers that a table of producers remembers. While
+/// they stay, a replay of the log gives the same table.
 fn remembered(producers: &ProducerTable) -> BTreeSet<Offset> {
-    let batches = producers.batches().flat_map(|(_, batches)| batches.map(|batch| batch.base_offset));
+    let batches =
+        producers.batches().flat_map(|(_, batches)| batches.map(|batch| batch.base_offset));
     batches.chain(producers.transactions().markers()).collect()
 }
 
@@ -222,7 +233,8 @@ mod tests {
 
     fn marker(at: i64, outcome: Outcome) -> Batch {
         let ends = Some(Ends { first_offset: Offset(0), last_stable_offset: Offset(at + 1) });
-        let marker = Marker { producer_id: ID, producer_epoch: 0, coordinator_epoch: 1, outcome, ends };
+        let marker =
+            Marker { producer_id: ID, producer_epoch: 0, coordinator_epoch: 1, outcome, ends };
         let mut batch = marker.build(Timestamp(1));
         batch.stamp(Offset(at), LeaderEpoch(0));
         batch
@@ -236,8 +248,12 @@ mod tests {
 
     #[test]
     fn newest_record_of_each_key_stays() {
-        let records =
-            [(Some("a"), Some("1")), (None, Some("2")), (Some("b"), Some("3")), (Some("c"), Some("4"))];
+        let records = [
+            (Some("a"), Some("1")),
+            (None, Some("2")),
+            (Some("b"), Some("3")),
+            (Some("c"), Some("4")),
+        ];
         let all = batch(BatchBuilder::new(), 10, &records);
         let mut rules = rules(0, &[("a", 10), ("b", 40)], ProducerTable::default());
         assert_eq!(offsets(&rules.apply(&all, &Aborted::default()).expect("readable")), [10, 13]);
@@ -248,10 +264,15 @@ mod tests {
     fn tombstone_goes_after_its_delete_horizon() {
         let first = batch(BatchBuilder::new(), 0, &[(Some("a"), None), (Some("b"), Some("1"))]);
         let after = |now, batch: &Batch| {
-            rules(now, &[], ProducerTable::default()).apply(batch, &Aborted::default()).expect("readable")
+            rules(now, &[], ProducerTable::default())
+                .apply(batch, &Aborted::default())
+                .expect("readable")
         };
         let Rest::Part(marked) = after(1000, &first) else { panic!("it gets a horizon") };
-        assert_eq!((marked.header().delete_horizon(), marked.header().count), (Some(Timestamp(1050)), 2));
+        assert_eq!(
+            (marked.header().delete_horizon(), marked.header().count),
+            (Some(Timestamp(1050)), 2)
+        );
         assert_eq!(after(1049, &marked), Rest::Whole);
         assert_eq!(offsets(&after(1050, &marked)), [1]);
     }
@@ -259,10 +280,14 @@ mod tests {
     #[test]
     fn tombstone_and_marker_stay_until_every_replica_has_compacted_them() {
         let after = |now, batch: &Batch| {
-            rules(now, &[], ProducerTable::default()).apply(batch, &Aborted::default()).expect("readable")
+            rules(now, &[], ProducerTable::default())
+                .apply(batch, &Aborted::default())
+                .expect("readable")
         };
         for (at, rest) in [(49, Rest::Nothing), (50, Rest::Whole)] {
-            for first in [batch(BatchBuilder::new(), at, &[(Some("a"), None)]), marker(at, Outcome::Abort)] {
+            for first in
+                [batch(BatchBuilder::new(), at, &[(Some("a"), None)]), marker(at, Outcome::Abort)]
+            {
                 let Rest::Part(marked) = after(1000, &first) else { panic!("it gets a horizon") };
                 assert_eq!(after(9000, &marked), rest, "at offset {at}");
             }
@@ -283,13 +308,17 @@ mod tests {
         let end = marker(1, Outcome::Commit);
         let none = Aborted::default();
         let mut before = rules(1000, &[], ProducerTable::default());
-        let Ok(Rest::Part(committed)) = before.apply(&data, &none) else { panic!("it loses its flag") };
+        let Ok(Rest::Part(committed)) = before.apply(&data, &none) else {
+            panic!("it loses its flag")
+        };
         assert!(!committed.header().is_transactional() && committed.check_crc().is_ok());
         assert_eq!((committed.header().producer_id, committed.body()), (ID, data.body()));
         assert_eq!(before.apply(&end, &none), Ok(Rest::Whole));
         assert_eq!(before.apply(&committed, &none), Ok(Rest::Whole));
         assert_eq!(before.apply(&end, &none), Ok(Rest::Whole));
-        let Ok(Rest::Part(marked)) = before.apply(&end, &none) else { panic!("nothing is left to end") };
+        let Ok(Rest::Part(marked)) = before.apply(&end, &none) else {
+            panic!("nothing is left to end")
+        };
         assert!(Marker::read(&marked).is_some_and(|marker| marker.outcome == Outcome::Commit));
         let mut later = rules(1050, &[], ProducerTable::default());
         assert_eq!(later.apply(&marked, &none), Ok(Rest::Nothing));
@@ -299,7 +328,8 @@ mod tests {
     fn aborted_records_go_and_known_producers_keep_their_sequence() {
         let transactional = || BatchBuilder::new().producer(ID, 0, 0).transactional();
         let data = batch(transactional(), 0, &[(Some("a"), Some("1"))]);
-        let aborts = Marker::read(&marker(1, Outcome::Abort)).and_then(|marker| marker.aborted(Offset(1)));
+        let aborts =
+            Marker::read(&marker(1, Outcome::Abort)).and_then(|marker| marker.aborted(Offset(1)));
         let aborted = Aborted::new(&[aborts.expect("it aborts")]);
         let mut producers = ProducerTable::default();
         let unknown = rules(0, &[], producers.clone()).apply(&data, &aborted);

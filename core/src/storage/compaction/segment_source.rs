@@ -60,10 +60,11 @@ impl Source {
         let (mut walk, limit) = (walk.expecting(at.next), at.byte + bytes as u64);
         let mut batches = Vec::new();
         while at.byte < limit {
-            let step = walk.next().map_err(|stumble| match stumbled(&self.view, at.next, stumble) {
-                ReadError::Gone(why) | ReadError::Damaged(why) => self.gone(shelf, why),
-                ReadError::Io(e) => CleanerError::Failed(e.to_string()),
-            })?;
+            let step =
+                walk.next().map_err(|stumble| match stumbled(&self.view, at.next, stumble) {
+                    ReadError::Gone(why) | ReadError::Damaged(why) => self.gone(shelf, why),
+                    ReadError::Io(e) => CleanerError::Failed(e.to_string()),
+                })?;
             let Some(step) = step else { break };
             (at.byte, at.next) = (step.position + step.size, step.header.next_offset());
             batches.extend(step.batch);
@@ -71,7 +72,8 @@ impl Source {
         Ok(batches)
     }
 
-    /// Returns the error for a segment that is not as it was. If the lane has changed it, that is no damage.
+    /// Returns the error for a segment that is not as it was. If the lane has changed it, that is
+    /// no damage.
     fn gone<D: Disk>(&self, shelf: &Shelf<D>, why: String) -> CleanerError {
         if self.exists(shelf) { CleanerError::Damaged(why) } else { CleanerError::Changed }
     }

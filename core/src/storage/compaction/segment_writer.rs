@@ -1,8 +1,9 @@
 //! Writing a compacted segment to a new file.
 //!
-//! Besides what compaction keeps, a segment keeps the first and the last batch of each leader epoch, without records if
-//! need be. All replicas then agree where epochs begin, and a gap between two batches lies within one epoch and one
-//! segment: anything else is damage ([`BatchHeader::follows`](crate::record::BatchHeader::follows)).
+//! Besides what compaction keeps, a segment keeps the first and the last batch of each leader
+//! epoch, without records if need be. All replicas then agree where epochs begin, and a gap between
+//! two batches lies within one epoch and one segment: anything else is damage
+//! ([`BatchHeader::follows`](crate::record::BatchHeader::follows)).
 
 use std::sync::Arc;
 
@@ -37,7 +38,8 @@ pub(super) struct SegmentWriter<D: Disk> {
     written: u64,
     span: SegmentSpan,
     indexes: Indexes,
-    /// The leader epoch of the last batch, and that batch if nothing but its place in the epoch can keep it.
+    /// The leader epoch of the last batch, and that batch if nothing but its place in the epoch can
+    /// keep it.
     epoch: Option<LeaderEpoch>,
     last: Option<Batch>,
     /// Whether anything was removed or changed.
@@ -149,8 +151,8 @@ impl<D: Disk> SegmentWriter<D> {
         Ok(())
     }
 
-    /// Completes the segment, which ends at `end`, and makes it durable. Returns `None` if it would be the same as the
-    /// segment that it was written from.
+    /// Completes the segment, which ends at `end`, and makes it durable. Returns `None` if it would
+    /// be the same as the segment that it was written from.
     pub(super) fn finish(
         &mut self,
         end: Offset,
@@ -165,7 +167,10 @@ impl<D: Disk> SegmentWriter<D> {
             return Ok(None);
         }
         self.flush()?;
-        assert!(self.written == self.span.bytes && self.span.base < end, "a segment is written whole");
+        assert!(
+            self.written == self.span.bytes && self.span.base < end,
+            "a segment is written whole"
+        );
         let file = self.file.take().expect("created by the flush");
         self.disk.sync(&[file], &[&self.dir]).map_err(|e| failed(&e))?;
         self.indexes.note_peak();

@@ -13,7 +13,8 @@ fn a_transaction_is_complete_when_all_partitions_have_their_marker() {
     assert_eq!(next(&w.end(V1, "x", a, true)), a);
     let sent = w.markers.pop().unwrap();
     assert_eq!((sent.verdict, sent.producer, sent.transaction_version), (Verdict::Commit, a, 0));
-    let part = |index| Markers { partitions: [("t".into(), [index].into())].into(), ..sent.clone() };
+    let part =
+        |index| Markers { partitions: [("t".into(), [index].into())].into(), ..sent.clone() };
     let outcome = w.transactions.markers_done(w.now, &part(0), &Partitions::new());
     w.absorb(outcome);
     let described = w.describe("x");
@@ -68,7 +69,10 @@ fn with_version_2_an_empty_transaction_can_be_aborted_and_not_committed() {
     assert_eq!(w.end(V2, "x", a, true).error_code, ErrorCode::INVALID_TXN_STATE);
     assert_eq!(w.end(V1, "x", a, false).error_code, ErrorCode::INVALID_TXN_STATE);
     let b = next(&w.end(V2, "x", a, false));
-    assert_eq!((b.epoch, w.state("x").as_str(), w.markers.len()), (a.epoch + 1, "CompleteAbort", 0));
+    assert_eq!(
+        (b.epoch, w.state("x").as_str(), w.markers.len()),
+        (a.epoch + 1, "CompleteAbort", 0)
+    );
 }
 
 #[test]
@@ -81,8 +85,16 @@ fn a_producer_gets_a_new_producer_id_when_its_epochs_run_out() {
     w.add("x", a, &[0]);
     let b = next(&w.end(V2, "x", a, true));
     assert_eq!((b.epoch, b.id != a.id), (0, true));
-    assert_eq!(w.markers[0].producer, Producer { epoch: i16::MAX, ..a }, "markers keep the old producer id");
-    assert_eq!(w.add("x", b, &[1]), ErrorCode::CONCURRENT_TRANSACTIONS, "the new id is known already");
+    assert_eq!(
+        w.markers[0].producer,
+        Producer { epoch: i16::MAX, ..a },
+        "markers keep the old producer id"
+    );
+    assert_eq!(
+        w.add("x", b, &[1]),
+        ErrorCode::CONCURRENT_TRANSACTIONS,
+        "the new id is known already"
+    );
     w.write_markers();
     assert_eq!(next(&w.end(V2, "x", a, true)), b, "a retry gets the new id as well");
     assert_eq!(w.add("x", b, &[1]), ErrorCode::NONE);

@@ -47,7 +47,8 @@ fn a_request_that_waits_for_a_producer_id_is_sent_to_the_new_coordinator() {
         ..Default::default()
     };
     let to = w.caller();
-    let outcome = w.transactions.init_producer_id(w.now, to, Dialect::of(ApiKey::InitProducerId, 5), request);
+    let outcome =
+        w.transactions.init_producer_id(w.now, to, Dialect::of(ApiKey::InitProducerId, 5), request);
     assert!(outcome.decision.replies.is_empty());
     let answers = w.transactions.resign(0);
     let Response::InitProducerId(response) = &answers[0].response else { panic!() };

@@ -96,7 +96,11 @@ fn a_fence_after_the_last_epoch_leads_to_a_new_producer_id() {
     w.pass(80_000);
     assert_eq!(w.write_markers()[0].producer.epoch, i16::MAX);
     let beyond = Producer { epoch: i16::MAX, ..a };
-    assert_eq!(w.add("x", beyond, &[0]), ErrorCode::PRODUCER_FENCED, "no producer ever gets this epoch");
+    assert_eq!(
+        w.add("x", beyond, &[0]),
+        ErrorCode::PRODUCER_FENCED,
+        "no producer ever gets this epoch"
+    );
     assert_eq!(w.end(V2, "x", beyond, false).error_code, ErrorCode::PRODUCER_FENCED);
     let b = w.producer("x");
     assert_eq!((b.epoch, b.id != a.id), (0, true));
@@ -119,9 +123,15 @@ fn invalid_requests_are_refused() {
         (request(Some("x"), 900_001, -1), ErrorCode::INVALID_TRANSACTION_TIMEOUT),
     ] {
         let to = w.caller();
-        let outcome =
-            w.transactions.init_producer_id(w.now, to, Dialect::of(ApiKey::InitProducerId, 5), request);
-        let Response::InitProducerId(response) = &outcome.decision.replies[0].response else { panic!() };
+        let outcome = w.transactions.init_producer_id(
+            w.now,
+            to,
+            Dialect::of(ApiKey::InitProducerId, 5),
+            request,
+        );
+        let Response::InitProducerId(response) = &outcome.decision.replies[0].response else {
+            panic!()
+        };
         assert_eq!(response.error_code, expected);
     }
     assert!(w.log.is_empty());
@@ -129,7 +139,8 @@ fn invalid_requests_are_refused() {
 
 #[test]
 fn ids_and_waiting_requests_are_limited() {
-    let config = TransactionConfig { max_ids_per_shard: 2, max_waiting: 1, ..TransactionConfig::default() };
+    let config =
+        TransactionConfig { max_ids_per_shard: 2, max_waiting: 1, ..TransactionConfig::default() };
     let mut w = World::with(config);
     let request = |id: &str| InitProducerIdRequest {
         transactional_id: Some(id.into()),

@@ -1,4 +1,5 @@
-//! A coordinator with one shard, a clock and a log. Every fact is applied and stored, and no request is answered twice.
+//! A coordinator with one shard, a clock and a log. Every fact is applied and stored, and no
+//! request is answered twice.
 
 mod ending;
 mod failover;
@@ -68,8 +69,8 @@ impl World {
         world
     }
 
-    /// Applies and stores the facts of an outcome, and collects its answers and markers. Then gives producer ids to the
-    /// requests that wait for one.
+    /// Applies and stores the facts of an outcome, and collects its answers and markers. Then gives
+    /// producer ids to the requests that wait for one.
     pub(super) fn absorb(&mut self, outcome: Outcome) {
         for (shard, fact) in outcome.decision.facts {
             self.transactions.shards.apply(shard, &fact, None);
@@ -126,7 +127,8 @@ impl World {
             v3_and_below_topics: vec![topic("t", partitions)],
             ..Default::default()
         };
-        self.add_in(3, request).results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code
+        self.add_in(3, request).results_by_topic_v3_and_below[0].results_by_partition[0]
+            .partition_error_code
     }
 
     pub(super) fn add_in(
@@ -135,7 +137,8 @@ impl World {
         request: ap::AddPartitionsToTxnRequest,
     ) -> ap::AddPartitionsToTxnResponse {
         let (to, dialect) = (self.caller(), Dialect::of(ApiKey::AddPartitionsToTxn, version));
-        let outcome = self.transactions.add_partitions_to_txn(self.now, to, dialect, request, &Topics);
+        let outcome =
+            self.transactions.add_partitions_to_txn(self.now, to, dialect, request, &Topics);
         self.absorb(outcome);
         match &self.answers[&to.conn.0] {
             Response::AddPartitionsToTxn(response) => response.clone(),
@@ -157,7 +160,8 @@ impl World {
             committed,
         };
         let to = self.caller();
-        let outcome = self.transactions.end_txn(self.now, to, Dialect::of(ApiKey::EndTxn, version), request);
+        let outcome =
+            self.transactions.end_txn(self.now, to, Dialect::of(ApiKey::EndTxn, version), request);
         self.absorb(outcome);
         match &self.answers[&to.conn.0] {
             Response::EndTxn(response) => response.clone(),

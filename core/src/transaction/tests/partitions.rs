@@ -1,4 +1,5 @@
-//! AddPartitionsToTxn and AddOffsetsToTxn, from clients and from brokers, and the lists of transactions.
+//! AddPartitionsToTxn and AddOffsetsToTxn, from clients and from brokers, and the lists of
+//! transactions.
 
 use super::*;
 use crate::wire::messages::add_offsets_to_txn::AddOffsetsToTxnRequest;
@@ -25,7 +26,8 @@ fn batch(
     version: i16,
     transactions: Vec<ap::AddPartitionsToTxnTransaction>,
 ) -> Vec<Vec<ErrorCode>> {
-    let response = w.add_in(version, ap::AddPartitionsToTxnRequest { transactions, ..Default::default() });
+    let response =
+        w.add_in(version, ap::AddPartitionsToTxnRequest { transactions, ..Default::default() });
     let errors = |result: &ap::AddPartitionsToTxnResult| {
         let partitions = result.topic_results.iter().flat_map(|t| &t.results_by_partition);
         partitions.map(|p| p.partition_error_code).collect()
@@ -41,7 +43,11 @@ fn brokers_add_partitions_to_several_transactions_at_once() {
     let errors = batch(
         &mut w,
         5,
-        vec![asked("x", a, false, &[0, 1]), asked("y", zombie, false, &[0]), asked("x", a, false, &[2])],
+        vec![
+            asked("x", a, false, &[0, 1]),
+            asked("y", zombie, false, &[0]),
+            asked("x", a, false, &[2]),
+        ],
     );
     assert_eq!(errors[0], [ErrorCode::NONE; 2]);
     assert_eq!(errors[1], [ErrorCode::PRODUCER_FENCED]);
@@ -53,7 +59,8 @@ fn brokers_add_partitions_to_several_transactions_at_once() {
 fn verification_adds_nothing_and_fails_outside_the_transaction() {
     let mut w = World::new();
     let a = w.producer("x");
-    let verify = |w: &mut World, version| batch(w, version, vec![asked("x", a, true, &[0, 1])]).remove(0);
+    let verify =
+        |w: &mut World, version| batch(w, version, vec![asked("x", a, true, &[0, 1])]).remove(0);
     assert_eq!(verify(&mut w, 5), [ErrorCode::TRANSACTION_ABORTABLE; 2]);
     w.add("x", a, &[1]);
     assert_eq!(verify(&mut w, 5), [ErrorCode::TRANSACTION_ABORTABLE, ErrorCode::NONE]);
@@ -76,7 +83,8 @@ fn no_partition_is_added_if_one_does_not_exist() {
         ..Default::default()
     };
     let response = w.add_in(3, request);
-    let partitions = response.results_by_topic_v3_and_below.iter().flat_map(|t| &t.results_by_partition);
+    let partitions =
+        response.results_by_topic_v3_and_below.iter().flat_map(|t| &t.results_by_partition);
     let errors: Vec<ErrorCode> = partitions.map(|p| p.partition_error_code).collect();
     let unknown = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
     assert_eq!(errors, [ErrorCode::OPERATION_NOT_ATTEMPTED, unknown, unknown]);
@@ -91,13 +99,17 @@ fn a_partition_that_is_in_the_transaction_needs_no_further_fact() {
     let before = w.log.len();
     assert_eq!(w.add("x", a, &[1]), ErrorCode::NONE);
     assert_eq!(w.log.len(), before);
-    assert_eq!(w.add("x", Producer { id: ProducerId(1), ..a }, &[1]), ErrorCode::INVALID_PRODUCER_ID_MAPPING);
+    assert_eq!(
+        w.add("x", Producer { id: ProducerId(1), ..a }, &[1]),
+        ErrorCode::INVALID_PRODUCER_ID_MAPPING
+    );
     assert_eq!(w.add("none", a, &[1]), ErrorCode::INVALID_PRODUCER_ID_MAPPING);
 }
 
 #[test]
 fn a_transaction_larger_than_a_record_is_refused() {
-    let mut w = World::with(TransactionConfig { max_message_bytes: 220, ..TransactionConfig::default() });
+    let mut w =
+        World::with(TransactionConfig { max_message_bytes: 220, ..TransactionConfig::default() });
     let a = w.producer("x");
     assert_eq!(w.add("x", a, &[0]), ErrorCode::NONE);
     let all: Vec<i32> = (0..10).chain(0..10).collect();
@@ -130,7 +142,10 @@ fn the_partition_of_a_groups_offsets_gets_a_marker() {
     );
     w.absorb(outcome);
     w.end(V1, "x", a, true);
-    assert_eq!(w.markers[0].partitions, Partitions::from([("__consumer_offsets".into(), [7].into())]));
+    assert_eq!(
+        w.markers[0].partitions,
+        Partitions::from([("__consumer_offsets".into(), [7].into())])
+    );
 }
 
 #[test]
@@ -144,9 +159,14 @@ fn transactions_are_listed_by_state_producer_duration_and_id() {
     let mut list = |request: ListTransactionsRequest| {
         let to = w.caller();
         let outcome = w.transactions.list(w.now, to, &request);
-        let Response::ListTransactions(response) = &outcome.decision.replies[0].response else { panic!() };
-        let ids: Vec<String> =
-            response.transaction_states.iter().map(|state| state.transactional_id.clone()).collect();
+        let Response::ListTransactions(response) = &outcome.decision.replies[0].response else {
+            panic!()
+        };
+        let ids: Vec<String> = response
+            .transaction_states
+            .iter()
+            .map(|state| state.transactional_id.clone())
+            .collect();
         (ids.concat(), response.unknown_state_filters.len())
     };
     let all = ListTransactionsRequest::default;

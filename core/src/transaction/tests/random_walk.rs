@@ -1,5 +1,6 @@
-//! Random requests of producers and zombies, with retries, time-outs, failovers, and markers that are late, lost or
-//! written twice. No transaction is both committed and aborted, and each partition gets the marker that was decided.
+//! Random requests of producers and zombies, with retries, time-outs, failovers, and markers that
+//! are late, lost or written twice. No transaction is both committed and aborted, and each
+//! partition gets the marker that was decided.
 
 use std::collections::BTreeSet;
 
@@ -166,7 +167,8 @@ impl Run {
 
     fn init(&mut self, id: usize, sender: Option<Producer>) -> Option<Producer> {
         let response = self.w.init(IDS[id], sender);
-        let producer = Producer { id: ProducerId(response.producer_id), epoch: response.producer_epoch };
+        let producer =
+            Producer { id: ProducerId(response.producer_id), epoch: response.producer_epoch };
         (response.error_code == ErrorCode::NONE).then_some(producer)
     }
 
@@ -195,7 +197,10 @@ impl Run {
         }
         self.transactions[number].partitions.insert(partition);
         let known = self.partitions.entry((partition, producer.id)).or_default();
-        assert!(known.open.is_none_or(|open| open == number), "two transactions are mixed in a partition");
+        assert!(
+            known.open.is_none_or(|open| open == number),
+            "two transactions are mixed in a partition"
+        );
         known.open = Some(number);
     }
 
@@ -208,7 +213,10 @@ impl Run {
         }
         if twice {
             let again = self.w.end(version, IDS[id], producer, commit);
-            assert!(again == response || again.error_code == ErrorCode::CONCURRENT_TRANSACTIONS, "{again:?}");
+            assert!(
+                again == response || again.error_code == ErrorCode::CONCURRENT_TRANSACTIONS,
+                "{again:?}"
+            );
         }
         let (verdict, other) = (if commit { Verdict::Commit } else { Verdict::Abort }, !commit);
         let reversed = self.w.end(version, IDS[id], producer, other).error_code;
@@ -223,7 +231,8 @@ impl Run {
         if written {
             self.write(epoch, markers);
         }
-        let failed = if written && reported { Partitions::new() } else { markers.partitions.clone() };
+        let failed =
+            if written && reported { Partitions::new() } else { markers.partitions.clone() };
         let outcome = self.w.transactions.markers_done(self.w.now, markers, &failed);
         self.w.absorb(outcome);
     }
@@ -252,7 +261,9 @@ impl Run {
             let id = read_key(&fact.key).unwrap();
             let next = read(fact.value.as_ref().expect("no id expires here")).unwrap();
             match (known.get(&id).map(|before| before.status), next.status) {
-                (Some(Status::Prepared(decided)), Status::Complete(done)) => assert_eq!(decided, done),
+                (Some(Status::Prepared(decided)), Status::Complete(done)) => {
+                    assert_eq!(decided, done)
+                }
                 (Some(Status::Prepared(_)), other) => panic!("{other:?} follows a decision"),
                 (Some(Status::Ongoing), Status::Empty | Status::Complete(_)) => {
                     panic!("no markers for {next:?}")
@@ -263,7 +274,9 @@ impl Run {
         }
         *from = self.w.log.len();
         let live = &self.w.transactions.shards.state(0).transactions;
-        assert!(live.iter().map(|(id, t)| (&**id, t)).eq(known.iter().map(|(id, t)| (id.as_str(), t))));
+        assert!(
+            live.iter().map(|(id, t)| (&**id, t)).eq(known.iter().map(|(id, t)| (id.as_str(), t)))
+        );
     }
 
     /// Lets everything end, and checks the result of each transaction.

@@ -12,7 +12,8 @@ pub struct Contents {
     pub keys: Vec<PrivateKeyDer<'static>>,
     /// All certificates.
     pub certificates: Vec<CertificateDer<'static>>,
-    /// The certificates that Java trusts: trusted entries and the certificate of each key, but not the issuers of those.
+    /// The certificates that Java trusts: trusted entries and the certificate of each key, but not
+    /// the issuers of those.
     pub trusted: Vec<CertificateDer<'static>>,
 }
 
@@ -25,6 +26,7 @@ pub struct Passwords<'a> {
     pub store: Option<&'a str>,
     /// The password of the keys. `None` if the keys are not needed.
     pub key: Option<&'a str>,
-    /// The most iterations for deriving a key from either. A damaged file could otherwise ask for hours.
+    /// The most iterations for deriving a key from either. A damaged file could otherwise ask for
+    /// hours.
     pub max_iterations: u32,
 }

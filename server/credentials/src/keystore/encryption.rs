@@ -1,4 +1,5 @@
-//! Decrypts what a password protects: with PBES2, or with the ciphers of Java 8 and OpenSSL 1.1 (RFC 7292, appendix C).
+//! Decrypts what a password protects: with PBES2, or with the ciphers of Java 8 and OpenSSL 1.1
+//! (RFC 7292, appendix C).
 
 use cbc::cipher::block_padding::Pkcs7;
 use cbc::cipher::{BlockCipher, BlockDecryptMut, InnerIvInit, KeyInit};
@@ -22,7 +23,8 @@ pub(super) struct Password<'a> {
 /// Decrypts a key in PKCS#8.
 pub(super) fn decrypt_key(der: &[u8], password: Password<'_>) -> Option<PrivateKeyDer<'static>> {
     let encrypted = EncryptedPrivateKeyInfo::from_der(der).ok()?;
-    let key = decrypt(&encrypted.encryption_algorithm, encrypted.encrypted_data.as_bytes(), password)?;
+    let key =
+        decrypt(&encrypted.encryption_algorithm, encrypted.encrypted_data.as_bytes(), password)?;
 
     // A wrong password gives valid padding now and then.
     PrivateKeyInfo::from_der(&key).ok()?;
@@ -38,7 +40,9 @@ pub(super) fn decrypt(
         PKCS_12_PBE_WITH_SHAAND3_KEY_TRIPLE_DES_CBC => {
             decrypt_older::<des::TdesEde3>(algorithm, 24, bytes, password)
         }
-        PKCS_12_PBEWITH_SHAAND40_BIT_RC2_CBC => decrypt_older::<rc2::Rc2>(algorithm, 5, bytes, password),
+        PKCS_12_PBEWITH_SHAAND40_BIT_RC2_CBC => {
+            decrypt_older::<rc2::Rc2>(algorithm, 5, bytes, password)
+        }
         _ => decrypt_pbes2(&algorithm.to_der().ok()?, bytes, password),
     }
 }
@@ -48,7 +52,8 @@ fn decrypt_pbes2(algorithm: &[u8], bytes: &[u8], password: Password<'_>) -> Opti
 
     let iterations = match &scheme.pbes2()?.kdf {
         Kdf::Pbkdf2(params) => u64::from(params.iteration_count),
-        // Each unit of scrypt's cost also takes 128 bytes of memory. Its cost must be a power of two.
+        // Each unit of scrypt's cost also takes 128 bytes of memory. Its cost must be a power of
+        // two.
         Kdf::Scrypt(params) if params.cost_parameter.is_power_of_two() => {
             let blocks = u64::from(params.block_size) * u64::from(params.parallelization);
             params.cost_parameter.saturating_mul(blocks).saturating_mul(2)
@@ -78,7 +83,8 @@ fn decrypt_older<C: BlockCipher + BlockDecryptMut + KeyInit>(
     };
     let cipher = C::new_from_slice(&derive(Pkcs12KeyType::EncryptionKey, key_bytes)?).ok()?;
     let decryptor =
-        cbc::Decryptor::inner_iv_slice_init(cipher, &derive(Pkcs12KeyType::Iv, C::block_size())?).ok()?;
+        cbc::Decryptor::inner_iv_slice_init(cipher, &derive(Pkcs12KeyType::Iv, C::block_size())?)
+            .ok()?;
 
     decryptor.decrypt_padded_mut::<Pkcs7>(&mut bytes.to_vec()).ok().map(<[u8]>::to_vec)
 }

@@ -1,6 +1,7 @@
 //! Reads keystores in JKS, the default format up to Java 8.
 //!
-//! The crate `jks` needs a truststore's password, which Kafka does not, and allocates any length that a damaged file names.
+//! The crate `jks` needs a truststore's password, which Kafka does not, and allocates any length
+//! that a damaged file names.
 
 use bytes::Buf;
 use pkcs8::der::Decode;
@@ -32,7 +33,10 @@ pub(super) fn read(bytes: &[u8], passwords: Passwords<'_>) -> Result<Contents, S
     let body = &bytes[..bytes.len() - rest.len()];
     let stored_digest = rest.get(..SHA1_OUTPUT_LEN).ok_or(DAMAGED)?;
 
-    if passwords.store.is_some_and(|password| hash(password, &[WHITENER, body].concat()) != stored_digest) {
+    if passwords
+        .store
+        .is_some_and(|password| hash(password, &[WHITENER, body].concat()) != stored_digest)
+    {
         return Err(format!("{} is wrong, or the file is damaged", passwords.setting));
     }
 
@@ -64,7 +68,9 @@ fn entry<'a>(rest: &mut &'a [u8]) -> Option<Entry<'a>> {
     match kind {
         KEY_ENTRY => Some(Entry {
             encrypted_key: Some(array(rest)?),
-            chain: (0..rest.try_get_u32().ok()?).map(|_| certificate(rest)).collect::<Option<_>>()?,
+            chain: (0..rest.try_get_u32().ok()?)
+                .map(|_| certificate(rest))
+                .collect::<Option<_>>()?,
         }),
         TRUSTED_ENTRY => Some(Entry { encrypted_key: None, chain: vec![certificate(rest)?] }),
         _ => None,
@@ -86,14 +92,17 @@ fn array<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
     rest.split_off(..length as usize)
 }
 
-/// Decrypts a key: a salt, the key XORed with repeated hashes of the salt, and a hash of the key (Java: `KeyProtector`).
+/// Decrypts a key: a salt, the key XORed with repeated hashes of the salt, and a hash of the key
+/// (Java: `KeyProtector`).
 fn decrypt(der: &[u8], password: &str) -> Option<Vec<u8>> {
     let protected = Vec::<AnyRef>::from_der(der).ok()?.get(1)?.value();
     let (salt, rest) = protected.split_first_chunk::<SHA1_OUTPUT_LEN>()?;
     let (encrypted, check) = rest.split_last_chunk::<SHA1_OUTPUT_LEN>()?;
 
-    let stream = std::iter::successors(Some(hash(password, salt)), |last| Some(hash(password, last)));
-    let key: Vec<u8> = encrypted.iter().zip(stream.flatten()).map(|(byte, mask)| byte ^ mask).collect();
+    let stream =
+        std::iter::successors(Some(hash(password, salt)), |last| Some(hash(password, last)));
+    let key: Vec<u8> =
+        encrypted.iter().zip(stream.flatten()).map(|(byte, mask)| byte ^ mask).collect();
 
     (hash(password, &key) == check).then_some(key)
 }

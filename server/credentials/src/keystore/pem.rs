@@ -27,7 +27,8 @@ pub fn read(text: &str, passwords: Passwords<'_>) -> Result<Contents, String> {
 
     let blocks = blocks(text)?;
     let has = |wanted: &str| blocks.iter().any(|(label, _)| label == wanted);
-    if let Some((label, convert)) = OTHER_FORMATS.iter().find(|(label, _)| has(label) && !has("CERTIFICATE"))
+    if let Some((label, convert)) =
+        OTHER_FORMATS.iter().find(|(label, _)| has(label) && !has("CERTIFICATE"))
     {
         return Err(format!(
             "its certificates are in the format {label}; convert it: {convert} -in OLD -out NEW"
@@ -50,7 +51,8 @@ pub fn read(text: &str, passwords: Passwords<'_>) -> Result<Contents, String> {
     Ok(Contents { trusted: contents.certificates.clone(), ..contents })
 }
 
-/// Returns the label and the bytes of each block. In a properties file, a block has lost its line breaks.
+/// Returns the label and the bytes of each block. In a properties file, a block has lost its line
+/// breaks.
 pub fn blocks(text: &str) -> Result<Vec<(String, Vec<u8>)>, String> {
     let block = |at: usize| {
         let found = BLOCK.captures(&text[at..])?;

@@ -1,7 +1,7 @@
 //! Reads keystores in PKCS#12, as `keytool` and `openssl pkcs12` write them.
 //!
-//! The file's MAC is not checked: whoever can change the file can also change the password beside it. The crate
-//! `p12-keystore` would link a second version of all the cryptography.
+//! The file's MAC is not checked: whoever can change the file can also change the password beside
+//! it. The crate `p12-keystore` would link a second version of all the cryptography.
 
 use cms::content_info::ContentInfo;
 use cms::encrypted_data::EncryptedData;
@@ -49,10 +49,13 @@ pub(super) fn read(bytes: &[u8], passwords: Passwords<'_>) -> Result<Contents, S
             }
             (PKCS_12_PKCS8_KEY_BAG_OID, Some(text)) => {
                 let password = Password { text, ..store_password };
-                let key = decrypt_key(value, store_password).or_else(|| decrypt_key(value, password));
+                let key =
+                    decrypt_key(value, store_password).or_else(|| decrypt_key(value, password));
                 contents.keys.push(key.ok_or(format!("{locked} and ssl.key.password"))?);
             }
-            (PKCS_12_KEY_BAG_OID, Some(_)) => contents.keys.push(PrivateKeyDer::Pkcs8(value.to_vec().into())),
+            (PKCS_12_KEY_BAG_OID, Some(_)) => {
+                contents.keys.push(PrivateKeyDer::Pkcs8(value.to_vec().into()))
+            }
             _ => {}
         }
     }
@@ -71,7 +74,8 @@ fn bags_of(part: &ContentInfo, password: Password<'_>) -> Option<SafeContents> {
     }
 
     let encrypted = part.content.decode_as::<EncryptedData>().ok()?.enc_content_info;
-    let plain = decrypt(&encrypted.content_enc_alg, encrypted.encrypted_content?.as_bytes(), password)?;
+    let plain =
+        decrypt(&encrypted.content_enc_alg, encrypted.encrypted_content?.as_bytes(), password)?;
     SafeContents::from_der(&plain).ok()
 }
 

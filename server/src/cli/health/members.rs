@@ -1,4 +1,5 @@
-//! Finds the problems of brokers: brokers that are down or unreachable, and a lost majority of the voters.
+//! Finds the problems of brokers: brokers that are down or unreachable, and a lost majority of the
+//! voters.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,21 +13,23 @@ use crate::cli::table::list;
 /// Describes a metadata quorum without a leader.
 pub(super) fn of_lost_quorum(view: &ClusterView, none: &NoQuorum) -> Finding {
     let voters = voters(view);
-    let silent: Vec<i32> = voters.iter().copied().filter(|id| !view.settings.contains_key(id)).collect();
+    let silent: Vec<i32> =
+        voters.iter().copied().filter(|id| !view.settings.contains_key(id)).collect();
     let lost = "no new leaders are elected, and topics, configs and brokers cannot change";
     let voters: Vec<i32> = voters.into_iter().collect();
     let text = match (voters.len(), silent.len()) {
         (0, _) => format!("the metadata quorum has no leader: {lost}. {}", none.why),
         (all, 0) => format!(
-            "the metadata quorum has no leader: {lost}. The voters {} all answer here: {} of them must reach one another at the addresses in \
-             --voters ({})",
+            "the metadata quorum has no leader: {lost}. The voters {} all answer here: {} of them \
+             must reach one another at the addresses in --voters ({})",
             list(&voters),
             all / 2 + 1,
             none.why
         ),
         (all, _) => format!(
-            "the metadata quorum has no leader: {lost}. {} of the voters {} must run; {} {}: start them. If they \
-             are lost for good, `quipu serve --recover-quorum` continues without them (docs/operating.md)",
+            "the metadata quorum has no leader: {lost}. {} of the voters {} must run; {} {}: \
+             start them. If they are lost for good, `quipu serve --recover-quorum` continues \
+             without them (docs/operating.md)",
             all / 2 + 1,
             list(&voters),
             list(&silent),
@@ -36,8 +39,8 @@ pub(super) fn of_lost_quorum(view: &ClusterView, none: &NoQuorum) -> Finding {
     bad("quorum_unknown", silent, text)
 }
 
-/// Returns the voters that the brokers report. If none does, returns those in their `--voters`, where a removed voter may
-/// still be listed.
+/// Returns the voters that the brokers report. If none does, returns those in their `--voters`,
+/// where a removed voter may still be listed.
 fn voters(view: &ClusterView) -> BTreeSet<i32> {
     let all = |ids: fn(&Settings) -> &BTreeSet<i32>| -> BTreeSet<i32> {
         view.settings.values().flat_map(ids).copied().collect()
@@ -54,14 +57,18 @@ pub(super) fn of_brokers(view: &ClusterView, metadata: &MetadataResponse) -> Vec
         partition.replica_nodes.iter().for_each(|id| kept.entry(*id).or_default().push(of.clone()));
     }
     let known: BTreeMap<i32, &BrokerView> = view.brokers.iter().map(|b| (b.id, b)).collect();
-    let is_well = |id: &i32| known.get(id).is_some_and(|b| !b.fenced) && !view.silent.contains_key(id);
+    let is_well =
+        |id: &i32| known.get(id).is_some_and(|b| !b.fenced) && !view.silent.contains_key(id);
     let all: BTreeSet<i32> = kept.keys().chain(known.keys()).copied().collect();
     let finding = |id: i32| {
         let partitions = kept.get(&id).cloned().unwrap_or_default();
         let (kind, what) = told(view, id, known.get(&id).copied());
         match partitions.len() {
-            // An unreachable broker is a problem even without replicas, because clients are sent to it.
-            0 if kind == "broker_missing" => note(kind, vec![id], format!("{what}. It has no replicas")),
+            // An unreachable broker is a problem even without replicas, because clients are sent to
+            // it.
+            0 if kind == "broker_missing" => {
+                note(kind, vec![id], format!("{what}. It has no replicas"))
+            }
             n => {
                 let text = format!("{what}. It has replicas of {n} partitions");
                 Finding { partitions, ..bad(kind, vec![id], text) }
@@ -73,11 +80,13 @@ pub(super) fn of_brokers(view: &ClusterView, metadata: &MetadataResponse) -> Vec
 
 /// Returns the kind of the finding, and a description that says what to do.
 fn told(view: &ClusterView, id: i32, known: Option<&BrokerView>) -> (&'static str, String) {
-    let for_good =
-        format!("If it is gone for good, `quipu cluster reassign --from {id}` gives its replicas to others");
+    let for_good = format!(
+        "If it is gone for good, `quipu cluster reassign --from {id}` gives its replicas to others"
+    );
     let Some(broker) = known else {
         let text = format!(
-            "broker {id} is missing: it is down, or not in the cluster any more. Start it. {for_good}"
+            "broker {id} is missing: it is down, or not in the cluster any more. Start it. \
+             {for_good}"
         );
         return ("broker_missing", text);
     };
@@ -92,8 +101,8 @@ fn told(view: &ClusterView, id: i32, known: Option<&BrokerView>) -> (&'static st
         ),
         None => {
             let text = format!(
-                "broker {id} ({at}) is running but fenced: it is starting, or cannot reach the active controller. \
-                 Its log says which"
+                "broker {id} ({at}) is running but fenced: it is starting, or cannot reach the \
+                 active controller. Its log says which"
             );
             ("broker_missing", text)
         }
@@ -102,9 +111,9 @@ fn told(view: &ClusterView, id: i32, known: Option<&BrokerView>) -> (&'static st
         }
         Some(why) => {
             let text = format!(
-                "broker {id} does not answer at {at}: {why}. The cluster still counts it as running: it went down \
-                 just now, or clients here cannot reach it at that address (advertised.listeners, quipu serve \
-                 --advertise)"
+                "broker {id} does not answer at {at}: {why}. The cluster still counts it as \
+                 running: it went down just now, or clients here cannot reach it at that address \
+                 (advertised.listeners, quipu serve --advertise)"
             );
             (UNREACHABLE, text)
         }

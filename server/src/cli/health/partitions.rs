@@ -37,7 +37,8 @@ pub(super) fn of_topic(
     findings
 }
 
-/// Returns the worst problem of a partition. Its text is the same for all partitions with the same problem.
+/// Returns the worst problem of a partition. Its text is the same for all partitions with the same
+/// problem.
 fn of_partition(
     view: &ClusterView,
     topic: &str,
@@ -45,8 +46,9 @@ fn of_partition(
     needed: Option<i32>,
     dead: &BTreeSet<i32>,
 ) -> Option<Finding> {
-    let sorted =
-        |nodes: &[i32]| nodes.iter().copied().collect::<BTreeSet<i32>>().into_iter().collect::<Vec<i32>>();
+    let sorted = |nodes: &[i32]| {
+        nodes.iter().copied().collect::<BTreeSet<i32>>().into_iter().collect::<Vec<i32>>()
+    };
     let (all, mut isr) = (sorted(&p.replica_nodes), sorted(&p.isr_nodes));
     isr.retain(|id| !dead.contains(id));
     let missing: Vec<i32> = all.iter().copied().filter(|id| !isr.contains(id)).collect();
@@ -64,12 +66,14 @@ fn of_partition(
         let text = match missing.is_empty() {
             // A broker waits only for the replicas that exist.
             true => format!(
-                "it has {in_sync} replicas, and {MIN_INSYNC} is {needed}: records are acknowledged with fewer copies than that. Give it \
-                 more replicas, with `quipu cluster reassign --topic {topic} --replication-factor {needed}`, or lower {MIN_INSYNC} \
-                 of that topic"
+                "it has {in_sync} replicas, and {MIN_INSYNC} is {needed}: records are \
+                 acknowledged with fewer copies than that. Give it more replicas, with `quipu \
+                 cluster reassign --topic {topic} --replication-factor {needed}`, or lower \
+                 {MIN_INSYNC} of that topic"
             ),
             false => format!(
-                "under {MIN_INSYNC}, {in_sync} of {needed}: writes with acks=all are refused; {lacks}"
+                "under {MIN_INSYNC}, {in_sync} of {needed}: writes with acks=all are refused; \
+                 {lacks}"
             ),
         };
         return finding("under_min_isr", text);
@@ -80,8 +84,8 @@ fn of_partition(
     None
 }
 
-/// Describes why a partition has no leader, and what to do. Returns `None` if it has one. `all` and `isr` are its
-/// replicas and its in-sync replicas.
+/// Describes why a partition has no leader, and what to do. Returns `None` if it has one. `all` and
+/// `isr` are its replicas and its in-sync replicas.
 fn without_leader(
     view: &ClusterView,
     topic: &str,
@@ -100,16 +104,18 @@ fn without_leader(
 
     match p.leader_id {
         leader @ 0.. if dead.contains(&leader) => Some(format!(
-            "its leader, broker {leader}, does not answer, and without a quorum no other can be elected"
+            "its leader, broker {leader}, does not answer, and without a quorum no other can be \
+             elected"
         )),
         0.. => None,
         _ if p.replica_nodes.iter().all(is_damaged) => {
             Some(format!("no leader, since the logs of all replicas are damaged: {all}"))
         }
         _ if isr.is_empty() => Some(format!(
-            "no leader. Start its brokers {to_start}: one that has all records leads it. If those are lost \
-             for good, `quipu cluster elect --unclean -t {topic}` or `kafka-leader-election --election-type unclean` \
-             lets the undamaged replica with the most records lead without them"
+            "no leader. Start its brokers {to_start}: one that has all records leads it. If those \
+             are lost for good, `quipu cluster elect --unclean -t {topic}` or \
+             `kafka-leader-election --election-type unclean` lets the undamaged replica with the \
+             most records lead without them"
         )),
         _ => Some(format!(
             "no leader. Start its brokers {isr}: the first that is back leads it; replicas: {all}"
@@ -117,8 +123,8 @@ fn without_leader(
     }
 }
 
-/// Finds partitions whose preferred leader is in sync but does not lead. Returns a note for each such broker, since it
-/// carries too little load.
+/// Finds partitions whose preferred leader is in sync but does not lead. Returns a note for each
+/// such broker, since it carries too little load.
 pub(super) fn unled(metadata: &MetadataResponse) -> Vec<Finding> {
     let mut waiting: BTreeMap<i32, Vec<(String, i32)>> = BTreeMap::new();
     for (topic, p) in partitions(metadata).filter(|(_, p)| p.leader_id >= 0) {
@@ -130,7 +136,8 @@ pub(super) fn unled(metadata: &MetadataResponse) -> Vec<Finding> {
     let finding = |(id, mut partitions): (i32, Vec<(String, i32)>)| {
         partitions.sort();
         let names = named(&partitions);
-        let text = format!("broker {id} is the preferred leader and in sync, but others lead: {names}");
+        let text =
+            format!("broker {id} is the preferred leader and in sync, but others lead: {names}");
         Finding { partitions, ..note("not_preferred_leader", vec![id], text) }
     };
     waiting.into_iter().map(finding).collect()

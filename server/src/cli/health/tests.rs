@@ -62,9 +62,14 @@ fn partition(leader_id: i32, replicas: &[i32], isr: &[i32]) -> MetadataResponseP
     }
 }
 
-/// Returns the health of a cluster of three brokers with a topic `t` of one partition and this `min.insync.replicas`.
+/// Returns the health of a cluster of three brokers with a topic `t` of one partition and this
+/// `min.insync.replicas`.
 fn found(view: &ClusterView, of: MetadataResponsePartition, min_insync: i32) -> Health {
-    let topic = MetadataResponseTopic { name: Some("t".into()), partitions: vec![of], ..Default::default() };
+    let topic = MetadataResponseTopic {
+        name: Some("t".into()),
+        partitions: vec![of],
+        ..Default::default()
+    };
     let broker = |id| MetadataResponseBroker { node_id: id, ..Default::default() };
     let brokers = view.brokers.iter().filter(|b| !b.fenced).map(|b| broker(b.id)).collect();
     let metadata = MetadataResponse { topics: vec![topic], brokers, ..Default::default() };
@@ -107,15 +112,20 @@ fn partitions_with_the_same_problem_are_grouped() {
         partition_index,
         ..partition(isr[0], &[isr[0], 2, 4 - isr[0]], isr)
     };
-    let faults: [(i32, &[i32]); 5] = [(4, &[1, 3]), (0, &[1, 3]), (1, &[3, 1]), (2, &[1, 3, 2]), (3, &[1])];
+    let faults: [(i32, &[i32]); 5] =
+        [(4, &[1, 3]), (0, &[1, 3]), (1, &[3, 1]), (2, &[1, 3, 2]), (3, &[1])];
     let partitions = faults.into_iter().map(partition).collect();
     let topic = MetadataResponseTopic { name: Some("t".into()), partitions, ..Default::default() };
     let found = partitions::of_topic(&well(), &topic, &Required::new(), &BTreeSet::new());
-    let lacks = |who, isr| format!("under-replicated; not in sync: {who}; in sync: {isr}; replicas: 1,2,3");
+    let lacks =
+        |who, isr| format!("under-replicated; not in sync: {who}; in sync: {isr}; replicas: 1,2,3");
     let texts: Vec<&str> = found.iter().map(|f| f.text.as_str()).collect();
     assert_eq!(
         texts,
-        [format!("t partitions 0-1,4: {}", lacks("2", "1,3")), format!("t-3: {}", lacks("2,3", "1"))]
+        [
+            format!("t partitions 0-1,4: {}", lacks("2", "1,3")),
+            format!("t-3: {}", lacks("2,3", "1"))
+        ]
     );
     assert_eq!(found[0].partitions.len(), 3);
 }
@@ -164,12 +174,18 @@ fn voter_that_lags_is_a_problem() {
     for (third, kind, words) in cases {
         let view = view(Ok(quorum(vec![voter(2, 100, 1, 1), third])), &[]);
         let health = found(&view, partition(1, &[1], &[1]), 1);
-        let expected: Vec<_> =
-            kind.into_iter().flat_map(|k| [(k, true, vec![3]), ("quorum_margin", false, vec![])]).collect();
+        let expected: Vec<_> = kind
+            .into_iter()
+            .flat_map(|k| [(k, true, vec![3]), ("quorum_margin", false, vec![])])
+            .collect();
         assert_eq!(kinds(&health), expected, "{words}");
         if let [first, margin] = &health.findings[..] {
             assert!(first.text.contains(words), "{}", first.text);
-            assert!(margin.text.ends_with("2 of 3 voters keep up, 2 are needed"), "{}", margin.text);
+            assert!(
+                margin.text.ends_with("2 of 3 voters keep up, 2 are needed"),
+                "{}",
+                margin.text
+            );
         }
     }
 }
@@ -198,12 +214,14 @@ fn quorum_without_a_leader_is_a_problem() {
     }
 }
 
-/// Returns a cluster of brokers 1, 2 and 3 of which some do not answer. The others list all three as voters.
+/// Returns a cluster of brokers 1, 2 and 3 of which some do not answer. The others list all three
+/// as voters.
 fn silent(quorum: Result<QuorumView, NoQuorum>, silent: &[i32], fenced: &[i32]) -> ClusterView {
     let mut view = view(quorum, fenced);
     view.silent = silent.iter().map(|id| (*id, "connection refused".to_string())).collect();
     let settings = Settings { voters: BTreeSet::from([1, 2, 3]), ..Settings::default() };
-    view.settings = (1..=3).filter(|id| !silent.contains(id)).map(|id| (id, settings.clone())).collect();
+    view.settings =
+        (1..=3).filter(|id| !silent.contains(id)).map(|id| (id, settings.clone())).collect();
     view
 }
 
@@ -274,5 +292,9 @@ fn topic_error_is_a_problem() {
     let metadata = MetadataResponse { topics: vec![topic], ..Default::default() };
     let health = Health::of(&well(), &metadata, &Required::new());
     assert_eq!(kinds(&health), [("topic_error", true, vec![])]);
-    assert!(health.findings[0].text.contains("LEADER_NOT_AVAILABLE"), "{}", health.findings[0].text);
+    assert!(
+        health.findings[0].text.contains("LEADER_NOT_AVAILABLE"),
+        "{}",
+        health.findings[0].text
+    );
 }

@@ -1,4 +1,5 @@
-//! Finds the brokers that take no new replicas, because all of their log directories are cordoned (KIP-1066).
+//! Finds the brokers that take no new replicas, because all of their log directories are cordoned
+//! (KIP-1066).
 
 use quipu_client::Address;
 use quipu_core::wire::Response;
@@ -9,11 +10,16 @@ use tokio::task::JoinSet;
 use crate::cli::cluster_view::{ASKED_AT_ONCE, PATIENCE, ask};
 use crate::cli::remote::Cluster;
 
-/// Returns the cordoned ones of these brokers. One that does not answer counts as not cordoned: the controller still
-/// refuses new replicas there if it is.
-pub(super) async fn cordoned(cluster: &Cluster, metadata: &MetadataResponse, ids: &[i32]) -> Vec<i32> {
+/// Returns the cordoned ones of these brokers. One that does not answer counts as not cordoned: the
+/// controller still refuses new replicas there if it is.
+pub(super) async fn cordoned(
+    cluster: &Cluster,
+    metadata: &MetadataResponse,
+    ids: &[i32],
+) -> Vec<i32> {
     let limit = cluster.timeout.min(PATIENCE);
-    let brokers: Vec<_> = metadata.brokers.iter().filter(|broker| ids.contains(&broker.node_id)).collect();
+    let brokers: Vec<_> =
+        metadata.brokers.iter().filter(|broker| ids.contains(&broker.node_id)).collect();
 
     let mut found = Vec::new();
     for some in brokers.chunks(ASKED_AT_ONCE) {
@@ -27,7 +33,8 @@ pub(super) async fn cordoned(cluster: &Cluster, metadata: &MetadataResponse, ids
 
         while let Some(Ok((id, answer))) = answers.join_next().await {
             let Ok(Response::DescribeLogDirs(described)) = answer else { continue };
-            if !described.results.is_empty() && described.results.iter().all(|dir| dir.is_cordoned) {
+            if !described.results.is_empty() && described.results.iter().all(|dir| dir.is_cordoned)
+            {
                 found.push(id);
             }
         }

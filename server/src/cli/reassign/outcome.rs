@@ -1,4 +1,5 @@
-//! The result of a reassignment that is no longer in progress. Another user may have cancelled or replaced it.
+//! The result of a reassignment that is no longer in progress. Another user may have cancelled or
+//! replaced it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -27,8 +28,9 @@ pub(super) async fn check(cluster: &Cluster, moves: &[Move]) -> Result<(), Faile
     wait_for_brokers(moves, limit, async || metadata_of_all(cluster, limit).await).await
 }
 
-/// Waits until every broker shows the new replicas: they learn of them after the controller, and the next command may
-/// ask any of them. After `limit`, only the moves that no broker shows have failed.
+/// Waits until every broker shows the new replicas: they learn of them after the controller, and
+/// the next command may ask any of them. After `limit`, only the moves that no broker shows have
+/// failed.
 async fn wait_for_brokers(
     moves: &[Move],
     limit: Duration,
@@ -37,7 +39,9 @@ async fn wait_for_brokers(
     let deadline = Instant::now() + limit;
     let mut views = look().await?;
 
-    while Instant::now() < deadline && !moves.iter().all(|m| shown(&views, m).all(|is_shown| is_shown)) {
+    while Instant::now() < deadline
+        && !moves.iter().all(|m| shown(&views, m).all(|is_shown| is_shown))
+    {
         sleep(PAUSE).await;
         views = look().await?;
     }
@@ -57,7 +61,11 @@ async fn metadata_of_all(cluster: &Cluster, limit: Duration) -> Result<Vec<View>
         let mut answers = JoinSet::new();
         for broker in brokers {
             let Ok(port) = u16::try_from(broker.port) else { continue };
-            answers.spawn(ask(Address { host: broker.host.clone(), port }, metadata_of(None), limit));
+            answers.spawn(ask(
+                Address { host: broker.host.clone(), port },
+                metadata_of(None),
+                limit,
+            ));
         }
 
         while let Some(Ok(answer)) = answers.join_next().await {
@@ -84,8 +92,8 @@ fn view_of(metadata: &MetadataResponse) -> View {
     view
 }
 
-/// Returns for each broker whether it shows the new replicas. A partition that no broker knows was deleted, and counts
-/// as moved.
+/// Returns for each broker whether it shows the new replicas. A partition that no broker knows was
+/// deleted, and counts as moved.
 fn shown<'a>(views: &'a [View], m: &Move) -> impl Iterator<Item = bool> + use<'a> {
     let partition = (m.topic.clone(), m.partition);
     let replicas: BTreeSet<i32> = m.to.iter().copied().collect();
@@ -117,15 +125,17 @@ mod tests {
             return View::new();
         }
 
-        let partition = MetadataResponsePartition { replica_nodes: vec![replica], ..Default::default() };
+        let partition =
+            MetadataResponsePartition { replica_nodes: vec![replica], ..Default::default() };
         let name = Some("orders".to_string());
-        let topic = MetadataResponseTopic { name, partitions: vec![partition], ..Default::default() };
+        let topic =
+            MetadataResponseTopic { name, partitions: vec![partition], ..Default::default() };
 
         view_of(&MetadataResponse { topics: vec![topic], ..Default::default() })
     }
 
-    /// Waits for a move from broker 2 to broker 1. Each look shows the replica as two brokers know it, and the last one
-    /// repeats. Returns the result and the number of looks.
+    /// Waits for a move from broker 2 to broker 1. Each look shows the replica as two brokers know
+    /// it, and the last one repeats. Returns the result and the number of looks.
     async fn wait(looks: &[[i32; 2]], limit: Duration) -> (Result<(), Failed>, usize) {
         let moves = [Move { topic: "orders".into(), partition: 0, from: vec![2], to: vec![1] }];
         let mut count = 0;

@@ -1,4 +1,5 @@
-//! Chooses the brokers for the replicas of each partition: as requested, evenly, and with as few moves as possible.
+//! Chooses the brokers for the replicas of each partition: as requested, evenly, and with as few
+//! moves as possible.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +12,8 @@ use crate::cli::table::list;
 pub(super) struct Wish {
     /// The brokers that new replicas may go to.
     pub(super) open: Vec<i32>,
-    /// The brokers that may keep the replicas that they have, including brokers that are down for a while.
+    /// The brokers that may keep the replicas that they have, including brokers that are down for a
+    /// while.
     pub(super) keeping: Vec<i32>,
     /// The number of replicas of each partition. `None` keeps the present number.
     pub(super) replicas: Option<usize>,
@@ -37,8 +39,8 @@ struct Brokers {
     keeping: Vec<i32>,
 }
 
-/// Returns the moves that give these partitions the requested placement. Each partition comes with the name of its
-/// topic.
+/// Returns the moves that give these partitions the requested placement. Each partition comes with
+/// the name of its topic.
 ///
 /// # Errors
 /// Fails if there are fewer brokers than replicas.
@@ -58,8 +60,8 @@ pub(super) fn place(
         };
         let to = to.ok_or_else(|| {
             format!(
-                "{topic}-{} cannot have {count} replicas on these brokers: {}. Name more brokers with --to, or \
-                 fewer replicas with --replication-factor",
+                "{topic}-{} cannot have {count} replicas on these brokers: {}. Name more brokers \
+                 with --to, or fewer replicas with --replication-factor",
                 p.partition_index,
                 list(&wish.open)
             )
@@ -94,13 +96,15 @@ impl Brokers {
         self.load.get(&broker).copied().unwrap_or_default()
     }
 
-    /// Returns the number of different racks of these replicas. A broker without a rack counts as a rack of its own.
+    /// Returns the number of different racks of these replicas. A broker without a rack counts as a
+    /// rack of its own.
     fn racks(&self, replicas: &[i32]) -> usize {
         let rack = |id: &i32| self.racks.get(id).cloned().unwrap_or_else(|| format!("broker {id}"));
         replicas.iter().map(rack).collect::<BTreeSet<String>>().len()
     }
 
-    /// Returns new replicas for a partition, with as few changes as possible. `None` if there are too few brokers.
+    /// Returns new replicas for a partition, with as few changes as possible. `None` if there are
+    /// too few brokers.
     fn fit(&mut self, p: &MetadataResponsePartition, count: usize) -> Option<Vec<i32>> {
         let mut replicas = p.replica_nodes.clone();
         while replicas.len() > count {
@@ -108,7 +112,8 @@ impl Brokers {
                 let id = replicas[*i];
                 (!self.keeping.contains(&id), !p.isr_nodes.contains(&id), self.load(id), *i)
             };
-            let worst = (0..replicas.len()).max_by_key(worst).expect("there is one more than asked for");
+            let worst =
+                (0..replicas.len()).max_by_key(worst).expect("there is one more than asked for");
             self.count(Some(replicas.remove(worst)), None);
         }
         for i in 0..count {
@@ -127,7 +132,8 @@ impl Brokers {
         Some(replicas)
     }
 
-    /// Returns the broker for the next replica: in a rack without a replica if possible, and with few replicas.
+    /// Returns the broker for the next replica: in a rack without a replica if possible, and with
+    /// few replicas.
     fn best(&self, replicas: &[i32]) -> Option<i32> {
         let free = self.open.iter().copied().filter(|id| !replicas.contains(id));
         let racks = |id: i32| self.racks(&[replicas, &[id]].concat());
@@ -139,7 +145,8 @@ impl Brokers {
         come.into_iter().for_each(|id| *self.load.entry(id).or_default() += 1);
     }
 
-    /// Moves replicas from the brokers with most replicas to those with fewest, until no move makes them more even.
+    /// Moves replicas from the brokers with most replicas to those with fewest, until no move makes
+    /// them more even.
     fn spread(&mut self, moves: &mut [Move]) {
         while let Some((at, replica, to)) = self.next_move(moves) {
             let gone = std::mem::replace(&mut moves[at].to[replica], to);
@@ -147,14 +154,16 @@ impl Brokers {
         }
     }
 
-    /// Returns the next move: the index of the partition, the index of the replica, and its new broker.
+    /// Returns the next move: the index of the partition, the index of the replica, and its new
+    /// broker.
     fn next_move(&self, moves: &[Move]) -> Option<(usize, usize, i32)> {
         let mut by_load = self.open.clone();
         by_load.sort_by_key(|id| self.load(*id));
         for from in by_load.iter().rev() {
             for to in by_load.iter().take_while(|to| self.load(**to) + 1 < self.load(*from)) {
                 let fits = |m: &Move| {
-                    let replica = m.to.iter().position(|id| id == from).filter(|_| !m.to.contains(to))?;
+                    let replica =
+                        m.to.iter().position(|id| id == from).filter(|_| !m.to.contains(to))?;
                     let mut after = m.to.clone();
                     after[replica] = *to;
                     (self.racks(&after) >= self.racks(&m.to)).then_some(replica)
@@ -189,7 +198,8 @@ mod tests {
             ..Default::default()
         };
         let partitions = replicas.iter().enumerate().map(partition).collect();
-        let topic = MetadataResponseTopic { name: Some("t".into()), partitions, ..Default::default() };
+        let topic =
+            MetadataResponseTopic { name: Some("t".into()), partitions, ..Default::default() };
         MetadataResponse {
             brokers: racks.iter().map(broker).collect(),
             topics: vec![topic],
@@ -233,7 +243,11 @@ mod tests {
         let moves = placed(&metadata, &wish(&[1, 2, 3, 4], None, true)).unwrap();
         assert_eq!(moves.len(), 3, "{moves:?}");
         assert!(moves.iter().all(|(_, to)| to.contains(&4)), "{moves:?}");
-        assert_eq!(placed(&metadata, &wish(&[1, 2, 3], None, true)).unwrap(), [], "it is even already");
+        assert_eq!(
+            placed(&metadata, &wish(&[1, 2, 3], None, true)).unwrap(),
+            [],
+            "it is even already"
+        );
     }
 
     #[test]

@@ -1,10 +1,13 @@
-//! The reassignments in progress: the replicas that are added and removed, and how much of them is copied.
+//! The reassignments in progress: the replicas that are added and removed, and how much of them is
+//! copied.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_client::{Address, Target};
 use quipu_core::wire::Response;
-use quipu_core::wire::messages::describe_log_dirs::{DescribableLogDirTopic, DescribeLogDirsRequest};
+use quipu_core::wire::messages::describe_log_dirs::{
+    DescribableLogDirTopic, DescribeLogDirsRequest,
+};
 use quipu_core::wire::messages::list_partition_reassignments::{
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
 };
@@ -26,7 +29,8 @@ pub(super) struct Ongoing {
     pub(super) replicas: Vec<i32>,
     pub(super) adding: Vec<i32>,
     pub(super) removing: Vec<i32>,
-    /// The bytes that the new replicas have, and the bytes that they need. `None` if a broker does not report them.
+    /// The bytes that the new replicas have, and the bytes that they need. `None` if a broker does
+    /// not report them.
     pub(super) copied: Option<(i64, i64)>,
     /// True if the partition has no leader, so that the new replicas have nothing to copy from.
     pub(super) lacks_source: bool,
@@ -80,14 +84,16 @@ pub(super) async fn measure(
 }
 
 fn leaders(metadata: &MetadataResponse) -> BTreeMap<Partition, i32> {
-    let topics = metadata.topics.iter().filter_map(|topic| Some((topic.name.clone()?, &topic.partitions)));
+    let topics =
+        metadata.topics.iter().filter_map(|topic| Some((topic.name.clone()?, &topic.partitions)));
     let all = topics.flat_map(|(name, partitions)| {
         partitions.iter().map(move |p| ((name.clone(), p.partition_index), p.leader_id))
     });
     all.filter(|(_, leader)| *leader >= 0).collect()
 }
 
-/// Returns the size of each partition on each broker, in bytes. Brokers that do not answer are missing.
+/// Returns the size of each partition on each broker, in bytes. Brokers that do not answer are
+/// missing.
 async fn sizes(
     cluster: &Cluster,
     metadata: &MetadataResponse,
@@ -100,7 +106,8 @@ async fn sizes(
         let mut answers = JoinSet::new();
         for (id, partitions) in some {
             let broker = metadata.brokers.iter().find(|broker| broker.node_id == *id);
-            let Some((broker, port)) = broker.and_then(|b| Some((b, u16::try_from(b.port).ok()?))) else {
+            let Some((broker, port)) = broker.and_then(|b| Some((b, u16::try_from(b.port).ok()?)))
+            else {
                 continue;
             };
             let (addr, id) = (Address { host: broker.host.clone(), port }, *id);
@@ -146,8 +153,8 @@ pub(super) fn summary(ongoing: &BTreeMap<Partition, Ongoing>) -> String {
         ongoing.iter().filter(|(_, state)| state.lacks_source).map(|(of, _)| of.clone()).collect();
     if !stuck.is_empty() {
         summary += &format!(
-            "; no source to copy from for {}: start a broker that has the records, or give them up with `quipu cluster \
-             elect --unclean -t TOPIC`",
+            "; no source to copy from for {}: start a broker that has the records, or give them \
+             up with `quipu cluster elect --unclean -t TOPIC`",
             named(&stuck)
         );
     }
@@ -213,8 +220,10 @@ mod tests {
     fn progress_is_a_percentage_of_all_bytes() {
         let state = |copied| Ongoing { adding: vec![4], copied, ..Default::default() };
         let of = |partition| ("t".to_string(), partition);
-        let both =
-            BTreeMap::from([(of(0), state(Some((1 << 20, 3 << 20)))), (of(1), state(Some((0, 1 << 20))))]);
+        let both = BTreeMap::from([
+            (of(0), state(Some((1 << 20, 3 << 20)))),
+            (of(1), state(Some((0, 1 << 20)))),
+        ]);
         assert_eq!(summary(&both), "2 partitions under way, 25 % of 4 MiB copied");
         let unknown = BTreeMap::from([(of(0), state(None))]);
         assert!(text(&unknown).ends_with("unknown\n"), "{}", text(&unknown));

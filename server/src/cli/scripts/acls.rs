@@ -40,11 +40,15 @@ impl Acls {
     pub(super) async fn run(self) -> Result<(), Failed> {
         let cluster = self.connection.open()?;
         if self.add {
-            return acl::add(&cluster, self.flags.to_add()?).await.map(|added| show("Adding", &added));
+            return acl::add(&cluster, self.flags.to_add()?)
+                .await
+                .map(|added| show("Adding", &added));
         }
-        let found =
-            acl::list(&cluster, &if self.list { self.flags.to_list() } else { self.flags.to_remove()? })
-                .await?;
+        let found = acl::list(
+            &cluster,
+            &if self.list { self.flags.to_list() } else { self.flags.to_remove()? },
+        )
+        .await?;
         if self.principal.is_empty() && (self.list || !self.force) {
             show("Current", &found);
         }
@@ -52,7 +56,11 @@ impl Acls {
             put(format!("ACLs for principal `{}`", printable(principal)));
             show(
                 "Current",
-                &found.iter().filter(|acl| acl.principal == *principal).cloned().collect::<Vec<_>>(),
+                &found
+                    .iter()
+                    .filter(|acl| acl.principal == *principal)
+                    .cloned()
+                    .collect::<Vec<_>>(),
             );
         }
         if self.remove && !found.is_empty() && (self.force || is_confirmed()?) {
@@ -72,17 +80,21 @@ fn is_confirmed() -> Result<bool, Failed> {
 }
 
 fn show(how: &str, acls: &[Acl]) {
-    for same in acls.chunk_by(|a, b| (a.resource, a.pattern, &a.name) == (b.resource, b.pattern, &b.name)) {
+    for same in
+        acls.chunk_by(|a, b| (a.resource, a.pattern, &a.name) == (b.resource, b.pattern, &b.name))
+    {
         let (kind, name, pattern) =
             (constant(same[0].resource), printable(&same[0].name), constant(same[0].pattern));
         put(format!(
-            "{how} ACLs for resource `ResourcePattern(resourceType={kind}, name={name}, patternType={pattern})`:"
+            "{how} ACLs for resource `ResourcePattern(resourceType={kind}, name={name}, \
+             patternType={pattern})`:"
         ));
         for acl in same {
             let (principal, host) = (printable(&acl.principal), printable(&acl.host));
             let (operation, permission) = (constant(acl.operation), constant(acl.permission));
             put(format!(
-                "\t(principal={principal}, host={host}, operation={operation}, permissionType={permission})"
+                "\t(principal={principal}, host={host}, operation={operation}, \
+                 permissionType={permission})"
             ));
         }
         put("");
@@ -91,6 +103,7 @@ fn show(how: &str, acls: &[Acl]) {
 
 /// Writes `AlterConfigs` as `ALTER_CONFIGS`.
 fn constant(value: impl Debug) -> String {
-    let letter = |c: char| c.is_uppercase().then_some('_').into_iter().chain([c.to_ascii_uppercase()]);
+    let letter =
+        |c: char| c.is_uppercase().then_some('_').into_iter().chain([c.to_ascii_uppercase()]);
     format!("{value:?}").chars().flat_map(letter).skip(1).collect()
 }

@@ -1,4 +1,5 @@
-//! `kafka-broker-api-versions`: shows the requests that each broker supports. Health checks use its exit code.
+//! `kafka-broker-api-versions`: shows the requests that each broker supports. Health checks use its
+//! exit code.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +7,9 @@ use clap::Args;
 use quipu_client::Target;
 use quipu_core::ids::BrokerId;
 use quipu_core::wire::ApiKey;
-use quipu_core::wire::messages::api_versions::{ApiVersion, ApiVersionsRequest, ApiVersionsResponse};
+use quipu_core::wire::messages::api_versions::{
+    ApiVersion, ApiVersionsRequest, ApiVersionsResponse,
+};
 
 use super::connection::Connection;
 use crate::cli::cluster_view::PATIENCE;

@@ -17,25 +17,34 @@ pub(super) async fn alter(
     deleted: &[String],
 ) -> Result<(), Failed> {
     let entity = Entity::parse(parts.iter().copied())?;
-    let changes =
-        set.iter().map(|(key, value)| (key, Some(value))).chain(deleted.iter().map(|key| (key, None)));
-    let credentials: Vec<_> = changes.filter_map(|(key, value)| Some((Scram::named(key)?, value))).collect();
+    let changes = set
+        .iter()
+        .map(|(key, value)| (key, Some(value)))
+        .chain(deleted.iter().map(|key| (key, None)));
+    let credentials: Vec<_> =
+        changes.filter_map(|(key, value)| Some((Scram::named(key)?, value))).collect();
     match &entity.0 {
         _ if credentials.is_empty() => quota::alter(cluster, &entity, set, deleted).await?,
         [Name::Exact(name), Name::Absent, _] if credentials.len() == set.len() + deleted.len() => {
             for (scram, value) in credentials {
-                user::alter(cluster, name, scram, value.map(|value| password(value)).transpose()?).await?;
+                user::alter(cluster, name, scram, value.map(|value| password(value)).transpose()?)
+                    .await?;
             }
         }
         _ => {
             return Err(Failed::one(
-                "SCRAM credentials belong to one named user, and are not changed together with quotas",
+                "SCRAM credentials belong to one named user, and are not changed together with \
+                 quotas",
             ));
         }
     }
     match (parts[0].0.trim_end_matches("-id"), parts[0].1) {
-        (kind, Some(name)) => put(format!("Completed updating config for {kind} {}.", printable(name))),
-        (kind, None) => put(format!("Completed updating default config for {kind}s in the cluster.")),
+        (kind, Some(name)) => {
+            put(format!("Completed updating config for {kind} {}.", printable(name)))
+        }
+        (kind, None) => {
+            put(format!("Completed updating default config for {kind}s in the cluster."))
+        }
     }
     Ok(())
 }
@@ -43,17 +52,22 @@ pub(super) async fn alter(
 /// Reads `iterations=8192,password=secret`.
 fn password(value: &str) -> Result<(String, i32), String> {
     let given = value.strip_prefix("iterations=").and_then(|rest| rest.split_once(','));
-    let (iterations, rest) =
-        given.map_or((Some(*ITERATIONS.start()), value), |(count, rest)| (count.parse().ok(), rest));
+    let (iterations, rest) = given
+        .map_or((Some(*ITERATIONS.start()), value), |(count, rest)| (count.parse().ok(), rest));
     let password = rest.strip_prefix("password=").map(str::to_owned);
     password.zip(iterations).ok_or("write SCRAM-SHA-256=[iterations=8192,password=PASSWORD]".into())
 }
 
 /// Shows the entities that have exactly these types. The first types have names.
-pub(super) async fn describe(cluster: &Cluster, types: &[&str], named: &[Part<'_>]) -> Result<(), Failed> {
+pub(super) async fn describe(
+    cluster: &Cluster,
+    types: &[&str],
+    named: &[Part<'_>],
+) -> Result<(), Failed> {
     for (entity, values) in quota::describe(cluster).await? {
         let parts: Vec<Part<'_>> = entity.parts().collect();
-        let has_types = parts.len() == types.len() && parts.iter().all(|(kind, _)| types.contains(kind));
+        let has_types =
+            parts.len() == types.len() && parts.iter().all(|(kind, _)| types.contains(kind));
         if has_types && named.iter().all(|part| parts.contains(part)) {
             let values: Vec<String> =
                 values.iter().map(|v| format!("{}={}", v.key, double(v.value))).collect();
@@ -65,11 +79,14 @@ pub(super) async fn describe(cluster: &Cluster, types: &[&str], named: &[Part<'_
         }
     }
     if types == ["user"] && named != [("user", None)] {
-        for own in
-            user::describe(cluster, named.first().and_then(|part| part.1)).await?.chunk_by(|a, b| a.0 == b.0)
+        for own in user::describe(cluster, named.first().and_then(|part| part.1))
+            .await?
+            .chunk_by(|a, b| a.0 == b.0)
         {
-            let all: Vec<String> =
-                own.iter().map(|(_, scram, count)| format!("{}=iterations={count}", scram.name())).collect();
+            let all: Vec<String> = own
+                .iter()
+                .map(|(_, scram, count)| format!("{}=iterations={count}", scram.name()))
+                .collect();
             put(format!(
                 "SCRAM credential configs for {} are {}",
                 words(&("user", Some(&own[0].0))),

@@ -17,7 +17,10 @@ impl ClusterTool {
     pub(super) async fn run(self) -> Result<(), Failed> {
         let ClusterTool::ClusterId(connection) = self;
         let id = connection.open()?.metadata(Some(&[])).await?.cluster_id;
-        put(format!("Cluster ID: {}", id.ok_or_else(|| Failed::one("the broker reports no cluster id"))?));
+        put(format!(
+            "Cluster ID: {}",
+            id.ok_or_else(|| Failed::one("the broker reports no cluster id"))?
+        ));
         Ok(())
     }
 }

@@ -1,7 +1,9 @@
 //! `kafka-configs`: shows and changes the configs of topics, brokers, users, clients and addresses.
 
 use clap::{ArgGroup, Args, ValueEnum};
-use quipu_core::wire::messages::describe_configs::{DescribeConfigsResourceResult, DescribeConfigsSynonym};
+use quipu_core::wire::messages::describe_configs::{
+    DescribeConfigsResourceResult, DescribeConfigsSynonym,
+};
 use quipu_core::wire::messages::incremental_alter_configs::AlterConfigsResource;
 use quipu_core::wire::resource_type::{BROKER, TOPIC};
 
@@ -53,7 +55,8 @@ pub(super) struct Configs {
     /// The same as --entity-type brokers --entity-default
     #[arg(long, group = "kind", conflicts_with = "entity")]
     broker_defaults: bool,
-    /// The configs to set, with lists in brackets: `retention.ms=1000,cleanup.policy=[compact,delete]`
+    /// The configs to set, with lists in brackets:
+    /// `retention.ms=1000,cleanup.policy=[compact,delete]`
     #[arg(long, group = "change", value_name = "NAME=VALUE,...")]
     add_config: Vec<String>,
     /// The configs to remove
@@ -79,14 +82,20 @@ enum Kind {
 impl Configs {
     pub(super) async fn run(self) -> Result<(), Failed> {
         let names = self.names();
-        if names.len() > self.entity_type.len() || self.alter && names.len() < self.entity_type.len() {
-            return Err(Failed::one("give each --entity-type one --entity-name or --entity-default"));
+        if names.len() > self.entity_type.len()
+            || self.alter && names.len() < self.entity_type.len()
+        {
+            return Err(Failed::one(
+                "give each --entity-type one --entity-name or --entity-default",
+            ));
         }
         match self.entity_type[..] {
             [EntityType::Topics] => self.of_resource(Kind::Topics).await,
             [EntityType::Brokers] => self.of_resource(Kind::Brokers).await,
             [] if self.topic.is_some() => self.of_resource(Kind::Topics).await,
-            [] if self.broker.is_some() || self.broker_defaults => self.of_resource(Kind::Brokers).await,
+            [] if self.broker.is_some() || self.broker_defaults => {
+                self.of_resource(Kind::Brokers).await
+            }
             _ => self.of_clients(names).await,
         }
     }
@@ -94,7 +103,8 @@ impl Configs {
     /// Returns the names in the order of the command line. `None` is a default.
     fn names(&self) -> Vec<Option<&str>> {
         let mut names: Vec<_> = self.entity_name.iter().map(|name| Some(name.as_str())).collect();
-        let place = |flag| std::env::args().position(|arg| arg.trim_start_matches('-').starts_with(flag));
+        let place =
+            |flag| std::env::args().position(|arg| arg.trim_start_matches('-').starts_with(flag));
         let at = if place("entity-d") < place("entity-n") { 0 } else { names.len() };
         names.splice(at..at, vec![None; self.entity_default.into()]);
         names
@@ -131,12 +141,19 @@ impl Configs {
     }
 
     async fn of_resource(&self, kind: Kind) -> Result<(), Failed> {
-        let name =
-            self.entity_name.first().or(self.topic.as_ref()).or(self.broker.as_ref()).map(String::as_str);
+        let name = self
+            .entity_name
+            .first()
+            .or(self.topic.as_ref())
+            .or(self.broker.as_ref())
+            .map(String::as_str);
         if kind == Kind::Brokers && name.is_some_and(|id| id.parse::<i32>().is_err()) {
-            return Err(Failed::one("the name of a broker is its id; `quipu cluster info` lists all"));
+            return Err(Failed::one(
+                "the name of a broker is its id; `quipu cluster info` lists all",
+            ));
         }
-        let name = name.or((self.entity_default > 0 || self.broker_defaults).then_some(ALL_BROKERS));
+        let name =
+            name.or((self.entity_default > 0 || self.broker_defaults).then_some(ALL_BROKERS));
         if kind == Kind::Topics && name == Some(ALL_BROKERS) {
             return Err(Failed::one(
                 "name a topic; the defaults of topics are configs of --entity-type brokers",
@@ -149,7 +166,10 @@ impl Configs {
         let mut names = kind.entities(&cluster).await?;
         names.retain(|known| name.is_none_or(|name| name == known));
         if let Some(name) = name.filter(|_| names.is_empty()) {
-            put(format!("The {} '{name}' doesn't exist and doesn't have dynamic config.", kind.word()));
+            put(format!(
+                "The {} '{name}' doesn't exist and doesn't have dynamic config.",
+                kind.word()
+            ));
         }
         for name in names {
             self.describe(&cluster, kind, &name).await?;
@@ -158,10 +178,14 @@ impl Configs {
     }
 
     async fn alter(&self, cluster: &Cluster, kind: Kind, name: &str) -> Result<(), Failed> {
-        let deleted: Vec<String> = self.delete_config.iter().map(|name| name.trim().into()).collect();
+        let deleted: Vec<String> =
+            self.delete_config.iter().map(|name| name.trim().into()).collect();
         let configs = admin::config_changes(&pairs(&self.add_config.join(","))?, &deleted);
-        let resource =
-            AlterConfigsResource { resource_type: kind.resource_type(), resource_name: name.into(), configs };
+        let resource = AlterConfigsResource {
+            resource_type: kind.resource_type(),
+            resource_name: name.into(),
+            configs,
+        };
         let (code, why) = admin::alter_configs(cluster, resource, false).await?;
         match name {
             _ if code.is_err() => return Err(told(code, why.as_deref()).into()),
@@ -182,7 +206,9 @@ impl Configs {
             (Kind::Brokers, ALL_BROKERS) => "DYNAMIC_DEFAULT_BROKER_CONFIG",
             (Kind::Brokers, _) => "DYNAMIC_BROKER_CONFIG",
         };
-        for mut result in admin::describe_configs(cluster, kind.resource_type(), &[name.into()]).await? {
+        for mut result in
+            admin::describe_configs(cluster, kind.resource_type(), &[name.into()]).await?
+        {
             if result.error_code.is_err() {
                 return Err(told(result.error_code, result.error_message.as_deref()).into());
             }
@@ -209,7 +235,11 @@ impl Kind {
 
     async fn entities(self, cluster: &Cluster) -> Result<Vec<String>, Failed> {
         if self == Kind::Topics {
-            return Ok(matching(cluster, None, false).await?.into_iter().filter_map(|t| t.name).collect());
+            return Ok(matching(cluster, None, false)
+                .await?
+                .into_iter()
+                .filter_map(|t| t.name)
+                .collect());
         }
         let brokers = cluster.metadata(Some(&[])).await?.brokers;
         Ok(brokers.iter().map(|b| b.node_id.to_string()).chain([ALL_BROKERS.into()]).collect())
@@ -222,7 +252,10 @@ fn line(config: &DescribeConfigsResourceResult) -> String {
     };
     let synonyms = config.synonyms.iter().map(synonym).collect::<Vec<_>>().join(", ");
     let value = config.value.as_deref().unwrap_or("null");
-    printable(&format!("  {}={value} sensitive={} synonyms={{{synonyms}}}", config.name, config.is_sensitive))
+    printable(&format!(
+        "  {}={value} sensitive={} synonyms={{{synonyms}}}",
+        config.name, config.is_sensitive
+    ))
 }
 
 fn source(code: i8) -> &'static str {

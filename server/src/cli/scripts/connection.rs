@@ -9,8 +9,8 @@ use quipu_client::{Address, ClientSettings};
 use super::properties::Properties;
 use crate::cli::remote::{Cluster, Format, Remote};
 
-/// Properties of a shared client.properties that Kafka's scripts also ignore or overwrite. The scripts for which one
-/// of them has a meaning take it before.
+/// Properties of a shared client.properties that Kafka's scripts also ignore or overwrite. The
+/// scripts for which one of them has a meaning take it before.
 const WITHOUT_EFFECT: [&str; 14] = [
     "acks",
     "auto.offset.reset",
@@ -78,9 +78,11 @@ impl Connection {
         };
         let settings = ClientSettings {
             client_id: properties.text_or("client.id", client_id),
-            request_timeout_ms: properties.number("request.timeout.ms", usual.request_timeout_ms)?,
+            request_timeout_ms: properties
+                .number("request.timeout.ms", usual.request_timeout_ms)?,
             retry_backoff_ms: properties.number("retry.backoff.ms", usual.retry_backoff_ms)?,
-            metadata_max_age_ms: properties.number("metadata.max.age.ms", usual.metadata_max_age_ms)?,
+            metadata_max_age_ms: properties
+                .number("metadata.max.age.ms", usual.metadata_max_age_ms)?,
             auto_create_topics: role == Role::Producer,
             ..usual
         };
@@ -101,7 +103,9 @@ pub(super) enum Role {
 /// Parses an address, which may begin with the name of a listener: `INTERNAL://kafka:9092`.
 pub(super) fn address(text: &str) -> Result<Address, String> {
     match text.split_once("://") {
-        Some((listener, rest)) if !listener.contains("SSL") && !listener.contains("SASL") => rest.parse(),
+        Some((listener, rest)) if !listener.contains("SSL") && !listener.contains("SASL") => {
+            rest.parse()
+        }
         _ => text.parse(),
     }
 }

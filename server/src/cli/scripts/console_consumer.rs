@@ -25,8 +25,10 @@ use crate::cli::unread::unread;
 use crate::security::client;
 
 /// The names of the only formatter, since Kafka 3.8 and before.
-const FORMATTERS: [&str; 2] =
-    ["org.apache.kafka.tools.consumer.DefaultMessageFormatter", "kafka.tools.DefaultMessageFormatter"];
+const FORMATTERS: [&str; 2] = [
+    "org.apache.kafka.tools.consumer.DefaultMessageFormatter",
+    "kafka.tools.DefaultMessageFormatter",
+];
 /// The exit codes of a process that a signal has ended.
 const INTERRUPTED: i32 = 130;
 const TERMINATED: i32 = 143;
@@ -65,8 +67,8 @@ pub(super) struct ConsoleConsumer {
     #[arg(long, value_name = "LEVEL", value_parser = isolation)]
     isolation_level: Option<Isolation>,
     /// What is written: print.timestamp, print.partition, print.offset, print.headers, print.key,
-    /// print.value, key.separator, line.separator, headers.separator, null.literal, key.deserializer,
-    /// value.deserializer, headers.deserializer
+    /// print.value, key.separator, line.separator, headers.separator, null.literal,
+    /// key.deserializer, value.deserializer, headers.deserializer
     #[arg(long, visible_alias = "property", value_name = "NAME=VALUE", value_parser = pair)]
     formatter_property: Vec<(String, String)>,
     /// A file with formatter properties
@@ -96,7 +98,8 @@ impl ConsoleConsumer {
         let (remote, settings) = self.connection.settings(properties, Role::Consumer)?;
         let (kafka, mut events) = client::open(settings);
         // With --partition, Kafka takes the position from the flags alone.
-        let earliest = self.from_beginning || consumer.reset == Reset::Earliest && self.partition.is_none();
+        let earliest =
+            self.from_beginning || consumer.reset == Reset::Earliest && self.partition.is_none();
         let start = self.offset.unwrap_or(if earliest { Start::Beginning } else { Start::End });
         kafka.tell(Command::Consumer(consumer)).await;
         let mut reading = Reading::new(kafka.clone(), output);
@@ -122,7 +125,8 @@ impl ConsoleConsumer {
         let (mut interrupt, mut terminate) =
             (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
         let mut unread = std::pin::pin!(unread());
-        let limit = self.timeout_ms.and_then(|ms| u64::try_from(ms).ok()).map(Duration::from_millis);
+        let limit =
+            self.timeout_ms.and_then(|ms| u64::try_from(ms).ok()).map(Duration::from_millis);
         let (mut written, mut written_at) = (0, Instant::now());
         while self.max_messages != Some(0) {
             tokio::select! {
@@ -160,11 +164,16 @@ impl ConsoleConsumer {
     }
 
     fn reading_settings(&self, grouped: bool) -> Result<ReadingSettings, String> {
-        let flags =
-            [("key.deserializer", &self.key_deserializer), ("value.deserializer", &self.value_deserializer)];
+        let flags = [
+            ("key.deserializer", &self.key_deserializer),
+            ("value.deserializer", &self.value_deserializer),
+        ];
         let mut pairs = self.formatter_property.clone();
-        pairs.extend(flags.into_iter().filter_map(|(name, class)| Some((name.into(), class.clone()?))));
-        let formatter = Formatter::new(Properties::read(self.formatter_config.as_deref(), &pairs)?)?;
+        pairs.extend(
+            flags.into_iter().filter_map(|(name, class)| Some((name.into(), class.clone()?))),
+        );
+        let formatter =
+            Formatter::new(Properties::read(self.formatter_config.as_deref(), &pairs)?)?;
         Ok(ReadingSettings {
             print: Box::new(move |out, of, fetched, _| formatter.write(out, of.partition, fetched)),
             count: self.max_messages.and_then(|count| u64::try_from(count).ok()),
@@ -183,7 +192,11 @@ impl ConsoleConsumer {
             _ => Err("expected earliest or latest"),
         })?;
         Ok(ConsumerSettings {
-            reset: reset.unwrap_or(if self.from_beginning { Reset::Earliest } else { Reset::Latest }),
+            reset: reset.unwrap_or(if self.from_beginning {
+                Reset::Earliest
+            } else {
+                Reset::Latest
+            }),
             isolation: self
                 .isolation_level
                 .or(properties.parsed("isolation.level", isolation)?)
@@ -191,12 +204,16 @@ impl ConsoleConsumer {
             max_wait_ms: properties.number("fetch.max.wait.ms", usual.max_wait_ms)?,
             min_bytes: properties.number("fetch.min.bytes", usual.min_bytes)?,
             max_bytes: properties.number("fetch.max.bytes", usual.max_bytes)?,
-            partition_max_bytes: properties.number("max.partition.fetch.bytes", usual.partition_max_bytes)?,
+            partition_max_bytes: properties
+                .number("max.partition.fetch.bytes", usual.partition_max_bytes)?,
             rack: properties.text_or("client.rack", ""),
         })
     }
 
-    fn member_settings(&self, properties: &mut Properties) -> Result<Option<MemberSettings>, String> {
+    fn member_settings(
+        &self,
+        properties: &mut Properties,
+    ) -> Result<Option<MemberSettings>, String> {
         let group = match (self.group.clone(), properties.text("group.id")) {
             (Some(a), Some(b)) if a != b => {
                 return Err(format!("--group is {a}, but group.id is {b}; remove one of both"));
@@ -205,16 +222,19 @@ impl ConsoleConsumer {
         };
         if group.is_some() && self.partition.is_some() {
             return Err(
-                "a group assigns the partitions of its members; remove --partition or the group".into()
+                "a group assigns the partitions of its members; remove --partition or the group"
+                    .into(),
             );
         }
         let usual = MemberSettings::new(group.as_deref().unwrap_or_default(), Vec::new());
         let interval_ms = properties.number("auto.commit.interval.ms", 5_000)?;
         let settings = MemberSettings {
             instance: properties.text("group.instance.id"),
-            session_timeout_ms: properties.number("session.timeout.ms", usual.session_timeout_ms)?,
+            session_timeout_ms: properties
+                .number("session.timeout.ms", usual.session_timeout_ms)?,
             heartbeat_ms: properties.number("heartbeat.interval.ms", usual.heartbeat_ms)?,
-            rebalance_timeout_ms: properties.number("max.poll.interval.ms", usual.rebalance_timeout_ms)?,
+            rebalance_timeout_ms: properties
+                .number("max.poll.interval.ms", usual.rebalance_timeout_ms)?,
             auto_commit_ms: properties.flag("enable.auto.commit", true)?.then_some(interval_ms),
             ..usual
         };

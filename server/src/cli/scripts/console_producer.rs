@@ -23,8 +23,8 @@ pub(super) struct ConsoleProducer {
     /// The topic
     #[arg(long)]
     topic: String,
-    /// How lines are split: parse.key, key.separator, parse.headers, headers.delimiter, headers.separator,
-    /// headers.key.separator, null.marker, ignore.error
+    /// How lines are split: parse.key, key.separator, parse.headers, headers.delimiter,
+    /// headers.separator, headers.key.separator, null.marker, ignore.error
     #[arg(long, visible_alias = "property", value_name = "NAME=VALUE", value_parser = pair)]
     reader_property: Vec<(String, String)>,
     /// A file with reader properties
@@ -49,8 +49,10 @@ pub(super) struct ConsoleProducer {
 
 impl ConsoleProducer {
     pub(super) async fn run(self) -> Result<(), Failed> {
-        let reader =
-            LineReader::new(Properties::read(self.reader_config.as_deref(), &self.reader_property)?)?;
+        let reader = LineReader::new(Properties::read(
+            self.reader_config.as_deref(),
+            &self.reader_property,
+        )?)?;
         let flags = [
             ("compression.type", self.compression_codec),
             ("acks", self.request_required_acks),
@@ -67,7 +69,9 @@ impl ConsoleProducer {
         prompt(on_terminal);
         let to_record = |line: &[u8]| {
             if line.len() > max_bytes {
-                return Err(format!("is longer than {max_bytes} bytes; max.request.size raises the limit"));
+                return Err(format!(
+                    "is longer than {max_bytes} bytes; max.request.size raises the limit"
+                ));
             }
             reader.record(&self.topic, line).inspect(|_| prompt(on_terminal))
         };
@@ -89,8 +93,9 @@ fn prompt(on_terminal: bool) {
 
 fn producer_settings(properties: &mut Properties) -> Result<ProducerSettings, String> {
     let usual = ProducerSettings::default();
-    let codec =
-        |name: &str| CodecName::from_str(name, true).map_err(|_| "expected none, gzip, snappy, lz4 or zstd");
+    let codec = |name: &str| {
+        CodecName::from_str(name, true).map_err(|_| "expected none, gzip, snappy, lz4 or zstd")
+    };
     let partitioner = |class: &str| match class {
         "org.apache.kafka.clients.producer.RoundRobinPartitioner" => Ok(Partitioner::RoundRobin),
         _ => Err("only Kafka's RoundRobinPartitioner is supported"),
@@ -98,9 +103,12 @@ fn producer_settings(properties: &mut Properties) -> Result<ProducerSettings, St
     Ok(ProducerSettings {
         acks: properties.parsed("acks", acks)?.unwrap_or(usual.acks),
         codec: properties.parsed("compression.type", codec)?.map_or(usual.codec, CodecName::codec),
-        partitioner: properties.parsed("partitioner.class", partitioner)?.unwrap_or(usual.partitioner),
+        partitioner: properties
+            .parsed("partitioner.class", partitioner)?
+            .unwrap_or(usual.partitioner),
         idempotent: properties.flag("enable.idempotence", usual.idempotent)?,
-        max_in_flight: properties.number("max.in.flight.requests.per.connection", usual.max_in_flight)?,
+        max_in_flight: properties
+            .number("max.in.flight.requests.per.connection", usual.max_in_flight)?,
         linger_ms: properties.number("linger.ms", usual.linger_ms)?,
         batch_bytes: properties.number("batch.size", 16 << 10)?,
         request_max_bytes: properties.number("max.request.size", usual.request_max_bytes)?,
@@ -141,7 +149,8 @@ impl LineReader {
     }
 
     fn record(&self, topic: &str, mut line: &[u8]) -> Result<NewRecord, String> {
-        let headers = self.field(&mut line, self.headers_delimiter.as_deref(), "headers.delimiter")?;
+        let headers =
+            self.field(&mut line, self.headers_delimiter.as_deref(), "headers.delimiter")?;
         let key = self.field(&mut line, self.key_separator.as_deref(), "key.separator")?;
         let headers = match headers {
             Some(all) => self.headers(&String::from_utf8_lossy(&all))?,
@@ -171,7 +180,9 @@ impl LineReader {
                 Ok(field)
             }
             None if self.ignore_error => Ok(None),
-            None => Err(format!("has no {property} {separator:?}; ignore.error=true accepts such lines")),
+            None => Err(format!(
+                "has no {property} {separator:?}; ignore.error=true accepts such lines"
+            )),
         }
     }
 
@@ -182,13 +193,16 @@ impl LineReader {
                 None if self.ignore_error => (text, None),
                 None => return Err(format!("has no headers.key.separator in the header {text:?}")),
             };
-            let key = self.nullable(key.as_bytes()).ok_or("has the null.marker as the name of a header")?;
+            let key = self
+                .nullable(key.as_bytes())
+                .ok_or("has the null.marker as the name of a header")?;
             Ok(RecordHeader { key, value })
         };
         self.headers_separator.split(all).map(header).collect()
     }
 
     fn nullable(&self, bytes: &[u8]) -> Option<Bytes> {
-        (self.null_marker.as_deref().map(str::as_bytes) != Some(bytes)).then(|| Bytes::copy_from_slice(bytes))
+        (self.null_marker.as_deref().map(str::as_bytes) != Some(bytes))
+            .then(|| Bytes::copy_from_slice(bytes))
     }
 }

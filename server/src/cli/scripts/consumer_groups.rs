@@ -18,8 +18,15 @@ use crate::cli::group_view::GroupView;
 use crate::cli::remote::{Cluster, Failed, put, told};
 use crate::cli::table::printable;
 
-const STATES: [&str; 7] =
-    ["PreparingRebalance", "CompletingRebalance", "Stable", "Dead", "Empty", "Assigning", "Reconciling"];
+const STATES: [&str; 7] = [
+    "PreparingRebalance",
+    "CompletingRebalance",
+    "Stable",
+    "Dead",
+    "Empty",
+    "Assigning",
+    "Reconciling",
+];
 
 /// List, describe and delete consumer groups, and reset their offsets
 #[derive(Args, Debug)]
@@ -67,7 +74,8 @@ impl ConsumerGroups {
             return Err(Failed::one("--state takes a value only with --list"));
         }
         let mut cluster = self.connection.open()?;
-        cluster.timeout = self.timeout.map_or(cluster.timeout, |ms| Duration::from_millis(ms.into()));
+        cluster.timeout =
+            self.timeout.map_or(cluster.timeout, |ms| Duration::from_millis(ms.into()));
         if self.list {
             return self.list(&cluster).await;
         }
@@ -92,7 +100,9 @@ impl ConsumerGroups {
             groups.iter().for_each(|g| put(printable(&g.group_id)));
             return Ok(());
         };
-        groups.retain(|g| states.is_empty() || states.iter().any(|s| s.eq_ignore_ascii_case(&g.group_state)));
+        groups.retain(|g| {
+            states.is_empty() || states.iter().any(|s| s.eq_ignore_ascii_case(&g.group_state))
+        });
         let rows: Vec<_> =
             groups.into_iter().map(|g| vec![g.group_id + &" ".repeat(10), g.group_state]).collect();
         put(padded(&[("GROUP", AtLeast(25)), ("STATE", Fixed(20))], &rows, " ").join("\n"));
@@ -133,7 +143,8 @@ async fn consumer_groups(cluster: &Cluster) -> Result<Vec<ListedGroup>, Failed> 
     if wrong.is_empty() { Ok(groups) } else { Err(Failed(wrong)) }
 }
 
-/// Deletes groups. As in Kafka, a refusal is a part of the output and does not change the exit code.
+/// Deletes groups. As in Kafka, a refusal is a part of the output and does not change the exit
+/// code.
 async fn delete(cluster: &Cluster, groups: &[String]) -> Result<(), Failed> {
     let (mut gone, mut refused) = (Vec::new(), Vec::new());
     for group in groups {

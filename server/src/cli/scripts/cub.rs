@@ -25,7 +25,8 @@ pub(super) enum Cub {
         /// The brokers to connect to [default: bootstrap.servers of the file]
         #[arg(short, long = "bootstrap_broker_list", value_name = "HOST:PORT,...")]
         bootstrap: Option<String>,
-        /// A file with properties; only bootstrap.servers and the settings for TLS and SASL are read
+        /// A file with properties; only bootstrap.servers and the settings for TLS and SASL are
+        /// read
         #[arg(short, long, value_name = "FILE")]
         config: Option<PathBuf>,
         /// Overrides security.protocol of the file
@@ -36,14 +37,17 @@ pub(super) enum Cub {
 
 impl Cub {
     pub(super) async fn run(self) -> Result<(), Failed> {
-        let Cub::KafkaReady { expected_brokers, timeout, bootstrap, config, security_protocol } = self;
-        let protocol = security_protocol.map(|protocol| ("security.protocol".to_string(), protocol));
+        let Cub::KafkaReady { expected_brokers, timeout, bootstrap, config, security_protocol } =
+            self;
+        let protocol =
+            security_protocol.map(|protocol| ("security.protocol".to_string(), protocol));
         let mut properties = Properties::read(config.as_deref(), protocol.as_slice())?;
         properties.secure_clients()?;
         let bootstrap = bootstrap.or(properties.text("bootstrap.servers"));
         let bootstrap = bootstrap.ok_or_else(|| Failed::one("name a broker with -b HOST:PORT"))?;
         let bootstrap = bootstrap.split(',').map(address).collect::<Result<_, _>>()?;
-        let cluster = Remote { bootstrap, format: Format::Text, timeout, command_config: None }.open();
+        let cluster =
+            Remote { bootstrap, format: Format::Text, timeout, command_config: None }.open();
         let mut found = 0;
         let waiting = async {
             loop {
@@ -57,6 +61,8 @@ impl Cub {
             }
         };
         let ready = tokio::time::timeout(timeout, waiting).await;
-        ready.map_err(|_| Failed::one(format!("Expected {expected_brokers} brokers but found only {found}.")))
+        ready.map_err(|_| {
+            Failed::one(format!("Expected {expected_brokers} brokers but found only {found}."))
+        })
     }
 }

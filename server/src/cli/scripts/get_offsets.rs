@@ -39,11 +39,14 @@ impl GetOffsets {
         for topic in matching(&cluster, self.topic.as_ref(), self.exclude_internal_topics).await? {
             let (led, leaderless) = questions(&topic, self.time);
             asked.extend(led.into_iter().filter(|(of, ..)| self.wants(of)));
-            let leaderless = leaderless.into_iter().map(|p| TopicPartition::new(name_of(&topic), p));
+            let leaderless =
+                leaderless.into_iter().map(|p| TopicPartition::new(name_of(&topic), p));
             skipped.extend(leaderless.filter(|of| self.wants(of)));
         }
         if asked.is_empty() && skipped.is_empty() {
-            return Err(Failed::one("Could not match any topic-partitions with the specified filters"));
+            return Err(Failed::one(
+                "Could not match any topic-partitions with the specified filters",
+            ));
         }
         skipped.iter().for_each(|of| eprintln!("warning: {of} is skipped: it has no leader now"));
         let mut found: Vec<_> = offsets(&cluster, &asked).await?.into_iter().collect();
@@ -86,6 +89,8 @@ fn time(text: &str) -> Result<i64, String> {
         "latest" => Ok(END),
         "earliest" => Ok(START),
         "max-timestamp" => Ok(-3),
-        _ => text.parse().map_err(|_| "expected latest, earliest, max-timestamp or milliseconds".into()),
+        _ => text
+            .parse()
+            .map_err(|_| "expected latest, earliest, max-timestamp or milliseconds".into()),
     }
 }

@@ -12,7 +12,11 @@ pub(super) enum Width {
 }
 
 /// Returns the header and the rows, with padded cells.
-pub(super) fn padded(columns: &[(&str, Width)], rows: &[Vec<String>], separator: &str) -> Vec<String> {
+pub(super) fn padded(
+    columns: &[(&str, Width)],
+    rows: &[Vec<String>],
+    separator: &str,
+) -> Vec<String> {
     let rows = &printable_rows(rows);
     let width = |(i, (head, width)): (usize, &(&str, Width))| match *width {
         Width::Fixed(width) => width,
@@ -29,12 +33,14 @@ pub(super) fn padded(columns: &[(&str, Width)], rows: &[Vec<String>], separator:
     std::iter::once(&head).chain(rows).map(line).collect()
 }
 
-/// Sorts items as a Java `HashMap` with these keys returns them. A line with several configs has this order.
+/// Sorts items as a Java `HashMap` with these keys returns them. A line with several configs has
+/// this order.
 pub(super) fn sort_as_hash_map<T>(items: &mut [T], key: fn(&T) -> &str) {
     let buckets = (items.len() * 4).div_ceil(3).next_power_of_two().max(16);
     items.sort_by_key(|item| {
-        let hash =
-            key(item).encode_utf16().fold(0u32, |hash, unit| hash.wrapping_mul(31).wrapping_add(unit.into()));
+        let hash = key(item)
+            .encode_utf16()
+            .fold(0u32, |hash, unit| hash.wrapping_mul(31).wrapping_add(unit.into()));
         (hash ^ (hash >> 16)) as usize % buckets
     });
 }

@@ -39,13 +39,16 @@ impl MetadataQuorum {
         let cluster = self.connection.open()?;
         let view = ClusterView::look(&cluster, &cluster.metadata(Some(&[])).await?).await;
         let quorum = view.quorum.map_err(|none| none.why)?;
-        let leader = quorum.state.current_voters.iter().find(|v| v.replica_id == quorum.state.leader_id);
+        let leader =
+            quorum.state.current_voters.iter().find(|v| v.replica_id == quorum.state.leader_id);
         let leader = leader.ok_or_else(|| Failed::one("the metadata quorum has no leader now"))?;
         match self.action {
             Action::Describe { status: true, .. } => {
                 show_status(view.cluster_id.unwrap_or_default(), &quorum, leader)
             }
-            Action::Describe { human_readable, .. } => show_replication(&quorum, leader, human_readable),
+            Action::Describe { human_readable, .. } => {
+                show_replication(&quorum, leader, human_readable)
+            }
         }
         Ok(())
     }
@@ -77,9 +80,14 @@ fn nodes(quorum: &QuorumView, replicas: &[ReplicaState]) -> String {
     let node = |replica: &ReplicaState| {
         let mut fields = format!("\"id\": {}", replica.replica_id);
         if replica.replica_directory_id != [0; 16] {
-            fields += &format!(", \"directoryId\": \"{}\"", base64::encode16(&replica.replica_directory_id));
+            fields += &format!(
+                ", \"directoryId\": \"{}\"",
+                base64::encode16(&replica.replica_directory_id)
+            );
         }
-        if let Some(listeners) = quorum.listeners.get(&replica.replica_id).filter(|all| !all.is_empty()) {
+        if let Some(listeners) =
+            quorum.listeners.get(&replica.replica_id).filter(|all| !all.is_empty())
+        {
             fields += &format!(", \"endpoints\": [\"{}\"]", listeners.join("\", \""));
         }
         format!("{{{fields}}}")

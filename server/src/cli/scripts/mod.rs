@@ -1,4 +1,5 @@
-//! Kafka's scripts, such as `kafka-topics.sh`, with the flags, standard output and exit codes of Kafka 4.3.
+//! Kafka's scripts, such as `kafka-topics.sh`, with the flags, standard output and exit codes of
+//! Kafka 4.3.
 
 mod acls;
 mod broker_api_versions;
@@ -91,10 +92,13 @@ fn run(line: &[OsString]) -> Option<ExitCode> {
     let script = all.find_subcommand(name)?;
     let mut line = vec![OsString::from(name)];
     line.extend(args.iter().map(|arg| with_two_dashes(script, arg)));
-    Some(match all.try_get_matches_from(line).and_then(|matches| Script::from_arg_matches(&matches)) {
-        Ok(script) => script.run(),
-        Err(error) => explain(name, &error),
-    })
+    Some(
+        match all.try_get_matches_from(line).and_then(|matches| Script::from_arg_matches(&matches))
+        {
+            Ok(script) => script.run(),
+            Err(error) => explain(name, &error),
+        },
+    )
 }
 
 /// Converts `-topic` to `--topic`: Kafka's scripts accept both.
@@ -104,7 +108,8 @@ fn with_two_dashes(script: &clap::Command, arg: &OsStr) -> OsString {
     name.map_or(arg.into(), |name| format!("--{name}").into())
 }
 
-/// Prints the help, or what is wrong with a command line. Kafka's exit code for wrong flags is 1, and not 2.
+/// Prints the help, or what is wrong with a command line. Kafka's exit code for wrong flags is 1,
+/// and not 2.
 fn explain(script: &str, error: &clap::Error) -> ExitCode {
     let unknown = match error.kind() {
         ErrorKind::UnknownArgument => error.get(ContextKind::InvalidArg),
@@ -114,12 +119,13 @@ fn explain(script: &str, error: &clap::Error) -> ExitCode {
     match unknown.map(ToString::to_string).as_deref() {
         Some(flag @ ("--zookeeper" | "-z" | "zk-ready")) => {
             eprintln!(
-                "error: {flag}: Quipu has no ZooKeeper; name a broker, as in --bootstrap-server localhost:9092"
+                "error: {flag}: Quipu has no ZooKeeper; name a broker, as in --bootstrap-server \
+                 localhost:9092"
             );
         }
         Some(flag) => eprintln!(
-            "error: Quipu's {script} does not support '{flag}'; see `{script} --help`, or run the original script \
-             against this broker"
+            "error: Quipu's {script} does not support '{flag}'; see `{script} --help`, or run the \
+             original script against this broker"
         ),
         // If the message cannot be written, the exit code is all that is left.
         None => drop(error.print()),

@@ -12,7 +12,8 @@ use crate::cli::remote::{Cluster, Failed};
 pub(super) struct Pattern(Regex);
 
 impl Pattern {
-    /// Compiles an expression in which commas have no special meaning, as in a consumer's subscription.
+    /// Compiles an expression in which commas have no special meaning, as in a consumer's
+    /// subscription.
     pub(super) fn verbatim(text: &str) -> Result<Pattern, String> {
         let regex = Regex::new(&format!("^(?:{text})$"));
         regex.map(Pattern).map_err(|why| format!("{text} is an invalid regex: {why}"))
@@ -38,7 +39,9 @@ pub(super) async fn matching(
     exclude_internal: bool,
 ) -> Result<Vec<MetadataResponseTopic>, Failed> {
     let mut topics = cluster.metadata(None).await?.topics;
-    topics.retain(|t| !(exclude_internal && t.is_internal) && pattern.is_none_or(|p| p.matches(name_of(t))));
+    topics.retain(|t| {
+        !(exclude_internal && t.is_internal) && pattern.is_none_or(|p| p.matches(name_of(t)))
+    });
     topics.sort_by(|a, b| a.name.cmp(&b.name));
     Ok(topics)
 }

@@ -1,4 +1,5 @@
-//! Properties from a file and from flags. A script takes those that it supports, and the rest is an error.
+//! Properties from a file and from flags. A script takes those that it supports, and the rest is an
+//! error.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -19,10 +20,14 @@ pub(super) struct Properties {
 
 impl Properties {
     /// Reads a file of Java properties. The pairs override it.
-    pub(super) fn read(file: Option<&Path>, pairs: &[(String, String)]) -> Result<Properties, String> {
+    pub(super) fn read(
+        file: Option<&Path>,
+        pairs: &[(String, String)],
+    ) -> Result<Properties, String> {
         let given = file.map(settings::from_file).transpose()?.unwrap_or_default();
         let given = settings::resolve_for_client(given)?;
-        let values = given.into_iter().map(|g| (g.name, g.value)).chain(pairs.iter().cloned()).collect();
+        let values =
+            given.into_iter().map(|g| (g.name, g.value)).chain(pairs.iter().cloned()).collect();
         Ok(Properties { values, supported: Vec::new() })
     }
 
@@ -41,7 +46,9 @@ impl Properties {
         name: &'static str,
         parse: impl Fn(&str) -> Result<T, E>,
     ) -> Result<Option<T>, String> {
-        let read = |text: String| parse(text.trim()).map_err(|why| format!("property {name}={text}: {why}"));
+        let read = |text: String| {
+            parse(text.trim()).map_err(|why| format!("property {name}={text}: {why}"))
+        };
         self.text(name).map(read).transpose()
     }
 
@@ -50,7 +57,11 @@ impl Properties {
     }
 
     /// Takes a number from 0 to `i32::MAX`, the range of Kafka's sizes and times.
-    pub(super) fn number<T: FromStr>(&mut self, name: &'static str, default: T) -> Result<T, String> {
+    pub(super) fn number<T: FromStr>(
+        &mut self,
+        name: &'static str,
+        default: T,
+    ) -> Result<T, String> {
         let read = |text: &str| match (text.parse::<i32>(), text.parse::<T>()) {
             (Ok(0..), Ok(number)) => Ok(number),
             _ => Err("expected a number from 0 to 2147483647"),
@@ -76,8 +87,8 @@ impl Properties {
         let Some(name) = self.values.keys().next() else { return Ok(()) };
         self.supported.sort_unstable();
         Err(format!(
-            "property {name} is not supported here; remove it, or run the original script against this broker. \
-             Supported: {}",
+            "property {name} is not supported here; remove it, or run the original script against \
+             this broker. Supported: {}",
             self.supported.join(", ")
         ))
     }

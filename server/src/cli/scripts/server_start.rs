@@ -23,7 +23,9 @@ pub(super) struct ServerStart {
 impl ServerStart {
     pub(super) fn run(self) -> Result<(), Failed> {
         if self.daemon {
-            return Err(Failed::one("-daemon is not supported; leave it out, and end the command with &"));
+            return Err(Failed::one(
+                "-daemon is not supported; leave it out, and end the command with &",
+            ));
         }
         let failed = |error| Failed::one(format!("cannot run `quipu serve`: {error}"));
         let mut serve = Command::new(std::env::current_exe().map_err(failed)?);

@@ -4,7 +4,9 @@ mod describe;
 
 use clap::{ArgGroup, Args};
 use quipu_core::wire::ErrorCode;
-use quipu_core::wire::messages::create_partitions::{CreatePartitionsAssignment, CreatePartitionsTopic};
+use quipu_core::wire::messages::create_partitions::{
+    CreatePartitionsAssignment, CreatePartitionsTopic,
+};
 use quipu_core::wire::messages::create_topics::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
 };
@@ -114,17 +116,18 @@ impl Topics {
     async fn create(&self, cluster: &Cluster) -> Result<(), Failed> {
         let name = self.topic.as_ref().expect("--create requires --topic");
         if name.contains(['.', '_']) {
-            put(
-                "WARNING: Due to limitations in metric names, topics with a period ('.') or underscore ('_') could \
-                 collide. To avoid issues it is best to use either, but not both.",
-            );
+            put("WARNING: Due to limitations in metric names, topics with a period ('.') or \
+                 underscore ('_') could collide. To avoid issues it is best to use either, but \
+                 not both.");
         }
         let config = |(name, value): &(String, String)| CreatableTopicConfig {
             name: name.trim().into(),
             value: Some(value.trim().into()),
         };
-        let assignment =
-            |(partition_index, broker_ids)| CreatableReplicaAssignment { partition_index, broker_ids };
+        let assignment = |(partition_index, broker_ids)| CreatableReplicaAssignment {
+            partition_index,
+            broker_ids,
+        };
         let topic = CreatableTopic {
             name: name.clone(),
             num_partitions: self.partitions.unwrap_or(-1),
@@ -140,7 +143,11 @@ impl Topics {
         Ok(())
     }
 
-    async fn alter(&self, cluster: &Cluster, topics: &[MetadataResponseTopic]) -> Result<(), Failed> {
+    async fn alter(
+        &self,
+        cluster: &Cluster,
+        topics: &[MetadataResponseTopic],
+    ) -> Result<(), Failed> {
         let mut verdicts = Vec::new();
         for topic in topics {
             // The flag lists all partitions, the request only the new ones.
@@ -158,9 +165,15 @@ impl Topics {
 }
 
 fn judge((code, message): Verdict) -> Result<(), Failed> {
-    if code.is_none() { Ok(()) } else { Err(Failed::one(message.as_deref().unwrap_or(code.message()))) }
+    if code.is_none() {
+        Ok(())
+    } else {
+        Err(Failed::one(message.as_deref().unwrap_or(code.message())))
+    }
 }
 
 fn replicas(text: &str) -> Result<Replicas, String> {
-    text.split(':').map(|id| id.trim().parse().map_err(|_| format!("'{id}' is not a broker id"))).collect()
+    text.split(':')
+        .map(|id| id.trim().parse().map_err(|_| format!("'{id}' is not a broker id")))
+        .collect()
 }

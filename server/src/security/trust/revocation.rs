@@ -1,6 +1,7 @@
 //! The revoked certificates of `quipu.ssl.crl.location`.
 //!
-//! A certificate is revoked if any list names it. The operator supplies the lists, so their signatures are not checked.
+//! A certificate is revoked if any list names it. The operator supplies the lists, so their
+//! signatures are not checked.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +14,8 @@ use crate::security::settings::SecuritySettings;
 
 pub(crate) const REVOKED: &str = "quipu.ssl.crl.location";
 
-/// The revoked serial numbers, by issuer. Names are compared as text, since a list may encode its issuer differently.
+/// The revoked serial numbers, by issuer. Names are compared as text, since a list may encode its
+/// issuer differently.
 #[derive(Debug, Default)]
 pub(super) struct Revocations(BTreeMap<String, BTreeSet<BigUint>>);
 
@@ -48,7 +50,9 @@ impl Revocations {
             let serials = revocations.0.entry(list.issuer().to_string()).or_default();
             for entry in list.iter_revoked_certificates() {
                 if entry.extensions().iter().any(|extension| extension.critical) {
-                    return Err("indirect lists are not supported: use the list of each authority".into());
+                    return Err(
+                        "indirect lists are not supported: use the list of each authority".into()
+                    );
                 }
                 serials.insert(entry.serial().clone());
             }

@@ -1,4 +1,5 @@
-//! The signatures that are verified: those of ring, and ECDSA with P-521 or SHA-512, which ring lacks.
+//! The signatures that are verified: those of ring, and ECDSA with P-521 or SHA-512, which ring
+//! lacks.
 
 use std::sync::LazyLock;
 
@@ -43,7 +44,10 @@ pub(crate) static ALGORITHMS: LazyLock<WebPkiSupportedAlgorithms> = LazyLock::ne
     WebPkiSupportedAlgorithms { all: all.leak(), mapping: mapping.leak() }
 });
 
-#[expect(deprecated, reason = "ring lacks post-quantum key exchange, but is far smaller than AWS-LC")]
+#[expect(
+    deprecated,
+    reason = "ring lacks post-quantum key exchange, but is far smaller than AWS-LC"
+)]
 pub(crate) fn ring_provider() -> CryptoProvider {
     crypto::ring::default_provider()
 }
@@ -70,14 +74,21 @@ impl Curve {
             Curve::P384 => p384::ecdsa::VerifyingKey::from_sec1_bytes(key)?
                 .verify_prehash(hash, &p384::ecdsa::Signature::from_der(signature)?),
             // The crate wants 33 bytes at least, and a leading zero does not change the number.
-            Curve::P521 => p521::ecdsa::VerifyingKey::from_sec1_bytes(key)?
-                .verify_prehash(&[&[0], hash].concat(), &p521::ecdsa::Signature::from_der(signature)?),
+            Curve::P521 => p521::ecdsa::VerifyingKey::from_sec1_bytes(key)?.verify_prehash(
+                &[&[0], hash].concat(),
+                &p521::ecdsa::Signature::from_der(signature)?,
+            ),
         }
     }
 }
 
 impl SignatureVerificationAlgorithm for Ecdsa {
-    fn verify_signature(&self, key: &[u8], message: &[u8], signature: &[u8]) -> Result<(), InvalidSignature> {
+    fn verify_signature(
+        &self,
+        key: &[u8],
+        message: &[u8],
+        signature: &[u8],
+    ) -> Result<(), InvalidSignature> {
         self.curve
             .verify(key, digest::digest(self.hash, message).as_ref(), signature)
             .map_err(|_| InvalidSignature)

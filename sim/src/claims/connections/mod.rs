@@ -1,5 +1,5 @@
-//! The claims about the connections of one broker's process: logins and quotas. They use that broker's monotonic clock
-//! and its committed metadata, which M6 compares with the metadata log.
+//! The claims about the connections of one broker's process: logins and quotas. They use that
+//! broker's monotonic clock and its committed metadata, which M6 compares with the metadata log.
 
 mod login_messages;
 mod passwords_decide;

@@ -1,5 +1,6 @@
-//! S31: a login succeeds exactly if its password is valid at that broker when the last message is read. For SCRAM, that
-//! is the password in the broker's metadata. A connection cannot change its user.
+//! S31: a login succeeds exactly if its password is valid at that broker when the last message is
+//! read. For SCRAM, that is the password in the broker's metadata. A connection cannot change its
+//! user.
 
 use std::collections::BTreeMap;
 
@@ -36,14 +37,16 @@ impl Connection {
             .map(|(_, it)| &it.salt)
     }
 
-    /// Takes the last message of a login, and returns whether the login continues with the same user.
+    /// Takes the last message of a login, and returns whether the login continues with the same
+    /// user.
     fn keeps_its_user(&mut self) -> bool {
         let Some(Identity { user, .. }) = &self.identity else { return false };
 
         self.owner.get_or_insert_with(|| user.clone()) == user
     }
 
-    /// Takes a message, and returns whether the broker must accept it; `None` if it is no part of a login.
+    /// Takes a message, and returns whether the broker must accept it; `None` if it is no part of a
+    /// login.
     fn is_right(&mut self, message: Message, security: &SecurityState) -> Option<bool> {
         match message {
             Message::Handshake(mechanism) => {
@@ -80,14 +83,18 @@ impl ConnectionClaim for PasswordsDecide {
 
         let message = login_messages::read(frame);
         let is_proof = matches!(message, Message::ScramProof);
-        let Some(is_right) = connection.is_right(message, spot.security) else { return Ok(Finding::Nothing) };
+        let Some(is_right) = connection.is_right(message, spot.security) else {
+            return Ok(Finding::Nothing);
+        };
 
         if is_right != login_messages::is_accepted(step) {
             let Connection { mechanism, identity, owner } = &*connection;
-            let salt = connection.stored_salt(spot.security).map(|salt| String::from_utf8_lossy(salt));
+            let salt =
+                connection.stored_salt(spot.security).map(|salt| String::from_utf8_lossy(salt));
             let outcome = if is_right { "refused" } else { "accepted" };
             return Err(format!(
-                "{identity:?} with {mechanism} is {outcome} on a connection of {owner:?}; the metadata has {salt:?}"
+                "{identity:?} with {mechanism} is {outcome} on a connection of {owner:?}; the \
+                 metadata has {salt:?}"
             ));
         }
         Ok(if is_proof { Finding::Holds } else { Finding::Nothing })
@@ -104,11 +111,13 @@ mod tests {
     use crate::claims::connections::testing::{Bench, accepted, handshake, message, refused};
 
     fn set(password: Option<&str>) -> SecurityFact {
-        let credential = password.map(|it| Scram::Sha256.credential(b"salted", &accounts::salt(it), 4096));
+        let credential =
+            password.map(|it| Scram::Sha256.credential(b"salted", &accounts::salt(it), 4096));
         SecurityFact::CredentialSet("alice".into(), Scram::Sha256, credential)
     }
 
-    /// Judges a login with the password "old", which is replaced between the challenge and the proof.
+    /// Judges a login with the password "old", which is replaced between the challenge and the
+    /// proof.
     fn proof_after(change: Option<&str>, step: &Step) -> Result<Finding, String> {
         let mut bench = Bench::new(PasswordsDecide::default());
         bench.security.apply(&set(Some("old")));

@@ -10,7 +10,8 @@ use quipu_core::wire::{ApiKey, Records, Response};
 use super::login_messages::is_of;
 use super::{Spot, Traffic};
 
-/// A quota, with the clients that share it. Each rate has its own account, since a changed quota allows a new burst.
+/// A quota, with the clients that share it. Each rate has its own account, since a changed quota
+/// allows a new burst.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Account {
     kind: QuotaType,
@@ -43,8 +44,9 @@ impl Ledger {
         uses.len() - 1
     }
 
-    /// Returns by how much the first `count` uses exceed the burst and the rate, in the worst period that ends now.
-    /// The unit is the time that the rate needs for these bytes, in milliseconds.
+    /// Returns by how much the first `count` uses exceed the burst and the rate, in the worst
+    /// period that ends now. The unit is the time that the rate needs for these bytes, in
+    /// milliseconds.
     pub(super) fn excess_ms(&self, account: &Account, count: usize, now: Instant) -> f64 {
         let mut bytes = 0;
         let mut most_ms = 0.0_f64;
@@ -59,7 +61,8 @@ impl Ledger {
     }
 }
 
-/// Returns the error that rounding explains: a millisecond for the wait, and a microsecond for each use.
+/// Returns the error that rounding explains: a millisecond for the wait, and a microsecond for each
+/// use.
 pub(super) fn rounding_ms(uses: usize) -> f64 {
     1.0 + uses as f64 / 1_000.0
 }

@@ -1,5 +1,6 @@
-//! S32: clients get no more than their quota. When a produce or fetch request reaches the machine, the bytes that were
-//! produced or fetched before it was read are within the burst plus the rate times the time, for every period until now.
+//! S32: clients get no more than their quota. When a produce or fetch request reaches the machine,
+//! the bytes that were produced or fetched before it was read are within the burst plus the rate
+//! times the time, for every period until now.
 
 use std::collections::BTreeMap;
 
@@ -32,7 +33,9 @@ impl QuotasBoundClients {
         let Waiting { account, index, bytes } = request;
         let excess_ms = self.ledger.excess_ms(&account, index, now);
         if excess_ms > quota_ledger::rounding_ms(index) {
-            return Err(format!("a request is handled while {account:?} is exceeded by {excess_ms:.0} ms"));
+            return Err(format!(
+                "a request is handled while {account:?} is exceeded by {excess_ms:.0} ms"
+            ));
         }
 
         let used = &mut self.ledger.uses.get_mut(&account).expect("the request has a use")[index];
@@ -75,7 +78,8 @@ mod tests {
     use super::*;
     use crate::claims::connections::testing::{Bench, fetch, fetched, produce};
 
-    /// Returns a broker at which alice has produced a burst and half a second of her quota, after a long silence.
+    /// Returns a broker at which alice has produced a burst and half a second of her quota, after a
+    /// long silence.
     fn after_burst() -> Bench<QuotasBoundClients> {
         let mut bench = Bench::new(QuotasBoundClients::new(1_000));
         bench.set_quota(QuotaType::Produce, Some(100.0));

@@ -1,5 +1,6 @@
-//! S30: a listener with SASL takes requests exactly while a login lasts, and under the name of its user. A login lasts
-//! until the next handshake, or for `connections.max.reauth.ms`. The time at which a request is read decides.
+//! S30: a listener with SASL takes requests exactly while a login lasts, and under the name of its
+//! user. A login lasts until the next handshake, or for `connections.max.reauth.ms`. The time at
+//! which a request is read decides.
 
 use std::collections::BTreeMap;
 
@@ -27,7 +28,8 @@ struct Connection {
 
 impl Connection {
     fn has_login(&self, now: Instant) -> bool {
-        self.logged_in_at.is_some_and(|at| self.reauth_ms == 0 || now.0 - at.0 <= self.reauth_ms * 1_000)
+        self.logged_in_at
+            .is_some_and(|at| self.reauth_ms == 0 || now.0 - at.0 <= self.reauth_ms * 1_000)
     }
 
     fn checked(&mut self, now: Instant, message: Message, step: &Step) -> Result<Finding, String> {
@@ -59,18 +61,23 @@ impl ConnectionClaim for RequestsNeedALogin {
         if let Traffic::Secured { reauth_ms } = *traffic {
             self.secured.insert(spot.conn, Connection { reauth_ms, ..Connection::default() });
         }
-        let Some(connection) = self.secured.get_mut(&spot.conn) else { return Ok(Finding::Nothing) };
+        let Some(connection) = self.secured.get_mut(&spot.conn) else {
+            return Ok(Finding::Nothing);
+        };
 
         match traffic {
             Traffic::Checked { frame, step } => {
                 connection.checked(spot.now, login_messages::read(frame), step)
             }
-            Traffic::Read { client, .. } if !connection.has_login(spot.now) => {
-                Err(format!("a request of {} is taken without a login, or after its end", client.client_id))
-            }
-            Traffic::Read { client, .. } if client.user_name() != connection.user => {
-                Err(format!("a request of {} is taken as one of {}", connection.user, client.user_name()))
-            }
+            Traffic::Read { client, .. } if !connection.has_login(spot.now) => Err(format!(
+                "a request of {} is taken without a login, or after its end",
+                client.client_id
+            )),
+            Traffic::Read { client, .. } if client.user_name() != connection.user => Err(format!(
+                "a request of {} is taken as one of {}",
+                connection.user,
+                client.user_name()
+            )),
             Traffic::Read { .. } => Ok(Finding::Holds),
             _ => Ok(Finding::Nothing),
         }
@@ -80,7 +87,9 @@ impl ConnectionClaim for RequestsNeedALogin {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::claims::connections::testing::{Bench, accepted, handshake, message, produce, refused};
+    use crate::claims::connections::testing::{
+        Bench, accepted, handshake, message, produce, refused,
+    };
 
     /// Returns a connection on which alice has sent her password. A login lasts for a second.
     fn after_login(step: &Step) -> Bench<RequestsNeedALogin> {

@@ -9,7 +9,9 @@ use quipu_core::security::quotas::{Entity, Name, QuotaType, Rate};
 use quipu_core::security::state::{SecurityFact, SecurityState};
 use quipu_core::time::Instant;
 use quipu_core::wire::messages::fetch::{FetchResponse, FetchableTopicResponse, PartitionData};
-use quipu_core::wire::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
+use quipu_core::wire::messages::sasl_authenticate::{
+    SaslAuthenticateRequest, SaslAuthenticateResponse,
+};
 use quipu_core::wire::messages::sasl_handshake::SaslHandshakeRequest;
 use quipu_core::wire::{Records, Response};
 
@@ -36,19 +38,32 @@ impl<C: ConnectionClaim> Bench<C> {
 
     pub(super) fn see(&mut self, traffic: &Traffic<'_>) -> Result<Finding, String> {
         let now = Instant(self.now_ms * 1_000);
-        self.claim.check(&Spot { conn: ConnId(1), now, security: &self.security, is_ready: true }, traffic)
+        self.claim.check(
+            &Spot { conn: ConnId(1), now, security: &self.security, is_ready: true },
+            traffic,
+        )
     }
 
     pub(super) fn checked(&mut self, frame: &Bytes, step: &Step) -> Result<Finding, String> {
         self.see(&Traffic::Checked { frame, step })
     }
 
-    pub(super) fn read(&mut self, user: &str, frame: &Bytes, wait_ms: i32) -> Result<Finding, String> {
+    pub(super) fn read(
+        &mut self,
+        user: &str,
+        frame: &Bytes,
+        wait_ms: i32,
+    ) -> Result<Finding, String> {
         self.see(&Traffic::Read { client: &client(user), frame, wait_ms })
     }
 
     /// Reads a request, and admits it after its wait.
-    pub(super) fn request(&mut self, user: &str, frame: &Bytes, wait_ms: i32) -> Result<Finding, String> {
+    pub(super) fn request(
+        &mut self,
+        user: &str,
+        frame: &Bytes,
+        wait_ms: i32,
+    ) -> Result<Finding, String> {
         self.read(user, frame, wait_ms)?;
         self.now_ms += wait_ms as u64;
         self.see(&Traffic::Admitted)

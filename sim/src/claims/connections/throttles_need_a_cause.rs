@@ -1,4 +1,5 @@
-//! S33: a client is throttled only if it has a quota, and for no longer than that quota needs for its excess.
+//! S33: a client is throttled only if it has a quota, and for no longer than that quota needs for
+//! its excess.
 
 use super::quota_ledger::{self, Ledger, Use};
 use super::{ConnectionClaim, Finding, Spot, Traffic};
@@ -26,8 +27,13 @@ impl ConnectionClaim for ThrottlesNeedACause {
             Traffic::Sent { client, throttle_ms, .. } if spot.is_ready => (client, throttle_ms),
             _ => return Ok(Finding::Nothing),
         };
-        let story =
-            || format!("{} of {} is throttled for {throttle_ms} ms", client.client_id, client.user_name());
+        let story = || {
+            format!(
+                "{} of {} is throttled for {throttle_ms} ms",
+                client.client_id,
+                client.user_name()
+            )
+        };
 
         let Some((account, bytes)) = quota_ledger::usage(spot, traffic) else {
             return if throttle_ms == 0 {

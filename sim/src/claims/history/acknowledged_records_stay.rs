@@ -1,4 +1,5 @@
-//! H1: an acknowledged record is in the log at the end of the run, at the offset that was returned, unless it was deleted.
+//! H1: an acknowledged record is in the log at the end of the run, at the offset that was returned,
+//! unless it was deleted.
 
 use std::collections::BTreeMap;
 
@@ -16,40 +17,48 @@ pub fn check(history: &History) -> Verdict {
         }
         let found: BTreeMap<u64, i64> =
             log.records.iter().map(|(offset, number, _)| (*number, *offset)).collect();
-        let sends =
-            history.sends.iter().enumerate().filter(|(_, s)| s.partition == *of && history.promises(s));
+        let sends = history
+            .sends
+            .iter()
+            .enumerate()
+            .filter(|(_, s)| s.partition == *of && history.promises(s));
         for (number, sent) in sends {
             let Fate::Done(offset) = sent.fate else { continue };
             let deleted = match offset {
                 Some(offset) => offset < log.start,
-                // The record was acknowledged late, as a duplicate whose offset the broker no longer knew.
+                // The record was acknowledged late, as a duplicate whose offset the broker no
+                // longer knew.
                 None => log.start > 0,
             };
             let from = history.excused.get(of).copied().unwrap_or(i64::MAX);
-            let shared = sent.idempotent && history.reissued_at.is_some_and(|at| sent.done_at >= at);
+            let shared =
+                sent.idempotent && history.reissued_at.is_some_and(|at| sent.done_at >= at);
             let superseded = is_superseded(history, of, number as u64, offset)
                 || may_be_aborted(history, of, number as u64, offset);
-            // Without an offset, the record may be anywhere, so it must only be there if nothing may be lost.
+            // Without an offset, the record may be anywhere, so it must only be there if nothing
+            // may be lost.
             let excused = offset.map_or(from < i64::MAX, |offset| offset >= from);
             if !deleted && !shared && !superseded && !excused {
-                is_there(number as u64, sent, offset, found.get(&(number as u64)).copied()).map_err(
-                    |why| {
+                is_there(number as u64, sent, offset, found.get(&(number as u64)).copied())
+                    .map_err(|why| {
                         let there = log.records.iter().find(|r| Some(r.0) == offset);
-                        let (from, to) = (log.start, log.records.last().map_or(log.start, |r| r.0 + 1));
+                        let (from, to) =
+                            (log.start, log.records.last().map_or(log.start, |r| r.0 + 1));
                         format!(
-                            "{why}; the log has offsets {from} to {to}, there {there:?}, seen at {} us",
+                            "{why}; the log has offsets {from} to {to}, there {there:?}, seen at \
+                             {} us",
                             sent.done_at
                         )
-                    },
-                )?;
+                    })?;
             }
         }
     }
     Ok(())
 }
 
-/// Returns true if a record of the compacted topic need not be there any more: it deletes its key, or the key has a newer
-/// record. If nobody knows the offset of a record, others may be newer. A newer deletion need not be there either.
+/// Returns true if a record of the compacted topic need not be there any more: it deletes its key,
+/// or the key has a newer record. If nobody knows the offset of a record, others may be newer. A
+/// newer deletion need not be there either.
 fn is_superseded(history: &History, of: &TopicPartition, number: u64, offset: Option<i64>) -> bool {
     if &*of.topic != COMPACTED {
         return false;
@@ -67,15 +76,22 @@ fn is_superseded(history: &History, of: &TopicPartition, number: u64, offset: Op
     history.logs[of].records.iter().rev().any(newer) || (0..).zip(&history.sends).any(deletes)
 }
 
-/// Returns true if compaction may have removed a record because its transaction was aborted. So is a committed one whose
-/// marker was among the records that no intact replica had.
-fn may_be_aborted(history: &History, of: &TopicPartition, number: u64, offset: Option<i64>) -> bool {
+/// Returns true if compaction may have removed a record because its transaction was aborted. So is
+/// a committed one whose marker was among the records that no intact replica had.
+fn may_be_aborted(
+    history: &History,
+    of: &TopicPartition,
+    number: u64,
+    offset: Option<i64>,
+) -> bool {
     if &*of.topic != COMPACTED_LEDGER {
         return false;
     }
 
-    let commits_it = |one: &Transaction| matches!(one.fate, Fate::Done(_)) && one.records.contains(&number);
-    let lacks_marker = offset.is_some_and(|offset| history.unmarked.contains(&(of.clone(), offset)));
+    let commits_it =
+        |one: &Transaction| matches!(one.fate, Fate::Done(_)) && one.records.contains(&number);
+    let lacks_marker =
+        offset.is_some_and(|offset| history.unmarked.contains(&(of.clone(), offset)));
 
     lacks_marker || !history.transactions.iter().any(commits_it)
 }
@@ -83,10 +99,12 @@ fn may_be_aborted(history: &History, of: &TopicPartition, number: u64, offset: O
 fn is_there(number: u64, sent: &Sent, told: Option<i64>, found: Option<i64>) -> Verdict {
     let what = format!("{}: record {number} of user {:?}", sent.partition, sent.by);
     match (told, found) {
-        (Some(told), None) => Err(format!("{what} was acknowledged at offset {told}, but is missing")),
+        (Some(told), None) => {
+            Err(format!("{what} was acknowledged at offset {told}, but is missing"))
+        }
         (None, None) => Err(format!("{what} was acknowledged as a duplicate, but is missing")),
-        // A record that was sent again without idempotence may be in the log more than once. `found` is only its last
-        // offset.
+        // A record that was sent again without idempotence may be in the log more than once.
+        // `found` is only its last offset.
         (Some(told), Some(found)) if told != found && !sent.repeats => {
             Err(format!("{what} was acknowledged at offset {told}, but is at {found}"))
         }
@@ -162,8 +180,12 @@ mod tests {
         let mut damaged = history(Fate::Done(Some(0)), &[], 0);
         damaged.excused.insert(sent(Fate::Open).partition, 0);
         assert!(check(&damaged).is_ok());
-        let reissued = |at| check(&History { reissued_at: Some(at), ..history(Fate::Done(Some(0)), &[], 0) });
-        assert!(reissued(1).is_ok(), "acknowledged when its producer id may have been another's too");
+        let reissued =
+            |at| check(&History { reissued_at: Some(at), ..history(Fate::Done(Some(0)), &[], 0) });
+        assert!(
+            reissued(1).is_ok(),
+            "acknowledged when its producer id may have been another's too"
+        );
         assert!(reissued(2).is_err(), "acknowledged before");
     }
 }

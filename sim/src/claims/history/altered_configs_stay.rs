@@ -1,5 +1,5 @@
-//! H13: an acknowledged change of a config stays in force, and no broker returns to an older value that the change had
-//! replaced. Every value that an administrator is shown is possible.
+//! H13: an acknowledged change of a config stays in force, and no broker returns to an older value
+//! that the change had replaced. Every value that an administrator is shown is possible.
 
 use crate::claims::Verdict;
 use crate::history::{Alteration, Fate, History, Shown};
@@ -21,7 +21,9 @@ pub fn check(history: &History) -> Verdict {
         let known = known_before(history, place);
         let is_new_enough = |a: &Alteration| {
             let passed = |next: &Alteration| {
-                matches!(next.fate, Fate::Done(_)) && a.done_at < next.at && is_known(next, shown, &known)
+                matches!(next.fate, Fate::Done(_))
+                    && a.done_at < next.at
+                    && is_known(next, shown, &known)
             };
             !matches!(a.fate, Fate::Done(_)) || !alterations().any(passed)
         };
@@ -48,8 +50,8 @@ fn known_before(history: &History, place: usize) -> Vec<&Option<String>> {
     history.shown.iter().filter(before).map(|s| &s.value).collect()
 }
 
-/// Returns true if a broker must know of a change: because it has shown the new value before, or because all brokers
-/// agreed at the end of the run.
+/// Returns true if a broker must know of a change: because it has shown the new value before, or
+/// because all brokers agreed at the end of the run.
 fn is_known(alteration: &Alteration, shown: &Shown, before: &[&Option<String>]) -> bool {
     let has_shown = alteration.value.is_some() && before.contains(&&alteration.value);
     has_shown || shown.by.is_none() && alteration.done_at < shown.asked_at
@@ -73,7 +75,8 @@ mod tests {
 
     #[test]
     fn acknowledged_config_must_be_in_effect_at_the_end() {
-        let both = |fate| vec![altered(Some("1"), 1, 2, Fate::Done(None)), altered(Some("2"), 3, 4, fate)];
+        let both =
+            |fate| vec![altered(Some("1"), 1, 2, Fate::Done(None)), altered(Some("2"), 3, 4, fate)];
         assert!(holds(both(Fate::Done(None)), vec![shown(None, Some("2"), 9)]));
         assert!(!holds(both(Fate::Done(None)), vec![shown(None, Some("1"), 9)]), "older");
         assert!(!holds(both(Fate::Done(None)), vec![shown(None, None, 9)]), "none");
@@ -95,7 +98,10 @@ mod tests {
         assert!(holds(all(), vec![shown(Some(1), Some("1"), 9), shown(Some(1), Some("2"), 12)]));
         assert!(!holds(all(), vec![shown(Some(1), Some("2"), 9), shown(Some(1), Some("1"), 12)]));
         assert!(!holds(all(), vec![shown(Some(1), Some("2"), 9), shown(Some(1), None, 12)]));
-        assert!(holds(all(), vec![shown(Some(1), Some("2"), 9), shown(Some(2), Some("1"), 12)]), "another");
+        assert!(
+            holds(all(), vec![shown(Some(1), Some("2"), 9), shown(Some(2), Some("1"), 12)]),
+            "another"
+        );
         assert!(!holds(all(), vec![shown(Some(1), Some("2"), 3)]), "before it was asked for");
     }
 

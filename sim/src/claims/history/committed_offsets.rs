@@ -1,4 +1,5 @@
-//! H14: an offset that OffsetFetch returns was committed by a member, is not older than the newest one known, and skips no records.
+//! H14: an offset that OffsetFetch returns was committed by a member, is not older than the newest
+//! one known, and skips no records.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -39,8 +40,12 @@ pub fn check(history: &History) -> Verdict {
     for ((group, partition), mut story) in stories {
         story.sightings.sort_by_key(|s| s.at);
         story.polls.sort_by_key(|p| p.at);
-        let trims: Vec<(u64, i64)> =
-            history.trims.iter().filter(|t| t.partition == *partition).map(|t| (t.at, t.offset)).collect();
+        let trims: Vec<(u64, i64)> = history
+            .trims
+            .iter()
+            .filter(|t| t.partition == *partition)
+            .map(|t| (t.at, t.offset))
+            .collect();
         let verdict = story
             .sightings
             .iter()
@@ -52,11 +57,13 @@ pub fn check(history: &History) -> Verdict {
     Ok(())
 }
 
-/// Checks that a returned offset was committed by a member, or that a member had processed everything below it.
+/// Checks that a returned offset was committed by a member, or that a member had processed
+/// everything below it.
 fn offered(story: &Story<'_>, sighting: &Sighting) -> Verdict {
     let Sighting { offset, at, .. } = *sighting;
     let committed = story.commits.iter().any(|c| c.offset == offset && c.at <= at);
-    // A client commits what is processed when the request is sent. That may be more than when the commit was asked for.
+    // A client commits what is processed when the request is sent. That may be more than when the
+    // commit was asked for.
     let processed = || story.polls.iter().any(|p| p.next == offset && p.at <= at);
     if offset == -1 || committed || processed() {
         return Ok(());
@@ -64,9 +71,10 @@ fn offered(story: &Story<'_>, sighting: &Sighting) -> Verdict {
     Err(format!("offset {offset} was returned at {at} us, but no member committed it"))
 }
 
-/// Checks that a returned offset is not older than the newest commit that was done before the request. There are three
-/// exceptions: another commit came later; the commit may have expired since, and no offset is returned; or the
-/// coordinator had been deposed without knowing it, and returned an earlier offset.
+/// Checks that a returned offset is not older than the newest commit that was done before the
+/// request. There are three exceptions: another commit came later; the commit may have expired
+/// since, and no offset is returned; or the coordinator had been deposed without knowing it, and
+/// returned an earlier offset.
 fn not_older(story: &Story<'_>, sighting: &Sighting, history: &History) -> Verdict {
     if history.deposed_told.iter().any(|at| (sighting.asked_at..=sighting.at).contains(at)) {
         return Ok(());
@@ -74,25 +82,31 @@ fn not_older(story: &Story<'_>, sighting: &Sighting, history: &History) -> Verdi
     let kept_us = history.offsets_kept_us;
     // A commit that takes no time was never sent: the client had nothing new to commit.
     let sent = |c: &Commit| c.done_at > c.at;
-    let done = |c: &&&Commit| matches!(c.fate, Fate::Done(_)) && sent(c) && c.done_at < sighting.asked_at;
-    let Some(newest) = story.commits.iter().filter(done).max_by_key(|c| c.at) else { return Ok(()) };
+    let done =
+        |c: &&&Commit| matches!(c.fate, Fate::Done(_)) && sent(c) && c.done_at < sighting.asked_at;
+    let Some(newest) = story.commits.iter().filter(done).max_by_key(|c| c.at) else {
+        return Ok(());
+    };
     let expired = sighting.offset == -1 && newest.done_at.saturating_add(kept_us) <= sighting.at;
     if sighting.offset >= newest.offset || expired {
         return Ok(());
     }
-    // A commit that was in flight at the same time may have been applied after the newest one, even if its outcome is
-    // unknown.
+    // A commit that was in flight at the same time may have been applied after the newest one, even
+    // if its outcome is unknown.
     let beside = |c: &Commit| c.done_at >= newest.at || history.echoes(c);
-    if story.commits.iter().any(|c| c.offset == sighting.offset && c.at <= sighting.at && beside(c)) {
+    if story.commits.iter().any(|c| c.offset == sighting.offset && c.at <= sighting.at && beside(c))
+    {
         return Ok(());
     }
     Err(format!(
-        "offset {} was returned at {} us, but {} was committed at {} us, and the request was sent at {} us",
+        "offset {} was returned at {} us, but {} was committed at {} us, and the request was sent \
+         at {} us",
         sighting.offset, sighting.at, newest.offset, newest.done_at, sighting.asked_at
     ))
 }
 
-/// Checks that every record below a returned offset had been read by some member, or was to be deleted.
+/// Checks that every record below a returned offset had been read by some member, or was to be
+/// deleted.
 fn skips_nothing(story: &Story<'_>, trims: &[(u64, i64)]) -> Verdict {
     let mut polls = story.polls.iter().peekable();
     // All records below `upto` were read. `beyond` has the offsets from there on that were read.
@@ -101,7 +115,8 @@ fn skips_nothing(story: &Story<'_>, trims: &[(u64, i64)]) -> Verdict {
         while let Some(poll) = polls.next_if(|p| p.at <= sighting.at) {
             beyond.extend(poll.records.iter().map(|r| r.0).filter(|offset| *offset >= upto));
         }
-        let deleted = trims.iter().filter(|(at, _)| *at <= sighting.at).map(|(_, offset)| *offset).max();
+        let deleted =
+            trims.iter().filter(|(at, _)| *at <= sighting.at).map(|(_, offset)| *offset).max();
         upto = upto.max(deleted.unwrap_or(0));
         while let Some(first) = beyond.first().copied().filter(|first| *first <= upto) {
             beyond.pop_first();
@@ -109,7 +124,8 @@ fn skips_nothing(story: &Story<'_>, trims: &[(u64, i64)]) -> Verdict {
         }
         if sighting.offset > upto {
             return Err(format!(
-                "offset {} was returned at {} us, but no member of the group had received the records up to {upto}",
+                "offset {} was returned at {} us, but no member of the group had received the \
+                 records up to {upto}",
                 sighting.offset, sighting.at
             ));
         }
@@ -130,8 +146,8 @@ mod tests {
         commit(offset, (at, at + 1), Fate::Done(None))
     }
 
-    /// Returns a history in which a member reads records 0 to 9 at 1 us, except those in `left_out`, and in which
-    /// `offset` is returned at 50 us as the committed one.
+    /// Returns a history in which a member reads records 0 to 9 at 1 us, except those in
+    /// `left_out`, and in which `offset` is returned at 50 us as the committed one.
     fn told(commits: Vec<Commit>, left_out: &[i64], offset: i64) -> History {
         let partition = TopicPartition::new("t", 0);
         let given = (0..10).filter(|o| !left_out.contains(o)).map(|o| (o, o as u64)).collect();
@@ -161,16 +177,25 @@ mod tests {
         assert!(check(&told(vec![done(4, 10)], &[], 5)).is_err());
         assert!(check(&told(vec![done(4, 10), done(5, 60)], &[], 5)).is_err(), "offered later");
         assert!(check(&told(vec![done(4, 10)], &[], 4)).is_ok());
-        assert!(check(&told(vec![done(4, 10)], &[], 10)).is_ok(), "processed, and committed by the client");
+        assert!(
+            check(&told(vec![done(4, 10)], &[], 10)).is_ok(),
+            "processed, and committed by the client"
+        );
     }
 
     #[test]
     fn older_committed_offset_breaks_the_claim() {
         assert!(check(&told(vec![done(3, 10), done(4, 20)], &[], 3)).is_err());
         assert!(check(&told(vec![done(4, 20)], &[], -1)).is_err(), "forgotten");
-        assert!(check(&told(vec![done(3, 10), done(4, 45)], &[], 3)).is_ok(), "not done when asked");
+        assert!(
+            check(&told(vec![done(3, 10), done(4, 45)], &[], 3)).is_ok(),
+            "not done when asked"
+        );
         let beside = commit(3, (10, u64::MAX), Fate::Unknown);
-        assert!(check(&told(vec![beside, done(4, 20)], &[], 3)).is_ok(), "nobody knows when it was done");
+        assert!(
+            check(&told(vec![beside, done(4, 20)], &[], 3)).is_ok(),
+            "nobody knows when it was done"
+        );
         assert!(check(&told(vec![], &[], -1)).is_ok());
     }
 
@@ -210,7 +235,10 @@ mod tests {
         assert!(kept(29, 3).is_err(), "an older one never comes back");
         let unsent = commit(4, (45, 45), Fate::Done(None));
         let again = told(vec![done(4, 5), unsent], &[], -1);
-        assert!(check(&History { offsets_kept_us: 40, ..again }).is_ok(), "nothing was sent at 45 us");
+        assert!(
+            check(&History { offsets_kept_us: 40, ..again }).is_ok(),
+            "nothing was sent at 45 us"
+        );
     }
 
     #[test]

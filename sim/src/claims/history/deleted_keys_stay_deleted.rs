@@ -1,4 +1,5 @@
-//! H17: in a compacted topic, a deleted key does not come back, and consumers that keep up see that it was deleted.
+//! H17: in a compacted topic, a deleted key does not come back, and consumers that keep up see that
+//! it was deleted.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +12,8 @@ use crate::history::{Fate, FinalLog, History, Poll, change};
 /// The newest offset of each key.
 type Newest = BTreeMap<u64, i64>;
 
-/// Returns whether the claim has judged at least one acknowledged deletion of a key at the end of a run.
+/// Returns whether the claim has judged at least one acknowledged deletion of a key at the end of a
+/// run.
 pub fn applies(history: &History) -> bool {
     history.deletions_kept_us.iter().any(|(of, kept_us)| {
         let log = history.logs.get(of).filter(|log| is_consistent(history, log, *kept_us));
@@ -19,7 +21,8 @@ pub fn applies(history: &History) -> bool {
     })
 }
 
-/// Returns whether the final reader cannot have read a value and then missed its tombstone because it was too slow.
+/// Returns whether the final reader cannot have read a value and then missed its tombstone because
+/// it was too slow.
 fn is_consistent(history: &History, log: &FinalLog, kept_us: u64) -> bool {
     log.unreadable.is_none() && (!history.compacted_while_read || log.took_us < kept_us)
 }
@@ -27,7 +30,9 @@ fn is_consistent(history: &History, log: &FinalLog, kept_us: u64) -> bool {
 /// Checks the claim.
 pub fn check(history: &History) -> Verdict {
     for (of, kept_us) in &history.deletions_kept_us {
-        let Some(log) = history.logs.get(of).filter(|log| log.unreadable.is_none()) else { continue };
+        let Some(log) = history.logs.get(of).filter(|log| log.unreadable.is_none()) else {
+            continue;
+        };
         let there = newest(log.records.iter().map(|(offset, number, _)| (*offset, *number)));
         let deletions = deletions(history, of, log);
         let tombstones = tombstones(history, log);
@@ -42,16 +47,22 @@ pub fn check(history: &History) -> Verdict {
             let read = newest(polls.iter().flat_map(|poll| poll.records.iter().copied()));
             let passed = |offset| polls.iter().find(|poll| poll.next > offset).map(|poll| poll.at);
             let timely = deletions.iter().filter(|(_, deletion)| {
-                deletion.is_last && passed(deletion.offset).is_some_and(|at| at < deletion.sent_at + kept_us)
+                deletion.is_last
+                    && passed(deletion.offset).is_some_and(|at| at < deletion.sent_at + kept_us)
             });
-            // Each replica removes tombstones by itself, so a late consumer may have read from one that was earlier.
+            // Each replica removes tombstones by itself, so a late consumer may have read from one
+            // that was earlier.
             let may_miss = |offset: &i64, at: u64| {
                 history.several
-                    && history.cleaned_at.get(&(of.partition, *offset)).is_some_and(|removed| *removed <= at)
+                    && history
+                        .cleaned_at
+                        .get(&(of.partition, *offset))
+                        .is_some_and(|removed| *removed <= at)
                     && tombstones.get(offset).is_some_and(|sent_at| at >= sent_at + kept_us)
             };
-            let must_see =
-                there.iter().filter(|(_, offset)| passed(**offset).is_some_and(|at| !may_miss(offset, at)));
+            let must_see = there
+                .iter()
+                .filter(|(_, offset)| passed(**offset).is_some_and(|at| !may_miss(offset, at)));
             let must_see = must_see.map(|(key, offset)| (*key, *offset));
             agrees(&read, must_see.chain(timely.map(|(key, deletion)| (*key, deletion.offset))))
                 .map_err(|why| format!("{of}: user {user} {why}"))?;
@@ -69,7 +80,8 @@ struct Deletion {
     is_last: bool,
 }
 
-/// Returns the newest acknowledged deletion of each key, unless retention or DeleteRecords has removed it.
+/// Returns the newest acknowledged deletion of each key, unless retention or DeleteRecords has
+/// removed it.
 fn deletions(history: &History, of: &TopicPartition, log: &FinalLog) -> BTreeMap<u64, Deletion> {
     let mut deletions: BTreeMap<u64, Deletion> = BTreeMap::new();
     let mut last: Newest = BTreeMap::new();
@@ -82,11 +94,16 @@ fn deletions(history: &History, of: &TopicPartition, log: &FinalLog) -> BTreeMap
         };
         let newest = last.entry(key).or_insert(offset);
         *newest = offset.max(*newest);
-        if deletes && offset < i64::MAX && deletions.get(&key).is_none_or(|other| other.offset < offset) {
+        if deletes
+            && offset < i64::MAX
+            && deletions.get(&key).is_none_or(|other| other.offset < offset)
+        {
             deletions.insert(key, Deletion { offset, sent_at: sent.at, is_last: false });
         }
     }
-    deletions.iter_mut().for_each(|(key, deletion)| deletion.is_last = last[key] == deletion.offset);
+    deletions
+        .iter_mut()
+        .for_each(|(key, deletion)| deletion.is_last = last[key] == deletion.offset);
     deletions.retain(|_, deletion| deletion.offset >= log.start);
     deletions
 }
@@ -105,13 +122,15 @@ fn newest(records: impl Iterator<Item = (i64, u64)>) -> Newest {
     records.map(|(offset, number)| (change(number).0, offset)).collect()
 }
 
-/// Checks that a log has no record of a key that is older than the key's deletion, unless a newer one follows.
+/// Checks that a log has no record of a key that is older than the key's deletion, unless a newer
+/// one follows.
 fn stay_deleted(there: &Newest, deletions: &BTreeMap<u64, Deletion>) -> Verdict {
     for (key, deletion) in deletions {
         match there.get(key) {
             Some(offset) if *offset < deletion.offset => {
                 return Err(format!(
-                    "key {key} is back with the record at offset {offset}, although it was deleted at offset {}",
+                    "key {key} is back with the record at offset {offset}, although it was \
+                     deleted at offset {}",
                     deletion.offset
                 ));
             }
@@ -127,7 +146,8 @@ fn agrees(read: &Newest, must_see: impl Iterator<Item = (u64, i64)>) -> Verdict 
     for (key, offset) in must_see {
         if let Some(seen) = read.get(&key).filter(|seen| **seen < offset) {
             return Err(format!(
-                "has read offset {seen} of key {key}, and has passed offset {offset} without seeing the newer record there"
+                "has read offset {seen} of key {key}, and has passed offset {offset} without \
+                 seeing the newer record there"
             ));
         }
     }
@@ -147,8 +167,8 @@ mod tests {
         (value, deletion.expect("a deletion"))
     }
 
-    /// Returns a history in which a value was written at offset 0 and its key was deleted at offset 1, and then `left`
-    /// was in the log.
+    /// Returns a history in which a value was written at offset 0 and its key was deleted at offset
+    /// 1, and then `left` was in the log.
     fn history(left: &[(i64, u64)]) -> History {
         let of = TopicPartition::new(COMPACTED, 0);
         let (value, deletion) = value_and_deletion();
@@ -160,7 +180,8 @@ mod tests {
             };
             Sent { partition: of.clone(), ..sent(fate) }
         };
-        let mut history = History { sends: (0..=deletion).map(one).collect(), ..History::default() };
+        let mut history =
+            History { sends: (0..=deletion).map(one).collect(), ..History::default() };
         history.deletions_kept_us.insert(of.clone(), 100);
         history.logs.insert(of, log(0, left));
         history
@@ -194,7 +215,10 @@ mod tests {
         assert!(reads(&[], &[(0, value)], 100).is_ok());
         assert!(reads(&[], &[], 99).is_ok(), "it has seen nothing of the key");
         assert!(reads(&[], &[(0, value), (1, deletion)], 99).is_ok());
-        assert!(reads(&[(1, deletion)], &[(0, value)], 100).is_err(), "the deletion is still there");
+        assert!(
+            reads(&[(1, deletion)], &[(0, value)], 100).is_err(),
+            "the deletion is still there"
+        );
     }
 
     #[test]
@@ -203,10 +227,16 @@ mod tests {
         let passes = |left: u64, at, removed_at| {
             let partition = TopicPartition::new(COMPACTED, 0);
             let records = vec![(0, value)];
-            let poll = Poll { by: (2, 0), group: None, run: 0, partition, at, records, next: 2, end: 2 };
+            let poll =
+                Poll { by: (2, 0), group: None, run: 0, partition, at, records, next: 2, end: 2 };
             let cleaned_at = [((0, 1), removed_at)].into();
 
-            check(&History { polls: vec![poll], several: true, cleaned_at, ..history(&[(1, left)]) })
+            check(&History {
+                polls: vec![poll],
+                several: true,
+                cleaned_at,
+                ..history(&[(1, left)])
+            })
         };
 
         assert!(passes(deletion, 100, 100).is_ok());

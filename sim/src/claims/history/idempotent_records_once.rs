@@ -1,4 +1,5 @@
-//! H5: a record of an idempotent producer is in the log exactly once. A record whose delivery failed is not in the log.
+//! H5: a record of an idempotent producer is in the log exactly once. A record whose delivery
+//! failed is not in the log.
 
 use std::collections::BTreeMap;
 

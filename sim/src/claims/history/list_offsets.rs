@@ -1,5 +1,5 @@
-//! H10: offsets that ListOffsets returns match the records that were acknowledged, returned and deleted before, and the log at the end of
-//! the run.
+//! H10: offsets that ListOffsets returns match the records that were acknowledged, returned and
+//! deleted before, and the log at the end of the run.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +21,8 @@ pub fn check(history: &History) -> Verdict {
     for (of, lookups) in by_partition {
         let known = Known::of(history, of);
         for lookup in lookups {
-            // As in Kafka, a leader that was deposed and does not know it yet returns outdated offsets.
+            // As in Kafka, a leader that was deposed and does not know it yet returns outdated
+            // offsets.
             if history.deposed_listed.iter().any(|at| (lookup.asked_at..=lookup.at).contains(at)) {
                 continue;
             }
@@ -51,22 +52,26 @@ fn starts_as_told(history: &History) -> Verdict {
         if whole {
             Ok(())
         } else {
-            Err(format!("{of} starts at {} in the end, but the broker had returned {deleted}", log.start))
+            Err(format!(
+                "{of} starts at {} in the end, but the broker had returned {deleted}",
+                log.start
+            ))
         }
     })
 }
 
-/// What clients knew of a partition, and when they learned it. Each list is in order of time, and its values never
-/// fall.
+/// What clients knew of a partition, and when they learned it. Each list is in order of time, and
+/// its values never fall.
 struct Known<'a> {
-    /// Lower bounds of the latest offset: the offset after an acknowledged or read record, or an end that was returned.
+    /// Lower bounds of the latest offset: the offset after an acknowledged or read record, or an
+    /// end that was returned.
     ends: Vec<(u64, i64)>,
     /// Log start offsets that completed deletions returned.
     starts: Vec<(u64, i64)>,
     /// Offsets below which records were to be deleted, with the time of the request.
     wanted: Vec<(u64, i64)>,
-    /// For each record of the final log: its offset, and the time by which it and all records before it had been handed
-    /// to their clients.
+    /// For each record of the final log: its offset, and the time by which it and all records
+    /// before it had been handed to their clients.
     sent: Vec<(i64, u64)>,
     log: Option<&'a FinalLog>,
 }
@@ -78,11 +83,12 @@ impl<'a> Known<'a> {
             Fate::Done(Some(offset)) => Some((s.done_at, offset + 1)),
             _ => None,
         });
-        let read = history.polls.iter().filter(|p| p.partition == *of).map(|p| (p.at, p.end.max(p.next)));
+        let read =
+            history.polls.iter().filter(|p| p.partition == *of).map(|p| (p.at, p.end.max(p.next)));
         let told = history.lookups.iter().filter(|l| l.partition == *of && l.what == LATEST);
         let told = told.map(|l| (l.at, l.found.0));
-        // Only completed deletions count. While a deletion is in flight, its log start offset is promised to nobody: it
-        // may be different after a crash.
+        // Only completed deletions count. While a deletion is in flight, its log start offset is
+        // promised to nobody: it may be different after a crash.
         let trims = || history.trims.iter().filter(|t| t.partition == *of);
         let trimmed = trims().filter_map(|t| match t.fate {
             Fate::Done(Some(start)) => Some((t.done_at, start)),
@@ -115,9 +121,9 @@ impl<'a> Known<'a> {
         }
         let last = self.sent.partition_point(|(offset, _)| *offset < lookup.found.0);
         match self.sent[..last].last() {
-            Some((offset, at)) if *at > lookup.at => {
-                Err(format!("what lies at or below {offset} was handed to its client at {at} us only"))
-            }
+            Some((offset, at)) if *at > lookup.at => Err(format!(
+                "what lies at or below {offset} was handed to its client at {at} us only"
+            )),
             _ => Ok(()),
         }
     }
@@ -127,21 +133,27 @@ impl<'a> Known<'a> {
         let most = before(&self.wanted, lookup.at + 1).unwrap_or(0).max(0);
         match lookup.found.0 {
             found if found < least => Err(format!("{least} was the start already")),
-            found if found > most => Err(format!("no client asked to delete records from {most} on")),
+            found if found > most => {
+                Err(format!("no client asked to delete records from {most} on"))
+            }
             _ => Ok(()),
         }
     }
 
-    /// Checks that a lookup of the maximum timestamp finds one of the records that had it at the time (KIP-734).
+    /// Checks that a lookup of the maximum timestamp finds one of the records that had it at the
+    /// time (KIP-734).
     fn latest_time(&self, history: &History, lookup: &OffsetLookup) -> Verdict {
         let Some(log) = self.log else { return Ok(()) };
         let (offset, timestamp) = lookup.found;
-        if let Some((_, _, time)) = log.records.iter().find(|r| r.0 == offset).filter(|r| r.2 != timestamp) {
+        if let Some((_, _, time)) =
+            log.records.iter().find(|r| r.0 == offset).filter(|r| r.2 != timestamp)
+        {
             return Err(format!("the record there has time {time}"));
         }
         let deleted = before(&self.wanted, lookup.at + 1).unwrap_or(0);
         for (at, number, time) in log.records.iter().skip_while(|r| r.0 < deleted) {
-            if (offset < 0 || *time > timestamp) && is_acknowledged(history, (*at, *number), lookup.asked_at)
+            if (offset < 0 || *time > timestamp)
+                && is_acknowledged(history, (*at, *number), lookup.asked_at)
             {
                 return Err(format!("offset {at} has time {time}"));
             }
@@ -156,7 +168,8 @@ impl<'a> Known<'a> {
             return Err("the record's time is before".into());
         }
         let Some(log) = self.log else { return Ok(()) };
-        // Records that were to be deleted by then need not be found, even if a crash has brought them back since.
+        // Records that were to be deleted by then need not be found, even if a crash has brought
+        // them back since.
         let deleted = before(&self.wanted, lookup.at + 1).unwrap_or(0);
         for (at, number, time) in log.records.iter().skip_while(|r| r.0 < deleted) {
             if Some(*at) == found && *time != timestamp {
@@ -169,12 +182,16 @@ impl<'a> Known<'a> {
             }
         }
         let end = log.records.last().map_or(log.start, |r| r.0 + 1);
-        if found.is_some_and(|found| found >= end) { Err(format!("the log ends at {end}")) } else { Ok(()) }
+        if found.is_some_and(|found| found >= end) {
+            Err(format!("the log ends at {end}"))
+        } else {
+            Ok(())
+        }
     }
 }
 
-/// Returns true if a record must have been in the log at this offset at a moment. A producer that is not idempotent may
-/// write a record again, long after another copy of it was acknowledged.
+/// Returns true if a record must have been in the log at this offset at a moment. A producer that
+/// is not idempotent may write a record again, long after another copy of it was acknowledged.
 fn is_acknowledged(history: &History, (offset, number): (i64, u64), at: u64) -> bool {
     let sent = &history.sends[number as usize];
     let is_it = matches!(sent.fate, Fate::Done(told) if told.is_none_or(|told| told == offset));
@@ -203,8 +220,8 @@ mod tests {
     use crate::claims::history::tests::{log, sent};
     use crate::history::{Sent, Trim};
 
-    /// Returns a history with one lookup and two records. The first record has time 10 and was acknowledged at 5 us,
-    /// the second has time 20 and was acknowledged at 9 us.
+    /// Returns a history with one lookup and two records. The first record has time 10 and was
+    /// acknowledged at 5 us, the second has time 20 and was acknowledged at 9 us.
     fn history(what: i64, found: (i64, i64), (asked_at, at): (u64, u64)) -> History {
         let partition = sent(Fate::Open).partition;
         let record = |offset, timestamp, at, done_at| Sent {
@@ -239,8 +256,9 @@ mod tests {
 
     #[test]
     fn wrong_start_offset_breaks_the_claim() {
-        let asked =
-            |found, trims: Vec<Trim>| check(&History { trims, ..history(EARLIEST, (found, -1), (20, 21)) });
+        let asked = |found, trims: Vec<Trim>| {
+            check(&History { trims, ..history(EARLIEST, (found, -1), (20, 21)) })
+        };
         assert!(asked(1, vec![]).is_err(), "nobody wanted it");
         assert!(asked(0, vec![trim(1, (3, 4), Fate::Done(Some(1)))]).is_err(), "it was done");
         assert!(asked(0, vec![trim(1, (3, 4), Fate::Unknown)]).is_ok());
@@ -250,7 +268,10 @@ mod tests {
     #[test]
     fn deleted_record_at_the_end_breaks_the_claim() {
         let ended = |fate| {
-            check(&History { trims: vec![trim(1, (30, 31), fate)], ..history(LATEST, (2, -1), (20, 21)) })
+            check(&History {
+                trims: vec![trim(1, (30, 31), fate)],
+                ..history(LATEST, (2, -1), (20, 21))
+            })
         };
         assert!(ended(Fate::Done(Some(1))).is_err(), "it came back");
         assert!(ended(Fate::Done(Some(0))).is_ok() && ended(Fate::Unknown).is_ok());
@@ -258,7 +279,8 @@ mod tests {
 
     #[test]
     fn deposed_leader_may_return_older_offsets() {
-        let told = |deposed_listed| check(&History { deposed_listed, ..history(LATEST, (0, -1), (6, 8)) });
+        let told =
+            |deposed_listed| check(&History { deposed_listed, ..history(LATEST, (0, -1), (6, 8)) });
         assert!(told(vec![7]).is_ok());
         assert!(told(vec![5, 9]).is_err(), "it told something before or after");
     }
@@ -273,10 +295,16 @@ mod tests {
         assert!(check(&history(15, (-1, -1), (8, 8))).is_ok(), "it was not acknowledged yet");
         assert!(check(&history(21, (-1, -1), (20, 21))).is_ok());
         assert!(check(&history(LATEST_TIME, (0, 10), (20, 21))).is_err(), "a later time is there");
-        assert!(check(&history(LATEST_TIME, (0, 10), (8, 8))).is_ok(), "it was not acknowledged yet");
+        assert!(
+            check(&history(LATEST_TIME, (0, 10), (8, 8))).is_ok(),
+            "it was not acknowledged yet"
+        );
         assert!(check(&history(LATEST_TIME, (1, 20), (20, 21))).is_ok());
         assert!(check(&history(LATEST_TIME, (1, 19), (20, 21))).is_err(), "a wrong time");
-        assert!(check(&history(LATEST_TIME, (-1, -1), (20, 21))).is_err(), "none, but there is one");
+        assert!(
+            check(&history(LATEST_TIME, (-1, -1), (20, 21))).is_err(),
+            "none, but there is one"
+        );
         let mut again = history(LATEST_TIME, (0, 10), (20, 21));
         again.sends[1].fate = Fate::Done(Some(7));
         assert!(check(&again).is_ok(), "this copy of the record may be later");

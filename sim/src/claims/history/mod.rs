@@ -1,4 +1,5 @@
-//! Claims about histories: what must be true of everything that clients did and saw, checked at the end of a run.
+//! Claims about histories: what must be true of everything that clients did and saw, checked at the
+//! end of a run.
 
 pub mod acknowledged_records_stay;
 pub mod altered_configs_stay;
@@ -29,7 +30,11 @@ pub struct HistoryClaim {
 
 /// All claims about histories.
 pub const ALL: [HistoryClaim; 15] = [
-    HistoryClaim { id: "H8", says: "what is read is what was written", check: records_unchanged::check },
+    HistoryClaim {
+        id: "H8",
+        says: "what is read is what was written",
+        check: records_unchanged::check,
+    },
     HistoryClaim {
         id: "H1",
         says: "an acknowledged record is never lost",

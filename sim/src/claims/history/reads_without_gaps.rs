@@ -1,4 +1,5 @@
-//! H9: every consumer reads a partition in order of offsets, without gaps, and reads the same records as the others.
+//! H9: every consumer reads a partition in order of offsets, without gaps, and reads the same
+//! records as the others.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,11 +19,12 @@ pub fn check(history: &History) -> Verdict {
         for (offset, number, _) in &log.records {
             seen.insert((of, *offset), *number);
         }
-        // The markers of transactions take offsets, and no client sees them. In the compacted ledger, a record that the
-        // progress probe has sent twice supersedes its first copy.
+        // The markers of transactions take offsets, and no client sees them. In the compacted
+        // ledger, a record that the progress probe has sent twice supersedes its first copy.
         let may_skip =
             is_compacted(of) || transactional.contains(&of.topic) || &*of.topic == COMPACTED_LEDGER;
-        in_order(log.records.iter().map(|r| r.0), may_skip).map_err(|why| format!("{of}: {why}"))?;
+        in_order(log.records.iter().map(|r| r.0), may_skip)
+            .map_err(|why| format!("{of}: {why}"))?;
     }
     let mut last: BTreeMap<(usize, u64, u64, &TopicPartition), i64> = BTreeMap::new();
     for poll in &history.polls {
@@ -43,7 +45,8 @@ pub fn check(history: &History) -> Verdict {
     Ok(())
 }
 
-/// Checks that a poll has no gaps, and continues where the previous poll of the same reader and run ended.
+/// Checks that a poll has no gaps, and continues where the previous poll of the same reader and run
+/// ended.
 fn follows(poll: &Poll, before: Option<i64>) -> Verdict {
     let of = format!("{} as user {:?} reads it", poll.partition, poll.by);
     let offsets = poll.records.iter().map(|r| r.0);

@@ -1,4 +1,5 @@
-//! H7: the records of a producer are in a partition in the order in which they were sent, if it is idempotent or has one batch in flight.
+//! H7: the records of a producer are in a partition in the order in which they were sent, if it is
+//! idempotent or has one batch in flight.
 
 use std::collections::BTreeMap;
 
@@ -14,9 +15,12 @@ pub fn check(history: &History) -> Verdict {
             if !is_in_order(sent) {
                 continue;
             }
-            if let Some((before, at)) = last.insert(sent.by, (*number, *offset)).filter(|(b, _)| b > number) {
+            if let Some((before, at)) =
+                last.insert(sent.by, (*number, *offset)).filter(|(b, _)| b > number)
+            {
                 return Err(format!(
-                    "{of}: record {number} of user {:?} is at offset {offset}, behind {before} at {at}, which it sent later",
+                    "{of}: record {number} of user {:?} is at offset {offset}, behind {before} at \
+                     {at}, which it sent later",
                     sent.by
                 ));
             }
@@ -25,9 +29,9 @@ pub fn check(history: &History) -> Verdict {
     Ok(())
 }
 
-/// Returns true if this record must be in the order in which it was sent. Without idempotence, a record that timed out
-/// may still be in flight on the closed connection while later records use the next one, so nothing is promised about
-/// its place. With acks=0 this is true of every record.
+/// Returns true if this record must be in the order in which it was sent. Without idempotence, a
+/// record that timed out may still be in flight on the closed connection while later records use
+/// the next one, so nothing is promised about its place. With acks=0 this is true of every record.
 fn is_in_order(sent: &Sent) -> bool {
     let is_alone = sent.in_flight == 1 && !sent.repeats && sent.acks != 0;
     sent.idempotent || is_alone && matches!(sent.fate, Fate::Done(_))

@@ -1,4 +1,5 @@
-//! H8: key, value, headers, timestamp, topic and partition of every record that is read are those that were written.
+//! H8: key, value, headers, timestamp, topic and partition of every record that is read are those
+//! that were written.
 
 use crate::claims::Verdict;
 use crate::history::History;
@@ -18,6 +19,8 @@ mod tests {
     #[test]
     fn record_that_was_never_written_breaks_the_claim() {
         assert!(check(&History::default()).is_ok());
-        assert!(check(&History { garbled: vec!["t-0 offset 3".into()], ..History::default() }).is_err());
+        assert!(
+            check(&History { garbled: vec!["t-0 offset 3".into()], ..History::default() }).is_err()
+        );
     }
 }

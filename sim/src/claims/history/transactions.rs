@@ -1,5 +1,5 @@
-//! H2, H3 and H6: what transactions guarantee to consumers with `read_committed`, and to the groups whose offsets they
-//! commit.
+//! H2, H3 and H6: what transactions guarantee to consumers with `read_committed`, and to the groups
+//! whose offsets they commit.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,9 +8,10 @@ use quipu_core::cluster::topic_names::{GROUP_OFFSETS, TRANSACTION_STATE};
 use crate::claims::Verdict;
 use crate::history::{CommittedRead, Fate, History, Transaction};
 
-/// H2: all records of a committed transaction are visible, and none of any other. If the outcome is unknown, all are
-/// visible or none. An impaired partition excuses its own records. It may also keep a transaction open for good, so in
-/// such a run the other partitions need to show records only up to their last visible one.
+/// H2: all records of a committed transaction are visible, and none of any other. If the outcome is
+/// unknown, all are visible or none. An impaired partition excuses its own records. It may also
+/// keep a transaction open for good, so in such a run the other partitions need to show records
+/// only up to their last visible one.
 pub fn are_atomic(history: &History) -> Verdict {
     if history.is_topic_impaired(TRANSACTION_STATE) {
         return Ok(());
@@ -43,18 +44,22 @@ pub fn are_atomic(history: &History) -> Verdict {
 
 /// H3: no record is read before its commit is requested, and none is read twice.
 ///
-/// This also excludes cycles of transactions that read what the others write (G1c): each of them would have to request
-/// its commit before the next one reads, and so before its own reads.
+/// This also excludes cycles of transactions that read what the others write (G1c): each of them
+/// would have to request its commit before the next one reads, and so before its own reads.
 pub fn only_committed_is_read(history: &History) -> Verdict {
     let mut commits_at: BTreeMap<u64, Option<u64>> = BTreeMap::new();
     for transaction in &history.transactions {
-        commits_at.extend(transaction.records.iter().map(|number| (*number, transaction.commits_at)));
+        commits_at
+            .extend(transaction.records.iter().map(|number| (*number, transaction.commits_at)));
     }
     let mut read = BTreeSet::new();
     for one in &history.committed_reads {
         let Some(commits_at) = commits_at.get(&one.number) else { continue };
         if commits_at.is_none_or(|at| at > one.at) && !may_share_later_commit(history, one) {
-            return Err(format!("record {} was read at {} µs, before its commit", one.number, one.at));
+            return Err(format!(
+                "record {} was read at {} µs, before its commit",
+                one.number, one.at
+            ));
         }
         if !read.insert((one.by, one.number)) && is_intact(history, one.number) {
             return Err(format!("user {} has read record {} twice", one.by, one.number));
@@ -63,10 +68,12 @@ pub fn only_committed_is_read(history: &History) -> Verdict {
     Ok(())
 }
 
-/// Returns whether the coordinator may have lost a record's transaction, and a later one of the same id has written to
-/// the record's partition and asked to commit. Its marker ends all of that producer's open records there.
+/// Returns whether the coordinator may have lost a record's transaction, and a later one of the
+/// same id has written to the record's partition and asked to commit. Its marker ends all of that
+/// producer's open records there.
 fn may_share_later_commit(history: &History, read: &CommittedRead) -> bool {
-    let mut transactions = history.transactions.iter().skip_while(|one| !one.records.contains(&read.number));
+    let mut transactions =
+        history.transactions.iter().skip_while(|one| !one.records.contains(&read.number));
     let Some(own) = transactions.next() else { return false };
 
     let partition_of = |number: u64| history.sends.get(number as usize).map(|sent| &sent.partition);
@@ -76,11 +83,12 @@ fn may_share_later_commit(history: &History, read: &CommittedRead) -> bool {
             && later.records.iter().any(|number| partition_of(*number) == partition_of(read.number))
     };
 
-    (history.lost_metadata || history.lost_coordinators.contains(&own.id)) && transactions.any(ends_it)
+    (history.lost_metadata || history.lost_coordinators.contains(&own.id))
+        && transactions.any(ends_it)
 }
 
-/// H6: the committed transactions of a transactional id process all inputs once, in order. Every transaction begins where
-/// a committed one has ended.
+/// H6: the committed transactions of a transactional id process all inputs once, in order. Every
+/// transaction begins where a committed one has ended.
 pub fn inputs_are_processed_once(history: &History) -> Verdict {
     if is_excused(history) || !keeps_offsets(history) {
         return Ok(());
@@ -111,20 +119,23 @@ fn visible(history: &History) -> BTreeSet<u64> {
     history.committed_reads.iter().map(|read| read.number).collect()
 }
 
-/// Returns the records up to the last visible one of each partition. A transaction that waits for an impaired partition
-/// may keep consumers from reading further, in all of its partitions.
+/// Returns the records up to the last visible one of each partition. A transaction that waits for
+/// an impaired partition may keep consumers from reading further, in all of its partitions.
 fn passed(history: &History, visible: &BTreeSet<u64>) -> BTreeSet<u64> {
     let newest_first =
         history.logs.values().map(|log| log.records.iter().rev().map(|(_, number, _)| *number));
 
-    newest_first.flat_map(|numbers| numbers.skip_while(|number| !visible.contains(number))).collect()
+    newest_first
+        .flat_map(|numbers| numbers.skip_while(|number| !visible.contains(number)))
+        .collect()
 }
 
 fn is_intact(history: &History, number: u64) -> bool {
     history.sends.get(number as usize).is_none_or(|sent| !history.is_impaired(&sent.partition))
 }
 
-/// Returns whether records, offsets or the state of transactions were left without an intact replica.
+/// Returns whether records, offsets or the state of transactions were left without an intact
+/// replica.
 pub fn is_excused(history: &History) -> bool {
     let records = history.transactions.iter().flat_map(|transaction| &transaction.records);
     let mut written = records.filter_map(|number| history.sends.get(*number as usize));
@@ -146,8 +157,8 @@ mod tests {
     use crate::claims::history::tests::{log, sent};
     use crate::history::Sent;
 
-    /// Returns a history with transactions of two records each, given by outcome and time of the commit, and with reads
-    /// at time 5.
+    /// Returns a history with transactions of two records each, given by outcome and time of the
+    /// commit, and with reads at time 5.
     fn history(transactions: &[(Fate, Option<u64>)], reads: &[u64]) -> History {
         let transaction = |(nth, (fate, commits_at)): (usize, &(Fate, Option<u64>))| {
             let first = nth as u64 * 2;
@@ -174,10 +185,12 @@ mod tests {
         assert!(are_atomic(&history(&[(Fate::Unknown, Some(4))], &[1])).is_err());
     }
 
-    /// Returns the same history, with the even records in an intact partition and the odd ones in an impaired one.
+    /// Returns the same history, with the even records in an intact partition and the odd ones in
+    /// an impaired one.
     fn half_impaired(mut history: History) -> History {
         let [intact, impaired] = [0, 1].map(|index| TopicPartition::new("t", index));
-        let sent_to = |partition: &TopicPartition| Sent { partition: partition.clone(), ..sent(Fate::Open) };
+        let sent_to =
+            |partition: &TopicPartition| Sent { partition: partition.clone(), ..sent(Fate::Open) };
 
         history.sends = [&intact, &impaired, &intact, &impaired].map(sent_to).into();
         history.logs.insert(intact, log(0, &[(0, 0), (2, 2)]));
@@ -224,7 +237,8 @@ mod tests {
         assert!(!holds(history(&[COMMITTED, open], &[2]), "p"));
 
         let mut elsewhere = history(&[open, COMMITTED], &[0]);
-        let sent_to = |index| Sent { partition: TopicPartition::new("t", index), ..sent(Fate::Open) };
+        let sent_to =
+            |index| Sent { partition: TopicPartition::new("t", index), ..sent(Fate::Open) };
         elsewhere.sends = [0, 0, 1, 1].map(sent_to).into();
         assert!(!holds(elsewhere, "p"));
     }

@@ -1,5 +1,5 @@
-//! H15: whatever other clients send, well-behaved clients are answered in the end, and no other client can act in their
-//! name.
+//! H15: whatever other clients send, well-behaved clients are answered in the end, and no other
+//! client can act in their name.
 
 use std::collections::BTreeSet;
 
@@ -8,10 +8,11 @@ use quipu_core::cluster::topic_names::{GROUP_OFFSETS, TRANSACTION_STATE};
 use crate::claims::Verdict;
 use crate::history::{Fate, History, Sent};
 
-/// Checks the claim. That the well-behaved clients lose nothing is for the other claims to check: they get the same
-/// history.
+/// Checks the claim. That the well-behaved clients lose nothing is for the other claims to check:
+/// they get the same history.
 pub fn check(history: &History) -> Verdict {
-    // A damaged disk may be left with an older generation of a group, whose members are then accepted.
+    // A damaged disk may be left with an older generation of a group, whose members are then
+    // accepted.
     if history.is_topic_impaired(GROUP_OFFSETS) {
         return Ok(());
     }
@@ -20,7 +21,8 @@ pub fn check(history: &History) -> Verdict {
     if let Some(words) = history.trespasses.iter().chain(fenced.map(|write| &write.words)).next() {
         return Err(format!("{words} was accepted, but had to be refused"));
     }
-    // The outcome of requests that were in flight when their client's process was killed stays unknown.
+    // The outcome of requests that were in flight when their client's process was killed stays
+    // unknown.
     let last = |by: (usize, u64)| history.lives.get(&by.0) == Some(&by.1);
     // A client that also writes to an impaired partition may wait for that one.
     let impaired = history.sends.iter().filter(|sent| history.is_impaired(&sent.partition));
@@ -34,7 +36,9 @@ pub fn check(history: &History) -> Verdict {
 
     let is_unanswered =
         |sent: &Sent| sent.fate == Fate::Open && last(sent.by) && !held_up.contains(&sent.by.0);
-    if let Some((number, sent)) = history.sends.iter().enumerate().find(|(_, sent)| is_unanswered(sent)) {
+    if let Some((number, sent)) =
+        history.sends.iter().enumerate().find(|(_, sent)| is_unanswered(sent))
+    {
         return Err(format!("record {number} of user {:?} has no reported result", sent.by));
     }
     Ok(())
@@ -48,24 +52,32 @@ mod tests {
 
     #[test]
     fn accepted_forgery_breaks_the_claim() {
-        assert!(check(&History { trespasses: vec!["a commit".into()], ..History::default() }).is_err());
-        let open = History { sends: vec![sent(Fate::Open)], lives: [(1, 0)].into(), ..History::default() };
+        assert!(
+            check(&History { trespasses: vec!["a commit".into()], ..History::default() }).is_err()
+        );
+        let open =
+            History { sends: vec![sent(Fate::Open)], lives: [(1, 0)].into(), ..History::default() };
         assert!(check(&open).is_err());
     }
 
     #[test]
     fn killed_client_may_leave_requests_open() {
-        let killed = History { sends: vec![sent(Fate::Open)], lives: [(1, 1)].into(), ..History::default() };
+        let killed =
+            History { sends: vec![sent(Fate::Open)], lives: [(1, 1)].into(), ..History::default() };
         assert!(check(&killed).is_ok());
-        let unknown =
-            History { sends: vec![sent(Fate::Unknown)], lives: [(1, 0)].into(), ..History::default() };
+        let unknown = History {
+            sends: vec![sent(Fate::Unknown)],
+            lives: [(1, 0)].into(),
+            ..History::default()
+        };
         assert!(check(&unknown).is_ok());
     }
 
     #[test]
     fn older_epoch_may_write_only_if_the_newer_one_may_be_lost() {
         let partition = sent(Fate::Open).partition;
-        let write = FencedWrite { partition: partition.clone(), fenced_at: 5, words: "a record".into() };
+        let write =
+            FencedWrite { partition: partition.clone(), fenced_at: 5, words: "a record".into() };
         let mut history = History { fenced_writes: vec![write], ..History::default() };
         assert!(check(&history).is_err());
 

@@ -6,7 +6,8 @@ use crate::history::{History, Trim};
 /// Checks the claim.
 pub fn check(history: &History) -> Verdict {
     let asked_for = |gone: &Trim| {
-        let all = |trim: &&Trim| trim.is_asked && trim.partition == gone.partition && trim.at <= gone.at;
+        let all =
+            |trim: &&Trim| trim.is_asked && trim.partition == gone.partition && trim.at <= gone.at;
         history.trims.iter().filter(all).any(|trim| trim.offset < 0 || trim.offset >= gone.offset)
     };
     let by_age = |trim: &&Trim| !trim.is_asked && history.keeps.contains(&*trim.partition.topic);
@@ -14,7 +15,8 @@ pub fn check(history: &History) -> Verdict {
         Some(gone) if history.has_wrong_clock => {
             let (of, offset, at) = (&gone.partition, gone.offset, gone.at);
             Err(format!(
-                "{of}: the records below {offset} were removed at {at} us, but no client asked for it"
+                "{of}: the records below {offset} were removed at {at} us, but no client asked \
+                 for it"
             ))
         }
         _ => Ok(()),

@@ -10,8 +10,13 @@ pub(crate) const CLAIM: Named = ("B1", "the bytes that wait for a disk are bound
 
 /// Checks the backlog of a broker.
 pub(crate) fn check(bounds: &Bounds, bytes: usize) -> Verdict {
-    // The last request may pass the limit. A follower that stops fetching still gets two backlogs in its windows.
+    // The last request may pass the limit. A follower that stops fetching still gets two backlogs
+    // in its windows.
     let most = bounds.disk_backlog_bytes + 2 * REQUEST_BYTES + 3 * bounds.follower_backlog_bytes;
 
-    if bytes <= most { Ok(()) } else { Err(format!("{bytes} bytes wait for a disk, and {most} may")) }
+    if bytes <= most {
+        Ok(())
+    } else {
+        Err(format!("{bytes} bytes wait for a disk, and {most} may"))
+    }
 }

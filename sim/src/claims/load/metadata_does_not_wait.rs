@@ -1,4 +1,5 @@
-//! B7: votes and appends to the metadata log are stored within a few syncs, however many records wait for the disk.
+//! B7: votes and appends to the metadata log are stored within a few syncs, however many records
+//! wait for the disk.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -16,7 +17,8 @@ use crate::watch::Scene;
 
 /// The syncs of the round under way and of the next one, if both have a checkpoint or a truncation.
 const SYNCS: u64 = 16;
-/// The bytes that these rounds may write for each partition: its changes, and its entries in recovery points.
+/// The bytes that these rounds may write for each partition: its changes, and its entries in
+/// recovery points.
 const BYTES_A_PARTITION: u64 = 600;
 /// The time that they take besides, in microseconds.
 const OTHER_US: u64 = 50_000;

@@ -1,5 +1,6 @@
-//! The claims about a cluster under heavy load. They apply to plans with [`Expectations`](crate::plan::costs::Expectations),
-//! in which only costs take time. Those about the whole cluster are in `world/load_checks.rs`.
+//! The claims about a cluster under heavy load. They apply to plans with
+//! [`Expectations`](crate::plan::costs::Expectations), in which only costs take time. Those about
+//! the whole cluster are in `world/load_checks.rs`.
 
 pub(crate) mod bounded_backlog;
 pub(crate) mod metadata_does_not_wait;

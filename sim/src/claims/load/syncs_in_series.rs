@@ -1,4 +1,5 @@
-//! B5: a round costs a constant number of syncs in series, however many logs it writes, rolls, trims, truncates or creates.
+//! B5: a round costs a constant number of syncs in series, however many logs it writes, rolls,
+//! trims, truncates or creates.
 
 use quipu_core::ids::Mark;
 use quipu_core::storage::ops::StoreOp;

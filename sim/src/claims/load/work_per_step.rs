@@ -1,7 +1,9 @@
-//! B6: the work of a step is in proportion to what it receives and causes, and not to the partitions of the broker.
+//! B6: the work of a step is in proportion to what it receives and causes, and not to the
+//! partitions of the broker.
 //!
-//! Work is counted in visits to replicas. A step may complete work that earlier ones have queued, so unused allowance is
-//! saved, up to a few passes over all partitions. A change of the metadata may concern all of them.
+//! Work is counted in visits to replicas. A step may complete work that earlier ones have queued,
+//! so unused allowance is saved, up to a few passes over all partitions. A change of the metadata
+//! may concern all of them.
 
 use quipu_core::broker::door::{Effect, Input, Note, Request};
 use quipu_core::ids::LogId;
@@ -35,10 +37,17 @@ impl WorkAccount {
     }
 
     /// Charges a step that has made so many visits.
-    pub(crate) fn charge(&mut self, now: u64, visits: u64, input_size: usize, effects: &[Effect]) -> Verdict {
+    pub(crate) fn charge(
+        &mut self,
+        now: u64,
+        visits: u64,
+        input_size: usize,
+        effects: &[Effect],
+    ) -> Verdict {
         let size = (1 + input_size + effects.iter().map(size_of_effect).sum::<usize>()) as u64;
         let passed_us = now - std::mem::replace(&mut self.stepped_at, now);
-        let allowed = size * VISITS_EACH + passed_us * PASSES_A_SECOND * self.partitions / 1_000_000;
+        let allowed =
+            size * VISITS_EACH + passed_us * PASSES_A_SECOND * self.partitions / 1_000_000;
 
         self.debt = (self.debt + visits).saturating_sub(allowed);
         if self.debt > SAVED_PASSES * self.partitions {
@@ -48,10 +57,9 @@ impl WorkAccount {
             ));
         }
 
-        if effects
-            .iter()
-            .any(|effect| matches!(effect, Effect::Note(Note::Committed { log: LogId::METADATA, .. })))
-        {
+        if effects.iter().any(|effect| {
+            matches!(effect, Effect::Note(Note::Committed { log: LogId::METADATA, .. }))
+        }) {
             self.debt = 0;
         }
         Ok(())

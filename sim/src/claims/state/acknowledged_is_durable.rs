@@ -1,4 +1,5 @@
-//! S10: when a produce request is acknowledged, its records would survive a power loss at that instant.
+//! S10: when a produce request is acknowledged, its records would survive a power loss at that
+//! instant.
 
 use quipu_core::broker::door::Effect;
 use quipu_core::ids::LogId;
@@ -21,24 +22,29 @@ impl Claim for AcknowledgedIsDurable {
     }
 
     fn told(&mut self, scene: &Scene<'_>, before: &BrokerModel, effect: &Effect) -> Verdict {
-        let Effect::Reply { response: Response::Produce(response), .. } = effect else { return Ok(()) };
+        let Effect::Reply { response: Response::Produce(response), .. } = effect else {
+            return Ok(());
+        };
         for topic in &response.responses {
             let Some(named) = scene.broker.image().topic(&topic.name) else { continue };
             for part in &topic.partition_responses {
                 let acked = part.error_code == ErrorCode::NONE && part.base_offset >= 0;
                 let id = LogId { topic: named.id, partition: part.index };
-                // The broker may have lost the leadership of this partition while the request waited for other
-                // partitions. It may have removed the log since, and copy it again. Whether the record is kept then
-                // depends on other brokers (H12).
+                // The broker may have lost the leadership of this partition while the request
+                // waited for other partitions. It may have removed the log since, and copy it
+                // again. Whether the record is kept then depends on other brokers (H12).
                 if !acked || !scene.broker.leads(id) {
                     continue;
                 }
                 // In a damaged log, the records need not be as they were written.
-                let Some(log) = before.logs.get(&id).filter(|_| !scene.is_damaged(before, id)) else {
+                let Some(log) = before.logs.get(&id).filter(|_| !scene.is_damaged(before, id))
+                else {
                     continue;
                 };
                 // Records that retention has removed since are not lost.
-                if part.base_offset >= log.start && !log.is_durable(id, part.base_offset, scene.disk) {
+                if part.base_offset >= log.start
+                    && !log.is_durable(id, part.base_offset, scene.disk)
+                {
                     return Err(format!(
                         "{}-{} offset {} is acknowledged, but a power loss now could take it",
                         topic.name, part.index, part.base_offset
@@ -64,10 +70,11 @@ mod tests {
 
     const LOG: LogId = LogId { topic: TopicId([1; 16]), partition: 0 };
 
-    /// Returns a model and a disk with the same batch. The flags say whether the file and its name in the directory are
-    /// synced.
+    /// Returns a model and a disk with the same batch. The flags say whether the file and its name
+    /// in the directory are synced.
     fn written(sync_file: bool, sync_dir: bool) -> (BrokerModel, SimDisk) {
-        let mut batch = BatchBuilder::plain(Timestamp(1), &[(None, Some(Bytes::from_static(b"v")))]);
+        let mut batch =
+            BatchBuilder::plain(Timestamp(1), &[(None, Some(Bytes::from_static(b"v")))]);
         batch.stamp(Offset(0), LeaderEpoch(0));
         let mut model = BrokerModel::default();
         let written = crate::batch::read(&batch.to_bytes()).unwrap();
@@ -94,7 +101,8 @@ mod tests {
 
     #[test]
     fn acknowledged_record_must_be_synced() {
-        let durable = |(model, disk): (BrokerModel, SimDisk)| model.logs[&LOG].is_durable(LOG, 0, &disk);
+        let durable =
+            |(model, disk): (BrokerModel, SimDisk)| model.logs[&LOG].is_durable(LOG, 0, &disk);
         assert!(!durable(written(false, true)));
         assert!(!durable(written(true, false)), "the file's name is not on disk");
         assert!(durable(written(true, true)));

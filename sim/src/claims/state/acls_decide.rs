@@ -1,6 +1,7 @@
-//! S25: a guest is denied exactly what the ACLs deny. A forwarded request may also be denied by the controller's ACLs.
-//! No broker allows anything by ACLs that have been out of date for longer than `quipu.acl.max.staleness.ms`.
-//! A request that waits is decided either when it arrives or when it is answered, so they must be too old at both times.
+//! S25: a guest is denied exactly what the ACLs deny. A forwarded request may also be denied by the
+//! controller's ACLs. No broker allows anything by ACLs that have been out of date for longer than
+//! `quipu.acl.max.staleness.ms`. A request that waits is decided either when it arrives or when it
+//! is answered, so they must be too old at both times.
 
 use std::collections::BTreeMap;
 
@@ -27,7 +28,8 @@ pub struct AclsDecide {
     open: BTreeMap<(usize, Caller), Probe>,
     /// The newest position of the committed metadata at any broker.
     newest: Offset,
-    /// For each broker, a position that it has not reached, and since when by its clock that is committed.
+    /// For each broker, a position that it has not reached, and since when by its clock that is
+    /// committed.
     behind: BTreeMap<usize, (Offset, Instant)>,
     /// True once committed metadata may be lost.
     has_lost: bool,
@@ -60,7 +62,8 @@ impl AclsDecide {
             .behind
             .get(&scene.server)
             .filter(|(position, _)| scene.broker.metadata_position() < *position);
-        !self.has_lost && behind.is_some_and(|(_, since)| since.after_ms(STALENESS_MS) < scene.now.mono)
+        !self.has_lost
+            && behind.is_some_and(|(_, since)| since.after_ms(STALENESS_MS) < scene.now.mono)
     }
 }
 
@@ -94,7 +97,9 @@ impl Claim for AclsDecide {
                 };
                 self.open.extend(action(request).map(|action| ((server, *to), probe(action))));
             }
-            Input::Gone { conn } => self.open.retain(|(at, to), _| (*at, to.conn) != (server, *conn)),
+            Input::Gone { conn } => {
+                self.open.retain(|(at, to), _| (*at, to.conn) != (server, *conn))
+            }
             _ => {}
         }
         self.look(server, broker);
@@ -157,7 +162,8 @@ fn allows(broker: &Broker, user: &str, (operation, resource, name): &Action) -> 
     let has = |permission, operations: &[Operation]| {
         let mut all = broker.image().security().acls.all().filter(applies);
         all.any(|acl| {
-            acl.permission == permission && (acl.operation == All || operations.contains(&acl.operation))
+            acl.permission == permission
+                && (acl.operation == All || operations.contains(&acl.operation))
         })
     };
     let enough: &[Operation] = match operation {
@@ -199,5 +205,6 @@ fn is_denied(response: &Response) -> Option<bool> {
         Response::ListPartitionReassignments(r) => r.error_code,
         _ => return None,
     };
-    (code != ErrorCode::REPLICA_NOT_AVAILABLE).then(|| code.name().ends_with("AUTHORIZATION_FAILED"))
+    (code != ErrorCode::REPLICA_NOT_AVAILABLE)
+        .then(|| code.name().ends_with("AUTHORIZATION_FAILED"))
 }

@@ -1,4 +1,5 @@
-//! P13: no checkpoint follows the one of an orderly shutdown. It would make the next start recover logs again.
+//! P13: no checkpoint follows the one of an orderly shutdown. It would make the next start recover
+//! logs again.
 
 use quipu_core::broker::door::Effect;
 use quipu_core::ids::LaneId;
@@ -25,7 +26,9 @@ impl CleanCheckpointIsLast {
 
         if matches!(op, StoreOp::Checkpoint { clean: true }) && !stopped.contains(&lane) {
             stopped.push(lane);
-        } else if !stopped.is_empty() && matches!(op, StoreOp::Checkpoint { .. } | StoreOp::Tidy { .. }) {
+        } else if !stopped.is_empty()
+            && matches!(op, StoreOp::Checkpoint { .. } | StoreOp::Tidy { .. })
+        {
             return Err(format!("{op:?} follows the clean checkpoint"));
         }
         Ok(())

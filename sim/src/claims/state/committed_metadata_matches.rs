@@ -21,12 +21,17 @@ impl Claim for CommittedMetadataMatches {
     }
 
     fn told_among(&mut self, scene: &Scene<'_>, cluster: &Cluster<'_>, effect: &Effect) -> Verdict {
-        let Effect::Note(Note::Committed { log: LogId::METADATA, high }) = effect else { return Ok(()) };
+        let Effect::Note(Note::Committed { log: LogId::METADATA, high }) = effect else {
+            return Ok(());
+        };
         // A damaged disk need not hold what the broker once wrote to it.
         if scene.damaged || cluster.metadata.torn {
             return Ok(());
         }
-        let log = cluster.models[scene.server].logs.get(&LogId::METADATA).ok_or("it has no metadata log")?;
+        let log = cluster.models[scene.server]
+            .logs
+            .get(&LogId::METADATA)
+            .ok_or("it has no metadata log")?;
         same(cluster.metadata, log, high.0)
     }
 }

@@ -15,7 +15,8 @@ use crate::watch::Scene;
 
 /// The claim.
 pub struct CommittedRecordsStay {
-    /// True if a cluster has lost committed metadata. Partitions may then get leaders that lack records.
+    /// True if a cluster has lost committed metadata. Partitions may then get leaders that lack
+    /// records.
     is_excused: bool,
     several: bool,
     /// Logs of which all in-sync replicas have lost some records.
@@ -54,7 +55,8 @@ impl Claim for CommittedRecordsStay {
     fn told(&mut self, _: &Scene<'_>, before: &BrokerModel, effect: &Effect) -> Verdict {
         // A log that is restarted at an offset must not lose committed records either.
         let Effect::Store {
-            op: StoreOp::Truncate { log, to } | StoreOp::Restart { log, at: to, .. }, ..
+            op: StoreOp::Truncate { log, to } | StoreOp::Restart { log, at: to, .. },
+            ..
         } = effect
         else {
             return Ok(());
@@ -83,11 +85,15 @@ impl Claim for CommittedRecordsStay {
             return Ok(());
         }
         let files = disk.paths();
-        let is_claimed =
-            |id: &LogId| !self.is_excused && !self.lost.contains(id) && !before.damaged.contains(id);
-        for (id, model) in before.logs.iter().filter(|(id, _)| is_claimed(id) && !before.is_copy(**id)) {
+        let is_claimed = |id: &LogId| {
+            !self.is_excused && !self.lost.contains(id) && !before.damaged.contains(id)
+        };
+        for (id, model) in
+            before.logs.iter().filter(|(id, _)| is_claimed(id) && !before.is_copy(**id))
+        {
             let Some(log) = found.logs.iter().find(|l| l.log == *id) else {
-                // The log may have been removed on order, although the process was killed before it could report that.
+                // The log may have been removed on order, although the process was killed before it
+                // could report that.
                 lost_whole(*id, model)?;
                 continue;
             };
@@ -108,7 +114,8 @@ impl Claim for CommittedRecordsStay {
 }
 
 fn lost_whole(id: LogId, model: &LogModel) -> Verdict {
-    let below = model.batches.iter().filter(|b| b.next <= model.committed && b.next > model.start).count();
+    let below =
+        model.batches.iter().filter(|b| b.next <= model.committed && b.next > model.start).count();
     if below == 0 {
         return Ok(());
     }
@@ -117,8 +124,10 @@ fn lost_whole(id: LogId, model: &LogModel) -> Verdict {
 
 /// Checks that all committed batches from `start` on are in `now`.
 pub(crate) fn same(id: LogId, model: &LogModel, start: i64, now: &[Written]) -> Verdict {
-    let wanted =
-        model.batches.iter().filter(|b| b.next <= model.committed && b.next > start.max(model.start));
+    let wanted = model
+        .batches
+        .iter()
+        .filter(|b| b.next <= model.committed && b.next > start.max(model.start));
     for batch in wanted {
         match now.iter().find(|b| b.base == batch.base) {
             found if model.may_be(batch, found) => {}

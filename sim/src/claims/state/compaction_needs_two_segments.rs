@@ -41,23 +41,29 @@ impl Claim for CompactionNeedsTwoSegments {
                 let dir = format!("-{}-{}/", log.partition, log.topic);
                 let paths = scene.disk.paths();
                 let files = paths.iter().filter(|(path, _)| path.contains(&dir));
-                let files: Vec<(&str, u64)> = files.map(|(path, bytes)| (path.as_str(), *bytes)).collect();
-                fits(&files, self.segment_bytes[scene.server]).map_err(|why| format!("{log:?}: {why}"))
+                let files: Vec<(&str, u64)> =
+                    files.map(|(path, bytes)| (path.as_str(), *bytes)).collect();
+                fits(&files, self.segment_bytes[scene.server])
+                    .map_err(|why| format!("{log:?}: {why}"))
             }
             _ => Ok(()),
         }
     }
 }
 
-/// Checks the files of a log, with their sizes. A segment is larger than `segment_bytes` if one batch is.
+/// Checks the files of a log, with their sizes. A segment is larger than `segment_bytes` if one
+/// batch is.
 fn fits(files: &[(&str, u64)], segment_bytes: u64) -> Verdict {
-    let sizes =
-        |suffix: &'static str| files.iter().filter(move |file| file.0.ends_with(suffix)).map(|file| file.1);
+    let sizes = |suffix: &'static str| {
+        files.iter().filter(move |file| file.0.ends_with(suffix)).map(|file| file.1)
+    };
     let largest = sizes(".log").fold(segment_bytes, u64::max);
     let extra: u64 = sizes(".cleaned").sum();
 
     if extra > 2 * largest {
-        return Err(format!("the cleaner's files have {extra} bytes, and a segment has {largest} at most"));
+        return Err(format!(
+            "the cleaner's files have {extra} bytes, and a segment has {largest} at most"
+        ));
     }
     Ok(())
 }

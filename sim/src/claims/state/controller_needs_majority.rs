@@ -1,5 +1,5 @@
-//! M8: a leader of the metadata quorum resigns when no majority of the voters has fetched from it for a long time
-//! (check-quorum).
+//! M8: a leader of the metadata quorum resigns when no majority of the voters has fetched from it
+//! for a long time (check-quorum).
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,8 @@ use quipu_core::quorum::messages::{Body, Question};
 use crate::claims::{Claim, Cluster, Verdict};
 use crate::watch::Scene;
 
-/// The longest time without a majority, in microseconds: twice 1.5 times the longest fetch timeout that plans draw.
+/// The longest time without a majority, in microseconds: twice 1.5 times the longest fetch timeout
+/// that plans draw.
 const MOST: u64 = 6_000_000;
 /// The time that a broker which was paused has to notice it, in microseconds.
 const SLACK: u64 = 500_000;
@@ -29,8 +30,8 @@ struct Heard {
     last: BTreeMap<BrokerId, u64>,
     /// The epoch in which the broker leads, and since when.
     leads: Option<(i32, u64)>,
-    /// Since when the broker leads without a majority, and whether it was woken since. A paused broker cannot notice
-    /// anything.
+    /// Since when the broker leads without a majority, and whether it was woken since. A paused
+    /// broker cannot notice anything.
     alone: Option<(u64, bool)>,
     woken: bool,
 }
@@ -86,7 +87,8 @@ impl Heard {
             (self.leads, self.alone) = (Some((epoch, now)), None);
         }
         let since = self.leads.map_or(now, |(_, since)| since);
-        let votes = |id: &&BrokerId| self.last.get(id).is_some_and(|at| (*at).max(since) + MOST >= now);
+        let votes =
+            |id: &&BrokerId| self.last.get(id).is_some_and(|at| (*at).max(since) + MOST >= now);
         let (recent, voters) = (voters.iter().filter(votes).count(), voters.len());
         if since + MOST >= now || (recent + 1) * 2 > voters {
             self.alone = None;
@@ -98,7 +100,8 @@ impl Heard {
             return Ok(());
         }
         Err(format!(
-            "it leads in epoch {epoch}, but only {recent} others of {voters} voters have fetched within {MOST} us"
+            "it leads in epoch {epoch}, but only {recent} others of {voters} voters have fetched \
+             within {MOST} us"
         ))
     }
 }
@@ -123,6 +126,9 @@ mod tests {
         assert!(lonely.stepped(MOST + SLACK + 2, None, &all).is_ok());
         let mut heard = begun();
         heard.now = Some(BrokerId(3));
-        assert!(heard.stepped(MOST, Some(3), &all).is_ok() && heard.stepped(2 * MOST, Some(3), &all).is_ok());
+        assert!(
+            heard.stepped(MOST, Some(3), &all).is_ok()
+                && heard.stepped(2 * MOST, Some(3), &all).is_ok()
+        );
     }
 }

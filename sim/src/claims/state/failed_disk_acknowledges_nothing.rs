@@ -1,5 +1,6 @@
-//! P5: once its disk has failed, a broker acknowledges only records that were committed before. With acks=1 it may also
-//! acknowledge records that were on the disk before, if the response only waited for other partitions.
+//! P5: once its disk has failed, a broker acknowledges only records that were committed before.
+//! With acks=1 it may also acknowledge records that were on the disk before, if the response only
+//! waited for other partitions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,12 +23,13 @@ pub struct FailedDiskAcknowledgesNothing {
 /// State of a broker's process.
 #[derive(Clone, Default)]
 struct Life {
-    /// Set once the disk has failed: the high watermark and the flushed offset of each log at that moment.
+    /// Set once the disk has failed: the high watermark and the flushed offset of each log at that
+    /// moment.
     failed: Option<BTreeMap<LogId, (i64, i64)>>,
     /// Produce requests with acks=1, which wait for this disk alone.
     local: BTreeSet<Caller>,
-    /// Logs that the broker has removed. A response that waited for other partitions may still acknowledge records in
-    /// them.
+    /// Logs that the broker has removed. A response that waited for other partitions may still
+    /// acknowledge records in them.
     left: BTreeSet<LogId>,
 }
 
@@ -51,7 +53,8 @@ impl Claim for FailedDiskAcknowledgesNothing {
         let life = &mut self.lives[server];
         match input {
             Input::Stored { result: Err(_), .. } => {
-                let marks = broker.logs().map(|(log, ..)| (log.id(), (log.high().0, log.flushed().0)));
+                let marks =
+                    broker.logs().map(|(log, ..)| (log.id(), (log.high().0, log.flushed().0)));
                 life.failed = Some(marks.collect());
             }
             Input::Request { to, request: Request::Produce(produce), .. } if produce.acks == 1 => {
@@ -63,7 +66,9 @@ impl Claim for FailedDiskAcknowledgesNothing {
 
     fn told(&mut self, scene: &Scene<'_>, _: &BrokerModel, effect: &Effect) -> Verdict {
         let life = &mut self.lives[scene.server];
-        if let Effect::Store { op: StoreOp::Remove { log } | StoreOp::SetAside { log }, .. } = effect {
+        if let Effect::Store { op: StoreOp::Remove { log } | StoreOp::SetAside { log }, .. } =
+            effect
+        {
             life.left.insert(*log);
         }
         let Effect::Reply { to, response } = effect else { return Ok(()) };
@@ -95,8 +100,8 @@ impl Claim for FailedDiskAcknowledgesNothing {
     }
 }
 
-/// Returns true if a response acknowledges a write that was not committed yet. `below` returns the offset up to which a
-/// partition was committed.
+/// Returns true if a response acknowledges a write that was not committed yet. `below` returns the
+/// offset up to which a partition was committed.
 fn acknowledges(response: &Response, below: impl Fn(&str, i32) -> i64) -> bool {
     match response {
         Response::Produce(r) => r.responses.iter().any(|t| {
@@ -140,9 +145,13 @@ mod tests {
     #[test]
     fn only_committed_records_are_served_after_a_disk_failure() {
         let one = PartitionProduceResponse { base_offset: 7, ..Default::default() };
-        let topic =
-            TopicProduceResponse { name: "t".into(), partition_responses: vec![one], ..Default::default() };
-        let produced = Response::from(ProduceResponse { responses: vec![topic], ..Default::default() });
+        let topic = TopicProduceResponse {
+            name: "t".into(),
+            partition_responses: vec![one],
+            ..Default::default()
+        };
+        let produced =
+            Response::from(ProduceResponse { responses: vec![topic], ..Default::default() });
         assert!(acknowledges(&produced, |_, _| 7));
         assert!(!acknowledges(&produced, |_, _| 8));
     }

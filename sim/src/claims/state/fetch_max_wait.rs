@@ -1,5 +1,5 @@
-//! P7: a fetch that finds no records is answered when its `max_wait_ms` has passed, neither earlier nor later, whatever the wall clock
-//! does.
+//! P7: a fetch that finds no records is answered when its `max_wait_ms` has passed, neither earlier
+//! nor later, whatever the wall clock does.
 
 use std::collections::BTreeMap;
 
@@ -13,8 +13,8 @@ use crate::claims::{Claim, Verdict};
 use crate::log_model::BrokerModel;
 use crate::watch::Scene;
 
-/// Once a broker has woken, it must have answered the fetches that were due this long before, in microseconds. It does
-/// not answer all of them in one wake.
+/// Once a broker has woken, it must have answered the fetches that were due this long before, in
+/// microseconds. It does not answer all of them in one wake.
 const SLACK: u64 = 500_000;
 /// The longest wait, whatever a request asks for, in microseconds.
 const MOST: u64 = 300_000_000;
@@ -58,7 +58,8 @@ impl Claim for FetchMaxWait {
                 if fetch.session_id > 0 {
                     waits.until.retain(|waiting, _| waiting.conn != to.conn);
                 }
-                let waits_at_all = broker.is_ready() && fetch.max_wait_ms > 0 && fetch.min_bytes > 0;
+                let waits_at_all =
+                    broker.is_ready() && fetch.max_wait_ms > 0 && fetch.min_bytes > 0;
                 let wait = (fetch.max_wait_ms.max(0) as u64 * 1000).min(MOST);
                 waits.asked = waits_at_all.then_some((*to, wait));
             }
@@ -119,7 +120,8 @@ fn is_empty(fetch: &FetchResponse) -> bool {
     };
     let mut parts = fetch.responses.iter().flat_map(|topic| &topic.partitions);
     // A response that sends the client to another replica does not say that there are no records.
-    let says_nothing = |part: &PartitionData| part.error_code.is_none() && part.preferred_read_replica < 0;
+    let says_nothing =
+        |part: &PartitionData| part.error_code.is_none() && part.preferred_read_replica < 0;
     fetch.error_code.is_none() && parts.all(|part| says_nothing(part) && nothing(&part.records))
 }
 
@@ -156,7 +158,9 @@ mod tests {
     #[test]
     fn records_and_errors_may_end_a_fetch_early() {
         let records = Records::Held(vec![bytes::Bytes::from_static(b"r")]);
-        assert!(waiting().answered(ONE, &answer(ErrorCode::NONE, Some(records)), 1_500_000).is_ok());
+        assert!(
+            waiting().answered(ONE, &answer(ErrorCode::NONE, Some(records)), 1_500_000).is_ok()
+        );
         let error = answer(ErrorCode::KAFKA_STORAGE_ERROR, None);
         assert!(waiting().answered(ONE, &error, 1_500_000).is_ok());
     }

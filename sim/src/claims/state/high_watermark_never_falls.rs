@@ -1,5 +1,5 @@
-//! S2: the high watermark and the log start offset never fall while a broker runs. After a restart, the high watermark
-//! is not below what was committed before.
+//! S2: the high watermark and the log start offset never fall while a broker runs. After a restart,
+//! the high watermark is not below what was committed before.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +15,8 @@ use crate::watch::Scene;
 pub struct HighWatermarkNeverFalls {
     /// High watermark and log start offset, by broker and log.
     seen: Vec<BTreeMap<LogId, (i64, i64)>>,
-    /// Logs that may lack committed records, because of an unclean leader election or because disks have lost them.
+    /// Logs that may lack committed records, because of an unclean leader election or because disks
+    /// have lost them.
     let_go: BTreeSet<LogId>,
 }
 
@@ -84,8 +85,9 @@ impl Claim for HighWatermarkNeverFalls {
                 }
             };
             advances(topic, log.id().partition, before, now)?;
-            // The high watermark must also cover what earlier runs of the process have committed, unless the disk was
-            // damaged. For the metadata log it is known only once the quorum has a leader again.
+            // The high watermark must also cover what earlier runs of the process have committed,
+            // unless the disk was damaged. For the metadata log it is known only once the quorum
+            // has a leader again.
             let known = log.id() != LogId::METADATA || scene.broker.is_ready();
             // Where there are several brokers, none knows it before the leader of the log sends it.
             let known = known && !several;
@@ -103,18 +105,25 @@ impl Claim for HighWatermarkNeverFalls {
     }
 }
 
-/// Returns the high watermark and log start offset that a log must not fall below after it was restarted at an offset.
-/// An empty log may go back to the first offset of the batch within which its leader's log starts.
+/// Returns the high watermark and log start offset that a log must not fall below after it was
+/// restarted at an offset. An empty log may go back to the first offset of the batch within which
+/// its leader's log starts.
 fn begun_anew((high, start): (i64, i64), at: i64) -> (i64, i64) {
     if high == start { (high.min(at), start.min(at)) } else { (high, start) }
 }
 
 fn advances(topic: &str, partition: i32, before: (i64, i64), now: (i64, i64)) -> Verdict {
     if now.0 < before.0 {
-        return Err(format!("{topic}-{partition}: the high watermark went from {} to {}", before.0, now.0));
+        return Err(format!(
+            "{topic}-{partition}: the high watermark went from {} to {}",
+            before.0, now.0
+        ));
     }
     if now.1 < before.1 {
-        return Err(format!("{topic}-{partition}: the log start went from {} to {}", before.1, now.1));
+        return Err(format!(
+            "{topic}-{partition}: the log start went from {} to {}",
+            before.1, now.1
+        ));
     }
     Ok(())
 }

@@ -1,5 +1,5 @@
-//! S6: the ISR is a subset of the replicas, without fenced brokers, and the leader is in it. No replica is on a
-//! dedicated controller.
+//! S6: the ISR is a subset of the replicas, without fenced brokers, and the leader is in it. No
+//! replica is on a dedicated controller.
 
 use quipu_core::cluster::partition::PartitionState;
 use quipu_core::ids::BrokerId;
@@ -28,9 +28,13 @@ impl Claim for IsrAmongReplicas {
             let is_controller =
                 |id: &&BrokerId| image.brokers().get(id).is_some_and(|r| r.is_controller_only());
             if let Some(node) = state.replicas.iter().find(is_controller) {
-                return Err(format!("{}-{partition} has a replica on the controller {node}", topic.name));
+                return Err(format!(
+                    "{}-{partition} has a replica on the controller {node}",
+                    topic.name
+                ));
             }
-            holds(state, |b| image.is_active(b)).map_err(|why| format!("{}-{partition}: {why}", topic.name))
+            holds(state, |b| image.is_active(b))
+                .map_err(|why| format!("{}-{partition}: {why}", topic.name))
         })
     }
 }
@@ -55,7 +59,11 @@ mod tests {
     fn state(isr: &[i32], leader: i32) -> PartitionState {
         let replicas: Vec<BrokerId> = (1..=3).map(BrokerId).collect();
         let isr = isr.iter().copied().map(BrokerId).collect();
-        PartitionState { isr, leader: Some(BrokerId(leader)), ..PartitionState::new(&replicas, |_| true) }
+        PartitionState {
+            isr,
+            leader: Some(BrokerId(leader)),
+            ..PartitionState::new(&replicas, |_| true)
+        }
     }
 
     #[test]

@@ -1,5 +1,5 @@
-//! S5: every member of the ISR has all committed records on disk, when they are committed and when it joins the ISR (`StrongIsr` in Kafka's
-//! TLA+ specification).
+//! S5: every member of the ISR has all committed records on disk, when they are committed and when
+//! it joins the ISR (`StrongIsr` in Kafka's TLA+ specification).
 
 use quipu_core::broker::door::{Effect, Note};
 use quipu_core::cluster::partition::PartitionState;
@@ -26,7 +26,8 @@ impl Claim for IsrHasCommitted {
     fn told_among(&mut self, scene: &Scene<'_>, cluster: &Cluster<'_>, effect: &Effect) -> Verdict {
         let Effect::Note(Note::Committed { log: of, high }) = effect else { return Ok(()) };
         let partitions = cluster.partitions;
-        // A broker that became leader in this very step reports the high watermark that it learned as a follower.
+        // A broker that became leader in this very step reports the high watermark that it learned
+        // as a follower.
         let leads = scene.broker.leads(*of) && !partitions.has_news(scene);
         let is_damaged = scene.is_damaged(&cluster.models[scene.server], *of);
         if *of == LogId::METADATA || is_damaged || partitions.forgot || !leads {
@@ -40,13 +41,15 @@ impl Claim for IsrHasCommitted {
         let last = log.batches.partition_point(|b| b.next <= high.0);
         let Some(last) = last.checked_sub(1).map(|at| &log.batches[at]) else { return Ok(()) };
         let past = epoch_of(scene, *of).is_none_or(|epoch| {
-            // A broker that is no longer a replica has removed its log, and the leader may not know that yet.
+            // A broker that is no longer a replica has removed its log, and the leader may not know
+            // that yet.
             partitions.get(*of).is_none_or(|partition| partition.is_past(epoch))
         });
         if past {
             return Ok(());
         }
-        let members = state.isr.iter().map(|b| place(*b)).filter(|m| !has_started_over(*of, *m, cluster));
+        let members =
+            state.isr.iter().map(|b| place(*b)).filter(|m| !has_started_over(*of, *m, cluster));
         has(*of, last, members.filter(|m| !partitions.means_emptied(scene, *m)), cluster)
     }
 
@@ -57,18 +60,25 @@ impl Claim for IsrHasCommitted {
         for (topic, partition, state) in scene.broker.image().partitions() {
             let of = LogId { topic: topic.id, partition };
             let Some(partition) = cluster.partitions.get(of) else { continue };
-            let (Some(last), Some(before)) = (partition.committed.last(), newer(partition, state)) else {
+            let (Some(last), Some(before)) = (partition.committed.last(), newer(partition, state))
+            else {
                 continue;
             };
             let joined = state.isr.iter().filter(|b| !before.isr.contains(b)).map(|b| place(*b));
-            has(of, &last.0, joined.filter(|m| !cluster.partitions.means_emptied(scene, *m)), cluster)?;
+            has(
+                of,
+                &last.0,
+                joined.filter(|m| !cluster.partitions.means_emptied(scene, *m)),
+                cluster,
+            )?;
         }
         Ok(())
     }
 }
 
-/// Returns whether the controller has removed the replica from the ISR and the ELR, and its log is empty. Such a replica
-/// deletes a damaged log, while a leader that is cut off from the controller still lists it.
+/// Returns whether the controller has removed the replica from the ISR and the ELR, and its log is
+/// empty. Such a replica deletes a damaged log, while a leader that is cut off from the controller
+/// still lists it.
 fn has_started_over(of: LogId, member: usize, cluster: &Cluster<'_>) -> bool {
     let newest = cluster.partitions.get(of).and_then(|partition| partition.state.as_ref());
     let is_removed =
@@ -77,21 +87,31 @@ fn has_started_over(of: LogId, member: usize, cluster: &Cluster<'_>) -> bool {
 }
 
 /// Returns the known state, if the given one is newer.
-fn newer<'a>(partition: &'a CommittedPartition, state: &PartitionState) -> Option<&'a PartitionState> {
+fn newer<'a>(
+    partition: &'a CommittedPartition,
+    state: &PartitionState,
+) -> Option<&'a PartitionState> {
     partition.state.as_ref().filter(|known| known.partition_epoch < state.partition_epoch)
 }
 
-fn has(of: LogId, last: &Written, members: impl Iterator<Item = usize>, cluster: &Cluster<'_>) -> Verdict {
+fn has(
+    of: LogId,
+    last: &Written,
+    members: impl Iterator<Item = usize>,
+    cluster: &Cluster<'_>,
+) -> Verdict {
     let compacts = |log: &LogModel| log.compacted > last.base;
     // The broker that has compacted may have removed its replica since.
     let is_compacted = cluster.models.iter().any(|model| model.logs.get(&of).is_some_and(compacts))
         || cluster.partitions.get(of).is_some_and(|partition| partition.compacted > last.base);
-    let is_it =
-        |here: &Written| here == last || is_compacted && (here.is_left_of(last) || last.is_left_of(here));
+    let is_it = |here: &Written| {
+        here == last || is_compacted && (here.is_left_of(last) || last.is_left_of(here))
+    };
     // A damaged replica stays in the ISR until the damage is found.
     for member in members.filter(|member| !cluster.partitions.replicas.is_damaged(of, *member)) {
         let log = cluster.models[member].logs.get(&of);
-        // Compaction may have removed the batch from this replica, or from the leader that it has copied.
+        // Compaction may have removed the batch from this replica, or from the leader that it has
+        // copied.
         let has_passed = |log: &LogModel| compacts(log) || is_compacted && log.end() > last.next;
         let is_gone = |log: &LogModel| has_passed(log) && log.at(last.base).is_none();
         if log.is_some_and(|log| log.start >= last.next || is_gone(log)) {
@@ -134,8 +154,12 @@ mod tests {
         models[2].logs.insert(LOG, begins_behind);
         let disks: Vec<SimDisk> = (0..3).map(SimDisk::new).collect();
         let (metadata, partitions) = (CommittedMetadata::new(3), CommittedPartitions::new(3));
-        let cluster =
-            Cluster { models: &models, metadata: &metadata, partitions: &partitions, disks: &disks };
+        let cluster = Cluster {
+            models: &models,
+            metadata: &metadata,
+            partitions: &partitions,
+            disks: &disks,
+        };
         let judged = |member: usize| has(LOG, &batch(0), [member].into_iter(), &cluster);
         assert!(judged(0).is_err_and(|why| why.contains("broker 1")), "it has nothing");
         assert!(judged(1).is_err(), "no disk has it");

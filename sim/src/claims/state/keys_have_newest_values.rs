@@ -1,6 +1,6 @@
-//! S28: after each compaction, every key of the log has its newest committed value, and no other one in the compacted
-//! part. The files of the replica are compared with what leaders have appended, so it is also detected if the replica
-//! has missed a tombstone or a marker.
+//! S28: after each compaction, every key of the log has its newest committed value, and no other
+//! one in the compacted part. The files of the replica are compared with what leaders have
+//! appended, so it is also detected if the replica has missed a tombstone or a marker.
 
 mod keyed_records;
 
@@ -24,12 +24,13 @@ use keyed_records::{Change, KeyedBatch, Outcomes};
 pub struct KeysHaveNewestValues {
     /// The batches that leaders have appended to compacted logs, by leader epoch and offset.
     appended: BTreeMap<LogId, BTreeMap<(i32, i64), KeyedBatch>>,
-    /// The batches whose offsets were used again. A crash before their truncation is durable brings them back.
+    /// The batches whose offsets were used again. A crash before their truncation is durable brings
+    /// them back.
     displaced: BTreeMap<LogId, Vec<KeyedBatch>>,
     /// By broker: the compaction that is checked once its segments are in their places.
     ending: Vec<Option<Ending>>,
-    /// The partitions that may have lost committed records, and with them tombstones. If the metadata has, one
-    /// epoch may have two histories in any partition.
+    /// The partitions that may have lost committed records, and with them tombstones. If the
+    /// metadata has, one epoch may have two histories in any partition.
     lost: BTreeSet<LogId>,
 }
 
@@ -69,7 +70,8 @@ impl KeysHaveNewestValues {
         for batch in read_log(disk, log) {
             let was_displaced = self.displaced[&log].contains(&batch);
 
-            if was_displaced && self.appended[&log].get(&(batch.epoch, batch.base)) != Some(&batch) {
+            if was_displaced && self.appended[&log].get(&(batch.epoch, batch.base)) != Some(&batch)
+            {
                 self.note_appended(log, batch);
             }
         }
@@ -87,7 +89,8 @@ impl KeysHaveNewestValues {
         }
         sometimes("compaction: the newest values checked");
 
-        // The log need not have the markers of what lies beyond, nor what another leader has appended.
+        // The log need not have the markers of what lies beyond, nor what another leader has
+        // appended.
         let decided = log.start().0..log.stable().0;
         let is_in_log = |batch: &&KeyedBatch| {
             let epoch = log.epochs().of(Offset(batch.base).max(log.start()));
@@ -95,19 +98,24 @@ impl KeysHaveNewestValues {
         };
         let mut written = Outcomes::of(appended.values().filter(is_in_log));
 
-        // A follower may have copied a log from which these newer records had removed the older ones.
+        // A follower may have copied a log from which these newer records had removed the older
+        // ones.
         let mut newer = BTreeSet::new();
         if self.ending.len() > 1 {
             let changes = appended.values().flat_map(KeyedBatch::changes);
-            newer.extend(changes.filter(|change| change.offset >= decided.end).map(|change| change.key));
+            newer.extend(
+                changes.filter(|change| change.offset >= decided.end).map(|change| change.key),
+            );
         }
 
         let on_disk = read_log(scene.disk, id);
         let found = Outcomes::of(on_disk.iter().filter(|batch| batch.base < log.high().0));
 
-        // A follower may have copied a record that its leader has compacted as committed, and lack the marker yet.
+        // A follower may have copied a record that its leader has compacted as committed, and lack
+        // the marker yet.
         let committed_later = Outcomes::of(appended.values()).committed;
-        let is_known = |change: &Change| found.committed.contains(change) && committed_later.contains(change);
+        let is_known =
+            |change: &Change| found.committed.contains(change) && committed_later.contains(change);
         written.committed.extend(written.undecided.iter().copied().filter(is_known));
         written.committed.sort_by_key(|change| change.offset);
 
@@ -115,7 +123,9 @@ impl KeysHaveNewestValues {
         has_markers(&found, &decided)
             .and_then(|()| has_newest(&written, &found, &decided, &newer))
             .and_then(|()| has_no_older(&found, &(decided.start..ending.to)))
-            .map_err(|why| format!("{topic}-{}, compacted to offset {}: {why}", id.partition, ending.to))
+            .map_err(|why| {
+                format!("{topic}-{}, compacted to offset {}: {why}", id.partition, ending.to)
+            })
     }
 }
 
@@ -136,7 +146,14 @@ impl Claim for KeysHaveNewestValues {
         self.lost.insert(log);
     }
 
-    fn started(&mut self, _: usize, _: &BrokerModel, disk: &SimDisk, _: &Recovered, _: bool) -> Verdict {
+    fn started(
+        &mut self,
+        _: usize,
+        _: &BrokerModel,
+        disk: &SimDisk,
+        _: &Recovered,
+        _: bool,
+    ) -> Verdict {
         for log in self.displaced.keys().copied().collect::<Vec<_>>() {
             self.note_recovered(log, disk);
         }
@@ -157,14 +174,24 @@ impl Claim for KeysHaveNewestValues {
         let ending = &mut self.ending[scene.server];
 
         match op {
-            StoreOp::Append { log, batches, .. } if scene.broker.leads(*log) && is_compacted(scene, *log) => {
-                batches.iter().filter_map(KeyedBatch::read).for_each(|batch| self.note_appended(*log, batch));
+            StoreOp::Append { log, batches, .. }
+                if scene.broker.leads(*log) && is_compacted(scene, *log) =>
+            {
+                batches
+                    .iter()
+                    .filter_map(KeyedBatch::read)
+                    .for_each(|batch| self.note_appended(*log, batch));
             }
-            StoreOp::Compacted { log, to } if scene.broker.log(*log).is_some_and(|log| *to < log.end()) => {
-                *ending = Some(Ending { log: *log, to: to.0, checkpoint: None, is_in_place: false });
+            StoreOp::Compacted { log, to }
+                if scene.broker.log(*log).is_some_and(|log| *to < log.end()) =>
+            {
+                *ending =
+                    Some(Ending { log: *log, to: to.0, checkpoint: None, is_in_place: false });
             }
             StoreOp::Checkpoint { .. } => {
-                ending.iter_mut().for_each(|ending| ending.checkpoint = ending.checkpoint.or(Some(*mark)));
+                ending
+                    .iter_mut()
+                    .for_each(|ending| ending.checkpoint = ending.checkpoint.or(Some(*mark)));
             }
             StoreOp::Restart { log, .. }
             | StoreOp::Remove { log }
@@ -217,8 +244,14 @@ fn has_markers(found: &Outcomes, decided: &Range<i64>) -> Verdict {
     }
 }
 
-/// Checks that each key has the value that was written last, apart from the keys with `newer` records.
-fn has_newest(written: &Outcomes, found: &Outcomes, decided: &Range<i64>, newer: &BTreeSet<u64>) -> Verdict {
+/// Checks that each key has the value that was written last, apart from the keys with `newer`
+/// records.
+fn has_newest(
+    written: &Outcomes,
+    found: &Outcomes,
+    decided: &Range<i64>,
+    newer: &BTreeSet<u64>,
+) -> Verdict {
     let (written, found) = (newest(written, decided), newest(found, decided));
 
     for key in written.keys().chain(found.keys()).filter(|key| !newer.contains(key)) {
@@ -239,7 +272,9 @@ fn has_no_older(found: &Outcomes, compacted: &Range<i64>) -> Verdict {
     let mut changes = found.committed.iter().filter(|change| compacted.contains(&change.offset));
 
     match changes.find(|change| newest[&change.key] != **change) {
-        Some(older) => Err(format!("{older:?} is still there, although {:?} follows", newest[&older.key])),
+        Some(older) => {
+            Err(format!("{older:?} is still there, although {:?} follows", newest[&older.key]))
+        }
         None => Ok(()),
     }
 }

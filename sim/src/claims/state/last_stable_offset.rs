@@ -1,7 +1,8 @@
-//! S18: the last stable offset of a log is the first offset of the oldest transaction that is open, or whose marker is not
-//! committed; without one, it is the high watermark.
+//! S18: the last stable offset of a log is the first offset of the oldest transaction that is open,
+//! or whose marker is not committed; without one, it is the high watermark.
 //!
-//! As in Kafka, a restarted broker treats the markers in its log as committed, because the coordinator's decision is.
+//! As in Kafka, a restarted broker treats the markers in its log as committed, because the
+//! coordinator's decision is.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +21,8 @@ const EVERY: u64 = 32;
 
 /// The claim.
 pub struct LastStableOffset {
-    /// Decides when to check. The claim has its own random numbers, so that checking changes nothing in the run.
+    /// Decides when to check. The claim has its own random numbers, so that checking changes
+    /// nothing in the run.
     rng: Rng,
     /// By broker: the end of each log when its process started.
     found: Vec<BTreeMap<LogId, i64>>,
@@ -60,7 +62,8 @@ impl Claim for LastStableOffset {
         }
         for (log, topic, offline) in scene.logs() {
             let known = model.logs.get(&log.id()).filter(|known| !known.rewound && !known.has_hole);
-            let Some(known) = known.filter(|_| !offline && !scene.is_damaged(model, log.id())) else {
+            let Some(known) = known.filter(|_| !offline && !scene.is_damaged(model, log.id()))
+            else {
                 continue;
             };
             // The first offset of a transaction may have been deleted.
@@ -76,14 +79,17 @@ impl Claim for LastStableOffset {
             let least = least.min(first_awaiting_marker(&known.batches, high, known.compacted));
             if !(least..=most).contains(&log.stable().0) {
                 let (at, told) = (log.id().partition, log.stable());
-                return Err(format!("{topic}-{at}: the last stable offset is {told}, and should be {least}"));
+                return Err(format!(
+                    "{topic}-{at}: the last stable offset is {told}, and should be {least}"
+                ));
             }
         }
         Ok(())
     }
 }
 
-/// Returns the last stable offset of a log with these batches, if everything below `high` is committed.
+/// Returns the last stable offset of a log with these batches, if everything below `high` is
+/// committed.
 fn last_stable(log: &[Written], high: i64) -> i64 {
     let mut open: BTreeMap<i64, i64> = BTreeMap::new();
     let mut undecided = high;
@@ -100,9 +106,10 @@ fn last_stable(log: &[Written], high: i64) -> i64 {
     open.into_values().fold(undecided, i64::min)
 }
 
-/// Returns the least offset at which a transaction may begin whose marker is not below `high`, or else `high`. After a
-/// restart, the high watermark may lie below markers that were committed. Compaction may then have emptied or removed
-/// batches below `compacted` that the broker still remembers.
+/// Returns the least offset at which a transaction may begin whose marker is not below `high`, or
+/// else `high`. After a restart, the high watermark may lie below markers that were committed.
+/// Compaction may then have emptied or removed batches below `compacted` that the broker still
+/// remembers.
 fn first_awaiting_marker(log: &[Written], high: i64, compacted: i64) -> i64 {
     if high < compacted {
         return 0;
@@ -121,7 +128,8 @@ fn first_awaiting_marker(log: &[Written], high: i64, compacted: i64) -> i64 {
         let earliest = ended.insert(batch.producer, batch.next).unwrap_or(0);
         let first = open.remove(&batch.producer);
         if batch.base >= high {
-            oldest = oldest.min(if earliest < compacted { earliest } else { first.unwrap_or(high) });
+            oldest =
+                oldest.min(if earliest < compacted { earliest } else { first.unwrap_or(high) });
         }
     }
     oldest

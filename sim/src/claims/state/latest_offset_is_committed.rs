@@ -1,4 +1,5 @@
-//! S24: the latest offset that a leader returns for ListOffsets is not below what is committed (KIP-207).
+//! S24: the latest offset that a leader returns for ListOffsets is not below what is committed
+//! (KIP-207).
 
 use quipu_core::broker::Broker;
 use quipu_core::broker::door::{Caller, Effect, Input, Request};
@@ -31,15 +32,17 @@ impl Claim for LatestOffsetIsCommitted {
 
     fn asking(&mut self, _: usize, _: &Broker, input: &Input) {
         self.asked = match input {
-            Input::Request { to, request: Request::Api(wire::Request::ListOffsets(asked)), .. } => {
-                Some((*to, ends_asked(asked)))
-            }
+            Input::Request {
+                to, request: Request::Api(wire::Request::ListOffsets(asked)), ..
+            } => Some((*to, ends_asked(asked))),
             _ => None,
         };
     }
 
     fn told_among(&mut self, scene: &Scene<'_>, cluster: &Cluster<'_>, effect: &Effect) -> Verdict {
-        let Effect::Reply { to, response: Response::ListOffsets(told) } = effect else { return Ok(()) };
+        let Effect::Reply { to, response: Response::ListOffsets(told) } = effect else {
+            return Ok(());
+        };
         let Some((_, asked)) = self.asked.as_ref().filter(|(asked, _)| asked == to) else {
             return Ok(());
         };
@@ -48,7 +51,8 @@ impl Claim for LatestOffsetIsCommitted {
             for part in topic.partitions.iter().filter(|part| part.error_code == ErrorCode::NONE) {
                 let id = LogId { topic: known.id, partition: part.partition_index };
                 let partition = cluster.partitions.get(id).zip(epoch_of(scene, id));
-                let is_end = asked.iter().any(|(t, p)| *t == topic.name && *p == part.partition_index);
+                let is_end =
+                    asked.iter().any(|(t, p)| *t == topic.name && *p == part.partition_index);
                 let is_damaged = scene.is_damaged(&cluster.models[scene.server], id);
                 if let Some((partition, epoch)) = partition.filter(|_| is_end && !is_damaged) {
                     not_below(partition, epoch, part.offset)
@@ -62,11 +66,13 @@ impl Claim for LatestOffsetIsCommitted {
 
 fn ends_asked(asked: &ListOffsetsRequest) -> Vec<(String, i32)> {
     let all = asked.topics.iter().flat_map(|t| t.partitions.iter().map(|p| (t.name.clone(), p)));
-    all.filter(|(_, p)| p.timestamp == LATEST).map(|(topic, p)| (topic, p.partition_index)).collect()
+    all.filter(|(_, p)| p.timestamp == LATEST)
+        .map(|(topic, p)| (topic, p.partition_index))
+        .collect()
 }
 
-/// Checks that a returned offset is not below the committed records. A leader that was deposed and does not know it yet
-/// may return an outdated offset.
+/// Checks that a returned offset is not below the committed records. A leader that was deposed and
+/// does not know it yet may return an outdated offset.
 fn not_below(partition: &CommittedPartition, epoch: i32, told: i64) -> Verdict {
     if partition.is_past(epoch) || told >= partition.end() {
         return Ok(());
@@ -88,8 +94,10 @@ mod tests {
     #[test]
     fn latest_offset_below_the_committed_end_breaks_the_claim() {
         let batch = Written { next: 5, count: 5, ..Written::one(0, 1, 5) };
-        let state =
-            PartitionState { leader_epoch: LeaderEpoch(2), ..PartitionState::new(&[BrokerId(1)], |_| true) };
+        let state = PartitionState {
+            leader_epoch: LeaderEpoch(2),
+            ..PartitionState::new(&[BrokerId(1)], |_| true)
+        };
         let partition = CommittedPartition {
             committed: vec![(batch, 1)],
             state: Some(state),

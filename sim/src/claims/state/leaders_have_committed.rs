@@ -53,10 +53,12 @@ impl Claim for LeadersHaveCommitted {
                 Some(epoch) => self.led[scene.server].insert(id, epoch),
                 None => self.led[scene.server].remove(&id),
             };
-            // Damage in the middle of a log is found when it is read, and the leader is replaced then.
+            // Damage in the middle of a log is found when it is read, and the leader is replaced
+            // then.
             let model = cluster.models[scene.server].logs.get(&id).filter(|log| !log.has_hole);
             let known = (cluster.partitions.get(id), model);
-            if let (Some(epoch), (Some(partition), Some(log))) = (leads.filter(|e| before != Some(*e)), known)
+            if let (Some(epoch), (Some(partition), Some(log))) =
+                (leads.filter(|e| before != Some(*e)), known)
             {
                 let has = if cluster.partitions.replicas.is_damaged(id, scene.server) {
                     has_records
@@ -78,7 +80,8 @@ fn has_all(partition: &CommittedPartition, log: &LogModel, epoch: i32) -> Verdic
     compare(partition, log, epoch, |_, found| *found)
 }
 
-/// Does the same for a damaged log. No checksum covers leader epochs, so a wrong one is found only when it is read.
+/// Does the same for a damaged log. No checksum covers leader epochs, so a wrong one is found only
+/// when it is read.
 fn has_records(partition: &CommittedPartition, log: &LogModel, epoch: i32) -> Verdict {
     compare(partition, log, epoch, |committed, found| Written { epoch: committed.epoch, ..*found })
 }
@@ -89,8 +92,10 @@ fn compare(
     epoch: i32,
     read_as: fn(&Written, &Written) -> Written,
 ) -> Verdict {
-    let there = partition.committed.iter().filter(|(b, in_epoch)| *in_epoch < epoch && b.base >= log.start);
-    let is_there = |b: &Written| partition.may_be(b, log.at(b.base).map(|found| read_as(b, found)).as_ref());
+    let there =
+        partition.committed.iter().filter(|(b, in_epoch)| *in_epoch < epoch && b.base >= log.start);
+    let is_there =
+        |b: &Written| partition.may_be(b, log.at(b.base).map(|found| read_as(b, found)).as_ref());
 
     match there.map(|(b, _)| b).find(|b| !is_there(b)) {
         Some(b) => Err(format!(
@@ -114,7 +119,9 @@ mod tests {
         let committed = vec![(batch(0, 1), 1), (batch(1, 1), 1)];
         let committed = CommittedPartition { committed, ..CommittedPartition::default() };
 
-        assert!(has_records(&committed, &LogModel::of(vec![batch(0, 1), batch(1, 129)], 0), 2).is_ok());
+        assert!(
+            has_records(&committed, &LogModel::of(vec![batch(0, 1), batch(1, 129)], 0), 2).is_ok()
+        );
         assert!(has_records(&committed, &LogModel::of(vec![batch(0, 1)], 0), 2).is_err());
     }
 

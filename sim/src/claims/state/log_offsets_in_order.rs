@@ -1,5 +1,5 @@
-//! S8: log start <= last stable offset <= high watermark <= log end, flushed <= log end, and the high watermark covers only flushed
-//! records.
+//! S8: log start <= last stable offset <= high watermark <= log end, flushed <= log end, and the
+//! high watermark covers only flushed records.
 
 use crate::claims::{Claim, Verdict};
 use crate::log_model::BrokerModel;
@@ -7,7 +7,8 @@ use crate::watch::Scene;
 
 /// The claim.
 pub struct LogOffsetsInOrder {
-    /// True if there are several brokers: a follower's high watermark may then be above its own flushed offset.
+    /// True if there are several brokers: a follower's high watermark may then be above its own
+    /// flushed offset.
     several: bool,
 }
 
@@ -70,9 +71,15 @@ mod tests {
         assert!(in_order("t", 0, fine).is_ok());
         assert!(in_order("t", 0, Marks { start: 3, ..fine }).is_err());
         assert!(in_order("t", 0, Marks { high: 4, flushed: 5, end: 3, ..fine }).is_err());
-        assert!(in_order("t", 0, Marks { high: 3, flushed: 2, ..fine }).is_err(), "high before flushed");
+        assert!(
+            in_order("t", 0, Marks { high: 3, flushed: 2, ..fine }).is_err(),
+            "high before flushed"
+        );
         let anew = Marks { start: 3, stable: 3, high: 3, flushed: 0, end: 3 };
         assert!(in_order("t", 0, anew).is_ok(), "nothing is in it");
-        assert!(in_order("t", 0, Marks { high: 4, end: 4, ..anew }).is_err(), "something of it counts");
+        assert!(
+            in_order("t", 0, Marks { high: 4, end: 4, ..anew }).is_err(),
+            "something of it counts"
+        );
     }
 }

@@ -1,5 +1,5 @@
-//! M4: metadata is committed only once a majority has it on disk, up to a record of the leader's own epoch. It then
-//! stays committed.
+//! M4: metadata is committed only once a majority has it on disk, up to a record of the leader's
+//! own epoch. It then stays committed.
 
 use quipu_core::broker::door::{Effect, Note};
 use quipu_core::cluster::topic_names::CLUSTER_METADATA;
@@ -20,8 +20,8 @@ use crate::watch::Scene;
 pub struct MetadataCommittedByMajority {
     /// The epoch in which each broker was last seen to lead.
     led: Vec<Option<i32>>,
-    /// The directory of each broker, and up to which offset the broker has reported the metadata log there as flushed.
-    /// It may truncate what it has not reported.
+    /// The directory of each broker, and up to which offset the broker has reported the metadata
+    /// log there as flushed. It may truncate what it has not reported.
     said: Vec<([u8; 16], i64)>,
 }
 
@@ -31,8 +31,14 @@ impl MetadataCommittedByMajority {
         MetadataCommittedByMajority { led: vec![None; servers], said: vec![([0; 16], 0); servers] }
     }
 
-    /// Returns up to which offset a broker had reported its metadata log as flushed, before this effect.
-    fn said_before(&mut self, scene: &Scene<'_>, metadata: &CommittedMetadata, effect: &Effect) -> i64 {
+    /// Returns up to which offset a broker had reported its metadata log as flushed, before this
+    /// effect.
+    fn said_before(
+        &mut self,
+        scene: &Scene<'_>,
+        metadata: &CommittedMetadata,
+        effect: &Effect,
+    ) -> i64 {
         let (directory, said) = &mut self.said[scene.server];
         if *directory != metadata.directory(scene.server) {
             (*directory, *said) = (metadata.directory(scene.server), 0);
@@ -48,7 +54,9 @@ impl MetadataCommittedByMajority {
             Effect::Note(Note::Committed { log: LogId::METADATA, .. }) => {
                 before.max(scene.broker.log(LogId::METADATA).map_or(0, |log| log.flushed().0))
             }
-            Effect::Store { op: StoreOp::Truncate { log: LogId::METADATA, to }, .. } => before.min(to.0),
+            Effect::Store { op: StoreOp::Truncate { log: LogId::METADATA, to }, .. } => {
+                before.min(to.0)
+            }
             _ => before,
         };
         before
@@ -76,9 +84,13 @@ impl Claim for MetadataCommittedByMajority {
                 let leads = scene.broker.quorum().filter(|quorum| quorum.leads);
                 commits(metadata, log, high.0, leads.map(|quorum| quorum.epoch.0))
             }
-            (Effect::Store { op: StoreOp::Truncate { log: LogId::METADATA, to }, .. }, Some(log)) => {
-                let durable =
-                    |b: &Written| b.next <= said && log.is_durable(LogId::METADATA, b.base, scene.disk);
+            (
+                Effect::Store { op: StoreOp::Truncate { log: LogId::METADATA, to }, .. },
+                Some(log),
+            ) => {
+                let durable = |b: &Written| {
+                    b.next <= said && log.is_durable(LogId::METADATA, b.base, scene.disk)
+                };
                 let epoch = scene.broker.quorum().map_or(i32::MAX - 1, |quorum| quorum.epoch.0);
                 cuts(metadata, log, (to.0, epoch), durable)
             }
@@ -93,11 +105,14 @@ impl Claim for MetadataCommittedByMajority {
     }
 
     fn stepped_among(&mut self, scene: &Scene<'_>, cluster: &Cluster<'_>) -> Verdict {
-        let leads = scene.broker.quorum().filter(|quorum| quorum.leads).map(|quorum| quorum.epoch.0);
+        let leads =
+            scene.broker.quorum().filter(|quorum| quorum.leads).map(|quorum| quorum.epoch.0);
         let before = std::mem::replace(&mut self.led[scene.server], leads);
         let log = cluster.models[scene.server].logs.get(&LogId::METADATA);
         match (leads, log) {
-            (Some(epoch), Some(log)) if before != leads && !scene.damaged && !cluster.metadata.torn => {
+            (Some(epoch), Some(log))
+                if before != leads && !scene.damaged && !cluster.metadata.torn =>
+            {
                 is_elected(cluster.metadata, log, epoch)
             }
             _ => Ok(()),
@@ -109,8 +124,8 @@ impl Claim for MetadataCommittedByMajority {
     }
 }
 
-/// Checks that a leader has all metadata that its follower knows to be committed, unless a voter's disk has forgotten
-/// some.
+/// Checks that a leader has all metadata that its follower knows to be committed, unless a voter's
+/// disk has forgotten some.
 fn lacks_committed(conflict: &Conflict, voter_forgot: bool) -> Verdict {
     match conflict {
         Conflict::CommittedDiffers { .. } | Conflict::SnapshotTooOld { .. } => {
@@ -125,25 +140,27 @@ fn lacks_committed(conflict: &Conflict, voter_forgot: bool) -> Verdict {
     }
 }
 
-/// Checks that newly committed records have been on the disks of a majority, and that the last record that a leader
-/// commits is of its own epoch (Raft 5.4.2).
+/// Checks that newly committed records have been on the disks of a majority, and that the last
+/// record that a leader commits is of its own epoch (Raft 5.4.2).
 fn commits(metadata: &CommittedMetadata, log: &LogModel, high: i64, leads: Option<i32>) -> Verdict {
     let end = metadata.end();
-    let anew: Vec<&Written> = log.batches.iter().filter(|b| b.base >= end && b.next <= high).collect();
+    let anew: Vec<&Written> =
+        log.batches.iter().filter(|b| b.base >= end && b.next <= high).collect();
     if let Some(few) = anew.iter().find(|batch| !metadata.was_on_majority(batch, log)) {
         return Err(format!("{few:?} is committed, but was never on the disks of a majority"));
     }
     match (anew.last(), leads) {
-        (Some(last), Some(epoch)) if last.epoch != epoch => {
-            Err(format!("the leader of epoch {epoch} commits up to {last:?}, which is from an earlier epoch"))
-        }
+        (Some(last), Some(epoch)) if last.epoch != epoch => Err(format!(
+            "the leader of epoch {epoch} commits up to {last:?}, which is from an earlier epoch"
+        )),
         _ => Ok(()),
     }
 }
 
-/// Checks that a broker does not truncate committed records that are on its disk and that it has reported as flushed.
-/// It may truncate records that were committed in a later epoch than it is in: the leader that it follows may lack
-/// them, and whoever committed them does not count on this copy.
+/// Checks that a broker does not truncate committed records that are on its disk and that it has
+/// reported as flushed. It may truncate records that were committed in a later epoch than it is in:
+/// the leader that it follows may lack them, and whoever committed them does not count on this
+/// copy.
 fn cuts(
     metadata: &CommittedMetadata,
     log: &LogModel,
@@ -152,19 +169,25 @@ fn cuts(
 ) -> Verdict {
     let there = metadata.before(epoch + 1).filter(|b| b.base >= to && log.at(b.base) == Some(*b));
     let gone = there.into_iter().find(|b| metadata.is_safe(b) && durable(b));
-    gone.map_or(Ok(()), |b| Err(format!("its metadata log is truncated to {to}, but {b:?} is committed")))
+    gone.map_or(Ok(()), |b| {
+        Err(format!("its metadata log is truncated to {to}, but {b:?} is committed"))
+    })
 }
 
 /// Returns the end offsets of the metadata snapshots that would survive a power loss.
 fn durable_snapshots(disk: &SimDisk) -> Vec<i64> {
-    let dirs =
-        disk.names_after(Loss::Power, "").into_iter().filter(|name| name.starts_with(CLUSTER_METADATA));
+    let dirs = disk
+        .names_after(Loss::Power, "")
+        .into_iter()
+        .filter(|name| name.starts_with(CLUSTER_METADATA));
     let names = dirs.flat_map(|dir| disk.names_after(Loss::Power, &dir));
-    names.filter_map(|name| name.strip_suffix(".checkpoint")?.split('-').next()?.parse().ok()).collect()
+    names
+        .filter_map(|name| name.strip_suffix(".checkpoint")?.split('-').next()?.parse().ok())
+        .collect()
 }
 
-/// Checks that a metadata log is restarted only at an offset below which everything is committed, and only when a
-/// snapshot of that is on disk.
+/// Checks that a metadata log is restarted only at an offset below which everything is committed,
+/// and only when a snapshot of that is on disk.
 fn begins(metadata: &CommittedMetadata, at: i64, snapshots: &[i64]) -> Verdict {
     let end = metadata.snapshots_end();
     if at > end {
@@ -204,7 +227,8 @@ mod tests {
         LogModel::of(epochs.iter().zip(0..).map(|(epoch, base)| batch(base, *epoch)).collect(), 0)
     }
 
-    /// Returns metadata with three voters. Each batch comes with the number of their disks that have it.
+    /// Returns metadata with three voters. Each batch comes with the number of their disks that
+    /// have it.
     fn held(by: &[(Written, usize)]) -> CommittedMetadata {
         let mut metadata = CommittedMetadata::formed(3);
         by.iter().for_each(|(b, count)| (0..*count).for_each(|server| metadata.hold(server, b)));
@@ -221,7 +245,10 @@ mod tests {
     #[test]
     fn earlier_epoch_is_not_committed_by_counting() {
         let metadata = held(&[(batch(0, 1), 3), (batch(1, 2), 2)]);
-        assert!(commits(&metadata, &log(&[1, 2, 4]), 2, Some(4)).is_err(), "figure 8 of the Raft paper");
+        assert!(
+            commits(&metadata, &log(&[1, 2, 4]), 2, Some(4)).is_err(),
+            "figure 8 of the Raft paper"
+        );
         let metadata = held(&[(batch(0, 1), 3), (batch(1, 2), 2), (batch(2, 4), 2)]);
         assert!(commits(&metadata, &log(&[1, 2, 4]), 3, Some(4)).is_ok(), "with its own it is");
     }
@@ -244,9 +271,18 @@ mod tests {
         let mut metadata = held(&[(batch(0, 1), 2), (batch(1, 1), 2)]);
         metadata.commit(&log(&[1, 1]), 2, 1);
         assert!(cuts(&metadata, &log(&[1, 1]), (1, 1), |_| true).is_err());
-        assert!(cuts(&metadata, &log(&[1, 1]), (1, 1), |_| false).is_ok(), "it never was on that disk");
-        assert!(cuts(&metadata, &log(&[1, 2]), (1, 1), |_| true).is_ok(), "another batch of the same offset");
-        assert!(cuts(&metadata, &log(&[1, 1]), (1, 0), |_| true).is_ok(), "committed in a later epoch");
+        assert!(
+            cuts(&metadata, &log(&[1, 1]), (1, 1), |_| false).is_ok(),
+            "it never was on that disk"
+        );
+        assert!(
+            cuts(&metadata, &log(&[1, 2]), (1, 1), |_| true).is_ok(),
+            "another batch of the same offset"
+        );
+        assert!(
+            cuts(&metadata, &log(&[1, 1]), (1, 0), |_| true).is_ok(),
+            "committed in a later epoch"
+        );
         assert!(is_elected(&metadata, &log(&[1]), 2).is_err());
         assert!(is_elected(&metadata, &log(&[1, 1, 2]), 3).is_ok());
         assert!(
@@ -264,7 +300,10 @@ mod tests {
         assert!(begins(&metadata, 2, &[1, 2]).is_ok() && begins(&metadata, 1, &[2]).is_ok());
         (0..2).for_each(|server| metadata.hold(server, &batch(2, 1)));
         metadata.allege(&log(&[1, 1, 1]), 3, 1);
-        assert!(begins(&metadata, 3, &[3]).is_ok(), "its leader had a damaged disk, and counts on others");
+        assert!(
+            begins(&metadata, 3, &[3]).is_ok(),
+            "its leader had a damaged disk, and counts on others"
+        );
         assert!(begins(&metadata, 4, &[4]).is_err());
     }
 

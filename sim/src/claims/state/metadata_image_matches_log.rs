@@ -1,4 +1,5 @@
-//! M6: the metadata image of a broker equals the result of applying all committed records, also after a snapshot and a replay.
+//! M6: the metadata image of a broker equals the result of applying all committed records, also
+//! after a snapshot and a replay.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,8 +34,8 @@ struct Facts {
     fold: Fold,
     /// Facts that are appended and not committed, with their offsets.
     pending: Vec<(i64, Fact)>,
-    /// The same facts by the offset and hash of their batch. Truncated facts stay here: if the disk had no room for the
-    /// truncation, the next start finds them.
+    /// The same facts by the offset and hash of their batch. Truncated facts stay here: if the disk
+    /// had no room for the truncation, the next start finds them.
     written: BTreeMap<(i64, u64), Vec<(i64, Fact)>>,
     ready: bool,
     /// The offset up to which facts are in the fold.
@@ -113,7 +114,8 @@ impl Claim for MetadataImageMatchesLog {
                 facts.pending.retain(|(offset, _)| *offset < to.0);
             }
             Effect::Store { op: StoreOp::Restart { log: LogId::METADATA, at, .. }, .. } => {
-                // A snapshot has everything below this offset, and nothing is left of the log beyond it.
+                // A snapshot has everything below this offset, and nothing is left of the log
+                // beyond it.
                 facts.commit(at.0);
                 facts.pending.clear();
             }
@@ -124,12 +126,16 @@ impl Claim for MetadataImageMatchesLog {
         Ok(())
     }
 
-    /// Checks that each of several brokers has applied all committed metadata from the beginning up to its own
-    /// position, and nothing else.
+    /// Checks that each of several brokers has applied all committed metadata from the beginning up
+    /// to its own position, and nothing else.
     fn stepped_among(&mut self, scene: &Scene<'_>, cluster: &Cluster<'_>) -> Verdict {
         let facts = &mut self.brokers[scene.server];
         let to = scene.broker.metadata_position().0;
-        if to == facts.folded || scene.damaged || cluster.metadata.torn || scene.broker.quorum().is_none() {
+        if to == facts.folded
+            || scene.damaged
+            || cluster.metadata.torn
+            || scene.broker.quorum().is_none()
+        {
             return Ok(());
         }
         facts.advance(cluster.metadata, to)?;
@@ -155,7 +161,10 @@ impl Claim for MetadataImageMatchesLog {
 
 fn read(batch: &Batch) -> Result<Vec<(i64, Fact)>, String> {
     let records = Records::read_all(batch, 1 << 20).map_err(|e| e.to_string())?;
-    records.into_iter().map(|r| Ok((r.offset.0, Fact::decode(&r.value.unwrap_or_default())?))).collect()
+    records
+        .into_iter()
+        .map(|r| Ok((r.offset.0, Fact::decode(&r.value.unwrap_or_default())?)))
+        .collect()
 }
 
 impl Facts {
@@ -188,7 +197,9 @@ impl Facts {
             match self.written.remove(&(batch.base, batch.hash)) {
                 Some(facts) => facts.into_iter().for_each(|(_, fact)| self.fold.take(fact)),
                 None if damaged => {}
-                None => return Err(format!("the facts at offset {} were never written", batch.base)),
+                None => {
+                    return Err(format!("the facts at offset {} were never written", batch.base));
+                }
             }
         }
         Ok(Facts { fold: self.fold, folded: end, ..Facts::default() })
@@ -227,7 +238,9 @@ impl Fold {
                     set(&mut topic.configs, name, value);
                 }
             }
-            Fact::ConfigSet { of, name, value } => set(self.configs.entry(of).or_default(), name, value),
+            Fact::ConfigSet { of, name, value } => {
+                set(self.configs.entry(of).or_default(), name, value)
+            }
             Fact::ProducerIdsAllocated { next: end } | Fact::ProducerIdsGranted { end, .. } => {
                 self.next_producer_id = self.next_producer_id.max(end);
             }
@@ -258,7 +271,8 @@ impl Fold {
                 self.incarnations.insert(broker.0, incarnation);
                 self.away.insert(broker.0);
             }
-            Fact::BrokerFenced { broker, incarnation } | Fact::BrokerStopping { broker, incarnation }
+            Fact::BrokerFenced { broker, incarnation }
+            | Fact::BrokerStopping { broker, incarnation }
                 if self.is(broker, incarnation) =>
             {
                 self.away.insert(broker.0);
@@ -271,8 +285,10 @@ impl Fold {
                 self.away.remove(&broker.0);
             }
             Fact::PartitionChanged { topic, partition, change } => {
-                let known =
-                    self.topics.get_mut(&topic).and_then(|t| t.partitions.get_mut(partition as usize));
+                let known = self
+                    .topics
+                    .get_mut(&topic)
+                    .and_then(|t| t.partitions.get_mut(partition as usize));
                 if let (Some(state), Some(leader)) = (known, change.leader) {
                     *state = (leader.map_or(-1, |l| l.0), state.1 + 1);
                 }
@@ -295,15 +311,19 @@ fn of_image(image: &MetadataImage) -> Fold {
     let topic = |t: &quipu_core::cluster::image::Topic| Topic {
         name: t.name.clone(),
         configs: t.configs.clone(),
-        partitions: t.partitions.iter().map(|p| (p.leader.map_or(-1, |l| l.0), p.leader_epoch.0)).collect(),
+        partitions: t
+            .partitions
+            .iter()
+            .map(|p| (p.leader.map_or(-1, |l| l.0), p.leader_epoch.0))
+            .collect(),
     };
     let incarnations: BTreeMap<i32, u64> =
         image.brokers().iter().map(|(id, r)| (id.0, r.incarnation)).collect();
     let owners = incarnations.keys().map(|id| ConfigOwner::Broker(BrokerId(*id)));
     let owners = owners.chain([ConfigOwner::Cluster]);
     let quotas = image.security().quotas.iter();
-    let quotas =
-        quotas.flat_map(|(kind, set)| set.iter().map(|(entity, rate)| ((*kind, entity.clone()), *rate)));
+    let quotas = quotas
+        .flat_map(|(kind, set)| set.iter().map(|(entity, rate)| ((*kind, entity.clone()), *rate)));
     Fold {
         topics: image.topics().map(|t| (t.id, topic(t))).collect(),
         configs: owners.filter_map(|of| Some((of, image.broker_configs(of)?.clone()))).collect(),

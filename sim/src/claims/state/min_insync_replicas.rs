@@ -20,18 +20,24 @@ impl Claim for MinInsyncReplicas {
 
     fn told_among(&mut self, scene: &Scene<'_>, cluster: &Cluster<'_>, effect: &Effect) -> Verdict {
         let Effect::Note(Note::Committed { log, high }) = effect else { return Ok(()) };
-        // A broker that became leader in this very step reports the high watermark that it learned as a follower.
-        if *log == LogId::METADATA || !scene.broker.leads(*log) || cluster.partitions.has_news(scene) {
+        // A broker that became leader in this very step reports the high watermark that it learned
+        // as a follower.
+        if *log == LogId::METADATA
+            || !scene.broker.leads(*log)
+            || cluster.partitions.has_news(scene)
+        {
             return Ok(());
         }
         let image = scene.broker.image();
-        let (Some(topic), Some(state)) = (image.topic_by_id(log.topic), image.partition(*log)) else {
+        let (Some(topic), Some(state)) = (image.topic_by_id(log.topic), image.partition(*log))
+        else {
             return Ok(());
         };
         let asked = topic.configs.get("min.insync.replicas").and_then(|value| value.parse().ok());
         let needed = asked.unwrap_or(1).min(state.replicas.len());
-        enough(state.isr.len(), needed)
-            .map_err(|why| format!("{}-{}: {high} is committed, but {why}", topic.name, log.partition))
+        enough(state.isr.len(), needed).map_err(|why| {
+            format!("{}-{}: {high} is committed, but {why}", topic.name, log.partition)
+        })
     }
 }
 

@@ -1,4 +1,5 @@
-//! P11: no broker logs the same line over and over, and no two brokers exchange the same messages without any progress.
+//! P11: no broker logs the same line over and over, and no two brokers exchange the same messages
+//! without any progress.
 
 use std::collections::BTreeMap;
 
@@ -63,7 +64,8 @@ impl Said {
             }
             Effect::Send { to, message: PeerMessage::ReplicaAnswer(answer) } => {
                 let refused = |news: &News<_>| matches!(news, News::Refused(_));
-                if answer.partitions.is_empty() || !answer.partitions.iter().all(|(_, of)| refused(&of.news))
+                if answer.partitions.is_empty()
+                    || !answer.partitions.iter().all(|(_, of)| refused(&of.news))
                 {
                     return Ok(());
                 }
@@ -73,7 +75,11 @@ impl Said {
             _ => return Ok(()),
         };
         *times += 1;
-        if *times > MOST { Err(format!("more than {MOST} times within a second: {what}")) } else { Ok(()) }
+        if *times > MOST {
+            Err(format!("more than {MOST} times within a second: {what}"))
+        } else {
+            Ok(())
+        }
     }
 
     fn begin_second(&mut self, now: u64) {
@@ -89,7 +95,8 @@ mod tests {
 
     /// Logs the same line `times` times, once every `every` microseconds.
     fn told(times: u64, every: u64) -> Verdict {
-        let (mut said, line) = (Said::default(), Effect::Note(Note::Warn("it cannot be read".into())));
+        let (mut said, line) =
+            (Said::default(), Effect::Note(Note::Warn("it cannot be read".into())));
         (0..times).try_for_each(|at| said.told(at * every, &line))
     }
 

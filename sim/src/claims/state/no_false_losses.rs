@@ -1,5 +1,5 @@
-//! P14: a start reports lost records only for a log whose disk has lost some. A false report makes elections wait for
-//! brokers that may never return.
+//! P14: a start reports lost records only for a log whose disk has lost some. A false report makes
+//! elections wait for brokers that may never return.
 
 use quipu_core::ids::LogId;
 use quipu_core::storage::ops::Recovered;
@@ -33,7 +33,11 @@ impl Claim for NoFalseLosses {
             sometimes("damage: a start misses synced records");
         }
 
-        if damaged { Ok(()) } else { found.lost_ends.keys().try_for_each(|log| was_damaged(before, *log)) }
+        if damaged {
+            Ok(())
+        } else {
+            found.lost_ends.keys().try_for_each(|log| was_damaged(before, *log))
+        }
     }
 }
 
@@ -41,7 +45,9 @@ fn was_damaged(model: &BrokerModel, log: LogId) -> Verdict {
     if model.damaged.contains(&log) {
         Ok(())
     } else {
-        Err(format!("{log:?} is reported to have lost synced records, but its files were not damaged"))
+        Err(format!(
+            "{log:?} is reported to have lost synced records, but its files were not damaged"
+        ))
     }
 }
 

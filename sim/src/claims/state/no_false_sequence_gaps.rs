@@ -1,8 +1,8 @@
-//! P9: a producer is not told of a gap in its sequence numbers (OUT_OF_ORDER_SEQUENCE_NUMBER) when the gap is a batch that the broker
-//! itself refused for now.
+//! P9: a producer is not told of a gap in its sequence numbers (OUT_OF_ORDER_SEQUENCE_NUMBER) when
+//! the gap is a batch that the broker itself refused for now.
 //!
-//! After this error, librdkafka numbers the batches of all its partitions anew, and writes twice what it has no
-//! response for yet.
+//! After this error, librdkafka numbers the batches of all its partitions anew, and writes twice
+//! what it has no response for yet.
 
 use std::collections::BTreeMap;
 
@@ -20,8 +20,11 @@ use crate::watch::Scene;
 /// How long after a refusal, in microseconds, batches that were sent before it may still arrive.
 const UNDER_WAY: u64 = 4_000_000;
 /// Errors that pass by themselves, and for which nothing was written.
-const FOR_NOW: [ErrorCode; 3] =
-    [ErrorCode::NOT_LEADER_OR_FOLLOWER, ErrorCode::NOT_ENOUGH_REPLICAS, ErrorCode::KAFKA_STORAGE_ERROR];
+const FOR_NOW: [ErrorCode; 3] = [
+    ErrorCode::NOT_LEADER_OR_FOLLOWER,
+    ErrorCode::NOT_ENOUGH_REPLICAS,
+    ErrorCode::KAFKA_STORAGE_ERROR,
+];
 
 /// A topic and partition, the producer that writes to it, and its producer epoch.
 type Lane = (String, i32, ProducerId, i16);
@@ -35,7 +38,8 @@ pub struct NoFalseSequenceGaps {
 struct Lanes {
     /// How many requests and responses there were.
     events: u64,
-    /// Produce requests in flight: the event at which they arrived, and the first sequence number of each batch.
+    /// Produce requests in flight: the event at which they arrived, and the first sequence number
+    /// of each batch.
     asked: BTreeMap<Caller, (u64, Vec<(Lane, i32)>)>,
     /// Each batch that was refused for now, by its first sequence number.
     refused: BTreeMap<Lane, BTreeMap<i32, Refusal>>,
@@ -48,9 +52,9 @@ struct Lanes {
 struct Refusal {
     /// When the producer was told, in microseconds.
     told: u64,
-    /// The event since which the batch counts as refused. The broker judges a batch when it arrives, but responds when
-    /// all batches of the request are durable. A batch that it has appended counts as refused only once it says so:
-    /// until then, others follow it without a gap.
+    /// The event since which the batch counts as refused. The broker judges a batch when it
+    /// arrives, but responds when all batches of the request are durable. A batch that it has
+    /// appended counts as refused only once it says so: until then, others follow it without a gap.
     since: u64,
 }
 
@@ -90,7 +94,9 @@ impl Claim for NoFalseSequenceGaps {
             }
             Effect::Store { op: StoreOp::Append { log, batches, .. }, .. } => {
                 let topic = scene.broker.image().topic_by_id(log.topic);
-                for header in batches.iter().map(|batch| batch.header()).filter(|h| h.has_producer()) {
+                for header in
+                    batches.iter().map(|batch| batch.header()).filter(|h| h.has_producer())
+                {
                     let name = topic.map_or(String::new(), |topic| topic.name.clone());
                     lanes.appended(
                         (name, log.partition, header.producer_id, header.producer_epoch),
@@ -117,17 +123,20 @@ fn next_sequence(
     let topic = scene.broker.image().topic(topic).map(|topic| topic.id);
     let log = topic.and_then(|topic| model.logs.get(&LogId { topic, partition: *partition }));
     let batches = log.map(|log| &log.batches[..]);
-    let last = batches.unwrap_or_default().iter().rev().find(|batch| batch.producer == producer.0)?;
+    let last =
+        batches.unwrap_or_default().iter().rev().find(|batch| batch.producer == producer.0)?;
 
     if last.producer_epoch < *epoch {
         Some(0)
     } else {
         // Sequence numbers wrap around to 0.
-        (!last.is_marker).then(|| last.sequence.wrapping_add((last.next - last.base) as i32) & i32::MAX)
+        (!last.is_marker)
+            .then(|| last.sequence.wrapping_add((last.next - last.base) as i32) & i32::MAX)
     }
 }
 
-/// Returns the lane and the first sequence number of each batch in a request that has a producer id.
+/// Returns the lane and the first sequence number of each batch in a request that has a producer
+/// id.
 fn lanes(broker: &Broker, produce: &Produce) -> Vec<(Lane, i32)> {
     let mut lanes = Vec::new();
     for topic in &produce.topics {
@@ -150,8 +159,8 @@ impl Lanes {
         self.asked.insert(to, (self.events, batches));
     }
 
-    /// Forgets the refusals up to a batch that is in the log now, whether or not the producer is told so. If something
-    /// is missing after that batch, the broker has not refused it.
+    /// Forgets the refusals up to a batch that is in the log now, whether or not the producer is
+    /// told so. If something is missing after that batch, the broker has not refused it.
     fn appended(&mut self, lane: Lane, first: i32) {
         if let Some(refused) = self.refused.get_mut(&lane) {
             refused.retain(|earlier, _| *earlier > first);
@@ -171,7 +180,8 @@ impl Lanes {
         let (arrived, batches) = self.asked.remove(&to).unwrap_or_default();
         for (lane, first) in batches {
             let topic = answer.responses.iter().find(|topic| topic.name == lane.0);
-            let part = topic.and_then(|topic| topic.partition_responses.iter().find(|p| p.index == lane.1));
+            let part = topic
+                .and_then(|topic| topic.partition_responses.iter().find(|p| p.index == lane.1));
             let Some(code) = part.map(|part| part.error_code) else { continue };
             if code == ErrorCode::NONE {
                 self.refused.remove(&lane);
@@ -183,19 +193,24 @@ impl Lanes {
                 && let Some(refused) = self.refused.get_mut(&lane)
                 && next(&lane).is_none_or(|missing| refused.contains_key(&missing))
             {
-                // If something is missing before the first refused batch, the broker has not refused it.
+                // If something is missing before the first refused batch, the broker has not
+                // refused it.
                 refused.remove(&first);
 
-                // The gap begins at the first refused batch. If that was not sent again, the producer has given it up.
-                let blamed = |refusal: &Refusal| now - refusal.told < UNDER_WAY && refusal.since < arrived;
+                // The gap begins at the first refused batch. If that was not sent again, the
+                // producer has given it up.
+                let blamed =
+                    |refusal: &Refusal| now - refusal.told < UNDER_WAY && refusal.since < arrived;
                 let first_refused = refused.range(..first).next();
-                let Some((earlier, refusal)) = first_refused.filter(|(_, refusal)| blamed(refusal)) else {
+                let Some((earlier, refusal)) = first_refused.filter(|(_, refusal)| blamed(refusal))
+                else {
                     continue;
                 };
                 let (topic, partition, producer, _) = &lane;
                 return Err(format!(
-                    "producer {producer} gets an out-of-order error for sequence {first} in {topic}-{partition}, {} \
-                     us after sequence {earlier} was refused with a retriable error: {:?}",
+                    "producer {producer} gets an out-of-order error for sequence {first} in \
+                     {topic}-{partition}, {} us after sequence {earlier} was refused with a \
+                     retriable error: {:?}",
                     now - refusal.told,
                     part.and_then(|part| part.error_message.as_ref())
                 ));
@@ -212,8 +227,8 @@ mod tests {
 
     use super::*;
 
-    /// Answers batches that have these first sequence numbers with these errors, one every two seconds. Returns the
-    /// verdict on the last response.
+    /// Answers batches that have these first sequence numbers with these errors, one every two
+    /// seconds. Returns the verdict on the last response.
     fn told(answers: &[(i32, ErrorCode)]) -> Verdict {
         let mut lanes = Lanes::default();
         let mut verdict = Ok(());
@@ -239,8 +254,14 @@ mod tests {
         assert!(told(&[(5, gap)]).is_ok());
         assert!(told(&[(4, few), (4, ErrorCode::NONE), (6, gap)]).is_ok(), "it was sent again");
         assert!(told(&[(4, few), (3, ErrorCode::MESSAGE_TOO_LARGE), (5, gap)]).is_ok(), "long ago");
-        assert!(told(&[(4, few), (4, gap)]).is_ok(), "what comes before it is missing: a disk has lost it");
-        assert!(told(&[(4, few), (4, gap), (5, gap)]).is_ok(), "and so it is for what was sent behind it");
+        assert!(
+            told(&[(4, few), (4, gap)]).is_ok(),
+            "what comes before it is missing: a disk has lost it"
+        );
+        assert!(
+            told(&[(4, few), (4, gap), (5, gap)]).is_ok(),
+            "and so it is for what was sent behind it"
+        );
     }
 
     #[test]
@@ -252,10 +273,16 @@ mod tests {
 
     #[test]
     fn refused_batch_does_not_excuse_a_missing_earlier_one() {
-        let (lane, to) = (("t".to_string(), 0, ProducerId(5), 1), Caller { conn: ConnId(1), seq: 1 });
-        for (missing, refused, right) in [(0, 1, true), (0, 0, false), (5, 6, true), (5, 5, false)] {
+        let (lane, to) =
+            (("t".to_string(), 0, ProducerId(5), 1), Caller { conn: ConnId(1), seq: 1 });
+        for (missing, refused, right) in [(0, 1, true), (0, 0, false), (5, 6, true), (5, 5, false)]
+        {
             let mut lanes = Lanes::default();
-            lanes.refused.entry(lane.clone()).or_default().insert(refused, Refusal { told: 1, since: 0 });
+            lanes
+                .refused
+                .entry(lane.clone())
+                .or_default()
+                .insert(refused, Refusal { told: 1, since: 0 });
             lanes.ask(to, vec![(lane.clone(), 9)]);
             let part = PartitionProduceResponse {
                 error_code: ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER,
@@ -280,8 +307,8 @@ mod tests {
         assert_eq!(lanes.refused[&lane], BTreeMap::from([(5, refusal)]));
     }
 
-    /// Returns the verdict on batch 6, which arrived without batch 5 while batch 4 was unanswered. Batch 4 is then
-    /// refused, and batch 6 told of a gap.
+    /// Returns the verdict on batch 6, which arrived without batch 5 while batch 4 was unanswered.
+    /// Batch 4 is then refused, and batch 6 told of a gap.
     fn told_behind_an_unanswered_batch(appended: bool) -> Verdict {
         let (lane, mut lanes) = (("t".to_string(), 0, ProducerId(5), 0), Lanes::default());
         let to = |seq| Caller { conn: ConnId(1), seq };

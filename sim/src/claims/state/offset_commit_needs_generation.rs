@@ -1,4 +1,5 @@
-//! S21: an offset commit is accepted only from a member of the current generation, or without a generation while the group is empty.
+//! S21: an offset commit is accepted only from a member of the current generation, or without a
+//! generation while the group is empty.
 
 use std::collections::BTreeMap;
 
@@ -36,7 +37,9 @@ impl Claim for OffsetCommitNeedsGeneration {
     }
 
     fn asking(&mut self, server: usize, broker: &Broker, input: &Input) {
-        let Input::Request { to, request: Request::Api(wire::Request::OffsetCommit(commit)), .. } = input
+        let Input::Request {
+            to, request: Request::Api(wire::Request::OffsetCommit(commit)), ..
+        } = input
         else {
             return;
         };
@@ -53,7 +56,11 @@ impl Claim for OffsetCommitNeedsGeneration {
         let Effect::Reply { to, response } = effect else { return Ok(()) };
         let Some(why) = self.refused[scene.server].remove(to) else { return Ok(()) };
         let Response::OffsetCommit(commit) = response else { return Ok(()) };
-        let taken = commit.topics.iter().flat_map(|t| &t.partitions).any(|p| p.error_code == ErrorCode::NONE);
+        let taken = commit
+            .topics
+            .iter()
+            .flat_map(|t| &t.partitions)
+            .any(|p| p.error_code == ErrorCode::NONE);
         if taken { Err(format!("an offset commit was accepted, but {why}")) } else { Ok(()) }
     }
 
@@ -62,12 +69,14 @@ impl Claim for OffsetCommitNeedsGeneration {
     }
 }
 
-/// Returns whether a member of a consumer group commits with an older epoch, but only for partitions that it holds.
-/// In simulated streams groups, a subtopology has the name of its source topic.
+/// Returns whether a member of a consumer group commits with an older epoch, but only for
+/// partitions that it holds. In simulated streams groups, a subtopology has the name of its source
+/// topic.
 fn holds_all(broker: &Broker, commit: &OffsetCommitRequest) -> bool {
-    let mut members = broker.groups().into_iter().filter(|g| g.id == commit.group_id).flat_map(|g| g.members);
-    let Some(member) =
-        members.find(|m| m.id == commit.member_id && m.epoch > Some(commit.generation_id_or_member_epoch))
+    let mut members =
+        broker.groups().into_iter().filter(|g| g.id == commit.group_id).flat_map(|g| g.members);
+    let Some(member) = members
+        .find(|m| m.id == commit.member_id && m.epoch > Some(commit.generation_id_or_member_epoch))
     else {
         return false;
     };

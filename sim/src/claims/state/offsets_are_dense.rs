@@ -1,4 +1,5 @@
-//! S11: the batches of a log follow each other without gaps or overlaps, and their record counts match their offsets.
+//! S11: the batches of a log follow each other without gaps or overlaps, and their record counts
+//! match their offsets.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -45,8 +46,11 @@ impl Claim for OffsetsAreDense {
             let below = self.compacted.entry(*log).or_default();
             *below = with.end.0.max(*below);
         }
-        let Effect::Store { op: StoreOp::Append { log, batches, .. }, .. } = effect else { return Ok(()) };
-        let mut last = before.logs.get(log).filter(|g| !g.has_hole).and_then(|g| g.batches.last().copied());
+        let Effect::Store { op: StoreOp::Append { log, batches, .. }, .. } = effect else {
+            return Ok(());
+        };
+        let mut last =
+            before.logs.get(log).filter(|g| !g.has_hole).and_then(|g| g.batches.last().copied());
         if scene.written.len() != batches.len() {
             return Err("what is written is no batch".into());
         }
@@ -70,8 +74,8 @@ fn without_gap(last: Option<&Written>, batch: &Written) -> Written {
     Written { base, count: (batch.next - base) as i32, ..*batch }
 }
 
-/// Checks that a batch may follow the last one of a log. `last_epoch` is the epoch of the last one, if it can be relied
-/// on.
+/// Checks that a batch may follow the last one of a log. `last_epoch` is the epoch of the last one,
+/// if it can be relied on.
 fn follows(last: Option<&Written>, last_epoch: Option<i32>, batch: &Written) -> Verdict {
     if batch.next - batch.base != i64::from(batch.count) {
         return Err(format!(

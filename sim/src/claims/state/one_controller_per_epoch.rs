@@ -14,7 +14,8 @@ pub struct OneControllerPerEpoch {
     /// The leader of each epoch: the broker, and which run of its process.
     leaders: Leaders,
     lives: Vec<u64>,
-    /// Brokers that may have forgotten whom they voted for. If one of them has a vote, an epoch may have two leaders.
+    /// Brokers that may have forgotten whom they voted for. If one of them has a vote, an epoch may
+    /// have two leaders.
     mute: BTreeSet<usize>,
 }
 
@@ -23,7 +24,11 @@ type Leaders = BTreeMap<i32, (usize, u64)>;
 impl OneControllerPerEpoch {
     /// Returns the claim for `servers` brokers.
     pub fn new(servers: usize) -> OneControllerPerEpoch {
-        OneControllerPerEpoch { leaders: Leaders::new(), lives: vec![0; servers], mute: BTreeSet::new() }
+        OneControllerPerEpoch {
+            leaders: Leaders::new(),
+            lives: vec![0; servers],
+            mute: BTreeSet::new(),
+        }
     }
 
     fn is_mute(&self, metadata: &CommittedMetadata) -> bool {

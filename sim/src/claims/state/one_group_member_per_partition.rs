@@ -1,4 +1,5 @@
-//! S19: within a generation of a consumer group each partition is assigned to one member, and no two members share a `group.instance.id`.
+//! S19: within a generation of a consumer group each partition is assigned to one member, and no
+//! two members share a `group.instance.id`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,8 +27,8 @@ pub struct OneGroupMemberPerPartition {
     brokers: Vec<Told>,
     wrote: bool,
     steps: u64,
-    /// True if a disk was damaged, and other brokers may have a copy of what it lost: a group may then start anew on
-    /// any broker.
+    /// True if a disk was damaged, and other brokers may have a copy of what it lost: a group may
+    /// then start anew on any broker.
     excused: bool,
 }
 
@@ -36,8 +37,8 @@ pub struct OneGroupMemberPerPartition {
 struct Told {
     /// SyncGroup requests in flight: the group, the generation, and the member.
     asking: BTreeMap<Caller, (String, i32, String)>,
-    /// The owner of each partition, as members were told, by group and generation. What earlier runs of the process
-    /// have told counts too, because it is durable.
+    /// The owner of each partition, as members were told, by group and generation. What earlier
+    /// runs of the process have told counts too, because it is durable.
     owners: BTreeMap<(String, i32), Owners>,
 }
 
@@ -63,7 +64,9 @@ impl Claim for OneGroupMemberPerPartition {
     }
 
     fn asking(&mut self, server: usize, _: &Broker, input: &Input) {
-        let Input::Request { to, request: Request::Api(wire::Request::SyncGroup(sync)), .. } = input else {
+        let Input::Request { to, request: Request::Api(wire::Request::SyncGroup(sync)), .. } =
+            input
+        else {
             return;
         };
         // A static member keeps its partitions under a new member id.
@@ -76,12 +79,16 @@ impl Claim for OneGroupMemberPerPartition {
             self.wrote = true;
             let of = scene.broker.image().topic_by_id(log.topic);
             if of.is_some_and(|topic| topic.name == GROUP_OFFSETS) {
-                let records = batches.iter().filter_map(|b| Records::read_all(b, 1 << 20).ok()).flatten();
-                let forgotten = records.filter(|r| r.value.is_none()).filter_map(|r| group_of(&r.key?));
+                let records =
+                    batches.iter().filter_map(|b| Records::read_all(b, 1 << 20).ok()).flatten();
+                let forgotten =
+                    records.filter(|r| r.value.is_none()).filter_map(|r| group_of(&r.key?));
                 forgotten.for_each(|group| self.brokers[scene.server].forget(&group));
             }
         }
-        let Effect::Reply { to, response: Response::SyncGroup(sync) } = effect else { return Ok(()) };
+        let Effect::Reply { to, response: Response::SyncGroup(sync) } = effect else {
+            return Ok(());
+        };
         let told = &mut self.brokers[scene.server];
         match told.asking.remove(to) {
             Some(of) if sync.error_code.is_none() && !self.excused => {
@@ -115,7 +122,8 @@ impl Claim for OneGroupMemberPerPartition {
     }
 
     fn impaired(&mut self, topic: &str) {
-        self.excused |= self.brokers.len() > 1 && [GROUP_OFFSETS, CLUSTER_METADATA].contains(&topic);
+        self.excused |=
+            self.brokers.len() > 1 && [GROUP_OFFSETS, CLUSTER_METADATA].contains(&topic);
     }
 
     fn ended(&mut self, server: usize, _: bool) {
@@ -124,20 +132,25 @@ impl Claim for OneGroupMemberPerPartition {
 }
 
 impl Told {
-    /// Forgets a group of which nothing is left: it starts anew with its first generation. Responses to its members
-    /// that still wait for the disk belong to the old group.
+    /// Forgets a group of which nothing is left: it starts anew with its first generation.
+    /// Responses to its members that still wait for the disk belong to the old group.
     fn forget(&mut self, group: &str) {
         self.owners.retain(|(other, _), _| other != group);
         self.asking.retain(|_, (other, ..)| other != group);
     }
 
-    fn tell(&mut self, (group, generation, name): (String, i32, String), has: &[(String, i32)]) -> Verdict {
+    fn tell(
+        &mut self,
+        (group, generation, name): (String, i32, String),
+        has: &[(String, i32)],
+    ) -> Verdict {
         let owners = self.owners.entry((group.clone(), generation)).or_default();
         for partition in has {
             let before = owners.insert(partition.clone(), name.clone());
             if let Some(other) = before.filter(|other| *other != name) {
                 return Err(format!(
-                    "{group} generation {generation}: {partition:?} was assigned to {other} and is assigned to {name}"
+                    "{group} generation {generation}: {partition:?} was assigned to {other} and \
+                     is assigned to {name}"
                 ));
             }
         }
@@ -153,8 +166,9 @@ fn apart(group: &GroupView) -> Verdict {
         if let Some(instance) = member.instance.as_ref().filter(|i| !instances.insert(*i)) {
             return Err(format!("{}: two members are {instance}: {:?}", group.id, group.members));
         }
-        for partition in
-            partitions(&member.assignment).into_iter().flat_map(|one| exclusive(one, &member.process))
+        for partition in partitions(&member.assignment)
+            .into_iter()
+            .flat_map(|one| exclusive(one, &member.process))
         {
             if let Some(other) = owners.insert(partition.clone(), member.id.clone()) {
                 return Err(format!(
@@ -167,7 +181,8 @@ fn apart(group: &GroupView) -> Verdict {
     Ok(())
 }
 
-/// Returns what only one member may have with a partition. A task has one active copy, and one copy in each process.
+/// Returns what only one member may have with a partition. A task has one active copy, and one copy
+/// in each process.
 fn exclusive((name, index): (String, i32), process: &str) -> Vec<(String, i32)> {
     match name.strip_prefix("standby ") {
         _ if process.is_empty() => vec![(name, index)],
@@ -176,13 +191,15 @@ fn exclusive((name, index): (String, i32), process: &str) -> Vec<(String, i32)> 
     }
 }
 
-/// Returns the group that a record key names, by Kafka's `GroupMetadataKey`: version 2, then the name.
+/// Returns the group that a record key names, by Kafka's `GroupMetadataKey`: version 2, then the
+/// name.
 fn group_of(key: &[u8]) -> Option<String> {
     let name = key.strip_prefix(&[0, 2])?.get(2..)?;
     Some(String::from_utf8_lossy(name).into_owned())
 }
 
-/// Returns the partitions of an assignment, by Kafka's documentation: a version, then topics with their partitions.
+/// Returns the partitions of an assignment, by Kafka's documentation: a version, then topics with
+/// their partitions.
 pub(super) fn partitions(bytes: &[u8]) -> Vec<(String, i32)> {
     let mut rest = bytes.get(2..).unwrap_or_default();
     let mut take = |len: usize| {
@@ -216,7 +233,13 @@ mod tests {
         has.iter().for_each(|p| bytes.extend(p.to_be_bytes()));
         bytes.extend([0xff; 4]);
         let instance = instance.map(str::to_string);
-        MemberView { id: id.into(), instance, assignment: bytes.into(), epoch: None, process: String::new() }
+        MemberView {
+            id: id.into(),
+            instance,
+            assignment: bytes.into(),
+            epoch: None,
+            process: String::new(),
+        }
     }
 
     fn group(members: Vec<MemberView>) -> GroupView {
@@ -238,7 +261,10 @@ mod tests {
     #[test]
     fn two_owners_of_a_partition_break_the_claim() {
         assert!(apart(&group(vec![member("a", None, &[0, 1]), member("b", None, &[1])])).is_err());
-        assert!(apart(&group(vec![member("a", Some("i"), &[0]), member("b", Some("i"), &[1])])).is_err());
+        assert!(
+            apart(&group(vec![member("a", Some("i"), &[0]), member("b", Some("i"), &[1])]))
+                .is_err()
+        );
         let mut told = Told::default();
         assert!(tell(&mut told, 3, "a", &[0]).is_ok());
         assert!(tell(&mut told, 3, "b", &[1, 0]).is_err(), "in one generation");

@@ -1,5 +1,5 @@
-//! P8: a request is answered at most once, with the response of its API and on its own connection. A produce request
-//! with acks=0 is never answered.
+//! P8: a request is answered at most once, with the response of its API and on its own connection.
+//! A produce request with acks=0 is never answered.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,8 @@ pub struct OneResponsePerRequest {
     asked: Vec<Asked>,
 }
 
-/// The requests that one broker has not answered, with the API of the response that each must get. `None`: no response.
+/// The requests that one broker has not answered, with the API of the response that each must get.
+/// `None`: no response.
 #[derive(Default)]
 struct Asked {
     open: BTreeMap<Caller, Option<ApiKey>>,
@@ -79,7 +80,9 @@ impl Asked {
         match self.open.remove(&to) {
             Some(Some(wanted)) if wanted == key => Ok(()),
             Some(None) => Err(format!("{to:?} is answered, but acks=0 expects no response")),
-            Some(Some(wanted)) => Err(format!("{to:?} is a {wanted}, but is answered with a {key}")),
+            Some(Some(wanted)) => {
+                Err(format!("{to:?} is a {wanted}, but is answered with a {key}"))
+            }
             // The connection was closed before the response was sent, so the response goes nowhere.
             None if self.gone.contains(&to.conn) => Ok(()),
             None => Err(format!("{to:?} is answered with a {key} twice, or without a request")),
@@ -104,7 +107,10 @@ mod tests {
         asked.ask(ONE, None);
         assert!(asked.answer(ONE, ApiKey::Produce).is_err());
         asked.ask(ONE, Some(ApiKey::Fetch));
-        assert!(asked.answer(Caller { conn: ConnId(2), ..ONE }, ApiKey::Fetch).is_err(), "elsewhere");
+        assert!(
+            asked.answer(Caller { conn: ConnId(2), ..ONE }, ApiKey::Fetch).is_err(),
+            "elsewhere"
+        );
     }
 
     #[test]

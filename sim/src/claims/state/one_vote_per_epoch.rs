@@ -1,7 +1,8 @@
-//! M3: a voter votes at most once in an epoch, also after a restart, and its vote is on disk before any other broker learns of it.
+//! M3: a voter votes at most once in an epoch, also after a restart, and its vote is on disk before
+//! any other broker learns of it.
 //!
-//! A voter is a broker and its directory: a broker that comes back with an empty disk is another voter. A broker that
-//! is no voter never asks for votes.
+//! A voter is a broker and its directory: a broker that comes back with an empty disk is another
+//! voter. A broker that is no voter never asks for votes.
 
 use std::collections::BTreeMap;
 
@@ -45,20 +46,32 @@ struct Voting {
 impl OneVotePerEpoch {
     /// Returns the claim for `servers` brokers.
     pub fn new(servers: usize) -> OneVotePerEpoch {
-        OneVotePerEpoch { votes: Votes::new(), brokers: (0..servers).map(|_| Voting::default()).collect() }
+        OneVotePerEpoch {
+            votes: Votes::new(),
+            brokers: (0..servers).map(|_| Voting::default()).collect(),
+        }
     }
 
-    fn vote(&mut self, scene: &Scene<'_>, directory: [u8; 16], epoch: i32, candidate: i32) -> Verdict {
+    fn vote(
+        &mut self,
+        scene: &Scene<'_>,
+        directory: [u8; 16],
+        epoch: i32,
+        candidate: i32,
+    ) -> Verdict {
         once(&mut self.votes, (scene.server, directory, epoch), candidate)?;
         let kept = &self.brokers[scene.server].kept;
         let durable = durable(scene.disk);
         let knows = |(bytes, election): &(Bytes, ElectionState)| {
-            is_of(election, epoch, candidate) && durable.windows(bytes.len()).any(|there| there == bytes)
+            is_of(election, epoch, candidate)
+                && durable.windows(bytes.len()).any(|there| there == bytes)
         };
         if kept.iter().any(knows) {
             return Ok(());
         }
-        Err(format!("it votes for {candidate} in epoch {epoch}, but a power loss now could erase the vote"))
+        Err(format!(
+            "it votes for {candidate} in epoch {epoch}, but a power loss now could erase the vote"
+        ))
     }
 }
 
@@ -96,7 +109,9 @@ impl Claim for OneVotePerEpoch {
                 own.kept.push((state.clone(), ElectionState::decode(state)?));
                 return Ok(());
             }
-            Effect::Send { to, message: PeerMessage::Quorum(message) } if !own.mute => (to, message),
+            Effect::Send { to, message: PeerMessage::Quorum(message) } if !own.mute => {
+                (to, message)
+            }
             _ => return Ok(()),
         };
         let candidate = match &message.body {
@@ -107,7 +122,8 @@ impl Claim for OneVotePerEpoch {
             _ => None,
         };
         let directory = cluster.metadata.directory(scene.server);
-        candidate.map_or(Ok(()), |candidate| self.vote(scene, directory, message.epoch.0, candidate))
+        candidate
+            .map_or(Ok(()), |candidate| self.vote(scene, directory, message.epoch.0, candidate))
     }
 
     fn ended(&mut self, server: usize, _: bool) {
@@ -119,9 +135,14 @@ impl Claim for OneVotePerEpoch {
 fn stands(metadata: &CommittedMetadata, server: usize, effect: &Effect) -> Verdict {
     match effect {
         Effect::Send { message: PeerMessage::Quorum(message), .. }
-            if matches!(message.body, Body::Question(Question::Vote(_))) && !metadata.may_vote(server) =>
+            if matches!(message.body, Body::Question(Question::Vote(_)))
+                && !metadata.may_vote(server) =>
         {
-            Err(format!("broker {} asks for votes in epoch {}, but is no voter", server + 1, message.epoch))
+            Err(format!(
+                "broker {} asks for votes in epoch {}, but is no voter",
+                server + 1,
+                message.epoch
+            ))
         }
         _ => Ok(()),
     }
@@ -139,7 +160,8 @@ fn once(votes: &mut Votes, voter: (usize, [u8; 16], i32), candidate: i32) -> Ver
     ))
 }
 
-/// Returns true if a broker that has stored this state cannot vote for another candidate in the epoch.
+/// Returns true if a broker that has stored this state cannot vote for another candidate in the
+/// epoch.
 fn is_of(election: &ElectionState, epoch: i32, candidate: i32) -> bool {
     let voted = election.voted.map(|voter| voter.id.0);
     election.epoch.0 > epoch || election.epoch.0 == epoch && voted == Some(candidate)
@@ -168,19 +190,26 @@ mod tests {
     #[test]
     fn only_voters_may_ask_for_votes() {
         let tip = Tip { epoch: LeaderEpoch(1), end: Offset(1) };
-        let vote = Vote { pre: true, candidate: Voter { id: BrokerId(4), directory: [0; 16] }, tip };
+        let vote =
+            Vote { pre: true, candidate: Voter { id: BrokerId(4), directory: [0; 16] }, tip };
         let body = Body::Question(Question::Vote(vote));
         let message = PeerMessage::Quorum(Message { correlation: 1, epoch: LeaderEpoch(1), body });
         let effect = Effect::Send { to: BrokerId(1), message };
         assert!(stands(&CommittedMetadata::formed_among(4, 3), 3, &effect).is_err());
         assert!(stands(&CommittedMetadata::formed_among(4, 3), 2, &effect).is_ok());
-        assert!(stands(&CommittedMetadata::new(4), 3, &effect).is_ok(), "nobody knows yet who votes");
+        assert!(
+            stands(&CommittedMetadata::new(4), 3, &effect).is_ok(),
+            "nobody knows yet who votes"
+        );
     }
 
     #[test]
     fn vote_may_be_repeated() {
         let mut votes = Votes::new();
-        assert!(once(&mut votes, (0, [1; 16], 3), 2).is_ok() && once(&mut votes, (0, [1; 16], 3), 2).is_ok());
+        assert!(
+            once(&mut votes, (0, [1; 16], 3), 2).is_ok()
+                && once(&mut votes, (0, [1; 16], 3), 2).is_ok()
+        );
         assert!(once(&mut votes, (0, [1; 16], 4), 3).is_ok());
         assert!(once(&mut votes, (0, [9; 16], 3), 3).is_ok(), "it is another voter");
     }

@@ -1,5 +1,6 @@
-//! S26: in a group with the consumer protocol, a heartbeat takes from its member no partition that the member reports as its own.
-//! A join takes none from a member with the same instance id that has not left. The same holds for tasks.
+//! S26: in a group with the consumer protocol, a heartbeat takes from its member no partition that
+//! the member reports as its own. A join takes none from a member with the same instance id that
+//! has not left. The same holds for tasks.
 
 use quipu_core::broker::Broker;
 use quipu_core::broker::door::{Input, Request};
@@ -48,20 +49,26 @@ impl Claim for PartitionsAreReleased {
                 let (name, tasks) = name
                     .strip_prefix("standby ")
                     .map_or((&**name, &beat.active_tasks), |name| (name, &beat.standby_tasks));
-                tasks.iter().flatten().any(|t| t.subtopology_id == name && t.partitions.contains(index))
+                tasks
+                    .iter()
+                    .flatten()
+                    .any(|t| t.subtopology_id == name && t.partitions.contains(index))
             });
             self.0 = Some((beat.group_id.clone(), beat.member_id.clone(), kept));
         }
         let wire::Request::ConsumerGroupHeartbeat(beat) = request else { return };
         if beat.member_epoch == 0 && beat.instance_id.is_some() {
-            let rival = members(broker, &beat.group_id)
-                .find(|m| m.instance == beat.instance_id && m.id != beat.member_id && m.epoch > Some(0));
+            let rival = members(broker, &beat.group_id).find(|m| {
+                m.instance == beat.instance_id && m.id != beat.member_id && m.epoch > Some(0)
+            });
             self.0 = rival.map(|m| (beat.group_id.clone(), m.id, partitions(&m.assignment)));
         } else if beat.member_epoch > 0 {
             let mut kept = held(broker, &beat.group_id, &beat.member_id);
             if let Some(owned) = &beat.topic_partitions {
                 kept.retain(|(topic, index)| {
-                    owned.iter().any(|t| t.partitions.contains(index) && t.topic_id.to_string() == *topic)
+                    owned
+                        .iter()
+                        .any(|t| t.partitions.contains(index) && t.topic_id.to_string() == *topic)
                 });
             }
             self.0 = Some((beat.group_id.clone(), beat.member_id.clone(), kept));

@@ -1,5 +1,5 @@
-//! S15: the producer state of a partition matches its log: it has the last five batches of each producer, and the
-//! producer epoch.
+//! S15: the producer state of a partition matches its log: it has the last five batches of each
+//! producer, and the producer epoch.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,30 +16,35 @@ use crate::log_model::BrokerModel;
 use crate::rng::Rng;
 use crate::watch::Scene;
 
-/// The number of batches that a client may have in flight, and that a partition remembers for each producer.
+/// The number of batches that a client may have in flight, and that a partition remembers for each
+/// producer.
 const REMEMBERED: usize = 5;
 /// All logs are checked in one of so many steps.
 const EVERY: u64 = 64;
 
 /// The claim.
 pub struct ProducerStateMatchesLog {
-    /// Decides when to check. The claim has its own random numbers, so that checking changes nothing in the run.
+    /// Decides when to check. The claim has its own random numbers, so that checking changes
+    /// nothing in the run.
     rng: Rng,
     /// Logs that were checked since their process started.
     seen: Vec<BTreeSet<LogId>>,
-    /// How long a producer must be silent before it may be forgotten, in milliseconds of the wall clock.
+    /// How long a producer must be silent before it may be forgotten, in milliseconds of the wall
+    /// clock.
     silent_ms: i64,
     /// By broker: when it appended each batch since its process started, by its own wall clock.
     heard: Vec<Heard>,
-    /// The same for earlier runs of the process. For a batch that it finds on disk, a process knows only the batch's
-    /// timestamp. The run before it, however, forgot producers by the time at which it had appended their batches.
+    /// The same for earlier runs of the process. For a batch that it finds on disk, a process knows
+    /// only the batch's timestamp. The run before it, however, forgot producers by the time at
+    /// which it had appended their batches.
     heard_before: Vec<Heard>,
     /// By broker: the latest time that its wall clock has shown.
     latest: Vec<i64>,
 }
 
 impl ProducerStateMatchesLog {
-    /// Returns the claim for `servers` brokers, which may forget producers that were silent for `silent_ms`.
+    /// Returns the claim for `servers` brokers, which may forget producers that were silent for
+    /// `silent_ms`.
     pub fn new(servers: usize, silent_ms: i64) -> ProducerStateMatchesLog {
         let seen = vec![BTreeSet::new(); servers];
         let (heard, latest) = (vec![BTreeMap::new(); servers], vec![i64::MIN; servers]);
@@ -51,7 +56,8 @@ impl ProducerStateMatchesLog {
 /// When batches were appended, by log and offset, in milliseconds.
 type Heard = BTreeMap<(LogId, i64), i64>;
 
-/// A batch of a producer: epoch, sequence of its first record, offsets of the first and after the last one.
+/// A batch of a producer: epoch, sequence of its first record, offsets of the first and after the
+/// last one.
 type Past = (i16, i32, i64, i64);
 
 impl Claim for ProducerStateMatchesLog {
@@ -63,7 +69,14 @@ impl Claim for ProducerStateMatchesLog {
         "the producer state matches the log"
     }
 
-    fn started(&mut self, server: usize, _: &BrokerModel, _: &SimDisk, _: &Recovered, _: bool) -> Verdict {
+    fn started(
+        &mut self,
+        server: usize,
+        _: &BrokerModel,
+        _: &SimDisk,
+        _: &Recovered,
+        _: bool,
+    ) -> Verdict {
         self.seen[server].clear();
         let heard = std::mem::take(&mut self.heard[server]);
         self.heard_before[server].extend(heard);
@@ -94,10 +107,14 @@ impl Claim for ProducerStateMatchesLog {
             if offline || scene.is_damaged(model, log.id()) || !(fresh || all) {
                 continue;
             }
-            let Some(known) = model.logs.get(&log.id()).filter(|known| !known.rewound) else { continue };
-            let found =
-                |b: &Written| before.get(&(log.id(), b.base)).map_or(i64::MAX, |at| *at).min(b.max_timestamp);
-            let at = |b: &Written| heard.get(&(log.id(), b.base)).copied().unwrap_or_else(|| found(b));
+            let Some(known) = model.logs.get(&log.id()).filter(|known| !known.rewound) else {
+                continue;
+            };
+            let found = |b: &Written| {
+                before.get(&(log.id(), b.base)).map_or(i64::MAX, |at| *at).min(b.max_timestamp)
+            };
+            let at =
+                |b: &Written| heard.get(&(log.id(), b.base)).copied().unwrap_or_else(|| found(b));
             let silent = |b: &Written| at(b) < silent_since;
             same(&told(log), &known.batches, known.compacted, silent)
                 .map_err(|why| format!("{topic}-{}: {why}", log.id().partition))?;
@@ -111,9 +128,10 @@ fn told(log: &Log) -> BTreeMap<i64, Vec<Past>> {
     log.producers().batches().map(|(id, batches)| (id.0, batches.map(past).collect())).collect()
 }
 
-/// Checks that the newest batches in the state of each producer are those of the log. The state may still have batches
-/// that retention has removed. A producer that was `silent` since a batch may be forgotten, with all its batches up to
-/// that one. Below `compacted`, the log has only the newest batches of each producer.
+/// Checks that the newest batches in the state of each producer are those of the log. The state may
+/// still have batches that retention has removed. A producer that was `silent` since a batch may be
+/// forgotten, with all its batches up to that one. Below `compacted`, the log has only the newest
+/// batches of each producer.
 fn same(
     told: &BTreeMap<i64, Vec<Past>>,
     log: &[Written],
@@ -152,7 +170,8 @@ fn same(
 mod tests {
     use super::*;
 
-    /// Returns batches of one record each by producer 5, with sequence numbers and offsets from `from` on.
+    /// Returns batches of one record each by producer 5, with sequence numbers and offsets from
+    /// `from` on.
     fn log(from: i32, upto: i32) -> Vec<Written> {
         let batch = |i: i32| Written {
             producer: 5,
@@ -187,16 +206,25 @@ mod tests {
     fn old_batches_may_be_missing_from_producer_state() {
         assert!(same(&told(&[2, 3, 4, 5, 6]), &log(0, 7), 0, since(0)).is_ok());
         assert!(same(&told(&[0, 1, 2, 3, 4, 5, 6]), &log(0, 7), 0, since(0)).is_ok());
-        assert!(same(&told(&[2, 3, 4, 5, 6]), &log(5, 7), 0, since(0)).is_ok(), "the first are removed");
+        assert!(
+            same(&told(&[2, 3, 4, 5, 6]), &log(5, 7), 0, since(0)).is_ok(),
+            "the first are removed"
+        );
         assert!(same(&told(&[2, 3]), &[], 0, since(0)).is_ok());
     }
 
     #[test]
     fn idle_producer_may_be_forgotten() {
         assert!(same(&BTreeMap::new(), &log(0, 2), 0, since(1)).is_ok());
-        assert!(same(&BTreeMap::new(), &log(0, 2), 0, since(0)).is_err(), "not silent for long enough");
+        assert!(
+            same(&BTreeMap::new(), &log(0, 2), 0, since(0)).is_err(),
+            "not silent for long enough"
+        );
         assert!(same(&told(&[1]), &log(0, 2), 0, since(1)).is_ok(), "and then it wrote again");
-        assert!(same(&told(&[1]), &log(0, 2), 0, since(0)).is_err(), "not silent for long enough, in part");
+        assert!(
+            same(&told(&[1]), &log(0, 2), 0, since(0)).is_err(),
+            "not silent for long enough, in part"
+        );
         assert!(same(&told(&[0]), &log(0, 2), 0, since(1)).is_err(), "the newest is missing");
     }
 }

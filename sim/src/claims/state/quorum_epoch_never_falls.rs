@@ -1,5 +1,5 @@
-//! M5: the quorum epoch of a broker never falls. After a restart, it is not below an epoch in which the broker has sent
-//! a message.
+//! M5: the quorum epoch of a broker never falls. After a restart, it is not below an epoch in which
+//! the broker has sent a message.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +22,11 @@ pub struct QuorumEpochNeverFalls {
 impl QuorumEpochNeverFalls {
     /// Returns the claim for `servers` brokers.
     pub fn new(servers: usize) -> QuorumEpochNeverFalls {
-        QuorumEpochNeverFalls { seen: vec![0; servers], said: BTreeMap::new(), mute: vec![false; servers] }
+        QuorumEpochNeverFalls {
+            seen: vec![0; servers],
+            said: BTreeMap::new(),
+            mute: vec![false; servers],
+        }
     }
 }
 
@@ -45,14 +49,19 @@ impl Claim for QuorumEpochNeverFalls {
 
     fn told_among(&mut self, scene: &Scene<'_>, cluster: &Cluster<'_>, effect: &Effect) -> Verdict {
         if let Effect::Send { message: PeerMessage::Quorum(message), .. } = effect {
-            let said = self.said.entry((scene.server, cluster.metadata.directory(scene.server))).or_default();
+            let said = self
+                .said
+                .entry((scene.server, cluster.metadata.directory(scene.server)))
+                .or_default();
             *said = message.epoch.0.max(*said);
         }
         Ok(())
     }
 
     fn stepped_among(&mut self, scene: &Scene<'_>, cluster: &Cluster<'_>) -> Verdict {
-        let Some(quorum) = scene.broker.quorum().filter(|_| !self.mute[scene.server]) else { return Ok(()) };
+        let Some(quorum) = scene.broker.quorum().filter(|_| !self.mute[scene.server]) else {
+            return Ok(());
+        };
         let said = self.said.get(&(scene.server, cluster.metadata.directory(scene.server)));
         rises(&mut self.seen[scene.server], said.copied(), quorum.epoch.0)
     }

@@ -1,4 +1,5 @@
-//! S9: a fetch never returns records at or beyond the high watermark, and returns the records that were written.
+//! S9: a fetch never returns records at or beyond the high watermark, and returns the records that
+//! were written.
 
 use quipu_core::wire::messages::fetch::PartitionData;
 use quipu_core::wire::{ErrorCode, Records, Response};
@@ -23,11 +24,15 @@ impl Claim for ReadsBelowHighWatermark {
     fn sending(&mut self, scene: &Scene<'_>, model: &BrokerModel, answer: &Response) -> Verdict {
         let Response::Fetch(fetch) = answer else { return Ok(()) };
         for topic in &fetch.responses {
-            let named =
-                scene.broker.image().topic_by_id(topic.topic_id).or(scene.broker.image().topic(&topic.topic));
+            let named = scene
+                .broker
+                .image()
+                .topic_by_id(topic.topic_id)
+                .or(scene.broker.image().topic(&topic.topic));
             let Some(named) = named else { continue };
             for part in topic.partitions.iter().filter(|p| p.error_code == ErrorCode::NONE) {
-                let id = quipu_core::ids::LogId { topic: named.id, partition: part.partition_index };
+                let id =
+                    quipu_core::ids::LogId { topic: named.id, partition: part.partition_index };
                 if let Some(log) = model.logs.get(&id) {
                     committed(log, part, scene.is_damaged(model, id))
                         .map_err(|why| format!("{}-{}: {why}", named.name, id.partition))?;
@@ -38,8 +43,8 @@ impl Claim for ReadsBelowHighWatermark {
     }
 }
 
-/// Checks that all returned records were written and are committed. No checksum covers the leader epoch of a batch, so
-/// a damaged disk may return any.
+/// Checks that all returned records were written and are committed. No checksum covers the leader
+/// epoch of a batch, so a damaged disk may return any.
 fn committed(log: &LogModel, part: &PartitionData, damaged: bool) -> Verdict {
     let Some(Records::Held(chunks)) = &part.records else { return Ok(()) };
     for batch in batch::read_all(&chunks.concat()) {
@@ -48,7 +53,10 @@ fn committed(log: &LogModel, part: &PartitionData, damaged: bool) -> Verdict {
         }
         let written = log.at(batch.base);
         let is_it = |w: &Written| {
-            log.may_be(w, Some(&Written { epoch: if damaged { w.epoch } else { batch.epoch }, ..batch }))
+            log.may_be(
+                w,
+                Some(&Written { epoch: if damaged { w.epoch } else { batch.epoch }, ..batch }),
+            )
         };
         if !log.has_hole && !written.is_some_and(is_it) {
             return Err(format!("{batch:?} is returned, but {written:?} was written"));

@@ -1,5 +1,5 @@
-//! P3: recovery is idempotent: a second start finds the same logs as the first one, even if the first one was
-//! interrupted.
+//! P3: recovery is idempotent: a second start finds the same logs as the first one, even if the
+//! first one was interrupted.
 
 use quipu_core::storage::ops::{Recovered, RecoveredLog};
 use quipu_core::storage::{FreshIdentity, Store, StoreOptions};
@@ -16,10 +16,11 @@ const OPERATIONS: u64 = 60;
 
 /// The claim.
 pub struct RecoveryIsIdempotent {
-    /// Decides when to try. The claim has its own random numbers, so that trying changes nothing in the run.
+    /// Decides when to try. The claim has its own random numbers, so that trying changes nothing in
+    /// the run.
     rng: Rng,
-    /// True if data on a disk was damaged. A start after an orderly shutdown checks only the lengths of files, so the
-    /// start after it may find more damage.
+    /// True if data on a disk was damaged. A start after an orderly shutdown checks only the
+    /// lengths of files, so the start after it may find more damage.
     damaged: bool,
 }
 
@@ -55,7 +56,8 @@ impl Claim for RecoveryIsIdempotent {
         // If a disk does not open, other claims judge that: the start that comes next says why.
         let Ok(first) = recover(server, &once) else { return Ok(()) };
         once.restart();
-        same(&first, &recover(server, &once), damaged).map_err(|why| format!("recovered twice: {why}"))?;
+        same(&first, &recover(server, &once), damaged)
+            .map_err(|why| format!("recovered twice: {why}"))?;
         let broken = copy(disk);
         let operations = self.rng.below(OPERATIONS);
         broken.crash_after(operations);
@@ -83,8 +85,12 @@ fn recover(server: usize, disk: &SimDisk) -> Result<Recovered, String> {
         node_id,
         directory_id: [node_id as u8; 16],
     };
-    let options =
-        StoreOptions { synced: true, max_open_files: 64, ahead_bytes: 1024, ..StoreOptions::default() };
+    let options = StoreOptions {
+        synced: true,
+        max_open_files: 64,
+        ahead_bytes: 1024,
+        ..StoreOptions::default()
+    };
     Store::open(disk.clone(), options, &fresh, Timestamp(0))
         .map(|(_, found)| found)
         .map_err(|e| e.to_string())
@@ -100,8 +106,10 @@ fn same(first: &Recovered, again: &Result<Recovered, String>, damaged: bool) -> 
 }
 
 fn same_log(a: &RecoveredLog, b: &RecoveredLog, damaged: bool) -> Verdict {
-    // A start on a full disk cannot keep the bytes that it truncates, and a later one finds no trace of them.
-    let is_unkept = |log: &RecoveredLog| log.truncated.as_ref().is_some_and(|tail| tail.file.is_none());
+    // A start on a full disk cannot keep the bytes that it truncates, and a later one finds no
+    // trace of them.
+    let is_unkept =
+        |log: &RecoveredLog| log.truncated.as_ref().is_some_and(|tail| tail.file.is_none());
     let truncated = if is_unkept(a) || is_unkept(b) { &b.truncated } else { &a.truncated };
     let a = &RecoveredLog { truncated: truncated.clone(), ..a.clone() };
 
@@ -143,7 +151,9 @@ mod tests {
         assert!(same(&found, &Ok(shorter), false).is_err());
         assert!(same(&found, &Ok(Recovered { logs: Vec::new(), ..found.clone() }), false).is_err());
         assert!(same(&found, &Err("no".into()), false).is_err());
-        assert!(same(&found, &Ok(Recovered { clean: !found.clean, ..found.clone() }), false).is_ok());
+        assert!(
+            same(&found, &Ok(Recovered { clean: !found.clean, ..found.clone() }), false).is_ok()
+        );
         let mut offline = found.clone();
         offline.logs[0].damage = Some("a bit flipped".into());
         assert!(same(&found, &Ok(offline.clone()), false).is_err(), "nothing was damaged");
@@ -153,7 +163,10 @@ mod tests {
         );
         let mut worded = offline.clone();
         worded.logs[0].damage = Some("another batch lies here".into());
-        assert!(same(&offline, &Ok(worded.clone()), true).is_ok(), "the second start looked closer");
+        assert!(
+            same(&offline, &Ok(worded.clone()), true).is_ok(),
+            "the second start looked closer"
+        );
         worded.logs[0].end = Offset(4);
         assert!(same(&offline, &Ok(worded), true).is_err(), "an offline log is left as it is");
         assert!(same(&offline, &Ok(found), true).is_err(), "damage does not go away");

@@ -1,4 +1,5 @@
-//! S3: an offset holds the same batch on all replicas of a partition, if the leader epoch of the batch is the same.
+//! S3: an offset holds the same batch on all replicas of a partition, if the leader epoch of the
+//! batch is the same.
 
 use std::collections::BTreeMap;
 
@@ -13,8 +14,8 @@ use crate::watch::Scene;
 /// The claim.
 #[derive(Default)]
 pub struct ReplicasMatch {
-    /// The first batch written at each offset in each leader epoch, and the brokers that have not truncated it since,
-    /// one bit each.
+    /// The first batch written at each offset in each leader epoch, and the brokers that have not
+    /// truncated it since, one bit each.
     first: BTreeMap<LogId, Known>,
     /// By log: the offset below which some broker has compacted it.
     compacted: BTreeMap<LogId, i64>,
@@ -43,7 +44,10 @@ impl Claim for ReplicasMatch {
             {
                 let known = self.first.entry(*log).or_default();
                 let below = self.compacted.get(log).copied().unwrap_or(0);
-                scene.written.iter().try_for_each(|batch| matches(known, server, *batch, batch.next <= below))
+                scene
+                    .written
+                    .iter()
+                    .try_for_each(|batch| matches(known, server, *batch, batch.next <= below))
             }
             StoreOp::Replace { log, with } => {
                 let below = self.compacted.entry(*log).or_default();
@@ -78,7 +82,8 @@ fn matches(known: &mut Known, server: usize, batch: Written, compacted: bool) ->
     Err(format!("{batch:?} is written here, but {first:?} elsewhere"))
 }
 
-/// Takes note that a broker has truncated its log. Once no broker has a batch, another one may be written in its place.
+/// Takes note that a broker has truncated its log. Once no broker has a batch, another one may be
+/// written in its place.
 fn cut(known: &mut Known, server: usize, to: i64) {
     known.retain(|(base, _), (_, holders)| {
         *holders &= if *base >= to { !(1 << server) } else { u32::MAX };

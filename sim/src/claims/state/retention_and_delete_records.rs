@@ -1,4 +1,5 @@
-//! S23: records are removed from the start of a log only by DeleteRecords, or by retention when they are too old or too many.
+//! S23: records are removed from the start of a log only by DeleteRecords, or by retention when
+//! they are too old or too many.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,8 +20,8 @@ const LONGEST_VARINT: u64 = 10;
 
 /// The claim.
 pub struct RetentionAndDeleteRecords {
-    /// By broker: the offset below which DeleteRecords requests asked to remove the records of each partition. The
-    /// maximum stands for all records.
+    /// By broker: the offset below which DeleteRecords requests asked to remove the records of each
+    /// partition. The maximum stands for all records.
     asked: Vec<BTreeMap<(String, i32), i64>>,
     /// Records removed in this step: the log, and its start offset before and after.
     removed: Vec<(LogId, i64, i64)>,
@@ -31,7 +32,8 @@ pub struct RetentionAndDeleteRecords {
 /// The retention configs of a topic.
 #[derive(Clone, Copy, Debug)]
 struct Keep {
-    /// `retention.ms`, or Kafka's default if the topic does not set it. `None` keeps records for ever.
+    /// `retention.ms`, or Kafka's default if the topic does not set it. `None` keeps records for
+    /// ever.
     age_ms: Option<i64>,
     /// `retention.bytes`. `None` keeps any number of bytes.
     bytes: Option<u64>,
@@ -58,7 +60,8 @@ impl Claim for RetentionAndDeleteRecords {
     }
 
     fn asking(&mut self, server: usize, _: &Broker, input: &Input) {
-        let Input::Request { request: Request::Api(wire::Request::DeleteRecords(request)), .. } = input
+        let Input::Request { request: Request::Api(wire::Request::DeleteRecords(request)), .. } =
+            input
         else {
             return;
         };
@@ -84,32 +87,40 @@ impl Claim for RetentionAndDeleteRecords {
         Ok(())
     }
 
-    /// Checks removed records only once everything that the step has written is known, because it counts in what is
-    /// left.
+    /// Checks removed records only once everything that the step has written is known, because it
+    /// counts in what is left.
     fn stepped(&mut self, scene: &Scene<'_>, model: &BrokerModel) -> Verdict {
         let removed_now = std::mem::take(&mut self.removed);
         // On a damaged disk, the age of a batch need not be the one that the broker remembers.
-        for (log, from, start) in removed_now.into_iter().filter(|(log, ..)| !scene.is_damaged(model, *log)) {
+        for (log, from, start) in
+            removed_now.into_iter().filter(|(log, ..)| !scene.is_damaged(model, *log))
+        {
             // Retention does not apply to the committed offsets of groups and to the metadata.
-            let topic = scene.broker.image().topic_by_id(log.topic).filter(|t| t.name != GROUP_OFFSETS);
+            let topic =
+                scene.broker.image().topic_by_id(log.topic).filter(|t| t.name != GROUP_OFFSETS);
             let (Some(topic), Some(known)) = (topic, model.logs.get(&log)) else { continue };
-            if self.asked.len() > 1 && (!scene.broker.leads(log) || self.cut.contains(&(scene.server, log))) {
-                // A follower's log starts where its leader's log does. Of a truncated segment, the rest is not measured
-                // yet.
+            if self.asked.len() > 1
+                && (!scene.broker.leads(log) || self.cut.contains(&(scene.server, log)))
+            {
+                // A follower's log starts where its leader's log does. Of a truncated segment, the
+                // rest is not measured yet.
                 continue;
             }
             let asked = self.asked[scene.server].get(&(topic.name.clone(), log.partition));
             if start <= asked.copied().unwrap_or(0) {
                 continue;
             }
-            let number = |name: &str| topic.configs.get(name).and_then(|value| value.parse::<i64>().ok());
+            let number =
+                |name: &str| topic.configs.get(name).and_then(|value| value.parse::<i64>().ok());
             let keep = Keep {
                 age_ms: Some(number("retention.ms").unwrap_or(604_800_000)).filter(|ms| *ms >= 0),
                 bytes: number("retention.bytes").and_then(|bytes| u64::try_from(bytes).ok()),
             };
             let first = known.batches.partition_point(|b| b.next <= from);
-            let batches: Vec<Written> =
-                known.batches[first..].iter().map(|batch| at_most(batch, known.compacted)).collect();
+            let batches: Vec<Written> = known.batches[first..]
+                .iter()
+                .map(|batch| at_most(batch, known.compacted))
+                .collect();
             removed(keep, scene.now.wall.0, &batches, start)
                 .map_err(|why| format!("{}-{}: {why}", topic.name, log.partition))?;
         }
@@ -117,23 +128,26 @@ impl Claim for RetentionAndDeleteRecords {
     }
 }
 
-/// Returns a batch with the largest size that it can have now. Compaction can make it grow: it stores the times of the
-/// records relative to the delete horizon.
+/// Returns a batch with the largest size that it can have now. Compaction can make it grow: it
+/// stores the times of the records relative to the delete horizon.
 fn at_most(batch: &Written, compacted: i64) -> Written {
     let growth = if batch.next <= compacted { LONGEST_VARINT * batch.count as u64 } else { 0 };
 
     Written { size: batch.size + growth, ..*batch }
 }
 
-/// Checks that the records below `start` may be removed: each batch is too old, or the batches after it are as much as
-/// is kept. If a clock was behind, a segment that is beyond the size limit may be followed by one that is too old.
+/// Checks that the records below `start` may be removed: each batch is too old, or the batches
+/// after it are as much as is kept. If a clock was behind, a segment that is beyond the size limit
+/// may be followed by one that is too old.
 fn removed(keep: Keep, now: i64, log: &[Written], start: i64) -> Verdict {
     let mut left: u64 = log.iter().map(|b| b.size).sum();
     for gone in log.iter().filter(|b| b.next <= start) {
         left -= gone.size;
         let old = keep.age_ms.is_some_and(|ms| now - gone.max_timestamp > ms);
         if !old && keep.bytes.is_none_or(|bytes| left < bytes) {
-            return Err(format!("{gone:?} is removed at {now}, with {left} bytes after it; {keep:?}"));
+            return Err(format!(
+                "{gone:?} is removed at {now}, with {left} bytes after it; {keep:?}"
+            ));
         }
     }
     Ok(())

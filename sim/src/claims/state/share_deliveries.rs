@@ -1,13 +1,17 @@
-//! S27: in a share group, one member holds a record at a time; a fetch does not get a record that was finished before it
-//! arrived; the start offset passes no record that is unfinished; and `read_committed` gets only committed records.
+//! S27: in a share group, one member holds a record at a time; a fetch does not get a record that
+//! was finished before it arrived; the start offset passes no record that is unfinished; and
+//! `read_committed` gets only committed records.
 //!
-//! Locks end with their session and with their leader. That the start offset reaches the end is part of L.
+//! Locks end with their session and with their leader. That the start offset reaches the end is
+//! part of L.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_core::broker::Broker;
 use quipu_core::broker::door::{Caller, Effect, Input, Request};
-use quipu_core::cluster::topic_names::{CLUSTER_METADATA, GROUP_OFFSETS, SHARE_STATE, TRANSACTION_STATE};
+use quipu_core::cluster::topic_names::{
+    CLUSTER_METADATA, GROUP_OFFSETS, SHARE_STATE, TRANSACTION_STATE,
+};
 use quipu_core::ids::{ConnId, LogId};
 use quipu_core::record::control::{Marker, Outcome};
 use quipu_core::storage::ops::StoreOp;
@@ -85,15 +89,18 @@ impl ShareDeliveries {
     fn ask(&mut self, (server, to): (usize, Caller), broker: &Broker, r: &ShareFetchRequest) {
         let (member, mut finishes) = (r.member_id.clone().unwrap_or_default(), Vec::new());
         self.users.entry((server, to.conn)).or_default().insert(member.clone());
-        self.closed.extend((r.share_session_epoch < 0).then(|| ((server, member.clone()), self.inputs)));
-        for (topic, part) in r.topics.iter().flat_map(|t| t.partitions.iter().map(|p| (t.topic_id, p))) {
+        self.closed
+            .extend((r.share_session_epoch < 0).then(|| ((server, member.clone()), self.inputs)));
+        for (topic, part) in
+            r.topics.iter().flat_map(|t| t.partitions.iter().map(|p| (t.topic_id, p)))
+        {
             let log = LogId { topic, partition: part.partition_index };
-            let each = part
-                .acknowledgement_batches
-                .iter()
-                .flat_map(|b| (b.first_offset..=b.last_offset).zip(b.acknowledge_types.iter().cycle()));
+            let each = part.acknowledgement_batches.iter().flat_map(|b| {
+                (b.first_offset..=b.last_offset).zip(b.acknowledge_types.iter().cycle())
+            });
             for (offset, how) in each.filter(|(_, how)| **how != RENEW) {
-                let Some(record) = self.queues.entry(log).or_default().delivered.get_mut(&offset) else {
+                let Some(record) = self.queues.entry(log).or_default().delivered.get_mut(&offset)
+                else {
                     continue;
                 };
                 record.lock.take_if(|lock| lock.by.1 == member);
@@ -101,10 +108,14 @@ impl ShareDeliveries {
                 finishes.extend((*how != RELEASE).then_some((log, offset)));
             }
         }
-        let level =
-            broker.image().group_configs().get(GROUP).and_then(|own| own.get("share.isolation.level"));
+        let level = broker
+            .image()
+            .group_configs()
+            .get(GROUP)
+            .and_then(|own| own.get("share.isolation.level"));
         let reads_committed = level.is_some_and(|level| level == "read_committed");
-        self.asked.insert((server, to), Asked { input: self.inputs, member, reads_committed, finishes });
+        self.asked
+            .insert((server, to), Asked { input: self.inputs, member, reads_committed, finishes });
     }
 
     fn answer(
@@ -115,8 +126,10 @@ impl ShareDeliveries {
         now: u64,
     ) -> Verdict {
         let delivered = &mut self.queues.entry(log).or_default().delivered;
-        for (_, offset) in
-            asked.finishes.iter().filter(|(of, _)| *of == log && part.acknowledge_error_code.is_none())
+        for (_, offset) in asked
+            .finishes
+            .iter()
+            .filter(|(of, _)| *of == log && part.acknowledge_error_code.is_none())
         {
             delivered.entry(*offset).or_default().finished.get_or_insert(self.inputs);
         }
@@ -156,11 +169,16 @@ impl ShareDeliveries {
         let first = all.partition_point(|batch| batch.next <= from);
         // Compaction may have left a batch without records, and removed its marker.
         (first..all.len()).filter(|at| all[*at].count > 0).map(move |at| {
-            let marker =
-                || all[at..].iter().find(|later| later.is_marker && later.producer == all[at].producer);
-            let commits =
-                |marker: &Written| self.markers.get(&(log, marker.base, marker.epoch)) == Some(&true);
-            (&all[at], !all[at].is_marker && (!all[at].is_transactional || marker().is_some_and(commits)))
+            let marker = || {
+                all[at..].iter().find(|later| later.is_marker && later.producer == all[at].producer)
+            };
+            let commits = |marker: &Written| {
+                self.markers.get(&(log, marker.base, marker.epoch)) == Some(&true)
+            };
+            (
+                &all[at],
+                !all[at].is_marker && (!all[at].is_transactional || marker().is_some_and(commits)),
+            )
         })
     }
 
@@ -172,7 +190,8 @@ impl ShareDeliveries {
             .map_or(Ok(()), |(batch, _)| Err(format!("{log:?}: read_committed gets {batch:?}")))
     }
 
-    /// Notes start offsets. In a compacted topic, the leader may have lacked records that other replicas still have.
+    /// Notes start offsets. In a compacted topic, the leader may have lacked records that other
+    /// replicas still have.
     fn described(&mut self, r: &DescribeShareGroupOffsetsResponse) {
         for topic in r
             .groups
@@ -199,10 +218,14 @@ impl ShareDeliveries {
             .batches(model, log, from)
             .take_while(|(batch, _)| batch.base < below)
             .filter(|(_, counts)| *counts);
-        let mut offsets = batches.flat_map(|(batch, _)| batch.base.max(from)..batch.next.min(below));
-        let open = offsets.find(|offset| !delivered.get(offset).is_some_and(|record| record.may_be_finished));
+        let mut offsets =
+            batches.flat_map(|(batch, _)| batch.base.max(from)..batch.next.min(below));
+        let open = offsets
+            .find(|offset| !delivered.get(offset).is_some_and(|record| record.may_be_finished));
         open.map_or(Ok(()), |offset| {
-            Err(format!("{log:?}: the group starts at {start}, but no member has finished offset {offset}"))
+            Err(format!(
+                "{log:?}: the group starts at {start}, but no member has finished offset {offset}"
+            ))
         })
     }
 }
@@ -213,11 +236,13 @@ impl Claim for ShareDeliveries {
     }
 
     fn says(&self) -> &'static str {
-        "a share group delivers a record to one member at a time, until it is finished and no longer"
+        "a share group delivers a record to one member at a time, until it is finished and no \
+         longer"
     }
 
     fn impaired(&mut self, topic: &str) {
-        self.is_excused |= [CLUSTER_METADATA, GROUP_OFFSETS, SHARE_STATE, TRANSACTION_STATE].contains(&topic);
+        self.is_excused |=
+            [CLUSTER_METADATA, GROUP_OFFSETS, SHARE_STATE, TRANSACTION_STATE].contains(&topic);
     }
 
     fn let_go(&mut self, _: LogId) {
@@ -231,17 +256,22 @@ impl Claim for ShareDeliveries {
     fn asking(&mut self, server: usize, broker: &Broker, input: &Input) {
         self.inputs += 1;
         match input {
-            Input::Request { to, request: Request::Api(request), .. } if !self.is_excused => match request {
-                wire::Request::ShareFetch(r) if r.group_id.as_deref() == Some(GROUP) => {
-                    self.ask((server, *to), broker, r)
+            Input::Request { to, request: Request::Api(request), .. } if !self.is_excused => {
+                match request {
+                    wire::Request::ShareFetch(r) if r.group_id.as_deref() == Some(GROUP) => {
+                        self.ask((server, *to), broker, r)
+                    }
+                    wire::Request::AlterShareGroupOffsets(r) => {
+                        self.is_excused = r.group_id == GROUP
+                    }
+                    wire::Request::DeleteGroups(r) => self.is_excused = r.groups_names == [GROUP],
+                    _ => {}
                 }
-                wire::Request::AlterShareGroupOffsets(r) => self.is_excused = r.group_id == GROUP,
-                wire::Request::DeleteGroups(r) => self.is_excused = r.groups_names == [GROUP],
-                _ => {}
-            },
+            }
             Input::Gone { conn } => {
                 let members = self.users.remove(&(server, *conn)).unwrap_or_default();
-                self.closed.extend(members.into_iter().map(|member| ((server, member), self.inputs)));
+                self.closed
+                    .extend(members.into_iter().map(|member| ((server, member), self.inputs)));
             }
             _ => {}
         }
@@ -251,8 +281,9 @@ impl Claim for ShareDeliveries {
         match effect {
             _ if self.is_excused => {}
             Effect::Store { op: StoreOp::Append { log, batches, .. }, .. } => {
-                let markers =
-                    batches.iter().filter_map(|batch| Some((batch.header(), Marker::read(batch)?.outcome)));
+                let markers = batches
+                    .iter()
+                    .filter_map(|batch| Some((batch.header(), Marker::read(batch)?.outcome)));
                 self.markers.extend(markers.map(|(at, outcome)| {
                     ((*log, at.base_offset.0, at.leader_epoch.0), outcome == Outcome::Commit)
                 }));
@@ -280,7 +311,9 @@ impl Claim for ShareDeliveries {
                         .or_else(|why| if asked.reads_committed { Err(why) } else { Ok(()) })?;
                 }
             }
-            Effect::Reply { response: Response::DescribeShareGroupOffsets(r), .. } => self.described(r),
+            Effect::Reply { response: Response::DescribeShareGroupOffsets(r), .. } => {
+                self.described(r)
+            }
             _ => {}
         }
         Ok(())
@@ -294,7 +327,8 @@ impl Claim for ShareDeliveries {
             let Some(log) = scene.broker.log(*id) else { continue };
             queue.checked = queue.checked.max(log.start().0);
             due.extend(
-                Some((*id, queue.start.min(log.high().0))).filter(|(_, below)| queue.checked < *below),
+                Some((*id, queue.start.min(log.high().0)))
+                    .filter(|(_, below)| queue.checked < *below),
             );
         }
         for (log, below) in due {
@@ -314,7 +348,12 @@ fn held_and_finished_records_break_the_claim() {
         let lock = Lock { by: (0, "a".into()), state_epoch: Some(1), input, until: now + 10 };
         let asked = Asked { input, member: "a".into(), reads_committed: false, finishes };
         claim
-            .answer(&asked, (log, &PartitionData { acquired_records, ..Default::default() }), &lock, now)
+            .answer(
+                &asked,
+                (log, &PartitionData { acquired_records, ..Default::default() }),
+                &lock,
+                now,
+            )
             .is_ok()
     };
     assert_eq!([0, 10, 19].map(|now| is_fine(1, now, Vec::new())), [true, true, false]);

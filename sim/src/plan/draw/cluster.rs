@@ -1,5 +1,5 @@
-//! Draws a plan for several brokers. Most faults may strike any broker, but faults that damage a disk strike a
-//! minority only.
+//! Draws a plan for several brokers. Most faults may strike any broker, but faults that damage a
+//! disk strike a minority only.
 
 use super::administrators::draw_administrator;
 use super::compaction::draw_compaction;
@@ -16,7 +16,9 @@ use super::share_workers::draw_share_workers;
 use super::throttles::draw_throttles;
 use super::transactions::draw_transactions;
 use super::{CLOCKS_AGREE_MS, OFFSETS_KEPT_MINUTES, PRODUCERS_KEPT_MS};
-use super::{draw_drift, draw_hostile, draw_off, draw_server, draw_topics, draw_users, forgets, pair};
+use super::{
+    draw_drift, draw_hostile, draw_off, draw_server, draw_topics, draw_users, forgets, pair,
+};
 use crate::plan::fault::{Blow, Fault, FaultPlan, Shape};
 use crate::plan::tide::{Course, between};
 use crate::plan::{Deeds, Plan, ServerPlan, UserPlan};
@@ -33,7 +35,8 @@ const ALL: u64 = ALONE + 12;
 /// The delivery timeout of a patient producer, in milliseconds: the default of Kafka's.
 const PATIENT_MS: i64 = 120_000;
 
-/// How long faults may keep a cluster from forming after its last broker has started, in milliseconds.
+/// How long faults may keep a cluster from forming after its last broker has started, in
+/// milliseconds.
 const FORMATION_MS: u64 = 3_000;
 
 impl Plan {
@@ -90,8 +93,8 @@ impl Plan {
     }
 }
 
-/// Lets the busiest producer ask for acks=all, and retry for longer than outages last. Only such a producer is promised
-/// anything by a cluster, so a plan without one would prove little.
+/// Lets the busiest producer ask for acks=all, and retry for longer than outages last. Only such a
+/// producer is promised anything by a cluster, so a plan without one would prove little.
 fn make_one_producer_patient(users: &mut [UserPlan]) {
     let producers = users.iter_mut().filter_map(|user| match &mut user.does {
         Deeds::Produce(plan) => Some(plan),
@@ -114,8 +117,8 @@ fn draw_weather(rng: &mut Rng) -> Weather {
     }
 }
 
-/// Lets the operator move leaders and replicas in half of the plans. This is drawn from its own random numbers, so
-/// the rest of the plan is the same with and without it.
+/// Lets the operator move leaders and replicas in half of the plans. This is drawn from its own
+/// random numbers, so the rest of the plan is the same with and without it.
 fn draw_moves(seed: u64, count: usize, users: &mut [UserPlan]) {
     let mut rng = Rng::new(seed ^ 0x006d_6f76_6573);
     let moves = ReassignmentsPlan {
@@ -129,16 +132,18 @@ fn draw_moves(seed: u64, count: usize, users: &mut [UserPlan]) {
             if let Deeds::Operate(plan) = &mut user.does {
                 // An operator who does nothing else always moves something.
                 let percent = if plan.every_ms == 0 { 100 } else { moves.percent };
-                plan.every_ms = if plan.every_ms == 0 { every_ms } else { plan.every_ms.min(every_ms) };
+                plan.every_ms =
+                    if plan.every_ms == 0 { every_ms } else { plan.every_ms.min(every_ms) };
                 plan.moves = Some(ReassignmentsPlan { percent, ..moves.clone() });
             }
         }
     }
 }
 
-/// Draws `min.insync.replicas`, and how soon a replica leaves the ISR. This is drawn from its own random numbers, so
-/// the rest of the plan is the same with and without it. For topics without a value of their own, each broker's
-/// configs have one. It may differ between brokers, as during a rolling restart that changes it.
+/// Draws `min.insync.replicas`, and how soon a replica leaves the ISR. This is drawn from its own
+/// random numbers, so the rest of the plan is the same with and without it. For topics without a
+/// value of their own, each broker's configs have one. It may differ between brokers, as during a
+/// rolling restart that changes it.
 fn draw_in_sync(seed: u64, users: &mut [UserPlan], servers: &mut [ServerPlan]) {
     let mut rng = Rng::new(seed ^ 0x0069_6e73_796e_6373);
     for user in users {
@@ -166,9 +171,9 @@ fn draw_in_sync(seed: u64, users: &mut [UserPlan], servers: &mut [ServerPlan]) {
     }
 }
 
-/// Draws brokers that share their configs, except for their identity. If their wall clocks are far apart, nothing
-/// expires early: data that one leader has just written would look old to the next one, which would rightly delete
-/// it.
+/// Draws brokers that share their configs, except for their identity. If their wall clocks are far
+/// apart, nothing expires early: data that one leader has just written would look old to the next
+/// one, which would rightly delete it.
 fn draw_servers(
     rng: &mut Rng,
     course: &Course,
@@ -207,8 +212,8 @@ fn draw_servers(
     servers
 }
 
-/// Draws the brokers that vote: mostly all of them, sometimes one of three, or three of five. They are drawn from
-/// their own random numbers, so the rest of the plan does not change.
+/// Draws the brokers that vote: mostly all of them, sometimes one of three, or three of five. They
+/// are drawn from their own random numbers, so the rest of the plan does not change.
 fn draw_voters(seed: u64, count: usize) -> Vec<usize> {
     let mut rng = Rng::new(seed ^ 0x0076_6f74_6572_7300 ^ count as u64);
     let mut voters: Vec<usize> = (0..count).collect();
@@ -220,7 +225,8 @@ fn draw_voters(seed: u64, count: usize) -> Vec<usize> {
     voters
 }
 
-/// Draws the brokers whose disks may be damaged: a minority of all brokers, and a minority of the voters.
+/// Draws the brokers whose disks may be damaged: a minority of all brokers, and a minority of the
+/// voters.
 fn draw_frail(rng: &mut Rng, count: usize, voters: &[usize]) -> Vec<usize> {
     let mut frail: Vec<usize> = (0..count).collect();
     while frail.len() > (count - 1) / 2 {
@@ -253,7 +259,8 @@ fn draw_faults(
     let mut faults = Vec::new();
     for at_ms in times {
         let kind = kinds[rng.below(kinds.len() as u64) as usize];
-        let what = if kind < ALONE { draw_fault(rng, kind, users, 1) } else { among(rng, kind, count) };
+        let what =
+            if kind < ALONE { draw_fault(rng, kind, users, 1) } else { among(rng, kind, count) };
         let fault = FaultPlan { at_ms, what };
         let fellows = company(rng, &fault);
         let at = rng.below(count as u64) as usize;
@@ -316,7 +323,8 @@ fn part(rng: &mut Rng, shape: Shape, count: usize, ms: u64) -> Fault {
         Shape::Halves => (one < edge) != (other < edge),
         Shape::Isolated => (one == 0 && outgoing) || (other == 0 && incoming),
         Shape::Bridge => one != 0 && other != 0 && (one <= count / 2) != (other <= count / 2),
-        // Three brokers are all neighbours. Each of them then receives messages only from the one before it.
+        // Three brokers are all neighbours. Each of them then receives messages only from the one
+        // before it.
         Shape::Ring if count == 3 => (one + 1) % count != other,
         Shape::Ring => !matches!(one.abs_diff(other), 1) && one.abs_diff(other) != count - 1,
         Shape::OneWay => rng.percent(30),
@@ -357,7 +365,11 @@ mod tests {
                     );
                 }
             }
-            assert!(damaged.len() <= (plan.servers.len() - 1) / 2, "seed {}: {damaged:?}", plan.seed);
+            assert!(
+                damaged.len() <= (plan.servers.len() - 1) / 2,
+                "seed {}: {damaged:?}",
+                plan.seed
+            );
         }
         assert_eq!(named.len(), Fault::NAMES.len(), "{named:?}");
     }
@@ -385,7 +397,10 @@ mod tests {
             assert!(votes * 2 < voters.len(), "{frail:?} of the voters {voters:?}");
             for server in Plan::draw_cluster(seed, count).servers {
                 let mut settings = Settings::new();
-                server.configs.iter().for_each(|(name, value)| settings.set(name, value).expect("a config"));
+                server
+                    .configs
+                    .iter()
+                    .for_each(|(name, value)| settings.set(name, value).expect("a config"));
                 let config = BrokerConfig::new(settings);
                 assert_eq!(config.check(), Vec::<String>::new());
                 let own = peer_address(config.node_id.0 as usize);

@@ -1,6 +1,7 @@
-//! Compacts logs in most plans: a topic with few keys, and cleaners that look for logs often. Compaction is combined with
-//! retention, DeleteRecords, transactions, replicas that stay away, slow cleaners, tiny buffers and small disks. All of it
-//! is drawn from its own random numbers, so the rest of the plan is the same with and without it.
+//! Compacts logs in most plans: a topic with few keys, and cleaners that look for logs often.
+//! Compaction is combined with retention, DeleteRecords, transactions, replicas that stay away,
+//! slow cleaners, tiny buffers and small disks. All of it is drawn from its own random numbers, so
+//! the rest of the plan is the same with and without it.
 
 use super::compaction_races::Race;
 use super::{draw_producer, pair};
@@ -22,7 +23,8 @@ fn rng_if_compacted(seed: u64) -> Option<Rng> {
     rng.percent(PERCENT).then_some(rng)
 }
 
-/// Draws the compacted topic, its producer and its consumer, the cleaners of the brokers, and faults that disturb them.
+/// Draws the compacted topic, its producer and its consumer, the cleaners of the brokers, and
+/// faults that disturb them.
 pub(super) fn draw_compaction(
     seed: u64,
     load_ms: u64,
@@ -68,7 +70,8 @@ pub(super) fn draw_compaction(
     faults.sort_by_key(|fault| fault.at_ms);
 }
 
-/// Returns the configs that compact the topic of the transactions, in most plans with compaction. Otherwise there are none.
+/// Returns the configs that compact the topic of the transactions, in most plans with compaction.
+/// Otherwise there are none.
 pub(super) fn compact_the_ledger(seed: u64) -> Vec<(String, String)> {
     let mut rng = Rng::new(seed ^ 0x6c65_6467_6572);
     if rng_if_compacted(seed).is_none() || !rng.percent(60) {
@@ -83,7 +86,8 @@ pub(super) fn compact_the_ledger(seed: u64) -> Vec<(String, String)> {
 }
 
 fn draw_topic(rng: &mut Rng, brokers: usize) -> TopicPlan {
-    // What consumers are promised is only checked if it exceeds the differences between the clocks, a second or two.
+    // What consumers are promised is only checked if it exceeds the differences between the clocks,
+    // a second or two.
     let is_long = brokers > 1 && rng.percent(40);
     let kept_ms = if is_long { 4_000 + rng.below(5_000) } else { between(rng, 1, 5_000) };
     let segment_bytes = 500 + rng.below(20_000);
@@ -145,7 +149,8 @@ fn draw_cleaner(rng: &mut Rng) -> Vec<(String, String)> {
     configs
 }
 
-/// Draws a broker that stays away while the others compact, a disk with room for a few segments, and a slow cleaner.
+/// Draws a broker that stays away while the others compact, a disk with room for a few segments,
+/// and a slow cleaner.
 fn draw_faults(rng: &mut Rng, load_ms: u64, brokers: usize) -> Vec<FaultPlan> {
     let mut faults = Vec::new();
 
@@ -162,7 +167,8 @@ fn draw_faults(rng: &mut Rng, load_ms: u64, brokers: usize) -> Vec<FaultPlan> {
 
     if rng.percent(15) {
         let server = rng.below(brokers as u64) as usize;
-        let what = Fault::Full { server, room: between(rng, 10_000, 300_000), ms: 500 + rng.below(3_000) };
+        let what =
+            Fault::Full { server, room: between(rng, 10_000, 300_000), ms: 500 + rng.below(3_000) };
         faults.push(FaultPlan { at_ms: load_ms / 4 + rng.below(load_ms / 2), what });
     }
 
@@ -177,8 +183,13 @@ fn draw_faults(rng: &mut Rng, load_ms: u64, brokers: usize) -> Vec<FaultPlan> {
 
 #[test]
 fn about_half_of_the_plans_have_a_compacted_topic() {
-    let compacts = |plan: &crate::plan::Plan| plan.partitions().iter().any(|(topic, _)| topic == COMPACTED);
+    let compacts =
+        |plan: &crate::plan::Plan| plan.partitions().iter().any(|(topic, _)| topic == COMPACTED);
     let alone = (0..100).map(crate::plan::Plan::draw).filter(compacts).count();
-    let several = (0..100).map(|seed| crate::plan::Plan::draw_cluster(seed, 3)).filter(compacts).count();
-    assert!((40..70).contains(&alone) && (40..70).contains(&several), "{alone} and {several} of 100");
+    let several =
+        (0..100).map(|seed| crate::plan::Plan::draw_cluster(seed, 3)).filter(compacts).count();
+    assert!(
+        (40..70).contains(&alone) && (40..70).contains(&several),
+        "{alone} and {several} of 100"
+    );
 }

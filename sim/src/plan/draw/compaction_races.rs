@@ -1,5 +1,5 @@
-//! Shapes some plans with compaction for a race that needs too many settings at once to be drawn by chance. This is
-//! drawn from its own random numbers.
+//! Shapes some plans with compaction for a race that needs too many settings at once to be drawn by
+//! chance. This is drawn from its own random numbers.
 
 use super::pair;
 use crate::history::COMPACTED;
@@ -42,7 +42,11 @@ impl Race {
             _ => return None,
         };
 
-        Some(Race { kind, segment_bytes: 1_000 + rng.below(4_000), backoff_ms: 20 + rng.below(200) })
+        Some(Race {
+            kind,
+            segment_bytes: 1_000 + rng.below(4_000),
+            backoff_ms: 20 + rng.below(200),
+        })
     }
 
     pub(super) fn shape_topic(self, topic: &mut TopicPlan) {
@@ -75,7 +79,8 @@ impl Race {
     pub(super) fn faults(self, load_ms: u64, brokers: usize) -> Vec<FaultPlan> {
         match self.kind {
             Kind::Trimmed { merge_ms } => {
-                let slow = |server| Fault::SlowCleaner { server, step_ms: 0, merge_ms, ms: load_ms };
+                let slow =
+                    |server| Fault::SlowCleaner { server, step_ms: 0, merge_ms, ms: load_ms };
 
                 (0..brokers).map(|server| FaultPlan { at_ms: 0, what: slow(server) }).collect()
             }

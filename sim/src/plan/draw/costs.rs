@@ -10,13 +10,15 @@ use crate::rng::Rng;
 const RECORD_BYTES: u64 = 950;
 /// About so many records make a run, so that it takes seconds.
 const RECORDS: u64 = 8_000;
-/// Bounds on bytes are this many times smaller than in production, so a disk with 150 kB/s stands for 5 MB/s.
+/// Bounds on bytes are this many times smaller than in production, so a disk with 150 kB/s stands
+/// for 5 MB/s.
 const SCALE: usize = 32;
 
 const SMALL_TAIL: &[(&str, &str)] = &[("quipu.hot.tail.bytes", "20000")];
 const SHORT_DISK_TIMEOUT: &[(&str, &str)] = &[("quipu.disk.timeout.ms", "2000")];
 
-/// Draws the costs of a plan with faults. This has its own random numbers, so the rest of the plan does not change.
+/// Draws the costs of a plan with faults. This has its own random numbers, so the rest of the plan
+/// does not change.
 pub(super) fn draw_costs(seed: u64, brokers: usize) -> Option<Costs> {
     let rng = &mut Rng::new(seed ^ 0x0063_6f73_7473);
 
@@ -67,15 +69,18 @@ fn overload(rng: &mut Rng, common: Conditions) -> Conditions {
     let disk = if is_disk_bound { bytes_per_s } else { FAST };
     let link = if is_disk_bound { FAST } else { bytes_per_s / BROKERS as u64 };
 
-    // Back-pressure keeps out what a disk cannot take, but followers lag by all that a link has not carried yet.
+    // Back-pressure keeps out what a disk cannot take, but followers lag by all that a link has not
+    // carried yet.
     let in_flight = records_per_s * seconds / if is_disk_bound { 2 } else { 4 };
 
     let producers = pick(rng, &[1, 8]);
 
-    // The first round has a fixed size, which the slowest disks do not store within the short timeout.
+    // The first round has a fixed size, which the slowest disks do not store within the short
+    // timeout.
     let is_impatient = is_disk_bound && bytes_per_s >= 500_000 && rng.percent(70);
 
-    // The append journal writes small batches twice, and the last seconds of the load are not acknowledged yet.
+    // The append journal writes small batches twice, and the last seconds of the load are not
+    // acknowledged yet.
     let least_records = records_per_s * seconds / 4;
 
     Conditions {
@@ -96,7 +101,8 @@ fn overload(rng: &mut Rng, common: Conditions) -> Conditions {
     }
 }
 
-/// A producer has far more in flight than the hot tail holds, so leaders replicate from their disks.
+/// A producer has far more in flight than the hot tail holds, so leaders replicate from their
+/// disks.
 fn burst(rng: &mut Rng, common: Conditions) -> Conditions {
     let link_bytes_per_s = between(rng, 600_000, MB);
     let seconds = 4;
@@ -125,7 +131,8 @@ fn absence(rng: &mut Rng, common: Conditions) -> Conditions {
     let away_ms = between(rng, 2_500, 5_000);
     let bytes_per_s = between(rng, 8 * MB, FAST);
 
-    // The broker needs some round trips and syncs to register, and each fetch that is refused meanwhile has a backoff.
+    // The broker needs some round trips and syncs to register, and each fetch that is refused
+    // meanwhile has a backoff.
     let missed_bytes = records_per_s * RECORD_BYTES * away_ms / 1_000;
     let catch_up_ms = 3_000
         + 50 * (common.round_trip_ms + common.sync_ms)
@@ -144,7 +151,8 @@ fn absence(rng: &mut Rng, common: Conditions) -> Conditions {
         loses_power: rng.percent(50),
         ..common
     };
-    conditions.expectations.in_sync_at_ms = conditions.returns_at_ms().map(|at_ms| at_ms + catch_up_ms);
+    conditions.expectations.in_sync_at_ms =
+        conditions.returns_at_ms().map(|at_ms| at_ms + catch_up_ms);
     conditions
 }
 

@@ -1,12 +1,14 @@
-//! Shapes the plans of clusters in which a disk loses data: most topics get enough in-sync replicas to survive it, and
-//! the damage often meets a crash of all brokers. This is drawn from its own random numbers.
+//! Shapes the plans of clusters in which a disk loses data: most topics get enough in-sync replicas
+//! to survive it, and the damage often meets a crash of all brokers. This is drawn from its own
+//! random numbers.
 
 use super::pair;
 use crate::plan::fault::{Fault, FaultPlan};
 use crate::plan::{ServerPlan, UserPlan};
 use crate::rng::Rng;
 
-/// The percentage of such plans whose topics survive. In the others, a damaged disk may have the only copy of a record.
+/// The percentage of such plans whose topics survive. In the others, a damaged disk may have the
+/// only copy of a record.
 const SURVIVES_PERCENT: u64 = 90;
 /// The percentage of the other plans in which a committed record is damaged.
 const DAMAGED_RECORD_PERCENT: u64 = 15;
@@ -24,15 +26,19 @@ pub(super) fn draw_damage(
     let is_copied = |fault: &FaultPlan| fault.what.name() == "older copy";
     let is_replaced = |fault: &FaultPlan| fault.what.name() == "disks replaced in turn";
 
-    let damages = faults.iter().any(|fault| fault.what.damages() || is_copied(fault) || is_replaced(fault));
-    let is_complete = !faults.iter().any(|fault| fault.what.name() == "broker replaced under another id");
-    if (damages || servers.iter().any(is_unsynced)) && is_complete && rng.percent(SURVIVES_PERCENT) {
+    let damages =
+        faults.iter().any(|fault| fault.what.damages() || is_copied(fault) || is_replaced(fault));
+    let is_complete =
+        !faults.iter().any(|fault| fault.what.name() == "broker replaced under another id");
+    if (damages || servers.iter().any(is_unsynced)) && is_complete && rng.percent(SURVIVES_PERCENT)
+    {
         add_replicas(&mut rng, servers, users);
     }
 
     let mut crashes = Vec::new();
-    for fault in
-        faults.iter().filter(|fault| matches!(fault.what, Fault::Flip { .. } | Fault::BetrayWrite { .. }))
+    for fault in faults
+        .iter()
+        .filter(|fault| matches!(fault.what, Fault::Flip { .. } | Fault::BetrayWrite { .. }))
     {
         if rng.percent(50) {
             let what = Fault::AllDown { power: rng.percent(70), down_ms: 10 + rng.below(1_500) };
@@ -43,8 +49,8 @@ pub(super) fn draw_damage(
     faults.sort_by_key(|fault| fault.at_ms);
 }
 
-/// Damages a record that consumers will read, in some plans whose disks lose nothing else. Other flips seldom hit one.
-/// In half of them it is a recent record, and all brokers crash at once.
+/// Damages a record that consumers will read, in some plans whose disks lose nothing else. Other
+/// flips seldom hit one. In half of them it is a recent record, and all brokers crash at once.
 pub(super) fn draw_damaged_record(
     seed: u64,
     load_ms: u64,
@@ -67,9 +73,15 @@ pub(super) fn draw_damaged_record(
     faults.sort_by_key(|fault| fault.at_ms);
 }
 
-/// Leaves only one replica of a partition with its last records, in some plans whose disks lose nothing else. That
-/// replica often returns after the others have stopped waiting for a crashed broker.
-pub(super) fn draw_lost_tails(seed: u64, load_ms: u64, servers: &[ServerPlan], faults: &mut Vec<FaultPlan>) {
+/// Leaves only one replica of a partition with its last records, in some plans whose disks lose
+/// nothing else. That replica often returns after the others have stopped waiting for a crashed
+/// broker.
+pub(super) fn draw_lost_tails(
+    seed: u64,
+    load_ms: u64,
+    servers: &[ServerPlan],
+    faults: &mut Vec<FaultPlan>,
+) {
     let mut rng = Rng::new(seed ^ 0x0074_6169_6c73);
     if !rng.percent(LOST_TAILS_PERCENT) || loses_data(servers, faults) {
         return;
@@ -92,7 +104,8 @@ fn is_unsynced(server: &ServerPlan) -> bool {
 
 /// Lets every record be committed on more brokers than may be damaged.
 fn add_replicas(rng: &mut Rng, servers: &[ServerPlan], users: &mut [UserPlan]) {
-    let is_broker = |server: &&ServerPlan| !server.configs.contains(&pair("process.roles", "controller"));
+    let is_broker =
+        |server: &&ServerPlan| !server.configs.contains(&pair("process.roles", "controller"));
     let brokers = servers.iter().filter(is_broker).count();
     let in_sync = ((servers.len() - 1) / 2 + 1).min(brokers);
 

@@ -1,5 +1,5 @@
-//! Draws the faults of a plan: most strike in bursts, when many operations are in progress, and some in quiet
-//! stretches.
+//! Draws the faults of a plan: most strike in bursts, when many operations are in progress, and
+//! some in quiet stretches.
 
 use crate::plan::fault::{Fault, FaultPlan};
 use crate::plan::tide::{Course, between};
@@ -16,7 +16,8 @@ pub(super) fn draw(rng: &mut Rng, course: &Course, users: usize) -> Vec<FaultPla
     times.sort_unstable();
     let mut fault = |at_ms| {
         let kind = kinds[rng.below(kinds.len() as u64) as usize];
-        // In a long load, some faults last long as well: longer than every session and delivery timeout.
+        // In a long load, some faults last long as well: longer than every session and delivery
+        // timeout.
         let times = if course.is_long() && rng.percent(25) { between(rng, 2, 40) } else { 1 };
         FaultPlan { at_ms, what: draw_fault(rng, kind, users, times) }
     };
@@ -28,10 +29,12 @@ pub(super) fn draw(rng: &mut Rng, course: &Course, users: usize) -> Vec<FaultPla
 }
 
 /// Returns the faults that accompany another one:
-/// - A flipped bit is often found only by the next start, or by the first append after it. The broker is therefore
-///   killed shortly before or after.
-/// - A slow disk collects many writes in the round that finds the disk full, or in which a checkpoint fails.
-/// - A broker is killed again while it reads the logs of groups, on a disk that is slow enough for that.
+/// - A flipped bit is often found only by the next start, or by the first append after it. The
+///   broker is therefore killed shortly before or after.
+/// - A slow disk collects many writes in the round that finds the disk full, or in which a
+///   checkpoint fails.
+/// - A broker is killed again while it reads the logs of groups, on a disk that is slow enough for
+///   that.
 pub(super) fn company(rng: &mut Rng, fault: &FaultPlan) -> Vec<FaultPlan> {
     let at = |at_ms: u64, what| FaultPlan { at_ms, what };
     let struck_at = fault.at_ms;
@@ -44,20 +47,26 @@ pub(super) fn company(rng: &mut Rng, fault: &FaultPlan) -> Vec<FaultPlan> {
             }
             _ => Vec::new(),
         },
-        Fault::Full { server, .. } | Fault::CrashCheckpointing { server, .. } if rng.percent(50) => {
-            let slow = Fault::SlowDisk { server, times: 2 + rng.below(500), ms: 50 + rng.below(4_000) };
+        Fault::Full { server, .. } | Fault::CrashCheckpointing { server, .. }
+            if rng.percent(50) =>
+        {
+            let slow =
+                Fault::SlowDisk { server, times: 2 + rng.below(500), ms: 50 + rng.below(4_000) };
             vec![at(struck_at.saturating_sub(1), slow)]
         }
         Fault::Kill { server, down_ms } if rng.percent(30) => vec![
-            at(struck_at, Fault::SlowDisk { server, times: 100 + rng.below(400), ms: down_ms + 2_000 }),
+            at(
+                struck_at,
+                Fault::SlowDisk { server, times: 100 + rng.below(400), ms: down_ms + 2_000 },
+            ),
             at(struck_at + down_ms + 40 + rng.below(500), Fault::Kill { server, down_ms: 100 }),
         ],
         _ => Vec::new(),
     }
 }
 
-/// Returns the percentage of seeds that have a kind of fault. Faults that no single broker survives are rare, because
-/// fewer claims apply to such runs.
+/// Returns the percentage of seeds that have a kind of fault. Faults that no single broker survives
+/// are rare, because fewer claims apply to such runs.
 fn chance(kind: u64) -> u64 {
     match kind {
         10 => 10,
@@ -121,17 +130,25 @@ pub(super) fn draw_fault(rng: &mut Rng, kind: u64, users: usize, times: u64) -> 
             let operations = rng.below(if syncs { 5 } else { 60 });
             Fault::CrashCheckpointing { server, operations, syncs, power, down_ms }
         }
-        15 => Fault::Jump { server, by_ms: [1_000, -1_000, 3_600_000, -3_600_000][rng.below(4) as usize] },
+        15 => Fault::Jump {
+            server,
+            by_ms: [1_000, -1_000, 3_600_000, -3_600_000][rng.below(4) as usize],
+        },
         16 => Fault::KillUser { user, down_ms },
         _ => draw_disk_fault(rng, kind, (operations, ms, down_ms)),
     }
 }
 
 fn draw_storm(rng: &mut Rng) -> Weather {
-    Weather { least_us: rng.below(20_000), spread_us: rng.below(200_000), lost_per_mille: rng.below(300) }
+    Weather {
+        least_us: rng.below(20_000),
+        spread_us: rng.below(200_000),
+        lost_per_mille: rng.below(300),
+    }
 }
 
-/// Draws a disk fault: one that delays operations or fails reads, or one that no single broker survives.
+/// Draws a disk fault: one that delays operations or fails reads, or one that no single broker
+/// survives.
 fn draw_disk_fault(rng: &mut Rng, kind: u64, (operations, ms, down_ms): (u64, u64, u64)) -> Fault {
     let server = 0;
     match kind {

@@ -1,5 +1,5 @@
-//! Gives some plans an authorizer, two guests and an operator of ACLs. This is drawn from its own random numbers, so all
-//! other plans are the same with and without it.
+//! Gives some plans an authorizer, two guests and an operator of ACLs. This is drawn from its own
+//! random numbers, so all other plans are the same with and without it.
 
 use quipu_core::config::security::AUTHORIZERS;
 
@@ -8,15 +8,25 @@ use crate::plan::{Deeds, ServerPlan, UserPlan};
 use crate::rng::Rng;
 use crate::workload::guest::{GuestPlan, STALENESS_MS};
 
-/// Draws the guests. The release before an upgrade has no authorizer, and in a long plan the leases would be most of the work.
-pub(super) fn draw_guests(seed: u64, load_ms: u64, servers: &mut [ServerPlan], users: &mut Vec<UserPlan>) {
+/// Draws the guests. The release before an upgrade has no authorizer, and in a long plan the leases
+/// would be most of the work.
+pub(super) fn draw_guests(
+    seed: u64,
+    load_ms: u64,
+    servers: &mut [ServerPlan],
+    users: &mut Vec<UserPlan>,
+) {
     let mut rng = Rng::new(seed ^ 0x6775_6573_7473);
-    if servers.iter().any(|server| server.upgraded_at_ms > 0) || load_ms > 120_000 || !rng.percent(25) {
+    if servers.iter().any(|server| server.upgraded_at_ms > 0)
+        || load_ms > 120_000
+        || !rng.percent(25)
+    {
         return;
     }
     for (user, least_ms) in [(None, 200), (Some("guest"), 40), (Some("guest2"), 80)] {
         let every_ms = least_ms + rng.below(3 * least_ms);
-        let plan = GuestPlan { user: user.map(Into::into), brokers: servers.len() as u64, every_ms };
+        let plan =
+            GuestPlan { user: user.map(Into::into), brokers: servers.len() as u64, every_ms };
         users.push(UserPlan { drift_ppm: 0, off_ms: 0, does: Deeds::Visit(plan), login: None });
     }
     for server in servers {

@@ -1,5 +1,5 @@
-//! Gives some plans a group with the consumer or streams protocol. This is drawn from its own random numbers, so all other plans are the
-//! same with and without it.
+//! Gives some plans a group with the consumer or streams protocol. This is drawn from its own
+//! random numbers, so all other plans are the same with and without it.
 
 use super::pair;
 use crate::plan::{Deeds, ServerPlan, UserPlan};
@@ -15,18 +15,26 @@ pub(super) fn draw_heartbeat_members(
 ) {
     let mut rng = Rng::new(seed ^ 0x6b69_7038_3438);
     let Some(Deeds::Operate(operator)) = users.first().map(|user| &user.does) else { return };
-    if servers.iter().any(|server| server.upgraded_at_ms > 0) || load_ms > 120_000 || !rng.percent(45) {
+    if servers.iter().any(|server| server.upgraded_at_ms > 0)
+        || load_ms > 120_000
+        || !rng.percent(45)
+    {
         return;
     }
     let mut plan = HeartbeatMembersPlan {
-        topics: operator.topics.iter().map(|topic| (topic.name.clone(), topic.partitions)).collect(),
+        topics: operator
+            .topics
+            .iter()
+            .map(|topic| (topic.name.clone(), topic.partitions))
+            .collect(),
         members: 2 + rng.below(5) as usize,
         every_ms: 100 + rng.below(400),
         churn_percent: 1 + rng.below(15),
         processes: 0,
         visits: None,
     };
-    // A hostile client expects that old generations cannot commit. In a consumer group they can, for partitions that they hold.
+    // A hostile client expects that old generations cannot commit. In a consumer group they can,
+    // for partitions that they hold.
     let is_calm = !users.iter().any(|user| matches!(user.does, Deeds::Trouble(_)));
     let classic = users.iter().find_map(|user| {
         if let Deeds::Join(member) = &user.does { Some(member.group.clone()) } else { None }

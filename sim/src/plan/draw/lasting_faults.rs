@@ -1,5 +1,6 @@
-//! Draws how brokers judge their disks, and in half of the plans faults that outlast the load. All of it is drawn from
-//! its own random numbers, so the rest of the plan is the same with and without it.
+//! Draws how brokers judge their disks, and in half of the plans faults that outlast the load. All
+//! of it is drawn from its own random numbers, so the rest of the plan is the same with and without
+//! it.
 
 use super::pair;
 use crate::plan::ServerPlan;
@@ -10,7 +11,8 @@ use crate::rng::Rng;
 /// The disk reserve of real brokers. Every disk that is drawn to be full is below it.
 const USUAL_RESERVE: u64 = 64 << 20;
 
-/// Draws the disk reserve, the disk timeout, a time without file descriptors, and the lasting faults.
+/// Draws the disk reserve, the disk timeout, a time without file descriptors, and the lasting
+/// faults.
 pub(super) fn draw_lasting_faults(
     seed: u64,
     load_ms: u64,
@@ -53,7 +55,12 @@ fn draw_fault(rng: &mut Rng, servers: usize, reserve: u64, ms: u64) -> Fault {
         1 if reserve == USUAL_RESERVE => Fault::Full { server, room: USUAL_RESERVE / 2, ms },
         1 => Fault::Full { server, room: rng.below(1_000), ms },
         2 => Fault::FailOpens { server, ms },
-        _ => Fault::Part { shape: Shape::OneWay, ways: draw_ways(rng, server, servers), flaps_ms: 0, ms },
+        _ => Fault::Part {
+            shape: Shape::OneWay,
+            ways: draw_ways(rng, server, servers),
+            flaps_ms: 0,
+            ms,
+        },
     }
 }
 
@@ -65,5 +72,8 @@ fn draw_ways(rng: &mut Rng, server: usize, servers: usize) -> Vec<(usize, usize)
     }
 
     let is_deaf = rng.percent(50);
-    others.into_iter().map(|other| if is_deaf { (other, server) } else { (server, other) }).collect()
+    others
+        .into_iter()
+        .map(|other| if is_deaf { (other, server) } else { (server, other) })
+        .collect()
 }

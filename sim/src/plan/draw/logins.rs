@@ -1,5 +1,5 @@
-//! Lets the clients of some plans log in with SASL, and adds an operator of passwords and quotas. This is drawn from its
-//! own random numbers, after the rest of the plan.
+//! Lets the clients of some plans log in with SASL, and adds an operator of passwords and quotas.
+//! This is drawn from its own random numbers, after the rest of the plan.
 
 use super::pair;
 use crate::accounts::USERS;
@@ -12,7 +12,8 @@ use crate::workload::security_operator::SecurityOperatorPlan;
 const SECURED_PERCENT: u64 = 35;
 /// The percentage of producers and consumers that log in, in such a plan.
 const LOGIN_PERCENT: u64 = 70;
-/// The shortest `connections.max.reauth.ms`. It leaves time for a login and a request over a far link.
+/// The shortest `connections.max.reauth.ms`. It leaves time for a login and a request over a far
+/// link.
 const LEAST_REAUTH_MS: u64 = 500;
 
 impl Plan {
@@ -40,7 +41,12 @@ impl Plan {
             client_ids,
             least_rate: between(&mut rng, 500, 5_000),
         };
-        self.users.push(UserPlan { drift_ppm: 0, off_ms: 0, does: Deeds::Secure(operator), login: None });
+        self.users.push(UserPlan {
+            drift_ppm: 0,
+            off_ms: 0,
+            does: Deeds::Secure(operator),
+            login: None,
+        });
         self.configure_listeners(&mut rng);
         self
     }
@@ -68,7 +74,11 @@ impl Plan {
 fn may_log_in(does: &Deeds) -> bool {
     matches!(
         does,
-        Deeds::Produce(_) | Deeds::Read(_) | Deeds::Join(_) | Deeds::Process(_) | Deeds::ReadCommitted(_)
+        Deeds::Produce(_)
+            | Deeds::Read(_)
+            | Deeds::Join(_)
+            | Deeds::Process(_)
+            | Deeds::ReadCommitted(_)
     )
 }
 

@@ -1,6 +1,6 @@
-//! Adds the actions of operators to some plans: brokers that start late or are upgraded one by one, changes of the
-//! voters, and mistakes. They are drawn from their own random numbers, so the rest of the plan is the same with and
-//! without them.
+//! Adds the actions of operators to some plans: brokers that start late or are upgraded one by one,
+//! changes of the voters, and mistakes. They are drawn from their own random numbers, so the rest
+//! of the plan is the same with and without them.
 
 use super::{CLOCKS_AGREE_MS, pair};
 use crate::plan::fault::{Fault, FaultPlan};
@@ -10,14 +10,16 @@ use crate::plan::{Deeds, ServerPlan, UserPlan};
 use crate::rng::Rng;
 use crate::workload::broker_replacer::BrokerReplacerPlan;
 
-/// The error of a wrong clock in milliseconds: more than a week, which is how long records are kept.
+/// The error of a wrong clock in milliseconds: more than a week, which is how long records are
+/// kept.
 const DAYS_MS: i64 = 864_000_000;
 
-/// The percentage of plans in which one broker has `quipu.durability=none`. The others do not know it.
+/// The percentage of plans in which one broker has `quipu.durability=none`. The others do not know
+/// it.
 const UNSYNCED_PERCENT: u64 = 15;
 
-/// Adds operators' actions. `voters` are the brokers that vote, and `load_ms` is the length of the load in
-/// milliseconds.
+/// Adds operators' actions. `voters` are the brokers that vote, and `load_ms` is the length of the
+/// load in milliseconds.
 pub(super) fn draw_operators(
     seed: u64,
     (voters, load_ms): (&[usize], u64),
@@ -56,11 +58,19 @@ pub(super) fn draw_operators(
     faults.sort_by_key(|fault| fault.at_ms);
 }
 
-fn upgrade_in_turn(rng: &mut Rng, load_ms: u64, servers: &mut [ServerPlan], faults: &mut Vec<FaultPlan>) {
+fn upgrade_in_turn(
+    rng: &mut Rng,
+    load_ms: u64,
+    servers: &mut [ServerPlan],
+    faults: &mut Vec<FaultPlan>,
+) {
     let mut at_ms = rng.below(load_ms / 2);
     for (server, plan) in servers.iter_mut().enumerate() {
         plan.upgraded_at_ms = at_ms;
-        faults.push(FaultPlan { at_ms, what: Fault::Stop { server, down_ms: 10 + rng.below(2_000) } });
+        faults.push(FaultPlan {
+            at_ms,
+            what: Fault::Stop { server, down_ms: 10 + rng.below(2_000) },
+        });
         at_ms += rng.below(load_ms / 4);
     }
 }
@@ -75,22 +85,32 @@ fn draw_replacement(
 ) {
     let count = servers.len();
     // The only voter can neither start late nor be removed.
-    let may: Vec<usize> = (0..count).filter(|at| voters.len() > 2 || !voters.contains(at)).collect();
+    let may: Vec<usize> =
+        (0..count).filter(|at| voters.len() > 2 || !voters.contains(at)).collect();
     let old = rng.below(may.len() as u64) as usize;
     let new = (old + 1 + rng.below(may.len() as u64 - 1) as usize) % may.len();
     let (old, new, at_ms) = (may[old], may[new], between(rng, load_ms / 5, load_ms / 2));
     servers[new].starts_at_ms = at_ms;
-    // Until then, a topic cannot have more replicas. With one replica, its records would be lost with the broker.
+    // Until then, a topic cannot have more replicas. With one replica, its records would be lost
+    // with the broker.
     for topic in users.iter_mut().flat_map(UserPlan::topics_mut) {
         topic.replicas = topic.replicas.map(|some| some.clamp(2, count as i16 - 1));
     }
     faults.push(FaultPlan { at_ms, what: Fault::Mistake(Mistake::ReplaceBroker { old }) });
-    let plan = BrokerReplacerPlan { old: old as i32 + 1, new: new as i32 + 1, every_ms: 50 + rng.below(500) };
+    let plan = BrokerReplacerPlan {
+        old: old as i32 + 1,
+        new: new as i32 + 1,
+        every_ms: 50 + rng.below(500),
+    };
     users.push(UserPlan { drift_ppm: 0, off_ms: 0, does: Deeds::Replace(plan), login: None });
 }
 
 /// Draws a mistake, and how often it is made.
-fn draw_mistake(rng: &mut Rng, voters: &[usize], servers: &mut [ServerPlan]) -> Option<(Mistake, u64)> {
+fn draw_mistake(
+    rng: &mut Rng,
+    voters: &[usize],
+    servers: &mut [ServerPlan],
+) -> Option<(Mistake, u64)> {
     let some = servers.len() as u64;
     let server = rng.below(some) as usize;
     let (down_ms, times) = (10 + rng.below(2_000), 1 + rng.below(3));
@@ -99,7 +119,12 @@ fn draw_mistake(rng: &mut Rng, voters: &[usize], servers: &mut [ServerPlan]) -> 
             let every = rng.below(2_000) + 200;
             let mark = pair("quipu.directory.mark.interval.ms", every);
             servers.iter_mut().for_each(|server| server.configs.push(mark.clone()));
-            Mistake::OlderCopy { server, ms: between(rng, 500, 6_000), down_ms, runs: rng.percent(60) }
+            Mistake::OlderCopy {
+                server,
+                ms: between(rng, 500, 6_000),
+                down_ms,
+                runs: rng.percent(60),
+            }
         }
         1 if voters.len() > 1 => {
             let lacks = voters[rng.below(voters.len() as u64) as usize];
@@ -127,8 +152,9 @@ fn let_votes_change(rng: &mut Rng, voters: &[usize], users: &mut [UserPlan]) {
 #[test]
 fn operators_act_only_without_disk_damage() {
     let plans: Vec<_> = (0..200).map(|seed| crate::plan::Plan::draw_cluster(seed, 3)).collect();
-    let errs =
-        |plan: &&crate::plan::Plan| plan.faults.iter().any(|fault| matches!(fault.what, Fault::Mistake(_)));
+    let errs = |plan: &&crate::plan::Plan| {
+        plan.faults.iter().any(|fault| matches!(fault.what, Fault::Mistake(_)))
+    };
     let count = plans.iter().filter(errs).count();
     assert!((20..80).contains(&count), "{count} of 200");
     assert!(plans.iter().filter(errs).all(|plan| !plan.damages()));

@@ -1,5 +1,6 @@
-//! Puts brokers and consumers into racks in some plans, so that consumers read from followers (KIP-392). The racks
-//! are drawn from their own random numbers, so the rest of the plan is the same with and without them.
+//! Puts brokers and consumers into racks in some plans, so that consumers read from followers
+//! (KIP-392). The racks are drawn from their own random numbers, so the rest of the plan is the
+//! same with and without them.
 
 use super::pair;
 use crate::plan::{Deeds, ServerPlan, UserPlan};
@@ -30,8 +31,9 @@ pub(super) fn draw_racks(seed: u64, servers: &mut [ServerPlan], users: &mut [Use
 
 #[test]
 fn racks_leave_the_rest_of_a_plan_unchanged() {
-    let stands =
-        |plan: &crate::plan::Plan| plan.servers[0].configs.iter().any(|(name, _)| name == "broker.rack");
+    let stands = |plan: &crate::plan::Plan| {
+        plan.servers[0].configs.iter().any(|(name, _)| name == "broker.rack")
+    };
     let plans: Vec<_> = (0..50).map(|seed| crate::plan::Plan::draw_cluster(seed, 3)).collect();
     let with = plans.iter().filter(|plan| stands(plan)).count();
     assert!((10..40).contains(&with), "{with} of 50");

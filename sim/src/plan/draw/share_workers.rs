@@ -1,5 +1,5 @@
-//! Gives some plans a share group that reads all topics. This is drawn from its own random numbers, so all other plans are the
-//! same with and without it.
+//! Gives some plans a share group that reads all topics. This is drawn from its own random numbers,
+//! so all other plans are the same with and without it.
 
 use super::pair;
 use crate::plan::{Deeds, ServerPlan, UserPlan};
@@ -14,9 +14,9 @@ pub(super) fn draw_share_workers(
     users: &mut Vec<UserPlan>,
 ) {
     let mut rng = Rng::new(seed ^ 0x6b69_7039_3332);
-    let made = users
-        .iter()
-        .filter_map(|user| if let Deeds::Operate(plan) = &user.does { Some(&plan.topics) } else { None });
+    let made = users.iter().filter_map(|user| {
+        if let Deeds::Operate(plan) = &user.does { Some(&plan.topics) } else { None }
+    });
     let topics: Vec<String> = made.flatten().map(|topic| topic.name.clone()).collect();
     if topics.is_empty()
         || servers.iter().any(|server| server.upgraded_at_ms > 0)
@@ -30,7 +30,10 @@ pub(super) fn draw_share_workers(
             "share.auto.offset.reset",
             ["earliest", "earliest", "latest", "by_duration:PT1S"][rng.below(4) as usize],
         ),
-        pair("share.isolation.level", if rng.percent(60) { "read_committed" } else { "read_uncommitted" }),
+        pair(
+            "share.isolation.level",
+            if rng.percent(60) { "read_committed" } else { "read_uncommitted" },
+        ),
     ];
     let resets = rng.percent(15);
     for _ in 0..1 + rng.below(if resets { 2 } else { 4 }) {

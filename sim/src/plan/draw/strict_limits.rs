@@ -1,5 +1,5 @@
-//! Starts the brokers of some plans with limits that refuse well-behaved clients. An operator lifts them early in the
-//! load, by a rolling restart, so that the run still proves something.
+//! Starts the brokers of some plans with limits that refuse well-behaved clients. An operator lifts
+//! them early in the load, by a rolling restart, so that the run still proves something.
 
 use super::pair;
 use crate::plan::fault::{Fault, FaultPlan};

@@ -1,5 +1,6 @@
-//! Adds processors with transactions, and a consumer of their committed records, to some plans. They are drawn from their
-//! own random numbers, so the rest of the plan is the same with and without them.
+//! Adds processors with transactions, and a consumer of their committed records, to some plans.
+//! They are drawn from their own random numbers, so the rest of the plan is the same with and
+//! without them.
 
 use super::compaction::compact_the_ledger;
 use super::{draw_drift, draw_off, pair};
@@ -51,7 +52,9 @@ pub(super) fn draw_transactions(seed: u64, users: &mut Vec<UserPlan>, servers: &
     for server in servers {
         server.configs.push(pair("transaction.state.log.num.partitions", shards));
         server.configs.push(pair("transaction.state.log.segment.bytes", state_bytes));
-        server.configs.push(pair("transaction.abort.timed.out.transaction.cleanup.interval.ms", often));
+        server
+            .configs
+            .push(pair("transaction.abort.timed.out.transaction.cleanup.interval.ms", often));
     }
 }
 
@@ -74,7 +77,8 @@ fn draw_processors(rng: &mut Rng, topic: &str, partitions: i32) -> Vec<Deeds> {
 
 #[test]
 fn transactions_leave_the_rest_of_a_plan_unchanged() {
-    let has = |plan: &crate::plan::Plan| plan.users.iter().any(|u| matches!(u.does, Deeds::Process(_)));
+    let has =
+        |plan: &crate::plan::Plan| plan.users.iter().any(|u| matches!(u.does, Deeds::Process(_)));
     let plans: Vec<_> = (0..100).map(|seed| crate::plan::Plan::draw_cluster(seed, 3)).collect();
     let with = plans.iter().filter(|plan| has(plan)).count();
     assert!((25..55).contains(&with), "{with} of 100");

@@ -1,6 +1,6 @@
-//! Varies, in some plans, the configs and internal limits that no other part of a plan depends on, down to tiny values
-//! (FoundationDB: `BUGGIFY`). All of it is drawn from its own random numbers, after the rest of the plan, and never
-//! replaces a config that the plan has.
+//! Varies, in some plans, the configs and internal limits that no other part of a plan depends on,
+//! down to tiny values (FoundationDB: `BUGGIFY`). All of it is drawn from its own random numbers,
+//! after the rest of the plan, and never replaces a config that the plan has.
 
 #[cfg(test)]
 mod tests;
@@ -47,7 +47,8 @@ impl Plan {
 
         // Users with plans for the same topic only read its name and size.
         let creators = self.users.iter_mut().filter(|user| matches!(user.does, Deeds::Operate(_)));
-        for topic in creators.flat_map(UserPlan::topics_mut).filter(|topic| topic.name != COMPACTED) {
+        for topic in creators.flat_map(UserPlan::topics_mut).filter(|topic| topic.name != COMPACTED)
+        {
             let configs = tuner.of_topic(topic, is_short);
             add(&mut topic.configs, configs);
         }
@@ -62,7 +63,8 @@ impl Plan {
 
     /// Returns true if all brokers hold replicas from the start, and none loses what it has stored.
     pub(super) fn keeps_its_brokers(&self) -> bool {
-        let is_special = |(name, _): &(String, String)| name == "process.roles" || name == "quipu.durability";
+        let is_special =
+            |(name, _): &(String, String)| name == "process.roles" || name == "quipu.durability";
 
         !self.damages()
             && !self.faults.iter().any(|fault| matches!(fault.what, Fault::Mistake(_)))
@@ -112,7 +114,9 @@ impl Tuner {
         configs.extend(self.one_of("max.incremental.fetch.session.cache.slots", &["0", "1", "3"]));
         configs.extend(self.number("max.request.partition.size.limit", 1, 4));
         configs.extend(self.number("offsets.commit.timeout.ms", 200, 10_000));
-        configs.extend(self.one_of("group.consumer.assignors", &["range", "range,uniform", "uniform"]));
+        configs.extend(
+            self.one_of("group.consumer.assignors", &["range", "range,uniform", "uniform"]),
+        );
         configs.extend(self.one_of("auto.leader.rebalance.enable", &["false"]));
 
         // A hostile client expects that its malformed records are refused.
@@ -131,7 +135,8 @@ impl Tuner {
         configs
     }
 
-    /// Draws the replicas of the coordinators' topics. A configured factor waits for that many brokers.
+    /// Draws the replicas of the coordinators' topics. A configured factor waits for that many
+    /// brokers.
     fn of_internal_topics(&mut self, plan: &Plan) -> Configs {
         let brokers = plan.servers.len() as u64;
         let mut configs = Configs::new();
@@ -171,7 +176,11 @@ impl Tuner {
             configs.extend(self.number("replica.fetch.wait.max.ms", 50, 500));
             configs.extend(self.number("replica.socket.timeout.ms", 600, 5_000));
             configs.extend(self.number("replica.fetch.backoff.ms", 10, 400));
-            configs.extend(self.number("replica.high.watermark.checkpoint.interval.ms", 100, 60_000));
+            configs.extend(self.number(
+                "replica.high.watermark.checkpoint.interval.ms",
+                100,
+                60_000,
+            ));
         }
         configs
     }
@@ -207,7 +216,8 @@ impl Tuner {
         }
     }
 
-    /// Draws the limits of one broker. No field is left to its default, so a new limit must be drawn here.
+    /// Draws the limits of one broker. No field is left to its default, so a new limit must be
+    /// drawn here.
     fn limits(&mut self) -> Limits {
         let usual = Limits::default();
         Limits {

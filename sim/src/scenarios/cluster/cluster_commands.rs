@@ -34,7 +34,8 @@
 //! | `show`, `show t` | prints the quorum and the metadata log, or a partition, as each broker has it |
 //! | `files 1`, `shelf` | prints the log files on a disk, or the messages on the shelf |
 //!
-//! `quietly` before a line prints nothing of what happens, for example because another scenario already shows it.
+//! `quietly` before a line prints nothing of what happens, for example because another scenario
+//! already shows it.
 
 use quipu_core::broker::door::{Input, Request};
 use quipu_core::broker::startup_checks::StartOptions;
@@ -82,7 +83,8 @@ impl Cluster {
     fn of_machines(&mut self, arguments: &Arguments<'_>) -> bool {
         match arguments.words[0] {
             "cluster" => {
-                *self = Cluster::new(arguments.words[1].parse().expect("how many"), configs(arguments));
+                *self =
+                    Cluster::new(arguments.words[1].parse().expect("how many"), configs(arguments));
                 self.met = arguments.words.contains(&"greets").then(Met::new);
                 if !arguments.words.contains(&"down") {
                     (0..self.nodes.len()).for_each(|at| self.start(at, StartOptions::default()));
@@ -140,12 +142,14 @@ impl Cluster {
             "hold" => self.network.rule(network::Deed::Hold, Which::read(words)),
             "drop" => self.network.rule(network::Deed::Drop, Which::read(words)),
             "copy" => self.network.rule(network::Deed::Copy, Which::read(words)),
-            "cut" => {
-                self.network.rule(network::Deed::Drop, Which::read(&["all", &format!("{}<>*", words[0])]))
-            }
+            "cut" => self
+                .network
+                .rule(network::Deed::Drop, Which::read(&["all", &format!("{}<>*", words[0])])),
             "open" => self.network.open(),
             "deliver" | "again" => {
-                for mut letter in self.network.take(&Which::read(words), arguments.words[0] == "again") {
+                for mut letter in
+                    self.network.take(&Which::read(words), arguments.words[0] == "again")
+                {
                     shortened(&mut letter, arguments.number("batches", usize::MAX));
                     self.told.push(format!("  arrives {}", told(&letter)));
                     self.deliver(&letter);
@@ -187,9 +191,11 @@ impl Cluster {
             "show" => {
                 let rows = match arguments.words.get(1) {
                     None => status_table::quorum(&self.nodes),
-                    Some(topic) => {
-                        status_table::partition(&self.nodes, topic, arguments.number("partition", 0))
-                    }
+                    Some(topic) => status_table::partition(
+                        &self.nodes,
+                        topic,
+                        arguments.number("partition", 0),
+                    ),
                 };
                 self.told.extend(rows);
             }
@@ -218,7 +224,8 @@ impl Cluster {
         self.ask(self.asked_of(arguments), Request::Api(request), (key, *key.advertised().end()));
     }
 
-    /// Tells the claims that a partition may lose committed records, because any replica may become its leader.
+    /// Tells the claims that a partition may lose committed records, because any replica may become
+    /// its leader.
     fn let_go(&mut self, arguments: &Arguments<'_>) {
         let (topic, partition) = (arguments.words[1], arguments.number("partition", 0));
         let mut brokers = self.nodes.iter().filter_map(Node::broker);
@@ -242,8 +249,8 @@ impl Cluster {
         self.end(at, "its process is killed");
     }
 
-    /// Kills a broker while its disk works through its orders: after so many writes and syncs it writes once more, and
-    /// does not sync that.
+    /// Kills a broker while its disk works through its orders: after so many writes and syncs it
+    /// writes once more, and does not sync that.
     fn kill_in_write(&mut self, at: usize, after: u64) {
         let node = &mut self.nodes[at];
         let mut how = "its process is killed before its disk has synced";
@@ -277,8 +284,8 @@ impl Cluster {
         self.told.push(format!("{} | its disk is an older copy", at + 1));
     }
 
-    /// Flips a bit in the last batch of a log. In the metadata log, and on request, the bit is in the leader epoch, which no
-    /// checksum covers.
+    /// Flips a bit in the last batch of a log. In the metadata log, and on request, the bit is in
+    /// the leader epoch, which no checksum covers.
     fn damage(&mut self, at: usize, topic: Option<&str>, is_in_epoch: bool) {
         let disk = &self.nodes[at].disk;
         let (name, byte, what) = match topic {
@@ -299,10 +306,12 @@ impl Cluster {
 
         let base = last.base;
         let whose = topic.map_or("the metadata".to_string(), |topic| format!("{topic}-0"));
-        self.told.push(format!("{} | a bit flips in the {what} of {whose}'s batch at {base}", at + 1));
+        self.told
+            .push(format!("{} | a bit flips in the {what} of {whose}'s batch at {base}", at + 1));
     }
 
-    /// Loses everything that was not synced. Of all possible results of a power loss, this is the most predictable one.
+    /// Loses everything that was not synced. Of all possible results of a power loss, this is the
+    /// most predictable one.
     pub(super) fn lose_power(&mut self, at: usize) {
         self.nodes[at].disk.keep_image();
         self.nodes[at].disk.roll_back();
@@ -315,7 +324,8 @@ impl Cluster {
         node.disk.wipe();
         node.wipes += 1;
         self.watch.wiped(at);
-        self.told.push(format!("{} | its disk is empty, and will be another data directory", at + 1));
+        self.told
+            .push(format!("{} | its disk is empty, and will be another data directory", at + 1));
     }
 }
 

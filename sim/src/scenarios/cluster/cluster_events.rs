@@ -1,4 +1,5 @@
-//! Chooses which events of several brokers a transcript prints: elections, votes, changes of the metadata, truncations.
+//! Chooses which events of several brokers a transcript prints: elections, votes, changes of the
+//! metadata, truncations.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +19,8 @@ use crate::scenarios::printed;
 /// The state of the brokers, as far as it was printed.
 pub(super) struct ClusterEvents {
     views: Vec<Option<QuorumView>>,
-    /// Requests for votes, by the broker that was asked, the broker that asks, and the correlation id.
+    /// Requests for votes, by the broker that was asked, the broker that asks, and the correlation
+    /// id.
     asked: BTreeMap<(usize, BrokerId, u64), Vote>,
     known: Known,
 }
@@ -35,7 +37,11 @@ struct Known {
 impl ClusterEvents {
     /// Returns the state of `brokers` brokers of which nothing was printed yet.
     pub(super) fn new(brokers: usize) -> ClusterEvents {
-        ClusterEvents { views: vec![None; brokers], asked: BTreeMap::new(), known: Known::default() }
+        ClusterEvents {
+            views: vec![None; brokers],
+            asked: BTreeMap::new(),
+            known: Known::default(),
+        }
     }
 
     /// Forgets what was printed of the quorum at a broker whose process has ended.
@@ -51,7 +57,9 @@ impl ClusterEvents {
     /// Takes note of a message that a broker is about to receive.
     pub(super) fn hears(&mut self, letter: &Letter) {
         if let PeerMessage::Quorum(Message {
-            correlation, body: Body::Question(Question::Vote(vote)), ..
+            correlation,
+            body: Body::Question(Question::Vote(vote)),
+            ..
         }) = &letter.message
         {
             self.asked.insert((letter.to, BrokerId(letter.from as i32 + 1), *correlation), *vote);
@@ -59,14 +67,20 @@ impl ClusterEvents {
     }
 
     /// Returns what to print of a broker's step.
-    pub(super) fn stepped(&mut self, at: usize, broker: &Broker, effects: &[Effect]) -> Vec<String> {
+    pub(super) fn stepped(
+        &mut self,
+        at: usize,
+        broker: &Broker,
+        effects: &[Effect],
+    ) -> Vec<String> {
         let mut told: Vec<String> = Vec::new();
         for effect in effects {
             let line = self.effect(at, broker, effect);
             told.extend(line.filter(|line| !told.contains(line)));
         }
         told.extend(self.view(at, broker));
-        let mut told: Vec<String> = told.into_iter().map(|line| format!("{} | {line}", at + 1)).collect();
+        let mut told: Vec<String> =
+            told.into_iter().map(|line| format!("{} | {line}", at + 1)).collect();
         if broker.metadata_position() > self.known.position {
             self.known.position = broker.metadata_position();
             told.extend(self.known.look(broker));
@@ -90,20 +104,26 @@ impl ClusterEvents {
 
     fn effect(&self, at: usize, broker: &Broker, effect: &Effect) -> Option<String> {
         match effect {
-            Effect::Send { to, message: PeerMessage::Quorum(message) } => self.said(at, *to, message),
+            Effect::Send { to, message: PeerMessage::Quorum(message) } => {
+                self.said(at, *to, message)
+            }
             Effect::Store { op, .. } => {
                 // A truncation also has a note, which says more.
                 let told = match op {
                     StoreOp::Create { log, .. } => *log != LogId::METADATA,
-                    StoreOp::Remove { .. } | StoreOp::Restart { .. } | StoreOp::Snapshot { .. } => true,
-                    StoreOp::BeginCopy { .. } | StoreOp::FinishCopy { .. } | StoreOp::AbandonCopy { .. } => {
+                    StoreOp::Remove { .. } | StoreOp::Restart { .. } | StoreOp::Snapshot { .. } => {
                         true
                     }
+                    StoreOp::BeginCopy { .. }
+                    | StoreOp::FinishCopy { .. }
+                    | StoreOp::AbandonCopy { .. } => true,
                     _ => false,
                 };
                 told.then(|| printed::ordered(broker, op))
             }
-            Effect::Note(Note::Committed { log, .. }) if *log == LogId::METADATA || !broker.leads(*log) => {
+            Effect::Note(Note::Committed { log, .. })
+                if *log == LogId::METADATA || !broker.leads(*log) =>
+            {
                 None
             }
             Effect::Note(note) => printed::note(broker, note),
@@ -117,7 +137,9 @@ impl ClusterEvents {
             Body::Question(Question::Vote(vote)) if vote.pre => {
                 Some(format!("asks for pre-votes after epoch {epoch}"))
             }
-            Body::Question(Question::Vote(_)) => Some(format!("stands for election in epoch {epoch}")),
+            Body::Question(Question::Vote(_)) => {
+                Some(format!("stands for election in epoch {epoch}"))
+            }
             Body::Question(Question::End { .. }) => {
                 Some(format!("resigns as quorum leader in epoch {epoch}"))
             }

@@ -1,4 +1,5 @@
-//! Checks that brokers agree on the committed records of a partition, and that the whole ISR has them.
+//! Checks that brokers agree on the committed records of a partition, and that the whole ISR has
+//! them.
 
 use crate::batch::Written;
 use crate::log_model::LogModel;
@@ -6,8 +7,8 @@ use crate::watch::Watch;
 use quipu_core::cluster::partition::PartitionState;
 use quipu_core::ids::LogId;
 
-/// Compares every log with the same log of every other broker, up to the offset that both call committed. For the
-/// metadata log, the simulator's claims M1 and M4 check more.
+/// Compares every log with the same log of every other broker, up to the offset that both call
+/// committed. For the metadata log, the simulator's claims M1 and M4 check more.
 pub(super) fn agree(watch: &Watch) -> Result<(), String> {
     let held = || watch.models.iter().enumerate().filter(|(at, _)| !watch.damaged[*at]);
     for (one, model) in held() {
@@ -17,7 +18,9 @@ pub(super) fn agree(watch: &Watch) -> Result<(), String> {
                     && let Some((a, b)) = differ(log, same, compacted(watch, *id))
                 {
                     let (one, other) = (one + 1, other + 1);
-                    return Err(format!("{id:?}: broker {one} has {a:?}, broker {other} has {b:?}"));
+                    return Err(format!(
+                        "{id:?}: broker {one} has {a:?}, broker {other} has {b:?}"
+                    ));
                 }
             }
         }
@@ -25,8 +28,8 @@ pub(super) fn agree(watch: &Watch) -> Result<(), String> {
     Ok(())
 }
 
-/// Checks that every replica that is in sync by the committed metadata, or eligible to lead, has what any broker calls
-/// committed. The next leader is one of them.
+/// Checks that every replica that is in sync by the committed metadata, or eligible to lead, has
+/// what any broker calls committed. The next leader is one of them.
 pub(super) fn are_whole<'a>(
     watch: &Watch,
     partitions: impl Iterator<Item = (&'a LogId, &'a PartitionState)>,
@@ -53,9 +56,15 @@ fn compacted(watch: &Watch, id: LogId) -> i64 {
     logs.map(|log| log.compacted).max().unwrap_or(0)
 }
 
-/// Returns the first committed batches that differ. Below `compacted`, claim S28 compares what the logs add up to.
-fn differ<'a>(one: &'a LogModel, other: &'a LogModel, compacted: i64) -> Option<(&'a Written, &'a Written)> {
-    let (from, below) = (one.start.max(other.start).max(compacted), one.committed.min(other.committed));
+/// Returns the first committed batches that differ. Below `compacted`, claim S28 compares what the
+/// logs add up to.
+fn differ<'a>(
+    one: &'a LogModel,
+    other: &'a LogModel,
+    compacted: i64,
+) -> Option<(&'a Written, &'a Written)> {
+    let (from, below) =
+        (one.start.max(other.start).max(compacted), one.committed.min(other.committed));
     let committed = move |b: &&Written| b.base >= from && b.next <= below;
     let pairs = one.batches.iter().filter(committed).zip(other.batches.iter().filter(committed));
     pairs.into_iter().find(|(a, b)| a != b)

@@ -1,7 +1,8 @@
-//! Greetings between the brokers of a scenario, and older releases, which do not send every message.
+//! Greetings between the brokers of a scenario, and older releases, which do not send every
+//! message.
 //!
-//! Where brokers greet one another, they do so before the first message between two of their runs. Without greetings,
-//! all brokers are taken to support only the first feature level.
+//! Where brokers greet one another, they do so before the first message between two of their runs.
+//! Without greetings, all brokers are taken to support only the first feature level.
 
 use std::collections::BTreeSet;
 
@@ -27,7 +28,8 @@ impl Node {
 }
 
 impl Cluster {
-    /// Exchanges greetings between the sender and the receiver of a message, unless they have done so.
+    /// Exchanges greetings between the sender and the receiver of a message, unless they have done
+    /// so.
     pub(super) fn greet(&mut self, letter: &Letter) {
         let (from, to) = (letter.from, letter.to);
         let pair = [from.min(to), from.max(to)].map(|at| (at, self.nodes[at].face));

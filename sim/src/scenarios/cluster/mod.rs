@@ -1,9 +1,9 @@
 //! Several brokers, whose network, disks and clocks the scenario controls.
 //!
-//! Everything that a line starts is completed before the next line: messages arrive, disks write and sync, while all
-//! clocks stand still. To prevent something, a scenario says so before: a rule holds messages back, or a disk stalls.
-//! The simulator's claims check every step. A scenario therefore fails if something is wrong, and not only if its
-//! output has changed.
+//! Everything that a line starts is completed before the next line: messages arrive, disks write
+//! and sync, while all clocks stand still. To prevent something, a scenario says so before: a rule
+//! holds messages back, or a disk stalls. The simulator's claims check every step. A scenario
+//! therefore fails if something is wrong, and not only if its output has changed.
 
 mod cluster_commands;
 mod cluster_events;
@@ -40,7 +40,8 @@ use node::{Node, client};
 
 /// More steps than one line can ever cause.
 const STEPS: usize = 100_000;
-/// How long a producer must be silent before it may be forgotten, in milliseconds. No scenario lasts so long.
+/// How long a producer must be silent before it may be forgotten, in milliseconds. No scenario
+/// lasts so long.
 const SILENT_MS: i64 = 86_400_000;
 
 /// The brokers and the network between them.
@@ -87,7 +88,8 @@ impl Cluster {
 
     /// Starts a broker's process, with the options that an operator gives for this start.
     fn start(&mut self, at: usize, options: StartOptions) {
-        let voters: Vec<String> = (1..=self.nodes.len()).map(|id| format!("{id}@broker-{id}:9192")).collect();
+        let voters: Vec<String> =
+            (1..=self.nodes.len()).map(|id| format!("{id}@broker-{id}:9192")).collect();
         let mut configs = self.configs.clone();
         configs.push(("node.id".into(), (at + 1).to_string()));
         // A single broker has no voters to name: it keeps its metadata in another way.
@@ -167,7 +169,8 @@ impl Cluster {
         self.step(at, Input::Stored { lane: LaneId(0), result });
     }
 
-    /// Lets time pass on the clocks of these machines, and wakes each broker when it wants to be woken.
+    /// Lets time pass on the clocks of these machines, and wakes each broker when it wants to be
+    /// woken.
     fn pass(&mut self, ms: u64, on: &[usize]) {
         let mut left = ms * 1000;
         for _ in 0..STEPS {
@@ -205,7 +208,8 @@ impl Cluster {
         self.judge();
     }
 
-    /// Carries out an effect of a broker. Returns the input that the broker gets for it at once, if any.
+    /// Carries out an effect of a broker. Returns the input that the broker gets for it at once, if
+    /// any.
     fn carry_out(&mut self, at: usize, effect: Effect) -> Option<Input> {
         let node = &mut self.nodes[at];
         let process = node.process.as_mut()?;
@@ -221,11 +225,15 @@ impl Cluster {
             Effect::Load { load, range } => {
                 return Some(Input::Loaded { load, result: reader.batches(range) });
             }
-            Effect::Read { load, range } => return Some(Input::Read { load, result: reader.read(range) }),
+            Effect::Read { load, range } => {
+                return Some(Input::Read { load, result: reader.read(range) });
+            }
             Effect::Look { lookup, log, what, below } => {
                 return Some(Input::Looked { lookup, result: reader.look(log, what, below) });
             }
-            Effect::Clean(order) => return Some(Input::Cleaned { result: process.cleaner.run(order) }),
+            Effect::Clean(order) => {
+                return Some(Input::Cleaned { result: process.cleaner.run(order) });
+            }
             Effect::Reply { to, response } => return self.reply(at, to, response),
             Effect::Close { reason, conn } => {
                 self.heard.iter_mut().for_each(|heard| heard.push(Heard::Closed(conn)));
@@ -251,8 +259,8 @@ impl Cluster {
         None
     }
 
-    /// Checks that a broker gives up its disk only after damage, to this disk or to that of another broker that it
-    /// follows. Disks do not fail in scenarios.
+    /// Checks that a broker gives up its disk only after damage, to this disk or to that of another
+    /// broker that it follows. Disks do not fail in scenarios.
     fn dies_of_something(&mut self, effects: &[Effect]) {
         let dead = effects.iter().find_map(|effect| match effect {
             Effect::Note(Note::DiskDead(why)) => Some(why.clone()),
@@ -276,15 +284,21 @@ impl Cluster {
         self.watch.sending(&scene, &response);
         match &mut self.heard {
             Some(heard) => heard.push(Heard::Answer(to, response)),
-            None => self.told.push(format!("{} | answer {}: {}", at + 1, to.seq, printed::answer(&response))),
+            None => self.told.push(format!(
+                "{} | answer {}: {}",
+                at + 1,
+                to.seq,
+                printed::answer(&response)
+            )),
         }
         met.pop()
     }
 
     /// Ends the scenario if a claim is broken.
     fn judge(&self) {
-        let broke =
-            |claim: &str, story: String| Difference::Broke { claim: claim.to_string(), story }.raise();
+        let broke = |claim: &str, story: String| {
+            Difference::Broke { claim: claim.to_string(), story }.raise()
+        };
         if let Some(broken) = &self.watch.broken {
             broke(&format!("claim {}, {},", broken.claim, broken.says), broken.story.clone());
         }

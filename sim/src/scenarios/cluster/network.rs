@@ -1,4 +1,5 @@
-//! The network between the brokers of a scenario. Every message arrives at once, unless a line says otherwise.
+//! The network between the brokers of a scenario. Every message arrives at once, unless a line says
+//! otherwise.
 
 use std::collections::VecDeque;
 
@@ -57,7 +58,11 @@ impl Which {
     pub(super) fn read(words: &[&str]) -> Which {
         let first = words.first().copied().unwrap_or("all");
         let number = first.strip_prefix('#').map(|n| n.parse().expect("a number"));
-        let kinds = if first == "all" { Vec::new() } else { first.split(',').map(str::to_string).collect() };
+        let kinds = if first == "all" {
+            Vec::new()
+        } else {
+            first.split(',').map(str::to_string).collect()
+        };
         let route = words.get(1).copied().unwrap_or("*>*");
         let (from, to) = route.split_once("<>").or(route.split_once('>')).expect("a route, as 1>2");
         let ends = |text: &str| match text {
@@ -80,7 +85,8 @@ impl Which {
 }
 
 impl Network {
-    /// Adds a rule for messages that are sent from now on. If several rules match a message, the last one counts.
+    /// Adds a rule for messages that are sent from now on. If several rules match a message, the
+    /// last one counts.
     pub(super) fn rule(&mut self, deed: Deed, which: Which) {
         self.rules.push((deed, which));
     }
@@ -93,7 +99,8 @@ impl Network {
     /// Sends a message. Returns what to print if the message goes to the shelf.
     pub(super) fn post(&mut self, from: usize, to: usize, message: &PeerMessage) -> Option<String> {
         let mut letter = Letter { number: 0, from, to, message: over_the_wire(message) };
-        let deed = self.rules.iter().rev().find(|(_, which)| which.holds(&letter)).map(|(deed, _)| *deed);
+        let deed =
+            self.rules.iter().rev().find(|(_, which)| which.holds(&letter)).map(|(deed, _)| *deed);
         if matches!(deed, None | Some(Deed::Copy)) {
             self.pending.push_back(letter.clone());
         }
@@ -115,7 +122,8 @@ impl Network {
 
     /// Returns the selected messages on the shelf. They are removed from it unless `stay` is true.
     pub(super) fn take(&mut self, which: &Which, stay: bool) -> Vec<Letter> {
-        let meant: Vec<Letter> = self.shelf.iter().filter(|letter| which.holds(letter)).cloned().collect();
+        let meant: Vec<Letter> =
+            self.shelf.iter().filter(|letter| which.holds(letter)).cloned().collect();
         if !stay {
             self.shelf.retain(|letter| !which.holds(letter));
         }

@@ -90,8 +90,12 @@ impl Node {
         Some(wake.0.saturating_sub(self.now().mono.0))
     }
 
-    /// Opens the data directory for a broker with these configs. The error says in words why it cannot be opened.
-    pub(super) fn open(&self, configs: &[(String, String)]) -> Result<(Store<SimDisk>, Recovered), String> {
+    /// Opens the data directory for a broker with these configs. The error says in words why it
+    /// cannot be opened.
+    pub(super) fn open(
+        &self,
+        configs: &[(String, String)],
+    ) -> Result<(Store<SimDisk>, Recovered), String> {
         let mut directory_id = [self.at as u8 + 1; 16];
         directory_id[15] += self.wipes << 4;
         let fresh = FreshIdentity {
@@ -100,11 +104,14 @@ impl Node {
             node_id: self.at as i32 + 1,
             directory_id,
         };
-        let opened = Store::open(self.disk.clone(), StoreOptions::default(), &fresh, self.now().wall);
+        let opened =
+            Store::open(self.disk.clone(), StoreOptions::default(), &fresh, self.now().wall);
         let (store, mut found) = opened.map_err(|why| why.to_string())?;
-        // The disks of scenarios sync everything, or claims would rightly fail. A broker with `quipu.durability=none`
-        // is told that its logs may have lost their ends, as it would be on a disk that does not sync.
-        let unsynced = |(name, value): &(String, String)| name == "quipu.durability" && value == "none";
+        // The disks of scenarios sync everything, or claims would rightly fail. A broker with
+        // `quipu.durability=none` is told that its logs may have lost their ends, as it would be on
+        // a disk that does not sync.
+        let unsynced =
+            |(name, value): &(String, String)| name == "quipu.durability" && value == "none";
         found.lost_tail |= !found.clean && configs.iter().any(unsynced);
         Ok((store, found))
     }

@@ -36,8 +36,12 @@ impl Cluster {
                 let ahead_ms = arguments.number("ahead", 0);
                 named(arguments).into_iter().for_each(|at| self.nodes[at].ahead_ms = ahead_ms);
             }
-            "backup" | "mount" => self.replace(arguments, "its disk is another copy", SimDisk::roll_back),
-            "backup-over" => self.replace(arguments, "a copy is laid over its disk", SimDisk::copy_back),
+            "backup" | "mount" => {
+                self.replace(arguments, "its disk is another copy", SimDisk::roll_back)
+            }
+            "backup-over" => {
+                self.replace(arguments, "a copy is laid over its disk", SimDisk::copy_back)
+            }
             "unmount" => {
                 self.replace(arguments, "its disk is not mounted", SimDisk::unmount);
                 for at in named(arguments) {
@@ -49,7 +53,8 @@ impl Cluster {
             "release" => named(arguments).into_iter().for_each(|at| {
                 assert!(self.nodes[at].process.is_none(), "only a broker that is down is upgraded");
                 let is_old = arguments.words.contains(&"old");
-                self.nodes[at].supports = if is_old { FeatureLevel::FIRST } else { FeatureLevel::NEWEST };
+                self.nodes[at].supports =
+                    if is_old { FeatureLevel::FIRST } else { FeatureLevel::NEWEST };
             }),
             "unlinked" => {
                 let from = BrokerId(named(arguments)[0] as i32 + 1);
@@ -76,28 +81,41 @@ impl Cluster {
                 );
             }
             "use" => {
-                let topic =
-                    MetadataRequestTopic { name: Some(arguments.words[1].into()), ..Default::default() };
+                let topic = MetadataRequestTopic {
+                    name: Some(arguments.words[1].into()),
+                    ..Default::default()
+                };
                 let topics = Some(vec![topic]);
-                let create =
-                    MetadataRequest { topics, allow_auto_topic_creation: true, ..Default::default() };
+                let create = MetadataRequest {
+                    topics,
+                    allow_auto_topic_creation: true,
+                    ..Default::default()
+                };
                 self.call(arguments, create);
             }
             "use-group" => {
                 let coordinator_keys = vec![arguments.words[1].into()];
-                self.call(arguments, FindCoordinatorRequest { coordinator_keys, ..Default::default() });
+                self.call(
+                    arguments,
+                    FindCoordinatorRequest { coordinator_keys, ..Default::default() },
+                );
             }
-            "unregister" => self.call(arguments, UnregisterBrokerRequest { broker_id: first(arguments) }),
+            "unregister" => {
+                self.call(arguments, UnregisterBrokerRequest { broker_id: first(arguments) })
+            }
             _ => return false,
         }
         true
     }
 
-    /// Replaces what is on the disks of brokers that are down. Only data that no other broker has may be missing
-    /// afterwards.
+    /// Replaces what is on the disks of brokers that are down. Only data that no other broker has
+    /// may be missing afterwards.
     fn replace(&mut self, arguments: &Arguments<'_>, what: &str, replace: fn(&SimDisk)) {
         for at in named(arguments) {
-            assert!(self.nodes[at].process.is_none(), "only the disk of a broker that is down is replaced");
+            assert!(
+                self.nodes[at].process.is_none(),
+                "only the disk of a broker that is down is replaced"
+            );
             replace(&self.nodes[at].disk);
             self.watch.aged(at);
             self.told.push(format!("{} | {what}", at + 1));

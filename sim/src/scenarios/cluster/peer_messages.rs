@@ -1,7 +1,9 @@
 //! How transcripts print the messages between brokers.
 
 use quipu_core::ids::LogId;
-use quipu_core::peer::message::{Carried, ForwardOutcome, FromController, PeerMessage, ToController};
+use quipu_core::peer::message::{
+    Carried, ForwardOutcome, FromController, PeerMessage, ToController,
+};
 use quipu_core::quorum::messages::{Body, Question, QuorumAnswer};
 use quipu_core::record::Batch;
 use quipu_core::replica::divergence::Tip;
@@ -77,9 +79,13 @@ pub(super) fn message(message: &PeerMessage) -> String {
         }
         PeerMessage::ToController(ToController::Isr(_, proposals)) => {
             let each = proposals.iter().map(|(log, proposal)| {
-                let isr = proposal.isr.iter().map(|(id, _)| id.to_string()).collect::<Vec<_>>().join(",");
+                let isr =
+                    proposal.isr.iter().map(|(id, _)| id.to_string()).collect::<Vec<_>>().join(",");
                 let (epoch, partition) = (proposal.epoch, proposal.partition_epoch);
-                format!(": isr {isr} of {} in leader epoch {epoch}, partition epoch {partition}", place(log))
+                format!(
+                    ": isr {isr} of {} in leader epoch {epoch}, partition epoch {partition}",
+                    place(log)
+                )
             });
             format!("{name}{}", each.collect::<String>())
         }
@@ -89,7 +95,9 @@ pub(super) fn message(message: &PeerMessage) -> String {
             });
             format!("{name}{}", each.collect::<String>())
         }
-        PeerMessage::ReplicaAnswer(_) | PeerMessage::ReplicaFetch(_) | PeerMessage::ReplicaFlushed(_) => {
+        PeerMessage::ReplicaAnswer(_)
+        | PeerMessage::ReplicaFetch(_)
+        | PeerMessage::ReplicaFlushed(_) => {
             format!("{name}{}", of_replicas(message))
         }
         PeerMessage::Forwarded { outcome: ForwardOutcome::NotController, .. } => {
@@ -114,14 +122,14 @@ pub(super) fn message(message: &PeerMessage) -> String {
 fn of_replicas(message: &PeerMessage) -> String {
     match message {
         PeerMessage::ReplicaAnswer(answer) => {
-            let each = answer.partitions.iter().map(|(log, answer)| format!(": {}", news(log, answer)));
+            let each =
+                answer.partitions.iter().map(|(log, answer)| format!(": {}", news(log, answer)));
             each.collect()
         }
         PeerMessage::ReplicaFetch(fetch) => {
-            let each = fetch
-                .partitions
-                .iter()
-                .map(|(log, at)| format!(": {} in leader epoch {}, {}", place(log), at.epoch, tip(at.tip)));
+            let each = fetch.partitions.iter().map(|(log, at)| {
+                format!(": {} in leader epoch {}, {}", place(log), at.epoch, tip(at.tip))
+            });
             each.collect()
         }
         PeerMessage::ReplicaFlushed(flushed) => {
@@ -144,9 +152,8 @@ fn quorum(body: &Body) -> String {
         Body::Question(Question::Fetch(fetch)) => {
             format!(", {}, flushed {}", tip(fetch.tip), fetch.flushed)
         }
-        Body::Question(Question::Begin | Question::End { .. }) | Body::Answer(QuorumAnswer::Heard) => {
-            String::new()
-        }
+        Body::Question(Question::Begin | Question::End { .. })
+        | Body::Answer(QuorumAnswer::Heard) => String::new(),
         Body::Answer(QuorumAnswer::Vote { granted: true, .. }) => ": yes".into(),
         Body::Answer(QuorumAnswer::Vote { granted: false, .. }) => ": no".into(),
         Body::Answer(QuorumAnswer::Records { batches, high }) => {
@@ -155,9 +162,16 @@ fn quorum(body: &Body) -> String {
         Body::Question(Question::Piece(wanted)) => {
             format!(", of the snapshot up to {} from byte {} on", wanted.of.end, wanted.from)
         }
-        Body::Answer(QuorumAnswer::Snapshot(of)) => format!(": it is in the snapshot up to {}", of.end),
+        Body::Answer(QuorumAnswer::Snapshot(of)) => {
+            format!(": it is in the snapshot up to {}", of.end)
+        }
         Body::Answer(QuorumAnswer::Piece(piece)) => {
-            format!(": {} of {} bytes of the snapshot up to {}", piece.bytes.len(), piece.whole, piece.of.end)
+            format!(
+                ": {} of {} bytes of the snapshot up to {}",
+                piece.bytes.len(),
+                piece.whole,
+                piece.of.end
+            )
         }
         Body::Answer(QuorumAnswer::Diverging(agreed)) => {
             format!(": they may agree up to {} of epoch {}", agreed.end, agreed.epoch)
@@ -183,7 +197,11 @@ fn news(log: &LogId, answer: &PartitionAnswer<Carried>) -> String {
 }
 
 fn place(log: &LogId) -> String {
-    if *log == LogId::METADATA { "the metadata log".into() } else { format!("partition {}", log.partition) }
+    if *log == LogId::METADATA {
+        "the metadata log".into()
+    } else {
+        format!("partition {}", log.partition)
+    }
 }
 
 fn tip(tip: Tip) -> String {

@@ -1,5 +1,5 @@
-//! One broker that gets frames, as over a connection, while every claim is checked. Attacks and fuzz targets use it to
-//! try what a frame can do to a broker.
+//! One broker that gets frames, as over a connection, while every claim is checked. Attacks and
+//! fuzz targets use it to try what a frame can do to a broker.
 
 use bytes::Bytes;
 use quipu_core::broker::door::{Caller, Input};
@@ -17,7 +17,8 @@ use crate::disk::SimDisk;
 
 use super::{Cluster, Heard};
 
-/// A single broker with its own disk, and one connection to it. Its methods panic if a claim breaks, as scenarios do.
+/// A single broker with its own disk, and one connection to it. Its methods panic if a claim
+/// breaks, as scenarios do.
 pub struct Solo {
     cluster: Cluster,
     conn: u64,
@@ -48,12 +49,15 @@ impl Solo {
     /// Does the same with these broker configs.
     pub(crate) fn with_configs(name: &str, configs: &[(&str, &str)]) -> Solo {
         let configs = configs.iter().chain(&[("offsets.topic.num.partitions", "1")]);
-        let mut cluster =
-            Cluster::new(1, configs.map(|(name, value)| (name.to_string(), value.to_string())).collect());
+        let mut cluster = Cluster::new(
+            1,
+            configs.map(|(name, value)| (name.to_string(), value.to_string())).collect(),
+        );
         cluster.heard = Some(Vec::new());
         cluster.start(0, StartOptions::default());
         cluster.settle();
-        let mut solo = Solo { cluster, conn: 1, closed: None, replies: Replies::default(), sent: Vec::new() };
+        let mut solo =
+            Solo { cluster, conn: 1, closed: None, replies: Replies::default(), sent: Vec::new() };
         solo.create_topic(name);
         solo
     }
@@ -103,7 +107,8 @@ impl Solo {
             }
             Ok(Entry::Ask { ask, dialect, request, .. }) => {
                 let to = Caller { conn: ConnId(self.conn), seq: self.replies.open(ask) };
-                self.cluster.step(0, Input::Request { to, from: self.cluster.client(0), dialect, request });
+                self.cluster
+                    .step(0, Input::Request { to, from: self.cluster.client(0), dialect, request });
                 self.cluster.settle();
             }
         }
@@ -137,7 +142,8 @@ impl Solo {
         self.send();
     }
 
-    /// Kills the broker's process, changes what is on its disk, and starts the broker again, if it can start.
+    /// Kills the broker's process, changes what is on its disk, and starts the broker again, if it
+    /// can start.
     pub fn damage(&mut self, change: impl FnOnce(&SimDisk)) {
         self.replies.close();
         self.cluster.end(0, "it was killed");
@@ -171,7 +177,8 @@ impl Solo {
         self.ask(&out.take_joined().slice(4..))
     }
 
-    /// Sends responses in the order of their requests, each in the version of its request. Returns how many it sent.
+    /// Sends responses in the order of their requests, each in the version of its request. Returns
+    /// how many it sent.
     fn send(&mut self) -> usize {
         self.cluster.told.clear();
         for heard in self.cluster.heard.as_mut().map(std::mem::take).unwrap_or_default() {
@@ -189,9 +196,9 @@ impl Solo {
         let mut out = Out::new();
         self.sent.clear();
         while let Some((ask, response)) = self.replies.pop() {
-            encode_response(&mut out, ask.correlation, ask.version, &response).unwrap_or_else(|why| {
-                panic!("the response cannot be encoded in version {}: {why}", ask.version)
-            });
+            encode_response(&mut out, ask.correlation, ask.version, &response).unwrap_or_else(
+                |why| panic!("the response cannot be encoded in version {}: {why}", ask.version),
+            );
             drop(out.take_joined());
             self.sent.push(response);
         }

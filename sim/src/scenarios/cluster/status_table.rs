@@ -1,4 +1,5 @@
-//! Prints the state of all brokers: leaders, logs, and how much of each log is on disk and committed.
+//! Prints the state of all brokers: leaders, logs, and how much of each log is on disk and
+//! committed.
 
 use quipu_core::broker::Broker;
 use quipu_core::ids::{LogId, Offset};
@@ -68,7 +69,8 @@ fn log(log: &Log) -> String {
         }
         at = next;
     }
-    let spans: Vec<String> = spans.iter().map(|(epoch, from, to)| format!("e{epoch} {from}..{to}")).collect();
+    let spans: Vec<String> =
+        spans.iter().map(|(epoch, from, to)| format!("e{epoch} {from}..{to}")).collect();
     let spans = if spans.is_empty() { format!("empty at {}", log.end()) } else { spans.join(" ") };
     format!("{spans}; flushed {}, high watermark {}", log.flushed(), log.high())
 }

@@ -1,4 +1,5 @@
-//! Sends a broker's responses in order. If the records of a response are on disk, they are read first.
+//! Sends a broker's responses in order. If the records of a response are on disk, they are read
+//! first.
 
 use std::sync::Arc;
 
@@ -22,7 +23,10 @@ impl Server {
     /// Sends the next responses, as far as they are ready.
     pub(super) fn flush(&mut self, around: &mut Around<'_>, conn: ConnId) {
         loop {
-            let Some(session) = self.process.as_mut().and_then(|p| p.sessions.get_mut(&conn)) else { return };
+            let Some(session) = self.process.as_mut().and_then(|p| p.sessions.get_mut(&conn))
+            else {
+                return;
+            };
             if session.reading {
                 return;
             }
@@ -40,7 +44,13 @@ impl Server {
         }
     }
 
-    fn send(&mut self, around: &mut Around<'_>, conn: ConnId, ask: Ask, mut answer: wire::Response) {
+    fn send(
+        &mut self,
+        around: &mut Around<'_>,
+        conn: ConnId,
+        ask: Ask,
+        mut answer: wire::Response,
+    ) {
         let Some(process) = &mut self.process else { return };
         let Some(session) = process.sessions.get_mut(&conn) else { return };
         let link = session.link;
@@ -73,11 +83,18 @@ impl Server {
     }
 
     /// Fills a response with the records that were read for it, and sends it.
-    pub(super) fn answer_read(&mut self, around: &mut Around<'_>, conn: ConnId, reader: &Reader<SimDisk>) {
+    pub(super) fn answer_read(
+        &mut self,
+        around: &mut Around<'_>,
+        conn: ConnId,
+        reader: &Reader<SimDisk>,
+    ) {
         if self.is_writing() {
             sometimes("answer: read from disk during a round");
         }
-        let Some(session) = self.process.as_mut().and_then(|p| p.sessions.get_mut(&conn)) else { return };
+        let Some(session) = self.process.as_mut().and_then(|p| p.sessions.get_mut(&conn)) else {
+            return;
+        };
         session.reading = false;
         let (ask, mut answer) = session.replies.pop().expect("an answer that was being read");
         let met = response_records::fill(&mut answer, reader);

@@ -1,4 +1,5 @@
-//! Clients that wait because the broker's disk is behind. As in the shell, nothing more is read from their connections.
+//! Clients that wait because the broker's disk is behind. As in the shell, nothing more is read
+//! from their connections.
 
 use bytes::Bytes;
 use quipu_core::broker::door::Backpressure;
@@ -47,8 +48,10 @@ impl Server {
         if process.broker.backpressure() == Some(Backpressure::Writers) {
             return;
         }
-        let mut resumed: Vec<_> =
-            process.unread.extract_if(.., |_, (level, _)| *level == Backpressure::Writers).collect();
+        let mut resumed: Vec<_> = process
+            .unread
+            .extract_if(.., |_, (level, _)| *level == Backpressure::Writers)
+            .collect();
 
         while let Some(process) =
             self.process.as_mut().filter(|process| process.broker.backpressure().is_none())

@@ -1,4 +1,5 @@
-//! The log cleaner of a broker: it works beside the rounds of writes, and its steps take as long as reads.
+//! The log cleaner of a broker: it works beside the rounds of writes, and its steps take as long as
+//! reads.
 
 use std::collections::BTreeSet;
 
@@ -32,7 +33,8 @@ impl Server {
         self.plan(queue, takes + self.cleaner_delays.step_ms * 1000, ServerEvent::Cleaned);
     }
 
-    /// Lets the cleaner do a step beside the rounds of writes, or hand over the result of its last one.
+    /// Lets the cleaner do a step beside the rounds of writes, or hand over the result of its last
+    /// one.
     pub(super) fn cleaned(&mut self, around: &mut Around<'_>) {
         let Some(process) = &mut self.process else { return };
         if let Some(progress) = process.merged.take() {
@@ -53,7 +55,8 @@ impl Server {
             return;
         }
 
-        let merges = matches!(&result, Ok(Progress::Cleaned { segment, .. }) if segment.replaces.len() > 1);
+        let merges =
+            matches!(&result, Ok(Progress::Cleaned { segment, .. }) if segment.replaces.len() > 1);
         if merges && self.cleaner_delays.merge_ms > 0 {
             process.merged = result.ok();
             self.plan(around.queue, self.cleaner_delays.merge_ms * 1000, ServerEvent::Cleaned);
@@ -63,7 +66,8 @@ impl Server {
     }
 }
 
-/// Returns the partition and the offset of each record that a new segment lacks, if it is of the compacted topic.
+/// Returns the partition and the offset of each record that a new segment lacks, if it is of the
+/// compacted topic.
 fn left_out(disk: &SimDisk, segment: &CleanedSegment) -> Option<Vec<(i32, i64)>> {
     let name = format!("/{:020}.{}.cleaned", segment.span.base.0, segment.birth);
     let path = disk.paths().into_keys().find(|path| path.ends_with(&name))?;
@@ -75,7 +79,9 @@ fn left_out(disk: &SimDisk, segment: &CleanedSegment) -> Option<Vec<(i32, i64)>>
     let mut bytes = Bytes::from(disk.contents(&path)?);
     let mut kept = BTreeSet::new();
     while let Ok(batch) = Batch::take(&mut bytes) {
-        kept.extend(Records::read_all(&batch, usize::MAX).ok()?.iter().map(|record| record.offset.0));
+        kept.extend(
+            Records::read_all(&batch, usize::MAX).ok()?.iter().map(|record| record.offset.0),
+        );
     }
 
     let offsets = (segment.span.base.0..segment.end.0).filter(|offset| !kept.contains(offset));

@@ -1,4 +1,5 @@
-//! A crash at the moment at which a coordinator begins to load its log. That takes milliseconds, so chance rarely hits it.
+//! A crash at the moment at which a coordinator begins to load its log. That takes milliseconds, so
+//! chance rarely hits it.
 
 use quipu_core::broker::Broker;
 use quipu_core::ids::LogId;
@@ -17,8 +18,9 @@ pub enum CrashInLoad {
 impl CrashInLoad {
     /// Notes that a broker has begun to read a log.
     pub(super) fn note_load(&mut self, broker: &Broker, log: LogId) {
-        let is_internal =
-            || broker.image().topic_by_id(log.topic).is_some_and(|topic| topic.name.starts_with("__"));
+        let is_internal = || {
+            broker.image().topic_by_id(log.topic).is_some_and(|topic| topic.name.starts_with("__"))
+        };
 
         if *self == CrashInLoad::Planned && is_internal() {
             *self = CrashInLoad::Due;

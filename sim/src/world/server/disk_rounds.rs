@@ -1,5 +1,5 @@
-//! The rounds of writes of a broker. Sometimes appends are written while earlier ones are being synced, as the real
-//! broker does under load.
+//! The rounds of writes of a broker. Sometimes appends are written while earlier ones are being
+//! synced, as the real broker does under load.
 
 use quipu_core::broker::Broker;
 use quipu_core::broker::door::Input;
@@ -46,7 +46,8 @@ impl Server {
         let length = round_length(&lane.queue, process.broker.round_bytes());
 
         // Costs are charged round by round.
-        let appends = if self.costs.is_some() { 0 } else { lane.store.overlapping(&lane.queue[..length]) };
+        let appends =
+            if self.costs.is_some() { 0 } else { lane.store.overlapping(&lane.queue[..length]) };
         let is_first = lane.written.is_none();
         if appends > 0 && (!is_first || self.overlap_rng.percent(50)) {
             self.disk.set_clock(self.clock.at(queue.now()).wall);
@@ -76,8 +77,9 @@ impl Server {
             lane.written = lane.written_next.take();
             written.and_then(|written| written.sync())
         } else if let Some(mut round) = lane.round.take() {
-            let checkpoints =
-                round.iter().any(|(_, op)| matches!(op, StoreOp::Tidy { .. } | StoreOp::Checkpoint { .. }));
+            let checkpoints = round
+                .iter()
+                .any(|(_, op)| matches!(op, StoreOp::Tidy { .. } | StoreOp::Checkpoint { .. }));
             match self.crash_in_checkpoint.take_if(|_| checkpoints) {
                 Some((operations, false)) => self.disk.crash_after(operations),
                 Some((syncs, true)) => self.disk.crash_in_sync(syncs),
@@ -97,11 +99,17 @@ impl Server {
             }
             if let Some(costs) = &self.costs {
                 cost_us = (self.disk.syncs() - syncs) * costs.sync_us
-                    + transfer_us(self.disk.written_bytes() - written, costs.disk_bytes_per_s[self.id]);
+                    + transfer_us(
+                        self.disk.written_bytes() - written,
+                        costs.disk_bytes_per_s[self.id],
+                    );
             }
 
             // An early sync may end before the next round, or any time later.
-            lane.early.take_if(|_| self.overlap_rng.percent(50)).into_iter().for_each(EarlySync::run);
+            lane.early
+                .take_if(|_| self.overlap_rng.percent(50))
+                .into_iter()
+                .for_each(EarlySync::run);
             lane.early = lane.store.early_sync().or(lane.early.take());
             result
         } else {

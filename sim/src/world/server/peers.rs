@@ -13,7 +13,8 @@ use crate::world::event::{Event, ServerEvent};
 use crate::world::network::{LinkId, Packet, Way};
 use crate::world::peer_streams::Road;
 
-/// The maximum delay of a repeated message in microseconds. It may arrive after elections, and often after a restart.
+/// The maximum delay of a repeated message in microseconds. It may arrive after elections, and
+/// often after a restart.
 const ECHO: u64 = 8_000_000;
 
 impl Server {
@@ -79,8 +80,9 @@ impl Server {
         }
     }
 
-    /// Lets a frame arrive a second time. A request can reach only the process that has read it before: a broker
-    /// recognises repeated requests from memory, which is enough because no connection outlives its process.
+    /// Lets a frame arrive a second time. A request can reach only the process that has read it
+    /// before: a broker recognises repeated requests from memory, which is enough because no
+    /// connection outlives its process.
     fn plan_echo(&mut self, around: &mut Around<'_>, from: usize, frame: Bytes) {
         let wait = self.echo_rng.below(ECHO);
         let is_request = matches!(frame::decode(frame.clone()), Ok(PeerMessage::Request { .. }));
@@ -104,7 +106,8 @@ impl Server {
         self.step(around, [Input::Peer { from: BrokerId(from as i32 + 1), message }]);
     }
 
-    /// Handles the loss of a stream. If this broker had dialled it, it is dialled again after a pause.
+    /// Handles the loss of a stream. If this broker had dialled it, it is dialled again after a
+    /// pause.
     pub(super) fn stream_lost(&mut self, around: &mut Around<'_>, link: LinkId) {
         let Some(process) = &mut self.process else { return };
         let Some(fall) = process.streams.lost(link, self.id as u64) else { return };
@@ -112,11 +115,14 @@ impl Server {
         if !fall.refused {
             self.step(around, [Input::Unlinked { broker: BrokerId(fall.to as i32 + 1) }]);
         }
-        // A host without power refuses no connections. This broker therefore learns nothing about half of those that
-        // are down.
+        // A host without power refuses no connections. This broker therefore learns nothing about
+        // half of those that are down.
         if fall.refused && self.rng.below(2) == 0 {
             let (now, me) = (around.queue.now(), self.id + 1);
-            around.watch.trace.say(now, || format!("broker {me} cannot connect to {}", fall.to + 1));
+            around
+                .watch
+                .trace
+                .say(now, || format!("broker {me} cannot connect to {}", fall.to + 1));
             self.step(around, [Input::Absent { broker: BrokerId(fall.to as i32 + 1) }]);
         }
     }
@@ -133,11 +139,16 @@ fn words(message: &PeerMessage) -> String {
         return words;
     };
     match body {
-        Body::Question(question) => format!("question {correlation} in epoch {epoch}: {question:?}"),
+        Body::Question(question) => {
+            format!("question {correlation} in epoch {epoch}: {question:?}")
+        }
         Body::Answer(QuorumAnswer::Records { batches, high }) => {
-            let places = batches.iter().map(|b| (b.header().base_offset.0, b.header().leader_epoch.0));
+            let places =
+                batches.iter().map(|b| (b.header().base_offset.0, b.header().leader_epoch.0));
             let places: Vec<(i64, i32)> = places.collect();
-            format!("answer {correlation} in epoch {epoch}: records {places:?}, high watermark {high}")
+            format!(
+                "answer {correlation} in epoch {epoch}: records {places:?}, high watermark {high}"
+            )
         }
         Body::Answer(answer) => format!("answer {correlation} in epoch {epoch}: {answer:?}"),
         Body::Flushed(to) => format!("flushed to {to} in epoch {epoch}"),

@@ -61,7 +61,8 @@ impl Server {
         }
     }
 
-    /// Returns whether a frame is a request of an authenticated client, or needs no SASL. Handles all others.
+    /// Returns whether a frame is a request of an authenticated client, or needs no SASL. Handles
+    /// all others.
     fn passes_sasl(&mut self, around: &mut Around<'_>, conn: ConnId, frame: &Bytes) -> bool {
         let Some(process) = &mut self.process else { return false };
         let Some(session) = process.sessions.get_mut(&conn) else { return false };
@@ -84,10 +85,9 @@ impl Server {
             self.flush(around, conn);
         }
         if let Some(why) = failure {
-            around
-                .watch
-                .trace
-                .say(around.queue.now(), || format!("broker {}: a login fails: {why}", self.id + 1));
+            around.watch.trace.say(around.queue.now(), || {
+                format!("broker {}: a login fails: {why}", self.id + 1)
+            });
             self.cut(around, conn);
         }
         false
@@ -101,7 +101,12 @@ impl Server {
         let to = Caller { conn, seq: session.replies.open(ask) };
         let from = Arc::clone(&session.from);
         let waits_at = request.waits_at().filter(|level| *level != Backpressure::Producers);
-        process.observe(around.watch, self.clock.at(around.queue.now()).mono, conn, &Traffic::Admitted);
+        process.observe(
+            around.watch,
+            self.clock.at(around.queue.now()).mono,
+            conn,
+            &Traffic::Admitted,
+        );
 
         self.step(around, [Input::Request { to, from, dialect, request }]);
         if let Some(level) = waits_at {
@@ -110,17 +115,27 @@ impl Server {
     }
 
     /// Lets a request wait for its quota.
-    fn delay(&mut self, queue: &mut EventQueue<Event>, conn: ConnId, request: ReadRequest, wait_ms: i32) {
-        let Some(session) = self.process.as_mut().and_then(|p| p.sessions.get_mut(&conn)) else { return };
+    fn delay(
+        &mut self,
+        queue: &mut EventQueue<Event>,
+        conn: ConnId,
+        request: ReadRequest,
+        wait_ms: i32,
+    ) {
+        let Some(session) = self.process.as_mut().and_then(|p| p.sessions.get_mut(&conn)) else {
+            return;
+        };
         sometimes("quota: a request waits");
 
         let now = self.clock.at(queue.now()).mono;
         let until = now.after_ms(wait_ms.min(REQUEST_WAIT_MS).into());
-        session.delayed = Some(Delayed { until, request: (wait_ms <= REQUEST_WAIT_MS).then_some(request) });
+        session.delayed =
+            Some(Delayed { until, request: (wait_ms <= REQUEST_WAIT_MS).then_some(request) });
         self.resume_at(queue, conn, until);
     }
 
-    /// Keeps a frame unread while its client is throttled, or its login waits for the broker's start. Otherwise returns it.
+    /// Keeps a frame unread while its client is throttled, or its login waits for the broker's
+    /// start. Otherwise returns it.
     pub(super) fn hold(
         &mut self,
         queue: &mut EventQueue<Event>,
@@ -132,8 +147,8 @@ impl Server {
 
         let muted_until = session.muted_until;
         let is_muted = self.clock.at(queue.now()).mono < muted_until;
-        let is_early =
-            session.sasl.as_ref().is_some_and(|it| it.login().is_none()) && !process.broker.is_ready();
+        let is_early = session.sasl.as_ref().is_some_and(|it| it.login().is_none())
+            && !process.broker.is_ready();
         if !is_muted && !is_early && session.delayed.is_none() && session.held.is_empty() {
             return Some(frame);
         }
@@ -161,9 +176,12 @@ impl Server {
 
     /// Continues with a connection as far as it need not wait any longer.
     pub(super) fn resume(&mut self, around: &mut Around<'_>, conn: ConnId) {
-        let Some(session) = self.process.as_mut().and_then(|p| p.sessions.get_mut(&conn)) else { return };
+        let Some(session) = self.process.as_mut().and_then(|p| p.sessions.get_mut(&conn)) else {
+            return;
+        };
 
-        // Claims expect late requests only on connections that the client has closed, not on those that were reset.
+        // Claims expect late requests only on connections that the client has closed, not on those
+        // that were reset.
         if !around.network.has(session.link) {
             return self.cut(around, conn);
         }

@@ -32,7 +32,8 @@ impl Server {
         };
         let leaves_out = self.leaves_out.take();
         let mut configs = without(&self.configs, leaves_out);
-        if let Some(strict) = self.strict_limits.as_ref().filter(|it| around.queue.now() < it.until_ms * 1000)
+        if let Some(strict) =
+            self.strict_limits.as_ref().filter(|it| around.queue.now() < it.until_ms * 1000)
         {
             configs.extend(strict.configs.iter().cloned());
         }
@@ -58,7 +59,8 @@ impl Server {
         let process = Process::new(config, supports, self.rng.bits(), (store, found));
         let broker = process.broker.within(self.limits.bounds);
         let claims = connections::all(quota_window_ms(&configs));
-        self.process = Some(Process { broker, claims, runs_apart: leaves_out.is_some(), ..process });
+        self.process =
+            Some(Process { broker, claims, runs_apart: leaves_out.is_some(), ..process });
         self.step(around, [Input::Wake]);
         Started::Up
     }
@@ -90,9 +92,12 @@ impl Server {
 
 /// Returns the time whose quota a client may use at once, in milliseconds.
 fn quota_window_ms(configs: &[(String, String)]) -> u64 {
-    let number = |wanted: &str| configs.iter().find(|(name, _)| name == wanted)?.1.parse::<u64>().ok();
+    let number =
+        |wanted: &str| configs.iter().find(|(name, _)| name == wanted)?.1.parse::<u64>().ok();
 
-    number("quota.window.num").unwrap_or(11) * number("quota.window.size.seconds").unwrap_or(1) * 1_000
+    number("quota.window.num").unwrap_or(11)
+        * number("quota.window.size.seconds").unwrap_or(1)
+        * 1_000
 }
 
 /// Returns the configs without one of the voters.
@@ -100,7 +105,9 @@ fn without(configs: &[(String, String)], lacks: Option<usize>) -> Vec<(String, S
     let lacked = lacks.map(|at| format!("{}@", at + 1));
     let is_listed = |voter: &&str| lacked.as_ref().is_none_or(|lacked| !voter.starts_with(lacked));
     let config = |(name, value): &(String, String)| match name.as_str() {
-        "quipu.voters" => (name.clone(), value.split(',').filter(is_listed).collect::<Vec<_>>().join(",")),
+        "quipu.voters" => {
+            (name.clone(), value.split(',').filter(is_listed).collect::<Vec<_>>().join(","))
+        }
         _ => (name.clone(), value.clone()),
     };
     configs.iter().map(config).collect()

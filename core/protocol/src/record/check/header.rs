@@ -50,8 +50,10 @@ pub(super) fn check(batch: &Batch, rules: &TopicRules, terms: &Terms) -> Result<
     let header = batch.header();
     let codec = codec_of(header, terms)?;
     if header.base_offset.0 != 0 {
-        let message =
-            format!("the base offset of a record batch that is sent is 0, not {}", header.base_offset);
+        let message = format!(
+            "the base offset of a record batch that is sent is 0, not {}",
+            header.base_offset
+        );
         return Err(Refused::batch(InvalidRecord, message));
     }
     check_size(batch, rules)?;
@@ -69,8 +71,8 @@ fn codec_of(header: &BatchHeader, terms: &Terms) -> Result<Codec, Refused> {
             Err(Refused::batch(UnsupportedCompressionType, message))
         }
         Some(Codec::Zstd) if !terms.zstd_allowed => {
-            let message =
-                "zstd needs version 7 of the produce request; upgrade the client or choose another codec";
+            let message = "zstd needs version 7 of the produce request; upgrade the client or \
+                           choose another codec";
             Err(Refused::batch(UnsupportedCompressionType, message))
         }
         Some(codec) => Ok(codec),
@@ -105,7 +107,8 @@ fn check_count(header: &BatchHeader) -> Result<(), Refused> {
     Ok(())
 }
 
-/// Checks the flags of a batch. The delete horizon and undefined attributes are ignored, as in Kafka.
+/// Checks the flags of a batch. The delete horizon and undefined attributes are ignored, as in
+/// Kafka.
 fn check_attributes(header: &BatchHeader, rules: &TopicRules) -> Result<(), Refused> {
     if header.is_control() && header.is_transactional() {
         return Err(Refused::batch(
@@ -143,8 +146,9 @@ fn check_producer(header: &BatchHeader) -> Result<(), Refused> {
     Err(Refused::batch(InvalidRecord, message))
 }
 
-/// Returns true if a timestamp lies within the topic's bounds (Kafka: `LogValidator.validateTimestamp`). -1 means
-/// no timestamp and is always allowed. Other negative timestamps are times before 1970.
+/// Returns true if a timestamp lies within the topic's bounds (Kafka:
+/// `LogValidator.validateTimestamp`). -1 means no timestamp and is always allowed. Other negative
+/// timestamps are times before 1970.
 #[inline]
 pub(super) fn in_bounds(timestamp: Timestamp, rules: &TopicRules, now: Timestamp) -> bool {
     let (from, to) = bounds(rules, now);
@@ -158,5 +162,8 @@ pub(super) fn out_of_bounds(timestamp: Timestamp, rules: &TopicRules, now: Times
 }
 
 fn bounds(rules: &TopicRules, now: Timestamp) -> (i64, i64) {
-    (now.0.saturating_sub(rules.timestamp_before_max_ms), now.0.saturating_add(rules.timestamp_after_max_ms))
+    (
+        now.0.saturating_sub(rules.timestamp_before_max_ms),
+        now.0.saturating_add(rules.timestamp_after_max_ms),
+    )
 }

@@ -1,4 +1,5 @@
-//! Validates the batches of producers before they are appended, like Kafka's `LogValidator` and `UnifiedLog`.
+//! Validates the batches of producers before they are appended, like Kafka's `LogValidator` and
+//! `UnifiedLog`.
 
 mod header;
 mod records;
@@ -29,12 +30,13 @@ pub struct Terms {
     pub zstd_allowed: bool,
 }
 
-/// Validates the bytes that a produce request carries for one partition (null counts as empty). Returns the batch
-/// to append, or why it is refused. Usually the batch is a slice of the request. It is copied if the topic wants
-/// another codec or LogAppendTime, or if the client sent a wrong `max_timestamp` or wrong offset deltas.
+/// Validates the bytes that a produce request carries for one partition (null counts as empty).
+/// Returns the batch to append, or why it is refused. Usually the batch is a slice of the request.
+/// It is copied if the topic wants another codec or LogAppendTime, or if the client sent a wrong
+/// `max_timestamp` or wrong offset deltas.
 ///
-/// Follows Kafka's `ProduceRequest.validateRecords`, then `UnifiedLog.analyzeAndValidateRecords`, then
-/// `LogValidator`.
+/// Follows Kafka's `ProduceRequest.validateRecords`, then `UnifiedLog.analyzeAndValidateRecords`,
+/// then `LogValidator`.
 pub fn check(bytes: Bytes, rules: &TopicRules, terms: &Terms) -> Result<Batch, Refused> {
     let batch = header::sole_batch(bytes)?;
     let sent = header::check(&batch, rules, terms)?;
@@ -70,7 +72,8 @@ pub fn demand(bytes: &Bytes, rules: &TopicRules) -> Demand {
     }
     let mut demand = compress::demand(sent, &bytes[HEADER_BYTES..]);
     if target != sent {
-        demand.memory += compress::encoder_bytes(target, rules.compression.level(), rules.max_message_bytes);
+        demand.memory +=
+            compress::encoder_bytes(target, rules.compression.level(), rules.max_message_bytes);
     }
     demand
 }
@@ -88,8 +91,8 @@ fn trusted(batch: Batch, rules: &TopicRules, now: Timestamp) -> Result<Batch, Re
     Ok(under(batch, wanted))
 }
 
-/// Returns the batch with the header `wanted`. If the batch already has that header, its bytes are not copied. A
-/// new header loses the attributes that the format does not define, as in Kafka.
+/// Returns the batch with the header `wanted`. If the batch already has that header, its bytes are
+/// not copied. A new header loses the attributes that the format does not define, as in Kafka.
 fn under(batch: Batch, mut wanted: BatchHeader) -> Batch {
     if *batch.header() == wanted {
         return batch;

@@ -32,9 +32,9 @@ pub(super) fn examine(
     let mut faults = Faults::default();
     for (index, record) in (0..).zip(records.map_err(unreadable)?) {
         let record = record.map_err(unreadable)?;
-        let timestamp = header
-            .timestamp_of(record.timestamp_delta)
-            .ok_or_else(|| unreadable(RecordError::Malformed { record: index, what: TIMESTAMP_OVERFLOW }))?;
+        let timestamp = header.timestamp_of(record.timestamp_delta).ok_or_else(|| {
+            unreadable(RecordError::Malformed { record: index, what: TIMESTAMP_OVERFLOW })
+        })?;
         seen.consecutive &= record.offset_delta == index;
         seen.bytes += record.size_at(index);
         seen.max_timestamp = seen.max_timestamp.max(timestamp);
@@ -71,7 +71,9 @@ impl Faults {
     ) {
         if rules.compacted && !has_key {
             self.add(index, || "a compacted topic takes no record without a key".to_owned());
-        } else if rules.timestamp_type == TimestampType::CreateTime && !in_bounds(timestamp, rules, now) {
+        } else if rules.timestamp_type == TimestampType::CreateTime
+            && !in_bounds(timestamp, rules, now)
+        {
             self.timestamps = true;
             self.add(index, || out_of_bounds(timestamp, rules, now));
         }
@@ -92,13 +94,18 @@ impl Faults {
             "{} of the batch's records are refused, the first of them record {index}: {why}",
             self.count
         );
-        let kind = if self.timestamps { RefusedKind::InvalidTimestamp } else { RefusedKind::InvalidRecord };
+        let kind = if self.timestamps {
+            RefusedKind::InvalidTimestamp
+        } else {
+            RefusedKind::InvalidRecord
+        };
         Some(Refused { kind, message, record_errors: self.first })
     }
 }
 
-/// Writes the records again, numbered from 0 without gaps and compressed with `codec`. Producer, sequence,
-/// timestamps, keys, values and headers stay the same. `bytes` is the size of the records before compression.
+/// Writes the records again, numbered from 0 without gaps and compressed with `codec`. Producer,
+/// sequence, timestamps, keys, values and headers stay the same. `bytes` is the size of the records
+/// before compression.
 pub(super) fn rebuild(
     records: Stream<'_>,
     (header, bytes): (BatchHeader, usize),
@@ -109,8 +116,8 @@ pub(super) fn rebuild(
     let mut out = Compressor::new((codec, level), bytes, most);
     let body = records.copy(&mut out).and_then(|()| out.finish()).map_err(|Full| {
         let message = format!(
-            "the record batch has more than {most} bytes once it is stored with compression.type={codec}; \
-             max.message.bytes of the topic allows {}",
+            "the record batch has more than {most} bytes once it is stored with \
+             compression.type={codec}; max.message.bytes of the topic allows {}",
             rules.max_message_bytes
         );
         Refused::batch(RefusedKind::MessageTooLarge, message)

@@ -9,8 +9,8 @@ pub struct Refused {
     pub kind: RefusedKind,
     /// The error message for the user of the client.
     pub message: String,
-    /// The invalid records by index within the batch (KIP-467). The Java client fails only these records. Empty if
-    /// the whole batch is refused.
+    /// The invalid records by index within the batch (KIP-467). The Java client fails only these
+    /// records. Empty if the whole batch is refused.
     pub record_errors: Vec<(i32, Option<String>)>,
 }
 
@@ -39,12 +39,14 @@ pub enum RefusedKind {
     CorruptMessage,
     /// MESSAGE_TOO_LARGE: the batch is too large. The Java client splits it and sends the parts.
     MessageTooLarge,
-    /// INVALID_TIMESTAMP: a timestamp is out of the topic's bounds, or of a type that only the broker sets.
+    /// INVALID_TIMESTAMP: a timestamp is out of the topic's bounds, or of a type that only the
+    /// broker sets.
     InvalidTimestamp,
-    /// UNSUPPORTED_COMPRESSION_TYPE: the codec does not exist, or the version of the request does not allow it.
+    /// UNSUPPORTED_COMPRESSION_TYPE: the codec does not exist, or the version of the request does
+    /// not allow it.
     UnsupportedCompressionType,
-    /// TRANSACTIONAL_ID_AUTHORIZATION_FAILED: the batch belongs to a transaction that the request does not name, or
-    /// that the client may not write to.
+    /// TRANSACTIONAL_ID_AUTHORIZATION_FAILED: the batch belongs to a transaction that the request
+    /// does not name, or that the client may not write to.
     Transactional,
     /// TOPIC_AUTHORIZATION_FAILED: the client may not write to the topic.
     Denied,

@@ -5,10 +5,12 @@ use std::collections::BTreeMap;
 use crate::ids::TopicId;
 use crate::record::batch::Codec;
 
-/// Default of `max.message.bytes`: 1 MiB of records and the overhead of the oldest record format, as in Kafka.
+/// Default of `max.message.bytes`: 1 MiB of records and the overhead of the oldest record format,
+/// as in Kafka.
 pub const DEFAULT_MAX_MESSAGE_BYTES: usize = 1_048_588;
-/// Default of [`Rules::max_decompressed_bytes`]. It is larger than the default frame limit (100 MiB), so that a batch
-/// which would be accepted uncompressed is never refused because it is compressed.
+/// Default of [`Rules::max_decompressed_bytes`]. It is larger than the default frame limit (100
+/// MiB), so that a batch which would be accepted uncompressed is never refused because it is
+/// compressed.
 pub const DEFAULT_MAX_DECOMPRESSED_BYTES: usize = 128 << 20;
 /// Default of `message.timestamp.after.max.ms`: one hour (KIP-1030).
 pub const DEFAULT_TIMESTAMP_AFTER_MAX_MS: i64 = 3_600_000;
@@ -66,7 +68,8 @@ impl Default for Rules {
 /// The rules that follow from a topic's configs. The defaults are Kafka's.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicRules {
-    /// `max.message.bytes`: the size limit of a whole batch. It applies to the batch as sent and to the batch as stored.
+    /// `max.message.bytes`: the size limit of a whole batch. It applies to the batch as sent and to
+    /// the batch as stored.
     pub max_message_bytes: usize,
     /// `compression.type` and the level of its codec.
     pub compression: CompressionType,
@@ -78,8 +81,9 @@ pub struct TopicRules {
     pub timestamp_after_max_ms: i64,
     /// Whether `cleanup.policy` contains `compact`. If so, every record needs a key.
     pub compacted: bool,
-    /// Whether producers are trusted, so that only the CRC and the header are checked. This has no effect where the
-    /// records must be read anyway: on compacted topics, and if they have to be compressed again.
+    /// Whether producers are trusted, so that only the CRC and the header are checked. This has no
+    /// effect where the records must be read anyway: on compacted topics, and if they have to be
+    /// compressed again.
     pub trust: bool,
 }
 
@@ -142,7 +146,9 @@ impl CompressionType {
             CompressionType::Gzip { level }
             | CompressionType::Lz4 { level }
             | CompressionType::Zstd { level } => Some(level),
-            CompressionType::Producer | CompressionType::Uncompressed | CompressionType::Snappy => None,
+            CompressionType::Producer | CompressionType::Uncompressed | CompressionType::Snappy => {
+                None
+            }
         }
     }
 }

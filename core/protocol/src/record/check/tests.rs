@@ -171,7 +171,8 @@ fn a_client_that_claims_log_append_time_is_refused_or_its_claim_does_not_count()
     assert_eq!(checked.to_bytes(), b.to_bytes());
     let without_time = edited(&b, |h| h.set_log_append_time(Timestamp(-1)));
     assert_eq!(verdict(without_time), Err(RefusedKind::InvalidTimestamp));
-    let rules = TopicRules { timestamp_type: TimestampType::LogAppendTime, ..TopicRules::default() };
+    let rules =
+        TopicRules { timestamp_type: TimestampType::LogAppendTime, ..TopicRules::default() };
     assert_eq!(refusal(bytes, &rules).code(), 32);
 }
 
@@ -231,8 +232,8 @@ fn bytes_after_the_last_record_are_refused() {
         let body = [&b.body()[..], b"x"].concat();
         let mut header = *b.header();
         header.set_codec(codec);
-        let bytes =
-            Batch::assemble(header, &crate::record::compress::compress(codec, None, &body)).to_bytes();
+        let bytes = Batch::assemble(header, &crate::record::compress::compress(codec, None, &body))
+            .to_bytes();
         assert_eq!(verdict(bytes), INVALID, "{codec}");
     }
 }
@@ -243,10 +244,11 @@ fn wrong_offset_deltas_are_set_right() {
         let b = batch(codec, &[at(0), at(1), at(2)]);
         let mut body = decompress(codec, &b.body(), 1000).unwrap();
         let record = body.len() / 3;
-        // The fields are length, attributes, a timestamp delta of one byte, then the offset delta. The offset
-        // deltas become 0, 5, 2.
+        // The fields are length, attributes, a timestamp delta of one byte, then the offset delta.
+        // The offset deltas become 0, 5, 2.
         body[record + 3] = 10;
-        let wrong = Batch::assemble(*b.header(), &crate::record::compress::compress(codec, None, &body));
+        let wrong =
+            Batch::assemble(*b.header(), &crate::record::compress::compress(codec, None, &body));
         let checked = verdict(wrong.to_bytes()).unwrap();
         assert_eq!(contents(&checked), contents(&b), "{codec}");
         assert_eq!(checked.check_crc(), Ok(()));
@@ -267,7 +269,8 @@ fn a_wrong_max_timestamp_is_set_right_with_a_new_checksum() {
 
 #[test]
 fn log_append_time_is_written_into_the_batch_with_a_new_checksum() {
-    let rules = TopicRules { timestamp_type: TimestampType::LogAppendTime, ..TopicRules::default() };
+    let rules =
+        TopicRules { timestamp_type: TimestampType::LogAppendTime, ..TopicRules::default() };
     for codec in CODECS {
         // The bounds do not apply to timestamps that the broker replaces.
         let b = batch(codec, &[Timestamp(5), at(10_000_000_000)]);
@@ -282,10 +285,15 @@ fn log_append_time_is_written_into_the_batch_with_a_new_checksum() {
 
 #[test]
 fn timestamps_out_of_bounds_are_refused_record_by_record() {
-    let rules =
-        TopicRules { timestamp_before_max_ms: 1000, timestamp_after_max_ms: 10, ..TopicRules::default() };
-    let refused =
-        refusal(batch(Codec::Gzip, &[at(0), at(11), at(10), at(-1000), at(-1001)]).to_bytes(), &rules);
+    let rules = TopicRules {
+        timestamp_before_max_ms: 1000,
+        timestamp_after_max_ms: 10,
+        ..TopicRules::default()
+    };
+    let refused = refusal(
+        batch(Codec::Gzip, &[at(0), at(11), at(10), at(-1000), at(-1001)]).to_bytes(),
+        &rules,
+    );
     assert_eq!(refused.code(), 32);
     assert_eq!(refused.record_errors.iter().map(|(i, _)| *i).collect::<Vec<_>>(), [1, 4]);
     assert!(refused.record_errors[0].1.as_deref().unwrap().contains("out of range"));
@@ -380,8 +388,11 @@ fn a_trusted_producers_records_are_not_looked_at() {
     assert!(check(nonsense, &rules, &TERMS).is_ok());
     let late = edited(&b, |h| h.max_timestamp = at(4_000_000));
     assert_eq!(refusal(late, &rules).kind, RefusedKind::InvalidTimestamp);
-    let stored =
-        check(b.to_bytes(), &TopicRules { timestamp_type: TimestampType::LogAppendTime, ..rules }, &TERMS);
+    let stored = check(
+        b.to_bytes(),
+        &TopicRules { timestamp_type: TimestampType::LogAppendTime, ..rules },
+        &TERMS,
+    );
     assert_eq!(stored.unwrap().header().max_timestamp, NOW);
 }
 

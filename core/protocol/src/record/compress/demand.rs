@@ -1,4 +1,5 @@
-//! Computes the memory and output size of a decompression from the headers of the body, before anything is decompressed.
+//! Computes the memory and output size of a decompression from the headers of the body, before
+//! anything is decompressed.
 
 use super::{CHUNK_BYTES, ZSTD_WINDOW_LOG, lz4, snappy};
 use crate::record::batch::Codec;
@@ -37,7 +38,8 @@ pub fn demand(codec: Codec, body: &[u8]) -> Demand {
     Demand { memory: memory + DECODER_BYTES, output }
 }
 
-/// Returns the memory of a `Compressor` with an output of at most `most` bytes, and of the batch that the output is copied into.
+/// Returns the memory of a `Compressor` with an output of at most `most` bytes, and of the batch
+/// that the output is copied into.
 pub fn encoder_bytes(codec: Codec, level: Option<i32>, most: usize) -> usize {
     let tables = match codec {
         // The tables of the higher levels, for the largest window that we configure.
@@ -48,7 +50,8 @@ pub fn encoder_bytes(codec: Codec, level: Option<i32>, most: usize) -> usize {
     tables + most.saturating_mul(2)
 }
 
-/// Returns the largest window of all frames, and an upper bound for the decompressed size of all blocks.
+/// Returns the largest window of all frames, and an upper bound for the decompressed size of all
+/// blocks.
 fn zstd_frames(mut body: &[u8]) -> (usize, usize) {
     let (mut window, mut output) = (0, 0_usize);
     while let Some(frame) = take_frame(&mut body) {
@@ -59,7 +62,8 @@ fn zstd_frames(mut body: &[u8]) -> (usize, usize) {
     (window + CHUNK_BYTES, output)
 }
 
-/// Takes a frame off the body (RFC 8878, section 3.1). Returns `None` at the end and if the frame is damaged.
+/// Takes a frame off the body (RFC 8878, section 3.1). Returns `None` at the end and if the frame
+/// is damaged.
 fn take_frame(body: &mut &[u8]) -> Option<Demand> {
     const MAGIC: u32 = 0xfd2f_b528;
     const SKIPPABLE: u32 = 0x184d_2a50;
@@ -92,7 +96,8 @@ fn take_frame(body: &mut &[u8]) -> Option<Demand> {
     Some(Demand { memory: window, output })
 }
 
-/// Takes the rest of a frame header off the body. Returns the window size, and whether the frame ends with a checksum.
+/// Takes the rest of a frame header off the body. Returns the window size, and whether the frame
+/// ends with a checksum.
 fn take_window(body: &mut &[u8]) -> Option<(usize, bool)> {
     let descriptor = take_number(body, 1)?;
     let single_segment = descriptor >> 5 & 1 == 1;

@@ -1,4 +1,5 @@
-//! Reads gzip like Java's `GZIPInputStream`: all members are read, and bytes after them that are no member are ignored.
+//! Reads gzip like Java's `GZIPInputStream`: all members are read, and bytes after them that are no
+//! member are ignored.
 
 use std::io::{self, Read};
 

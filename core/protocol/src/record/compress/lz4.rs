@@ -1,5 +1,5 @@
-//! Reads lz4 like Kafka's Java client (`Lz4BlockInputStream`): one frame of independent blocks. Bytes after the
-//! frame are ignored.
+//! Reads lz4 like Kafka's Java client (`Lz4BlockInputStream`): one frame of independent blocks.
+//! Bytes after the frame are ignored.
 
 use std::io::{self, BufRead};
 
@@ -47,8 +47,9 @@ pub(super) fn block_bytes(body: &[u8]) -> usize {
     }
 }
 
-/// Returns the length of the frame including its end mark. The decoder itself would not notice a missing end mark.
-/// Refuses frames that the Java client cannot read: dependent blocks, dictionaries, the legacy format.
+/// Returns the length of the frame including its end mark. The decoder itself would not notice a
+/// missing end mark. Refuses frames that the Java client cannot read: dependent blocks,
+/// dictionaries, the legacy format.
 fn frame_length(body: &[u8]) -> Result<usize, &'static str> {
     const CUT: &str = "its frame is cut short";
     let (&[_, _, _, _, flags, _], _) = body.split_first_chunk::<6>().ok_or(CUT)?;

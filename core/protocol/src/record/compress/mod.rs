@@ -16,10 +16,11 @@ use crate::record::batch::Codec;
 pub use demand::{Demand, demand, encoder_bytes};
 pub(super) use pack::{Compressor, Full};
 
-/// The largest size to which a body is decompressed, whatever the configs say. It is a quarter of what the length
-/// field of a batch can express, so that the batch can be written again.
+/// The largest size to which a body is decompressed, whatever the configs say. It is a quarter of
+/// what the length field of a batch can express, so that the batch can be written again.
 pub const CEILING_BYTES: usize = 512 << 20;
-/// The largest zstd window that a frame may ask for: 128 MiB, the limit of libzstd and of Kafka's Java client.
+/// The largest zstd window that a frame may ask for: 128 MiB, the limit of libzstd and of Kafka's
+/// Java client.
 const ZSTD_WINDOW_LOG: u32 = 27;
 /// The number of bytes that are decompressed at a time.
 const CHUNK_BYTES: usize = 64 << 10;
@@ -54,8 +55,8 @@ impl fmt::Display for CompressionError {
     }
 }
 
-/// Decompresses the body of a batch piece by piece. It keeps one piece and the codec's window in memory: see
-/// [`demand`]. It trusts no size that the input declares.
+/// Decompresses the body of a batch piece by piece. It keeps one piece and the codec's window in
+/// memory: see [`demand`]. It trusts no size that the input declares.
 pub struct Decompressor<'a> {
     codec: Codec,
     source: Source<'a>,
@@ -74,10 +75,16 @@ enum Source<'a> {
 
 impl<'a> Decompressor<'a> {
     /// Starts to decompress a body, to at most `limit` bytes.
-    pub fn new(codec: Codec, body: &'a [u8], limit: usize) -> Result<Decompressor<'a>, CompressionError> {
+    pub fn new(
+        codec: Codec,
+        body: &'a [u8],
+        limit: usize,
+    ) -> Result<Decompressor<'a>, CompressionError> {
         let source = match codec {
             Codec::None => Source::Plain(body),
-            Codec::Gzip => Source::Gzip(BufReader::with_capacity(CHUNK_BYTES, gzip::Members::new(body))),
+            Codec::Gzip => {
+                Source::Gzip(BufReader::with_capacity(CHUNK_BYTES, gzip::Members::new(body)))
+            }
             Codec::Snappy => Source::Snappy(snappy::Blocks::new(body)?),
             Codec::Lz4 => Source::Lz4(lz4::Blocks::new(body)?),
             Codec::Zstd => {
@@ -128,7 +135,8 @@ impl<'a> Decompressor<'a> {
     }
 }
 
-/// Decompresses the body of a batch, to at most `limit` bytes and never more than [`CEILING_BYTES`].
+/// Decompresses the body of a batch, to at most `limit` bytes and never more than
+/// [`CEILING_BYTES`].
 pub fn decompress(codec: Codec, body: &[u8], limit: usize) -> Result<Vec<u8>, CompressionError> {
     let limit = limit.min(CEILING_BYTES);
     let mut from = Decompressor::new(codec, body, limit)?;
@@ -144,8 +152,8 @@ pub fn decompress(codec: Codec, body: &[u8], limit: usize) -> Result<Vec<u8>, Co
     }
 }
 
-/// Compresses the records of a batch. A level outside the codec's range is replaced by the nearest valid one, and
-/// `None` by the codec's default.
+/// Compresses the records of a batch. A level outside the codec's range is replaced by the nearest
+/// valid one, and `None` by the codec's default.
 pub fn compress(codec: Codec, level: Option<i32>, body: &[u8]) -> Vec<u8> {
     let mut out = Compressor::new((codec, level), body.len(), usize::MAX);
     out.write(body).and_then(|()| out.finish()).expect("memory is the only limit")

@@ -13,7 +13,8 @@ use crate::record::batch::Codec;
 /// The default levels of zstd and gzip.
 const ZSTD_LEVEL: i32 = 3;
 const GZIP_LEVEL: u32 = 6;
-/// The largest zstd window that we write: 8 MiB, which RFC 8878 recommends every decoder to support.
+/// The largest zstd window that we write: 8 MiB, which RFC 8878 recommends every decoder to
+/// support.
 const ZSTD_WINDOW_LOG: u32 = 23;
 
 /// The compressed bytes exceed the limit.
@@ -30,8 +31,8 @@ pub(in crate::record) enum Compressor {
 }
 
 impl Compressor {
-    /// Expects exactly `size` bytes of input and fails if the output exceeds `most` bytes. Without a level, the
-    /// codec's default is used.
+    /// Expects exactly `size` bytes of input and fails if the output exceeds `most` bytes. Without
+    /// a level, the codec's default is used.
     pub(in crate::record) fn new(
         (codec, level): (Codec, Option<i32>),
         size: usize,
@@ -43,8 +44,9 @@ impl Compressor {
             Codec::Gzip => Compressor::Gzip(GzEncoder::new(out, gzip_level(level))),
             Codec::Snappy => Compressor::Snappy(snappy::Writer::new(out)),
             Codec::Lz4 => {
-                let frame =
-                    FrameInfo::new().block_mode(BlockMode::Independent).block_size(BlockSize::Max64KB);
+                let frame = FrameInfo::new()
+                    .block_mode(BlockMode::Independent)
+                    .block_size(BlockSize::Max64KB);
                 Compressor::Lz4(Box::new(FrameEncoder::with_frame_info(frame, out)))
             }
             Codec::Zstd => {
@@ -83,8 +85,8 @@ fn gzip_level(level: Option<i32>) -> Compression {
     })
 }
 
-/// Creates a zstd encoder for an input of `size` bytes. With the size known, zstd uses no more memory than that
-/// size needs, and readers see in the frame how large a window they need.
+/// Creates a zstd encoder for an input of `size` bytes. With the size known, zstd uses no more
+/// memory than that size needs, and readers see in the frame how large a window they need.
 fn zstd(out: Bounded, level: i32, size: usize) -> io::Result<ZstdEncoder<'static, Bounded>> {
     let mut encoder = ZstdEncoder::new(out, level)?;
     encoder.set_pledged_src_size(Some(size as u64))?;

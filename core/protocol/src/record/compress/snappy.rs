@@ -13,7 +13,8 @@ const MAGIC: &[u8; 8] = b"\x82SNAPPY\0";
 const HEADER: &[u8; 16] = b"\x82SNAPPY\0\0\0\0\x01\0\0\0\x01";
 /// The number of bytes that xerial's stream compresses at a time.
 const BLOCK_BYTES: usize = 32 << 10;
-/// The highest compression ratio: the densest element of snappy's format is a copy of 64 bytes, which takes three bytes.
+/// The highest compression ratio: the densest element of snappy's format is a copy of 64 bytes,
+/// which takes three bytes.
 const MAX_RATIO: usize = 22;
 
 /// Reads a body block by block. A raw body is a single block.
@@ -40,7 +41,8 @@ impl<'a> Blocks<'a> {
         too_large: &CompressionError,
     ) -> Result<&[u8], CompressionError> {
         while self.read == self.block.len()
-            && let Some(block) = take_block(&mut self.rest, self.framed).map_err(|e| corrupt(Snappy, e))?
+            && let Some(block) =
+                take_block(&mut self.rest, self.framed).map_err(|e| corrupt(Snappy, e))?
         {
             let declared = declared_bytes(block)?;
             if declared > left {
@@ -59,7 +61,8 @@ impl<'a> Blocks<'a> {
     }
 }
 
-/// Returns the decompressed sizes of the largest block and of all blocks. Stops at the first malformed block.
+/// Returns the decompressed sizes of the largest block and of all blocks. Stops at the first
+/// malformed block.
 pub(super) fn block_bytes(body: &[u8]) -> (usize, usize) {
     let (mut rest, framed) = (body, body.starts_with(MAGIC));
     let (mut largest, mut all) = (0, 0_usize);
@@ -71,7 +74,8 @@ pub(super) fn block_bytes(body: &[u8]) -> (usize, usize) {
     (largest, all)
 }
 
-/// Takes the next block off the body. Headers may appear between blocks, because streams can be concatenated.
+/// Takes the next block off the body. Headers may appear between blocks, because streams can be
+/// concatenated.
 fn take_block<'a>(rest: &mut &'a [u8], framed: bool) -> Result<Option<&'a [u8]>, &'static str> {
     if !framed {
         return Ok(Some(std::mem::take(rest)).filter(|block| !block.is_empty()));
@@ -124,7 +128,8 @@ impl<W: Write> Writer<W> {
 
     fn write_block(&mut self) -> io::Result<()> {
         self.begin()?;
-        let packed = Encoder::new().compress_vec(&self.block).expect("snappy compresses any 32 KiB");
+        let packed =
+            Encoder::new().compress_vec(&self.block).expect("snappy compresses any 32 KiB");
         self.block.clear();
         self.out.write_all(&(packed.len() as u32).to_be_bytes())?;
         self.out.write_all(&packed)

@@ -7,11 +7,16 @@ use super::*;
 const CODECS: [Codec; 5] = [Codec::None, Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd];
 
 fn text(bytes: usize) -> Vec<u8> {
-    (0..bytes).map(|i| b"the quick brown fox jumps over the lazy dog "[(i * 7 + i / 97) % 44]).collect()
+    (0..bytes)
+        .map(|i| b"the quick brown fox jumps over the lazy dog "[(i * 7 + i / 97) % 44])
+        .collect()
 }
 
 fn hex(digits: &str) -> Vec<u8> {
-    (0..digits.len()).step_by(2).map(|i| u8::from_str_radix(&digits[i..i + 2], 16).unwrap()).collect()
+    (0..digits.len())
+        .step_by(2)
+        .map(|i| u8::from_str_radix(&digits[i..i + 2], 16).unwrap())
+        .collect()
 }
 
 #[test]
@@ -50,8 +55,8 @@ fn a_body_that_is_cut_short_is_refused() {
     for codec in [Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd] {
         let packed = compress(codec, None, &text(5000));
         for cut in 1..packed.len() {
-            // A xerial stream has no end mark. Truncated between blocks, it is a valid shorter stream, and up to
-            // three bytes after a block are ignored.
+            // A xerial stream has no end mark. Truncated between blocks, it is a valid shorter
+            // stream, and up to three bytes after a block are ignored.
             let short = decompress(codec, &packed[..cut], 1 << 20);
             assert!(
                 short.is_err() || (codec == Codec::Snappy && (16..20).contains(&cut)),
@@ -72,7 +77,11 @@ fn streams_that_follow_one_another_are_read_as_kafkas_java_client_reads_them() {
         assert_eq!(decompress(codec, &joined, 1 << 20).as_ref(), Ok(expected), "{codec}");
         let (first, second) = (one.len(), both.len() - 1);
         let limit = if codec == Codec::Lz4 { first - 1 } else { second };
-        assert_eq!(decompress(codec, &joined, limit), Err(CompressionError::TooLarge { limit }), "{codec}");
+        assert_eq!(
+            decompress(codec, &joined, limit),
+            Err(CompressionError::TooLarge { limit }),
+            "{codec}"
+        );
     }
 }
 
@@ -129,7 +138,10 @@ fn a_zstd_window_of_up_to_128_mib_is_read_and_a_larger_one_refused_before_it_is_
     for log in [10, 23, 25, 27] {
         assert_eq!(decompress(Codec::Zstd, &frame(log), 1 << 20), Ok(vec![]), "2^{log}");
         let demand = demand(Codec::Zstd, &frame(log));
-        assert!(((1 << log)..(1 << log) + (1 << 20)).contains(&demand.memory), "2^{log}: {demand:?}");
+        assert!(
+            ((1 << log)..(1 << log) + (1 << 20)).contains(&demand.memory),
+            "2^{log}: {demand:?}"
+        );
     }
     assert!(decompress(Codec::Zstd, &frame(28), 1 << 20).is_err());
     assert!(decompress(Codec::Zstd, &frame(31), 1 << 20).is_err());
@@ -169,8 +181,8 @@ fn zstd_without_a_content_size_is_read_as_the_java_client_writes_it() {
 #[test]
 fn lz4_is_written_in_independent_blocks_of_64_kib_with_a_true_header_checksum() {
     let packed = compress(Codec::Lz4, None, &text(100));
-    // The bytes are the magic, the flags (version 1, independent blocks), the block size (64 KiB), and the checksum:
-    // the second byte of xxHash32 over flags and block size.
+    // The bytes are the magic, the flags (version 1, independent blocks), the block size (64 KiB),
+    // and the checksum: the second byte of xxHash32 over flags and block size.
     assert_eq!(packed[..7], hex("04224d18604082"));
     let mut wrong = packed.clone();
     wrong[6] ^= 1;
@@ -199,7 +211,8 @@ fn an_empty_block_of_lz4_is_not_taken_for_the_end() {
 fn lz4_with_checksums_and_a_content_size_is_read_and_its_checksums_are_believed() {
     use lz4_flex::frame::{FrameEncoder, FrameInfo};
     let body = text(1000);
-    let frame = FrameInfo::new().block_checksums(true).content_checksum(true).content_size(Some(1000));
+    let frame =
+        FrameInfo::new().block_checksums(true).content_checksum(true).content_size(Some(1000));
     let mut encoder = FrameEncoder::with_frame_info(frame, Vec::new());
     encoder.write_all(&body).unwrap();
     let packed = encoder.finish().unwrap();

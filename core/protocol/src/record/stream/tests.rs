@@ -13,10 +13,14 @@ fn outlines(batch: &Batch) -> Result<Vec<Outline>, RecordError> {
     Stream::open(batch, &batch.body(), usize::MAX)?.collect()
 }
 
-/// Returns the same records compressed as gzip members of a few bytes each. Each member is decompressed separately.
+/// Returns the same records compressed as gzip members of a few bytes each. Each member is
+/// decompressed separately.
 fn in_pieces(batch: &Batch, bytes: usize) -> Batch {
-    let members =
-        batch.body().chunks(bytes).flat_map(|piece| compress(Codec::Gzip, None, piece)).collect::<Vec<u8>>();
+    let members = batch
+        .body()
+        .chunks(bytes)
+        .flat_map(|piece| compress(Codec::Gzip, None, piece))
+        .collect::<Vec<u8>>();
     let mut header = *batch.header();
     header.set_codec(Codec::Gzip);
     Batch::assemble(header, &members)
@@ -27,7 +31,12 @@ fn a_record_that_is_larger_than_a_chunk_is_read_and_copied() {
     let large = vec![7; 300_000];
     let mut builder = BatchBuilder::new();
     builder.push(Timestamp(5), Some(b"k"), Some(&large));
-    builder.push_with_headers(Timestamp(6), None, Some(&large), &[(b"h", None), (b"h", Some(&large))]);
+    builder.push_with_headers(
+        Timestamp(6),
+        None,
+        Some(&large),
+        &[(b"h", None), (b"h", Some(&large))],
+    );
     builder.push(Timestamp(7), None, None);
     let plain = builder.build();
     for codec in [Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd] {

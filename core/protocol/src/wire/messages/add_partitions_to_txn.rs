@@ -4,7 +4,8 @@ use crate::wire::error::ErrorCode;
 use crate::wire::table::messages;
 
 messages! {
-    /// Adds partitions to transactions. Clients send versions up to 3, brokers the later ones (KIP-890).
+    /// Adds partitions to transactions. Clients send versions up to 3, brokers the later ones
+    /// (KIP-890).
     struct AddPartitionsToTxnRequest {
         transactions: Vec<AddPartitionsToTxnTransaction>, 4..;
         v3_and_below_transactional_id: String, 0..=3;

@@ -1,4 +1,5 @@
-//! ListConfigResources: what has configs (KIP-1142). Version 0 was ListClientMetricsResources (KIP-1000).
+//! ListConfigResources: what has configs (KIP-1142). Version 0 was ListClientMetricsResources
+//! (KIP-1000).
 
 use crate::wire::error::ErrorCode;
 use crate::wire::table::messages;

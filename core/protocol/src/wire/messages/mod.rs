@@ -1,6 +1,8 @@
-//! One table a message, for all versions. Names are those of Kafka's message definitions, in Rust's spelling.
+//! One table a message, for all versions. Names are those of Kafka's message definitions, in Rust's
+//! spelling.
 
-// Kafka's protocol guide explains each field under its name; a second explanation here could only disagree with it.
+// Kafka's protocol guide explains each field under its name; a second explanation here could only
+// disagree with it.
 #![allow(missing_docs)]
 
 pub mod add_offsets_to_txn;

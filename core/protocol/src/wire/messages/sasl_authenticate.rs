@@ -11,7 +11,8 @@ messages! {
         auth_bytes: Bytes, 0..;
     }
 
-    /// The broker's message, and the time within which the client must authenticate again (KIP-368).
+    /// The broker's message, and the time within which the client must authenticate again
+    /// (KIP-368).
     struct SaslAuthenticateResponse {
         error_code: ErrorCode, 0..;
         error_message: Option<String>, 0.., null 0..;

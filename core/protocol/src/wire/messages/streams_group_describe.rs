@@ -1,7 +1,9 @@
 //! StreamsGroupDescribe: the topologies and members of streams groups.
 
 use crate::wire::error::ErrorCode;
-use crate::wire::messages::streams_group_heartbeat::{Endpoint, KeyValue, TaskIds, TaskOffset, TopicInfo};
+use crate::wire::messages::streams_group_heartbeat::{
+    Endpoint, KeyValue, TaskIds, TaskOffset, TopicInfo,
+};
 use crate::wire::table::messages;
 
 messages! {

@@ -124,7 +124,8 @@ impl StreamsGroupHeartbeatRequest {
     /// Returns all topics in the topology, if the request has one.
     pub fn topics(&self) -> impl Iterator<Item = &String> {
         self.topology.iter().flat_map(|topology| &topology.subtopologies).flat_map(|part| {
-            let internal = part.repartition_source_topics.iter().chain(&part.state_changelog_topics);
+            let internal =
+                part.repartition_source_topics.iter().chain(&part.state_changelog_topics);
             part.source_topics
                 .iter()
                 .chain(&part.repartition_sink_topics)

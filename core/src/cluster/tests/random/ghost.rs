@@ -1,4 +1,5 @@
-//! Tracks which replicas have every committed record of a partition, by the rules of replication alone.
+//! Tracks which replicas have every committed record of a partition, by the rules of replication
+//! alone.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -43,7 +44,10 @@ impl Ghost {
                 Some((old, whole)) => self.moved(log, (&old, whole), state, &cause),
             };
             for broker in state.isr.iter().chain(&state.elr) {
-                assert!(whole.contains(broker), "{broker} lacks committed records of {log:?}: {state:?}");
+                assert!(
+                    whole.contains(broker),
+                    "{broker} lacks committed records of {log:?}: {state:?}"
+                );
             }
             // The high watermark rises with the ISR alone, if the ISR is large enough.
             let commits = state.leader.is_some() && state.isr.len() >= min_isr;
@@ -69,7 +73,10 @@ impl Ghost {
         let Some(leader) = state.leader.filter(|_| old.leader != state.leader) else {
             let kept = |s: &PartitionState| !s.isr.is_empty() || !s.elr.is_empty();
             let lost = matches!(cause, Cause::Lost(_));
-            assert!(kept(state) || !kept(old) || lost, "nobody may lead {log:?} any more: {state:?}");
+            assert!(
+                kept(state) || !kept(old) || lost,
+                "nobody may lead {log:?} any more: {state:?}"
+            );
             return whole;
         };
         self.elected_from_elr += usize::from(old.elr.contains(&leader) && old.isr.is_empty());
@@ -78,7 +85,10 @@ impl Ghost {
         }
         let asked = matches!(cause, Cause::Unclean(of) if *of == log);
         let last = old.last_known_elr == [leader] && old.isr.is_empty() && old.elr.is_empty();
-        assert!(asked || last, "{leader} lacks committed records of {log:?} and leads: {old:?} to {state:?}");
+        assert!(
+            asked || last,
+            "{leader} lacks committed records of {log:?} and leads: {old:?} to {state:?}"
+        );
         // The records of the new leader are the committed ones from now on.
         BTreeSet::from([leader])
     }

@@ -1,4 +1,5 @@
-//! Formats records as Kafka's `DefaultMessageFormatter` does, with its deserializers for text and numbers.
+//! Formats records as Kafka's `DefaultMessageFormatter` does, with its deserializers for text and
+//! numbers.
 
 use quipu_client::Fetched;
 use quipu_core::record::RecordHeader;
@@ -63,12 +64,18 @@ impl Formatter {
             value: properties.parsed("value.deserializer", deserializer)?.unwrap_or_default(),
             headers: properties.parsed("headers.deserializer", deserializer)?.unwrap_or_default(),
         };
-        // Tutorials copy this one from the producer's command line. It means nothing to Kafka's formatter either.
+        // Tutorials copy this one from the producer's command line. It means nothing to Kafka's
+        // formatter either.
         properties.discard(|name| name == "parse.key");
         properties.finish().map(|()| formatter)
     }
 
-    pub(super) fn write(&self, out: &mut Vec<u8>, partition: i32, fetched: &Fetched) -> Result<(), String> {
+    pub(super) fn write(
+        &self,
+        out: &mut Vec<u8>,
+        partition: i32,
+        fetched: &Fetched,
+    ) -> Result<(), String> {
         let cells = self.fields.iter().map(|field| self.cell(*field, partition, fetched));
         let cells = cells.collect::<Result<Vec<_>, _>>()?;
         if !cells.is_empty() {
@@ -81,7 +88,9 @@ impl Formatter {
     fn cell(&self, field: Field, partition: i32, fetched: &Fetched) -> Result<Vec<u8>, String> {
         let record = &fetched.record;
         Ok(match field {
-            Field::Timestamp if fetched.append_time => format!("LogAppendTime:{}", record.timestamp.0).into(),
+            Field::Timestamp if fetched.append_time => {
+                format!("LogAppendTime:{}", record.timestamp.0).into()
+            }
             Field::Timestamp => format!("CreateTime:{}", record.timestamp.0).into(),
             Field::Partition => format!("Partition:{partition}").into(),
             Field::Offset => format!("Offset:{}", record.offset).into(),
@@ -118,15 +127,16 @@ fn deserializer(class: &str) -> Result<Deserializer, &'static str> {
         Some("LongDeserializer") => Ok(Deserializer::Long),
         Some("DoubleDeserializer") => Ok(Deserializer::Double),
         _ => Err(
-            "only Kafka's String, Integer, Long and Double deserializers are supported; remove it to get the bytes",
+            "only Kafka's String, Integer, Long and Double deserializers are supported; remove it \
+             to get the bytes",
         ),
     }
 }
 
 fn exactly<const N: usize>(bytes: &[u8]) -> Result<[u8; N], String> {
-    bytes
-        .try_into()
-        .map_err(|_| format!("the deserializer needs {N} bytes, and got {}; choose another", bytes.len()))
+    bytes.try_into().map_err(|_| {
+        format!("the deserializer needs {N} bytes, and got {}; choose another", bytes.len())
+    })
 }
 
 /// Formats a number as Java's `Double.toString` does.

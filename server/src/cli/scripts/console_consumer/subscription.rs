@@ -1,4 +1,5 @@
-//! The partitions that the console consumer reads. It may start before its broker and its topics, so it keeps looking.
+//! The partitions that the console consumer reads. It may start before its broker and its topics,
+//! so it keeps looking.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -68,11 +69,13 @@ impl Subscription {
                 self.kafka.tell(Command::Join(member.clone())).await;
             }
         } else {
-            let position = |of: &TopicPartition| (of.clone(), *self.positions.get(of).unwrap_or(&self.start));
+            let position =
+                |of: &TopicPartition| (of.clone(), *self.positions.get(of).unwrap_or(&self.start));
             self.positions = partitions.iter().map(position).collect();
             reading.assign(partitions.into_iter());
             self.kafka.tell(Command::Assign(self.positions.clone().into_iter().collect())).await;
-            // All records of a partition that appears later were written after the consumer's start.
+            // All records of a partition that appears later were written after the consumer's
+            // start.
             if self.start == Start::End {
                 self.start = Start::Beginning;
             }
@@ -80,12 +83,15 @@ impl Subscription {
         self.kafka.tell(Command::Poll).await;
     }
 
-    /// Notes the position that an event reports, and returns the event without the records that were seen before.
+    /// Notes the position that an event reports, and returns the event without the records that
+    /// were seen before.
     pub(super) async fn track(&mut self, mut event: Event) -> Event {
         match &mut event {
             // Kafka's consumer commits its position even if it has read nothing.
             Event::Positioned { partition, offset, .. } if self.member.is_some() => {
-                self.kafka.tell(Command::Processed { partition: partition.clone(), next: *offset }).await;
+                self.kafka
+                    .tell(Command::Processed { partition: partition.clone(), next: *offset })
+                    .await;
             }
             Event::Positioned { partition, offset, instead_of } => {
                 if let Some(position) = self.positions.get_mut(partition)
@@ -96,8 +102,11 @@ impl Subscription {
             }
             Event::Records { partition, records, next, .. } => {
                 if let Some(Start::Offset(position)) = self.positions.get_mut(partition) {
-                    // Records that were under way during a new assignment are fetched a second time.
-                    if records.extract_if(.., |fetched| fetched.record.offset < *position).count() > 0 {
+                    // Records that were under way during a new assignment are fetched a second
+                    // time.
+                    if records.extract_if(.., |fetched| fetched.record.offset < *position).count()
+                        > 0
+                    {
                         self.kafka.tell(Command::Poll).await;
                     }
                     *position = (*next).max(*position);
@@ -134,10 +143,15 @@ impl Wanted {
                 matching(cluster, Some(pattern), *exclude_internal).await
             }
             Wanted::Topic { name, create, .. } => {
-                let topics =
-                    Some(vec![MetadataRequestTopic { name: Some(name.clone()), ..Default::default() }]);
-                let request =
-                    MetadataRequest { topics, allow_auto_topic_creation: *create, ..Default::default() };
+                let topics = Some(vec![MetadataRequestTopic {
+                    name: Some(name.clone()),
+                    ..Default::default()
+                }]);
+                let request = MetadataRequest {
+                    topics,
+                    allow_auto_topic_creation: *create,
+                    ..Default::default()
+                };
                 Ok(cluster.ask::<MetadataResponse>(Target::Any, request).await?.topics)
             }
         }
@@ -154,7 +168,10 @@ impl Wanted {
                 )));
             }
             all.extend(
-                topic.partitions.iter().map(|p| TopicPartition::new(name_of(topic), p.partition_index)),
+                topic
+                    .partitions
+                    .iter()
+                    .map(|p| TopicPartition::new(name_of(topic), p.partition_index)),
             );
         }
         if let Wanted::Topic { partition: Some(only), .. } = self {

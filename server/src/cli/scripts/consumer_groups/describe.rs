@@ -2,7 +2,9 @@
 
 use quipu_client::{Target, TopicPartition};
 use quipu_core::wire::messages::describe_groups::DescribedGroupMember;
-use quipu_core::wire::messages::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
+use quipu_core::wire::messages::find_coordinator::{
+    FindCoordinatorRequest, FindCoordinatorResponse,
+};
 
 use crate::cli::group_view::GroupView;
 use crate::cli::remote::{Cluster, Failed, put};
@@ -68,7 +70,8 @@ pub(super) fn members(view: &GroupView) {
             readers.filter(|reader| reader.member_id == member.member_id).count().to_string(),
         ]
     };
-    let (mut columns, mut rows) = (MEMBER_COLUMNS.to_vec(), members.iter().map(row).collect::<Vec<_>>());
+    let (mut columns, mut rows) =
+        (MEMBER_COLUMNS.to_vec(), members.iter().map(row).collect::<Vec<_>>());
     if members.iter().any(|member| member.group_instance_id.is_some()) {
         columns.insert(2, ("GROUP-INSTANCE-ID", AtLeast(17)));
         for (row, member) in rows.iter_mut().zip(members) {
@@ -80,8 +83,10 @@ pub(super) fn members(view: &GroupView) {
 
 pub(super) async fn state(cluster: &Cluster, view: &GroupView) -> Result<(), Failed> {
     let group = &view.group;
-    let request =
-        FindCoordinatorRequest { coordinator_keys: vec![group.group_id.clone()], ..Default::default() };
+    let request = FindCoordinatorRequest {
+        coordinator_keys: vec![group.group_id.clone()],
+        ..Default::default()
+    };
     let r: FindCoordinatorResponse = cluster.ask(Target::Any, request).await?;
     let row = vec![
         group.group_id.clone(),

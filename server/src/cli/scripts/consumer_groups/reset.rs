@@ -16,8 +16,12 @@ use crate::cli::scripts::layout::Width::{self, AtLeast, Fixed};
 use crate::cli::scripts::layout::padded;
 use crate::cli::table::printable;
 
-const COLUMNS: [(&str, Width); 4] =
-    [("GROUP", AtLeast(15)), ("TOPIC", AtLeast(15)), ("PARTITION", Fixed(10)), ("NEW-OFFSET", Fixed(0))];
+const COLUMNS: [(&str, Width); 4] = [
+    ("GROUP", AtLeast(15)),
+    ("TOPIC", AtLeast(15)),
+    ("PARTITION", Fixed(10)),
+    ("NEW-OFFSET", Fixed(0)),
+];
 
 /// A topic and some of its partitions, or none for all.
 type Scope = (String, Vec<i32>);
@@ -70,13 +74,14 @@ impl ResetFlags {
         for group in groups {
             match GroupView::find(cluster, group).await? {
                 Some(view) if !view.is_empty() => put(format!(
-                    "\nError: Assignments can only be reset if the group '{}' is inactive, but the current \
-                     state is {}.",
+                    "\nError: Assignments can only be reset if the group '{}' is inactive, but \
+                     the current state is {}.",
                     printable(group),
                     view.group.group_state
                 )),
                 view => rows.extend(
-                    self.reset(cluster, group, &view.map(|v| v.committed).unwrap_or_default()).await?,
+                    self.reset(cluster, group, &view.map(|v| v.committed).unwrap_or_default())
+                        .await?,
                 ),
             }
         }
@@ -84,7 +89,8 @@ impl ResetFlags {
         Ok(())
     }
 
-    /// Resets one group, and returns its rows. Nothing is committed before the offsets of all its topics are known.
+    /// Resets one group, and returns its rows. Nothing is committed before the offsets of all its
+    /// topics are known.
     async fn reset(
         &self,
         cluster: &Cluster,
@@ -96,25 +102,26 @@ impl ResetFlags {
             let all: Vec<_> = committed.keys().collect();
             let topics = all.chunk_by(|a, b| a.topic == b.topic);
             scopes.extend(
-                topics.map(|of| (of[0].topic.to_string(), of.iter().map(|of| of.partition).collect())),
+                topics.map(|of| {
+                    (of[0].topic.to_string(), of.iter().map(|of| of.partition).collect())
+                }),
             );
         }
         let mut plans = Vec::new();
         for (topic, partitions) in &scopes {
             let metadata = cluster.metadata(Some(std::slice::from_ref(topic))).await?;
             let reset = TopicReset { group, topic, partitions, to: self.position() };
-            plans.push((reset.moves(cluster, topic_of(&metadata, topic)?, committed).await?, reset));
+            plans
+                .push((reset.moves(cluster, topic_of(&metadata, topic)?, committed).await?, reset));
         }
         let mut rows = Vec::new();
         for (moves, reset) in plans {
             if self.execute {
                 reset.commit(cluster, &moves).await?;
             }
-            rows.extend(
-                moves.iter().map(|m| {
-                    vec![group.into(), reset.topic.into(), m.partition.to_string(), m.to.to_string()]
-                }),
-            );
+            rows.extend(moves.iter().map(|m| {
+                vec![group.into(), reset.topic.into(), m.partition.to_string(), m.to.to_string()]
+            }));
         }
         Ok(rows)
     }
@@ -134,7 +141,9 @@ impl ResetFlags {
 }
 
 fn scope(text: &str) -> Result<Scope, String> {
-    let Some((topic, partitions)) = text.split_once(':') else { return Ok((text.into(), Vec::new())) };
+    let Some((topic, partitions)) = text.split_once(':') else {
+        return Ok((text.into(), Vec::new()));
+    };
     let number = |text: &str| text.parse().map_err(|_| format!("'{text}' is not a partition"));
     Ok((topic.into(), partitions.split(',').map(number).collect::<Result<_, _>>()?))
 }
@@ -143,7 +152,8 @@ fn scope(text: &str) -> Result<Scope, String> {
 fn datetime(text: &str) -> Result<i64, String> {
     let zoned = Regex::new(r"^(.+T.+)([+-])(\d\d):?(\d\d)?$").expect("the regex is valid");
     let Some(parts) = zoned.captures(text) else { return Ok(moment::parse(text)?.0) };
-    let number = |i| parts.get(i).and_then(|digits| digits.as_str().parse::<i64>().ok()).unwrap_or(0);
+    let number =
+        |i| parts.get(i).and_then(|digits| digits.as_str().parse::<i64>().ok()).unwrap_or(0);
     let zone_ms = (number(3) * 60 + number(4)) * 60_000;
     Ok(moment::parse(&parts[1])?.0 + if &parts[2] == "-" { zone_ms } else { -zone_ms })
 }

@@ -1,4 +1,5 @@
-//! `kafka-topics --describe`: a line for each topic and partition, and the filters that choose among them.
+//! `kafka-topics --describe`: a line for each topic and partition, and the filters that choose
+//! among them.
 
 use std::collections::BTreeMap;
 
@@ -6,9 +7,9 @@ use clap::Args;
 use quipu_client::{Target, TopicPartition};
 use quipu_core::wire::messages::describe_configs::DescribeConfigsResourceResult as Config;
 use quipu_core::wire::messages::describe_topic_partitions::{
-    DescribeTopicPartitionsRequest, DescribeTopicPartitionsRequestCursor, DescribeTopicPartitionsResponse,
-    DescribeTopicPartitionsResponsePartition as Partition, DescribeTopicPartitionsResponseTopic as Topic,
-    TopicRequest,
+    DescribeTopicPartitionsRequest, DescribeTopicPartitionsRequestCursor,
+    DescribeTopicPartitionsResponse, DescribeTopicPartitionsResponsePartition as Partition,
+    DescribeTopicPartitionsResponseTopic as Topic, TopicRequest,
 };
 use quipu_core::wire::messages::list_partition_reassignments::{
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
@@ -54,7 +55,9 @@ impl Filters {
         for mut result in describe_configs(cluster, TOPIC, names).await? {
             let name = &result.resource_name;
             let Some(topic) = topics.get(name) else { continue };
-            if let Some(code) = [topic.error_code, result.error_code].into_iter().find(|code| code.is_err()) {
+            if let Some(code) =
+                [topic.error_code, result.error_code].into_iter().find(|code| code.is_err())
+            {
                 return Err(Failed::one(format!("topic {name}: {}", told(code, None))));
             }
             sort_as_hash_map(&mut result.configs, |config| &config.name);
@@ -67,15 +70,18 @@ impl Filters {
         let name = topic.name.as_deref().unwrap_or_default();
         let move_of = |p: &Partition| moving.get(&TopicPartition::new(name, p.partition_index));
         let factor = |p: &Partition| {
-            move_of(p)
-                .map_or(p.replica_nodes.len(), |m| m.replicas.len().saturating_sub(m.adding_replicas.len()))
+            move_of(p).map_or(p.replica_nodes.len(), |m| {
+                m.replicas.len().saturating_sub(m.adding_replicas.len())
+            })
         };
         let changed = configs.iter().filter(|c| c.config_source != DEFAULT_CONFIG);
-        let changed: Vec<_> =
-            changed.map(|c| format!("{}={}", c.name, c.value.as_deref().unwrap_or("null"))).collect();
+        let changed: Vec<_> = changed
+            .map(|c| format!("{}={}", c.name, c.value.as_deref().unwrap_or("null")))
+            .collect();
         if !(self.chooses_partitions() || self.topics_with_overrides && changed.is_empty()) {
             put(format!(
-                "Topic: {name}\tTopicId: {}\tPartitionCount: {}\tReplicationFactor: {}\tConfigs: {}",
+                "Topic: {name}\tTopicId: {}\tPartitionCount: {}\tReplicationFactor: {}\tConfigs: \
+                 {}",
                 topic.topic_id,
                 topic.partitions.len(),
                 topic.partitions.first().map_or(0, factor),
@@ -107,7 +113,8 @@ impl Filters {
 }
 
 fn partition_line(topic: &str, partition: &Partition, moving: Option<&Reassignment>) -> String {
-    let leader = if partition.leader_id < 0 { "none".into() } else { partition.leader_id.to_string() };
+    let leader =
+        if partition.leader_id < 0 { "none".into() } else { partition.leader_id.to_string() };
     let moving = moving.map_or(String::new(), |m| {
         format!(
             "\tAdding Replicas: {}\tRemoving Replicas: {}",
@@ -116,7 +123,8 @@ fn partition_line(topic: &str, partition: &Partition, moving: Option<&Reassignme
         )
     });
     format!(
-        "\tTopic: {topic}\tPartition: {}\tLeader: {leader}\tReplicas: {}\tIsr: {}{moving}\tElr: {}\tLastKnownElr: {}",
+        "\tTopic: {topic}\tPartition: {}\tLeader: {leader}\tReplicas: {}\tIsr: {}{moving}\tElr: \
+         {}\tLastKnownElr: {}",
         partition.partition_index,
         list(&partition.replica_nodes),
         list(&partition.isr_nodes),
@@ -125,13 +133,15 @@ fn partition_line(topic: &str, partition: &Partition, moving: Option<&Reassignme
     )
 }
 
-/// Requests the partitions of these topics, page by page. Metadata lacks the eligible leader replicas.
+/// Requests the partitions of these topics, page by page. Metadata lacks the eligible leader
+/// replicas.
 async fn topics(cluster: &Cluster, names: &[String]) -> Result<BTreeMap<String, Topic>, Failed> {
     let topics = names.iter().map(|name| TopicRequest { name: name.clone() }).collect();
     let mut request = DescribeTopicPartitionsRequest { topics, ..Default::default() };
     let mut found: BTreeMap<String, Topic> = BTreeMap::new();
     loop {
-        let page: DescribeTopicPartitionsResponse = cluster.ask(Target::Any, request.clone()).await?;
+        let page: DescribeTopicPartitionsResponse =
+            cluster.ask(Target::Any, request.clone()).await?;
         for mut topic in page.topics {
             let partitions = std::mem::take(&mut topic.partitions);
             found

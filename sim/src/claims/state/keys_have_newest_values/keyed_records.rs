@@ -1,4 +1,5 @@
-//! The records of compacted logs as far as their keys go, and the table of keys that they add up to.
+//! The records of compacted logs as far as their keys go, and the table of keys that they add up
+//! to.
 
 use std::collections::BTreeMap;
 
@@ -108,7 +109,8 @@ impl Outcomes {
                     open.entry(*producer).or_default().extend(changes);
                 }
                 Contents::Marker { producer, commits } => {
-                    committed.extend(open.remove(producer).filter(|_| *commits).unwrap_or_default());
+                    committed
+                        .extend(open.remove(producer).filter(|_| *commits).unwrap_or_default());
                 }
             }
         }

@@ -1,4 +1,5 @@
-//! Every config that takes effect is drawn in some plans, or is listed here with the reason why not.
+//! Every config that takes effect is drawn in some plans, or is listed here with the reason why
+//! not.
 
 use std::collections::BTreeSet;
 
@@ -38,10 +39,17 @@ const NOT_DRAWN: &[(&str, &[&str])] = &[
     ),
     (
         "another name of something that plans set",
-        &["broker.id", "quipu.cluster.id", "quipu.peer.advertised", "segment.bytes", "log.segment.bytes"],
+        &[
+            "broker.id",
+            "quipu.cluster.id",
+            "quipu.peer.advertised",
+            "segment.bytes",
+            "log.segment.bytes",
+        ],
     ),
     (
-        "plans have no delegation tokens, initial users, mutation quotas or resources that are open to all",
+        "plans have no delegation tokens, initial users, mutation quotas or resources that are \
+         open to all",
         &[
             "allow.everyone.if.no.acl.found",
             "controller.quota.window.num",
@@ -89,7 +97,10 @@ const NOT_DRAWN: &[(&str, &[&str])] = &[
         ],
     ),
     ("it gives up acknowledged records on purpose", &["unclean.leader.election.enable"]),
-    ("the claims assume its default", &["group.share.delivery.count.limit", "quipu.clock.max.offset.ms"]),
+    (
+        "the claims assume its default",
+        &["group.share.delivery.count.limit", "quipu.clock.max.offset.ms"],
+    ),
 ];
 
 fn plans() -> impl Iterator<Item = Plan> {
@@ -107,7 +118,8 @@ fn drawn() -> BTreeSet<String> {
     let mut names = BTreeSet::new();
     for mut plan in plans() {
         let of_brokers = plan.servers.iter().flat_map(all_configs);
-        let of_topics = plan.users.iter_mut().flat_map(UserPlan::topics_mut).flat_map(|topic| &topic.configs);
+        let of_topics =
+            plan.users.iter_mut().flat_map(UserPlan::topics_mut).flat_map(|topic| &topic.configs);
         names.extend(of_brokers.chain(of_topics.cloned()).map(|(name, _)| name));
     }
     names
@@ -130,9 +142,13 @@ fn every_config_is_drawn_or_listed_with_a_reason() {
             missing.retain(|name| names().all(|covered| covered != *name));
         }
     }
-    assert!(missing.is_empty(), "draw these configs in tuning.rs, or list them with a reason: {missing:?}");
+    assert!(
+        missing.is_empty(),
+        "draw these configs in tuning.rs, or list them with a reason: {missing:?}"
+    );
 
-    let is_outdated = |name: &&&str| drawn.contains(**name) || with_effect().all(|def| def.name != **name);
+    let is_outdated =
+        |name: &&&str| drawn.contains(**name) || with_effect().all(|def| def.name != **name);
     let outdated: Vec<_> = listed.iter().filter(is_outdated).collect();
     assert!(outdated.is_empty(), "these configs are drawn, or have no effect: {outdated:?}");
 }
