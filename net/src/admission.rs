@@ -75,8 +75,9 @@ mod tests {
 
     #[test]
     fn address_at_its_connection_limit_is_refused() {
-        let (one, two, free) =
-            (IpAddr::from([10, 0, 0, 1]), IpAddr::from([10, 0, 0, 2]), IpAddr::from([10, 0, 0, 3]));
+        let one = IpAddr::from([10, 0, 0, 1]);
+        let two = IpAddr::from([10, 0, 0, 2]);
+        let free = IpAddr::from([10, 0, 0, 3]);
         let limits = Limits {
             connections: 4,
             connections_per_ip: 1,

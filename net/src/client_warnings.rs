@@ -61,7 +61,8 @@ mod tests {
     #[test]
     fn address_causes_one_warning_a_minute() {
         let complaints = Complaints::default();
-        let (one, two) = (IpAddr::from([127, 0, 0, 1]), IpAddr::from([127, 0, 0, 2]));
+        let one = IpAddr::from([127, 0, 0, 1]);
+        let two = IpAddr::from([127, 0, 0, 2]);
         let at = |seconds: u64| Instant(seconds * 1_000_000);
         assert_eq!(complaints.due(one, at(100)), Some(0));
         assert_eq!(complaints.due(two, at(100)), Some(0));

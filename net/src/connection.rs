@@ -325,7 +325,8 @@ impl Connection {
                     until_end(&self.conn, Taken::from(&unpacking, demand.memory)).await?
                 }
             };
-            let (now, began) = (self.conn.shell.clock.now().wall, self.start_timing());
+            let now = self.conn.shell.clock.now().wall;
+            let began = self.start_timing();
             if is_long || demand.output > LONG_CHECK_BYTES {
                 rt::computing(|| decoded.check(&rules, now, demand));
             } else {

@@ -54,7 +54,8 @@ impl Durations {
     /// is 0 without any.
     pub fn quantile_us(&self, earlier: &Durations, quantile: f64) -> f64 {
         let rank = quantile * (self.count() - earlier.count()) as f64;
-        let (mut lower, mut below) = (0.0, 0.0);
+        let mut lower = 0.0;
+        let mut below = 0.0;
         for (at, bound) in BOUNDS_US.iter().enumerate() {
             let count = (self.up_to[at] - earlier.up_to[at]) as f64;
             if count >= rank {

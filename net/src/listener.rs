@@ -70,8 +70,9 @@ impl Entrance {
             }
         };
         let id = ConnId(self.ids.fetch_add(1, Relaxed));
-        let (driver, advertised, security) =
-            (Arc::clone(&self.driver), self.advertised.clone(), self.security.clone());
+        let driver = Arc::clone(&self.driver);
+        let advertised = self.advertised.clone();
+        let security = self.security.clone();
         shell.spawner.spawn(
             Arrival { driver, id, peer, advertised, security, _ticket: ticket }
                 .serve((read, write)),
@@ -93,7 +94,8 @@ impl Arrival {
     /// Waits for the address's `connection_creation_rate`. Returns false if the connection must be
     /// closed.
     async fn is_within_quota(&self) -> bool {
-        let (shell, ip) = (&self.driver.shell, self.peer.ip().to_canonical());
+        let shell = &self.driver.shell;
+        let ip = self.peer.ip().to_canonical();
         let client = Client { host: ip.to_string(), ..Client::default() };
         let wait_ms = shell.quotas.connection(shell.clock.mono(), &client);
         if wait_ms.is_none() {
@@ -111,7 +113,8 @@ impl Arrival {
     }
 
     async fn serve(self, halves: (ReadSide, WriteSide)) {
-        let (driver, shell) = (&self.driver, &self.driver.shell);
+        let driver = &self.driver;
+        let shell = &self.driver.shell;
         if shell.quotas.is_used() && !self.is_within_quota().await {
             return;
         }

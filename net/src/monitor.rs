@@ -65,7 +65,8 @@ impl Monitor {
 
     /// Reads the groups that this node coordinates, until about `most` groups and offsets are read.
     pub fn groups(&self, most: usize) -> Vec<GroupOffsets> {
-        let (mut all, mut cursor) = (Vec::<GroupOffsets>::new(), GroupCursor::default());
+        let mut all = Vec::<GroupOffsets>::new();
+        let mut cursor = GroupCursor::default();
         for _ in 0..=most / PAGE {
             let page = self.0.read(|broker| broker.group_offsets(&mut cursor, PAGE));
             if page.is_empty() {

@@ -230,8 +230,9 @@ impl Node {
             let listen = options
                 .peer_listen
                 .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, why))?;
-            let (seed, limits, security) =
-                (me.incarnation, PeerLimits::default(), options.peer_security);
+            let seed = me.incarnation;
+            let limits = PeerLimits::default();
+            let security = options.peer_security;
             node.link(peers, PeerOptions { me, listen, addresses: voters, seed, limits, security })
                 .await?;
         }
@@ -255,8 +256,9 @@ impl Node {
         let mut entrances = Vec::new();
         for Door { listener, endpoint, security } in doors {
             self.local.push(listener.local_addr()?);
-            let (driver, admission, ids) =
-                (Arc::clone(&self.driver), Arc::clone(&admission), Arc::clone(&ids));
+            let driver = Arc::clone(&self.driver);
+            let admission = Arc::clone(&admission);
+            let ids = Arc::clone(&ids);
             let advertised = (endpoint.host, endpoint.port);
             entrances.push(Entrance { driver, admission, ids, listener, advertised, security });
         }
@@ -289,7 +291,8 @@ impl Node {
     fn start_tasks(&self, entrances: Vec<Entrance>) {
         let driver = &self.driver;
         driver.drive([Input::Wake]);
-        let (timed, watched) = (Arc::clone(driver), Arc::clone(driver));
+        let timed = Arc::clone(driver);
+        let watched = Arc::clone(driver);
         driver.shell.spawner.spawn(async move {
             rt::first(watched.phases.at_least(Phase::Stopped), timed.keep_time()).await;
         });

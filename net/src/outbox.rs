@@ -241,7 +241,9 @@ mod tests {
     }
     #[test]
     fn closed_connection_releases_its_read_ahead() {
-        let (log, from, below) = (LogId::METADATA, Offset(10), Offset(20));
+        let log = LogId::METADATA;
+        let from = Offset(10);
+        let below = Offset(20);
         let asked = LogRange { log, from, below, max_bytes: 100, at_least_one: true };
         let room = Arc::new(Budget::new(100));
         let mut outbox = Outbox::of(None);

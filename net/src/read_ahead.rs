@@ -181,7 +181,8 @@ pub(crate) async fn claim(
     asked: &LogRange,
 ) -> Result<(Option<(Stretch, Taken)>, bool), End> {
     loop {
-        let (now, within) = (conn.shell.clock.mono(), conn.shell.limits.read_ahead);
+        let now = conn.shell.clock.mono();
+        let within = conn.shell.limits.read_ahead;
         let claim = conn.outbox().ahead.claim(asked, now, within);
         match claim {
             Claim::Held(stretch, taken) => {
@@ -216,12 +217,14 @@ mod tests {
 
     /// A fetch of up to 100 bytes from an offset, in a log that is readable up to offset 1000.
     fn from(offset: i64) -> LogRange {
-        let (log, below) = (LogId::METADATA, Offset(1000));
+        let log = LogId::METADATA;
+        let below = Offset(1000);
         LogRange { log, from: Offset(offset), below, max_bytes: 100, at_least_one: true }
     }
 
     fn read(range: LogRange) -> Option<(Stretch, Instant)> {
-        let (next, sources) = (range.from + 10, Sources::default());
+        let next = range.from + 10;
+        let sources = Sources::default();
         let stretch =
             Stretch { range, chunks: vec![Bytes::from_static(b"records")].into(), next, sources };
         Some((stretch, at(0)))

@@ -64,7 +64,8 @@ impl RequestMetrics {
         if topic.partitions.iter().all(|partition| unknown.contains(&partition.error_code)) {
             return;
         }
-        let (key, mut all) = ((topic.topic.clone(), topic.topic_id), self.lock());
+        let key = (topic.topic.clone(), topic.topic_id);
+        let mut all = self.lock();
         if all.len() < MOST_TOPICS || all.contains_key(&key) {
             let counted = all.entry(key).or_default();
             for partition in &topic.partitions {

@@ -36,8 +36,9 @@ impl<D: Disk> RoundSyncs<D> {
     pub(crate) fn start(driver: &Arc<Driver>, lane: &Arc<Lane>) -> io::Result<Arc<RoundSyncs<D>>> {
         let waiting = Mutex::new(Waiting { next: None, busy: false, lane_waits: false });
         let syncs = Arc::new(RoundSyncs { waiting, bell: Arc::default() });
-        let (driver, worker, bell) =
-            (Arc::clone(driver), Arc::clone(&syncs), Arc::clone(&syncs.bell));
+        let driver = Arc::clone(driver);
+        let worker = Arc::clone(&syncs);
+        let bell = Arc::clone(&syncs.bell);
         let lane = Arc::clone(lane);
         rt::start_worker("quipu-sync", bell, move || worker.work(&driver, &lane))?;
         Ok(syncs)

@@ -65,7 +65,8 @@ mod tests {
 
     #[test]
     fn messages_of_several_steps_are_sent_in_order() {
-        let (sends, mut sent) = (Sends::default(), Vec::new());
+        let sends = Sends::default();
+        let mut sent = Vec::new();
         sends.push(&mut vec![flushed(1), flushed(2)]);
         sends.push(&mut vec![flushed(3)]);
         sends.pass_on(|_, message| sent.push(offset(&message)));
@@ -75,10 +76,13 @@ mod tests {
 
     #[test]
     fn sender_waits_for_another_that_is_still_sending() {
-        let (sends, sent) = (Arc::new(Sends::default()), Arc::new(Mutex::new(Vec::new())));
-        let (bell, (entered, is_in)) = (Arc::new(Bell::default()), mpsc::channel());
+        let sends = Arc::new(Sends::default());
+        let sent = Arc::new(Mutex::new(Vec::new()));
+        let bell = Arc::new(Bell::default());
+        let (entered, is_in) = mpsc::channel();
         sends.push(&mut vec![flushed(1), flushed(2)]);
-        let (same, told) = (Arc::clone(&sends), Arc::clone(&sent));
+        let same = Arc::clone(&sends);
+        let told = Arc::clone(&sent);
         let other = move || {
             same.pass_on(|_, message| {
                 entered.send(()).expect("the first thread listens");

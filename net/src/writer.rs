@@ -148,7 +148,8 @@ async fn read_now(
         Either::First(()) => return Err(End::Lost),
         Either::Second(taken) => taken,
     };
-    let (shared, client) = (Arc::clone(shell), conn.peer.ip());
+    let shared = Arc::clone(shell);
+    let client = conn.peer.ip();
     let (answer, next) = rt::blocking(move || {
         let mut next = None;
         records::fill(&mut answer, |range| {

@@ -165,7 +165,8 @@ impl Home {
 
     /// Returns another handle to the same locks, which last until all handles are dropped.
     fn try_clone(&self) -> io::Result<Home> {
-        let (directory, lock) = (self.directory.try_clone()?, self.lock.try_clone()?);
+        let directory = self.directory.try_clone()?;
+        let lock = self.lock.try_clone()?;
         Ok(Home { path: self.path.clone(), directory, lock, owner: self.owner.clone() })
     }
 
@@ -263,7 +264,8 @@ fn owner() -> Result<String, String> {
     // Reads of up to 256 bytes are always complete and never interrupted.
     getrandom(&mut token, GetRandomFlags::empty())
         .map_err(|e| format!("cannot get random bytes: {e}"))?;
-    let (pid, token) = (std::process::id(), u128::from_be_bytes(token));
+    let pid = std::process::id();
+    let token = u128::from_be_bytes(token);
     let owner = format!("{pid:<0$}\n{token:032x}\n", PID_BYTES - 1);
     assert_eq!(owner.len(), OWNER_BYTES, "owners have a fixed length");
     Ok(owner)
@@ -433,7 +435,8 @@ mod tests {
     #[test]
     fn moved_or_replaced_directory_is_detected() {
         let scratch = Scratch::new("data");
-        let (path, moved) = (scratch.path().join("a"), scratch.path().join("b"));
+        let path = scratch.path().join("a");
+        let moved = scratch.path().join("b");
         let mut home = Home::hold(&path).unwrap();
         std::fs::rename(&path, &moved).unwrap();
         assert!(home.check().unwrap_err().contains("was moved or deleted"));

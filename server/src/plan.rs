@@ -182,7 +182,8 @@ fn complete(
         Quorum::Unused => Ok(None),
         Quorum::Voters(voters) => kraft::adopt(settings, &voters).map(|()| None),
         Quorum::Servers(servers) => {
-            let (listen, data_dir) = (kraft::peer_door(settings)?.listen, data_dir(settings)?);
+            let listen = kraft::peer_door(settings)?.listen;
+            let data_dir = data_dir(settings)?;
             Ok(Some(VoterSearch { node: config.node_id, listen, servers, data_dir }))
         }
     }

@@ -37,7 +37,8 @@ impl Place {
     }
 
     fn dev_of(&self, nodes: &str) -> Running {
-        let (listen, home) = (format!("{}:9092", self.host), self.path.to_str().unwrap());
+        let listen = format!("{}:9092", self.host);
+        let home = self.path.to_str().unwrap();
         Running::start(self.quipu(&[
             "dev",
             "--nodes",
@@ -111,7 +112,8 @@ fn leader_in(line: &str) -> Option<(String, String)> {
 
 /// Waits until the three brokers have formed their cluster. Returns its leader.
 fn formed(dev: &mut Running) -> String {
-    let (mut leader, mut members) = (None, 0);
+    let mut leader = None;
+    let mut members = 0;
     // All three brokers are needed before the cluster has formed.
     dev.read_until(|line| {
         leader = leader_in(line).map(|(_, leads)| leads).or(leader.take());
@@ -161,8 +163,10 @@ fn four_free_ports() -> u16 {
 
 #[test]
 fn dev_brokers_at_localhost_form_a_cluster() {
-    let (place, port) = (Place::new(), four_free_ports());
-    let (listen, home) = (format!("localhost:{port}"), place.path.to_str().unwrap());
+    let place = Place::new();
+    let port = four_free_ports();
+    let listen = format!("localhost:{port}");
+    let home = place.path.to_str().unwrap();
     let mut dev = Running::start(place.quipu(&[
         "dev",
         "--nodes",
@@ -308,7 +312,8 @@ fn broker_stops_when_its_parent_exits() {
 #[test]
 fn peer_port_in_use_is_reported_with_its_flag() {
     let place = Place::new();
-    let (clients, peers) = (format!("{}:9092", place.host), format!("{}:19092", place.host));
+    let clients = format!("{}:9092", place.host);
+    let peers = format!("{}:19092", place.host);
     let _taken = std::net::TcpListener::bind(&peers).unwrap();
     let voters = format!("1@{peers},2@{}:19093", place.host);
     let home = place.path.to_str().unwrap();

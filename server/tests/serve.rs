@@ -290,7 +290,8 @@ fn wrong_settings_prevent_the_start() {
 /// Writes numbered lines to a command until `is_over` is set, and 200 more after that. Returns the
 /// number of lines.
 fn write_lines(mut to: impl Write, is_over: &AtomicBool) -> usize {
-    let (mut lines, mut more) = (0, 200);
+    let mut lines = 0;
+    let mut more = 200;
     while more > 0 {
         more -= usize::from(is_over.load(Ordering::Relaxed));
         writeln!(to, "{lines}").unwrap();
@@ -313,7 +314,8 @@ fn second_broker_without_the_lock_file_harms_no_records() {
         command.spawn().unwrap()
     };
     let mut load = tool(&["produce", "t"]);
-    let (input, is_over) = (load.stdin.take().unwrap(), AtomicBool::new(false));
+    let input = load.stdin.take().unwrap();
+    let is_over = AtomicBool::new(false);
     let (lines, starts) = std::thread::scope(|scope| {
         let writer = scope.spawn(|| write_lines(input, &is_over));
         while tool(&["consume", "t", "-e"]).wait_with_output().unwrap().stdout.is_empty() {}
@@ -369,7 +371,8 @@ fn broker_stops_when_another_owner_takes_its_lock_file() {
 
 #[test]
 fn broker_stops_when_its_directory_is_replaced() {
-    let (place, moved) = (Place::new(), Place::new());
+    let place = Place::new();
+    let moved = Place::new();
     let broker = Running::start(place.serve(&[]));
     std::fs::rename(&place.0, &moved.0).unwrap();
     std::fs::create_dir(&place.0).unwrap();
@@ -384,7 +387,8 @@ fn broker_stops_when_its_directory_is_replaced() {
 
 #[test]
 fn port_in_use_is_found_before_the_directory_is_created() {
-    let (place, other) = (Place::new(), Place::new());
+    let place = Place::new();
+    let other = Place::new();
     let broker = Running::start(place.serve(&[]));
     let missing = Place(other.0.join("data"));
     refused(missing.serve_at(broker.told("listening"), &[]).output().unwrap());

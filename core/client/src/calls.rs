@@ -203,7 +203,8 @@ impl Call {
 
     fn ask(&mut self, net: &mut Net, peer: Peer) {
         let left_ms = self.deadline.since(net.now.mono).as_millis() as i64;
-        let (request, timeout_ms) = (self.request.clone(), net.settings.request_timeout_ms);
+        let request = self.request.clone();
+        let timeout_ms = net.settings.request_timeout_ms;
         let ask = Ask::new(peer, Line::Main, Owner::Call, request, timeout_ms);
         let ask = Ask { patience_ms: left_ms.clamp(1, timeout_ms), ..ask };
         self.asking = Some(net.ask(ask));

@@ -152,7 +152,8 @@ impl Cluster {
         leader: (i32, i32),
         addr: Option<Address>,
     ) {
-        let (broker, epoch) = (BrokerId(leader.0), leader.1);
+        let broker = BrokerId(leader.0);
+        let epoch = leader.1;
         if broker.0 < 0 || epoch < 0 {
             return;
         }

@@ -204,7 +204,8 @@ impl Net {
     fn send(&mut self, conn: ConnId, id: AskId, ask: Ask) {
         let Some(link) = self.links.get_mut(&conn) else { return };
         let State::Ready(versions) = &link.state else { return };
-        let (key, owner) = (ask.request.key(), ask.owner);
+        let key = ask.request.key();
+        let owner = ask.owner;
         let silent = matches!(&ask.request, Request::Produce(p) if p.acks == 0);
         let newest = self.settings.newest_versions.get(&key).copied().unwrap_or(i16::MAX);
         let version = match versions.choose(key, newest_version(&ask.request).min(newest)) {
@@ -256,7 +257,8 @@ impl Net {
 
     fn negotiate(&mut self, conn: ConnId, version: i16) {
         let Some(link) = self.links.get_mut(&conn) else { return };
-        let (id, correlation) = (AskId(self.next_ask), link.take_correlation());
+        let id = AskId(self.next_ask);
+        let correlation = link.take_correlation();
         self.next_ask += 1;
         let request = negotiation();
         match frame::encode(&request, version, correlation, &self.settings.client_id) {

@@ -14,7 +14,8 @@ pub(crate) fn encode(
 ) -> Result<Vec<Bytes>, WireError> {
     let client_id = Some(client_id.to_string());
     let header = RequestHeader { api_key: request.key(), version, correlation_id, client_id };
-    let (mut out, mut chunks) = (Out::new(), Vec::new());
+    let mut out = Out::new();
+    let mut chunks = Vec::new();
     encode_request(&mut out, &header, request)?;
     out.take(&mut chunks);
     Ok(chunks)

@@ -75,7 +75,8 @@ impl Client {
     }
 
     fn command(&mut self, command: Command) {
-        let (net, cluster) = (&mut self.net, &mut self.cluster);
+        let net = &mut self.net;
+        let cluster = &mut self.cluster;
         match command {
             Command::Producer(settings) => {
                 if self.producer.is_idle() {
@@ -133,8 +134,9 @@ impl Client {
     }
 
     fn deliver(&mut self, done: Done) {
-        let (net, cluster, coordinators) =
-            (&mut self.net, &mut self.cluster, &mut self.coordinators);
+        let net = &mut self.net;
+        let cluster = &mut self.cluster;
+        let coordinators = &mut self.coordinators;
         match done.owner {
             Owner::Link => {}
             Owner::Cluster => cluster.answered(net, done),
@@ -152,8 +154,9 @@ impl Client {
     }
 
     fn pump(&mut self) {
-        let (net, cluster, coordinators) =
-            (&mut self.net, &mut self.cluster, &mut self.coordinators);
+        let net = &mut self.net;
+        let cluster = &mut self.cluster;
+        let coordinators = &mut self.coordinators;
         net.forget_wake();
         if let Some(member) = &mut self.member {
             let consumer = &mut self.consumer;

@@ -153,7 +153,8 @@ mod tests {
 
     #[test]
     fn response_with_any_success_is_not_retried() {
-        let (wrong, real) = (ErrorCode::NOT_CONTROLLER, ErrorCode::TOPIC_ALREADY_EXISTS);
+        let wrong = ErrorCode::NOT_CONTROLLER;
+        let real = ErrorCode::TOPIC_ALREADY_EXISTS;
         assert_eq!(misrouted(&created(&[wrong, wrong])), Some(wrong));
         assert_eq!(misrouted(&created(&[wrong, real])), None);
         assert_eq!(misrouted(&created(&[wrong, ErrorCode::NONE])), None);

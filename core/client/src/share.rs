@@ -149,7 +149,8 @@ impl ShareConsumer {
         let forgotten = known
             .difference(&wanted)
             .map(|log| ForgottenTopic { topic_id: log.topic, partitions: vec![log.partition] });
-        let (named, forgotten_topics_data) = (Vec::from_iter(unsent), forgotten.collect());
+        let named = Vec::from_iter(unsent);
+        let forgotten_topics_data = forgotten.collect();
         let topics = named.chunk_by(|a, b| a.0.topic == b.0.topic).map(|same| FetchTopic {
             topic_id: same[0].0.topic,
             partitions: same.iter().map(batched).collect(),
@@ -253,7 +254,8 @@ impl ShareConsumer {
         self.sessions
             .entry(leader)
             .and_modify(|session| session.epoch = session.epoch.checked_add(1).unwrap_or(1));
-        let (mut all, mut has_moved) = (Vec::new(), false);
+        let mut all = Vec::new();
+        let mut has_moved = false;
         for topic in r.responses {
             for part in topic.partitions {
                 self.has_lost_acknowledgements |= part.acknowledge_error_code.is_err();

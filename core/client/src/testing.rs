@@ -145,7 +145,8 @@ impl Bench {
             }
             Request::FindCoordinator(r) => {
                 let Address { host, port } = address(self.coordinator);
-                let (node_id, port) = (self.coordinator, i32::from(port));
+                let node_id = self.coordinator;
+                let port = i32::from(port);
                 let found = Coordinator {
                     key: r.coordinator_keys[0].clone(),
                     node_id,
@@ -198,7 +199,8 @@ impl Bench {
 
     pub(crate) fn answer(&mut self, heard: &Heard, response: impl Into<Response>) {
         let mut out = Out::new();
-        let (id, version) = (heard.header.correlation_id, heard.header.version);
+        let id = heard.header.correlation_id;
+        let version = heard.header.version;
         encode_response(&mut out, id, version, &response.into())
             .expect("the test's answer can be written");
         let frame = out.take_joined().slice(4..);

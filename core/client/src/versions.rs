@@ -28,7 +28,8 @@ impl Versions {
         };
         let chosen = high.min(*ours.end()).min(cap);
         if chosen < low.max(*ours.start()) {
-            let (first, last) = (ours.start(), *ours.end().min(&cap));
+            let first = ours.start();
+            let last = *ours.end().min(&cap);
             return Err(format!(
                 "the broker offers {key} in versions {low}-{high}, this client speaks \
                  {first}-{last}"

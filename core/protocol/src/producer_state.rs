@@ -282,7 +282,8 @@ impl ProducerTable {
     }
 
     fn newest_of(&self, id: ProducerId) -> Newest {
-        let (batch, marker) = (self.newest_batch(id), self.transactions.last_marker_of(id));
+        let batch = self.newest_batch(id);
+        let marker = self.transactions.last_marker_of(id);
         let marked = marker.map_or(-1, |marker| marker.producer_epoch);
         let written = batch.filter(|batch| batch.epoch >= marked);
         let after =

@@ -279,10 +279,8 @@ fn named(api: &Api) -> Option<Vec<String>> {
 fn altered(kind: i8, (name, value): (&str, Option<&str>), op: AlterOp) -> String {
     let is_secret =
         kind != TOPIC && kind != GROUP && broker_def(name).is_none_or(|def| def.is_sensitive());
-    let (name, value) = (
-        quoted(name),
-        if is_secret { "[hidden]".to_owned() } else { quoted(value.unwrap_or_default()) },
-    );
+    let name = quoted(name);
+    let value = if is_secret { "[hidden]".to_owned() } else { quoted(value.unwrap_or_default()) };
     match op {
         AlterOp::Set => format!("{name}={value}"),
         AlterOp::Delete => format!("{name} deleted"),

@@ -72,7 +72,8 @@ mod tests {
 
     #[test]
     fn repeated_line_is_limited_and_other_lines_are_not() {
-        let (mut lines, mut out) = (Lines::default(), vec![warn("of an earlier step")]);
+        let mut lines = Lines::default();
+        let mut out = vec![warn("of an earlier step")];
         let mut said_at = |second: u64, line: &str| {
             let first = out.len();
             out.push(warn(line));

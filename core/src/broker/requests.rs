@@ -164,7 +164,9 @@ impl Broker {
         (to, from, dialect): (Caller, &Arc<Client>, Dialect),
         api: Api,
     ) {
-        let (cluster, logs, waiting) = (&mut self.cluster, &mut self.logs, &mut self.waiting);
+        let cluster = &mut self.cluster;
+        let logs = &mut self.logs;
+        let waiting = &mut self.waiting;
         let groups = &self.coordinators.groups;
         match api {
             Api::Fetch(r) => waiting.fetch(cluster, logs, turn, to, (from, dialect), r),

@@ -477,7 +477,8 @@ fn goes_on_from(found: &RecoveredLog, at: Offset, epoch: LeaderEpoch) -> bool {
 /// covers the leader epoch of a batch, so damage to it is only detected here.
 fn from_the_future(found: &RecoveredLog, epoch: LeaderEpoch) -> Option<String> {
     let newest = found.epochs.last().filter(|newest| newest.epoch > epoch)?;
-    let (start, newest) = (newest.start, newest.epoch);
+    let start = newest.start;
+    let newest = newest.epoch;
     Some(format!(
         "the batch at offset {start} has leader epoch {newest}, but its leader is in epoch {epoch}"
     ))

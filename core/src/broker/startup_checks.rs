@@ -52,7 +52,8 @@ impl Cluster {
         let list = self.committed_voters();
         let list: Vec<String> =
             list.iter().map(|(id, address)| format!("{id}@{address}")).collect();
-        let (id, list) = (self.me, list.join(","));
+        let id = self.me;
+        let list = list.join(",");
         let what = match self.is_alone() {
             true => "--voters is not set".to_string(),
             false => {

@@ -100,7 +100,8 @@ impl Clocks {
     /// Compares the clock of a broker with the median. Returns `None` if the broker has not
     /// reported its clock, or nothing was compared yet.
     pub fn judge(&self, broker: BrokerId, most_ms: i64) -> Option<ClockVerdict> {
-        let (median, report) = (self.median?, self.reports.get(&broker)?);
+        let median = self.median?;
+        let report = self.reports.get(&broker)?;
         let ahead_ms = report.ahead_of(median.clock);
         Some(match median.is_agreed {
             false => ClockVerdict::Unknown,

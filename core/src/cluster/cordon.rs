@@ -75,7 +75,8 @@ mod tests {
     const CORDONED: BrokerId = BrokerId(3);
 
     fn set_cordon(value: Option<&str>) -> Fact {
-        let (of, name) = (ConfigOwner::Broker(CORDONED), CORDONED_LOG_DIRS.into());
+        let of = ConfigOwner::Broker(CORDONED);
+        let name = CORDONED_LOG_DIRS.into();
         Fact::ConfigSet { of, name, value: value.map(str::to_string) }
     }
 

@@ -267,7 +267,8 @@ mod tests {
 
     #[test]
     fn newer_facts_keep_their_encoding() {
-        let (broker, incarnation) = (BrokerId(1), 5);
+        let broker = BrokerId(1);
+        let incarnation = 5;
         let facts = [
             Fact::BrokerFenced { broker, incarnation },
             Fact::BrokerUnfenced { broker, incarnation },

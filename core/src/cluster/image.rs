@@ -78,7 +78,9 @@ impl MetadataImage {
             }
             Fact::TopicCreated { id, name, replicas, configs } => {
                 let partitions = self.new_partitions(replicas);
-                let (id, name, configs) = (*id, name.clone(), configs.clone());
+                let id = *id;
+                let name = name.clone();
+                let configs = configs.clone();
                 self.topic_created(Topic { id, name, partitions, configs });
             }
             Fact::PartitionsAdded { id, replicas } => {
@@ -445,7 +447,8 @@ mod tests {
 
     #[test]
     fn directory_without_newest_mark_is_an_older_copy() {
-        let (broker, directory) = (BrokerId(1), [1; 16]);
+        let broker = BrokerId(1);
+        let directory = [1; 16];
         let registered = |incarnation| Fact::BrokerRegistered {
             broker,
             incarnation,

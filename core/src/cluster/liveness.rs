@@ -407,7 +407,8 @@ mod tests {
 
     #[test]
     fn ordered_expiries_give_the_same_brokers_as_a_scan() {
-        let (mut image, mut now) = (image(&(1..=20).map(|id| (id, 1)).collect::<Vec<_>>()), at(0));
+        let mut image = image(&(1..=20).map(|id| (id, 1)).collect::<Vec<_>>());
+        let mut now = at(0);
         let mut liveness = Liveness::new(BrokerId(21), &image, 9000, now);
         let mut seen = 0;
         for step in 0..5000u64 {

@@ -64,7 +64,8 @@ fn racks(brokers: &BTreeMap<BrokerId, Registration>) -> Vec<Rack> {
 fn one(racks: &[Rack], partition: usize, factor: usize, seed: u64) -> Vec<BrokerId> {
     let awake = racks.iter().filter(|rack| !rack.unfenced.is_empty()).count();
     let unfenced: usize = racks.iter().map(|rack| rack.unfenced.len()).sum();
-    let (round, turn) = (partition / unfenced, partition % unfenced);
+    let round = partition / unfenced;
+    let turn = partition % unfenced;
     let mut draw = SeededRandom { seed: mix(seed ^ mix(round as u64)), count: 0 };
     let mut racks = racks.to_vec();
     if round > 0 {

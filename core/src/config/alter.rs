@@ -259,7 +259,8 @@ mod tests {
 
     #[test]
     fn unknown_broker_configs_are_kept_up_to_a_limit() {
-        let (broker, mut dynamic) = (BrokerConfig::default(), TopicOverrides::new());
+        let broker = BrokerConfig::default();
+        let mut dynamic = TopicOverrides::new();
         for i in 0..MOST_UNKNOWN {
             alter_broker(&broker, &mut dynamic, &format!("my.{i}"), AlterOp::Set, Some("1"))
                 .unwrap();

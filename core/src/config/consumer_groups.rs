@@ -69,10 +69,8 @@ impl ConsumerConfig {
                 .trim_end_matches("Assignor")
                 .to_lowercase()
         };
-        let (assignors, policy) = (
-            s.text("group.consumer.assignors"),
-            s.text("group.consumer.migration.policy").to_lowercase(),
-        );
+        let assignors = s.text("group.consumer.assignors");
+        let policy = s.text("group.consumer.migration.policy").to_lowercase();
         ConsumerConfig {
             defs: group_defs(s),
             max_size: Protocol::ALL.map(|of| {

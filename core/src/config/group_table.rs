@@ -137,7 +137,8 @@ fn duration_ms(text: &str) -> Option<i64> {
         .strip_prefix('P')
         .filter(|rest| (2..64).contains(&rest.len()) && !rest.ends_with('T'))?;
     let (date, time) = text.split_once('T').unwrap_or((text, ""));
-    let (mut parts, mut seconds) = ([date, time], 0.0);
+    let mut parts = [date, time];
+    let mut seconds = 0.0;
     for (at, letter, unit) in [(0, 'D', 86_400.0), (1, 'H', 3_600.0), (1, 'M', 60.0), (1, 'S', 1.0)]
     {
         if let Some((number, rest)) = parts[at].split_once(letter) {

@@ -83,7 +83,8 @@ pub(super) fn check(peers: Peers<'_>) -> Vec<String> {
 /// place.
 fn check_own(peers: Peers<'_>) -> Result<(), String> {
     let id = peers.node;
-    let (is_alone, is_voter) = (peers.voters.is_empty(), peers.voters.contains_key(&id));
+    let is_alone = peers.voters.is_empty();
+    let is_voter = peers.voters.contains_key(&id);
     match given(peers.settings, ADVERTISED) {
         Some(_) if is_voter => Err(format!(
             "quipu.peer.advertised (--peer-advertise) is for a broker that is not among the \

@@ -179,7 +179,8 @@ fn accepted(
     layer: &BTreeMap<String, String>,
     wrong: &mut Vec<String>,
 ) -> BTreeMap<&'static str, String> {
-    let (mut out, mut unknown) = (BTreeMap::new(), Vec::new());
+    let mut out = BTreeMap::new();
+    let mut unknown = Vec::new();
     for (name, value) in layer.iter().filter(|(name, _)| split_store_config(name).is_none()) {
         if broker_def(name).is_none() {
             unknown.push(quoted(name));

@@ -31,7 +31,8 @@ impl Unchecked {
             topics: Vec::with_capacity(produce.topic_data.len()),
         };
         let topics = produce.topic_data.into_iter();
-        let (zstd_allowed, by_id) = (dialect.produce_zstd, dialect.produce_topic_ids);
+        let zstd_allowed = dialect.produce_zstd;
+        let by_id = dialect.produce_topic_ids;
         Unchecked { topics, partitions: Vec::new().into_iter(), checked, zstd_allowed, by_id }
     }
 

@@ -215,7 +215,8 @@ mod tests {
     #[test]
     fn a_topics_rules_are_found_by_name_and_from_produce_13_on_by_id() {
         let compacted = TopicRules { compacted: true, ..TopicRules::default() };
-        let (mut by_name, mut by_id) = (Rules::default(), Rules::default());
+        let mut by_name = Rules::default();
+        let mut by_id = Rules::default();
         by_name.topics.insert("t".to_owned(), compacted.clone());
         by_id.by_id.insert(ID, compacted);
         let refused = Err(ErrorCode::INVALID_RECORD.0);

@@ -31,7 +31,8 @@ pub(crate) fn refusal(request: &Request, error: ErrorCode) -> Response {
 
 /// Returns the error response to the heartbeat of a consumer, share or streams group.
 pub(super) fn heartbeat_refused(key: ApiKey, code: ErrorCode, why: &str) -> Response {
-    let (mut response, error) = (Response::empty(key), (code, Some(why.to_owned())));
+    let mut response = Response::empty(key);
+    let error = (code, Some(why.to_owned()));
     match &mut response {
         Response::ConsumerGroupHeartbeat(r) => (r.error_code, r.error_message) = error,
         Response::ShareGroupHeartbeat(r) => (r.error_code, r.error_message) = error,

@@ -54,7 +54,8 @@ impl Groups {
         topics: &dyn GroupTopics,
         out: &mut Decision,
     ) -> Response {
-        let (id, key) = (Id::from(group_of(&request)), request.key());
+        let id = Id::from(group_of(&request));
+        let key = request.key();
         let (groups, mut turn) = self.turn(shard, now, out);
         let is_full = groups.len() >= turn.config.max_groups_per_shard && !groups.contains_key(&id);
         let group = groups.entry(id.clone()).or_insert_with(|| Group::new(id.clone()));
@@ -91,7 +92,8 @@ impl Groups {
         request: Request,
         topics: &dyn GroupTopics,
     ) -> Answer {
-        let (mut after, mut response) = (Vec::new(), Response::empty(request.key()));
+        let mut after = Vec::new();
+        let mut response = Response::empty(request.key());
         let mut find = |id: &str, protocol| {
             let group = self.look_up(id, &mut after)?.groups.get(id).map(|group| &group.consumer);
             group.filter(|group| group.protocol() == protocol).ok_or(ErrorCode::GROUP_ID_NOT_FOUND)

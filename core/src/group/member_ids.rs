@@ -30,7 +30,11 @@ impl MemberIds {
         let low = mix(self.seed.wrapping_add(self.given));
         let high = mix(self.seed ^ mix(self.given ^ mix(now.0)));
         let hex = format!("{high:016x}{low:016x}");
-        let (a, b, c, d, e) = (&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]);
+        let a = &hex[..8];
+        let b = &hex[8..12];
+        let c = &hex[12..16];
+        let d = &hex[16..20];
+        let e = &hex[20..];
         format!("{}-{a}-{b}-{c}-{d}-{e}", cut(prefix))
     }
 }

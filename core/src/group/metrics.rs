@@ -31,7 +31,8 @@ impl Groups {
     pub fn offsets_page(&self, cursor: &mut GroupCursor, most: usize) -> Vec<GroupOffsets> {
         let from =
             std::mem::replace(cursor, GroupCursor { shard: i32::MAX, ..GroupCursor::default() });
-        let (mut page, mut room) = (Vec::new(), most.max(1));
+        let mut page = Vec::new();
+        let mut room = most.max(1);
         for shard in self.shards.led().filter(|shard| *shard >= from.shard) {
             let state = self.shards.state(shard);
             let first = if shard == from.shard { from.group.as_str() } else { "" };

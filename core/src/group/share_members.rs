@@ -45,8 +45,8 @@ fn as_consumer(
         );
         return Err((ErrorCode::INVALID_REQUEST, why));
     }
-    let (rebalance_timeout_ms, topic_partitions) =
-        (if subscribed_topic_names.is_some() { 0 } else { -1 }, Some(Vec::new()));
+    let rebalance_timeout_ms = if subscribed_topic_names.is_some() { 0 } else { -1 };
+    let topic_partitions = Some(Vec::new());
     Ok(ConsumerGroupHeartbeatRequest {
         member_id,
         member_epoch,
@@ -131,7 +131,8 @@ impl Groups {
         now: Now,
         id: &str,
     ) -> Result<Decision, ErrorCode> {
-        let (shard, mut out) = (self.check(id)?, Decision::default());
+        let shard = self.check(id)?;
+        let mut out = Decision::default();
         if self.has(id) {
             return self.check_empty_share_group(id).map(|()| out);
         }

@@ -57,7 +57,8 @@ impl Group {
     fn fence(&mut self, turn: &mut Turn<'_>, old: &Id) {
         turn.alarms.cancel(&Alarm::Session { group: self.id.clone(), member: old.clone() });
         let member = self.roster.members.get_mut(old).expect("a static member's id names a member");
-        let (joining, syncing) = (member.joining.take(), member.syncing.take());
+        let joining = member.joining.take();
+        let syncing = member.syncing.take();
         if let Some(parked) = joining {
             let answer = join_refused(old, ErrorCode::FENCED_INSTANCE_ID);
             turn.release(parked, answer);

@@ -40,7 +40,10 @@ impl Log {
         // The segment after the end must have begun on disk: a truncation then never restores the
         // one before it.
         let settled = self.stable().min(Offset(self.flushed.0 - 1));
-        let (mut clean, mut dirty, mut below, mut oldest) = (0, 0, from, None);
+        let mut clean = 0;
+        let mut dirty = 0;
+        let mut below = from;
+        let mut oldest = None;
         for (span, end) in self.segments.closed().take_while(|(_, end)| *end <= settled) {
             if end <= from {
                 clean += span.bytes;
@@ -184,17 +187,15 @@ mod tests {
             log.flushed_to(Offset(8));
             log.raise_high(Offset(8));
             log.raise_start(Offset(start));
-            let (before, each) = (
-                log.segments().bytes(),
-                log.segments().bytes()
-                    / if start < 2 {
-                        4
-                    } else if start < 4 {
-                        3
-                    } else {
-                        2
-                    },
-            );
+            let before = log.segments().bytes();
+            let each = log.segments().bytes()
+                / if start < 2 {
+                    4
+                } else if start < 4 {
+                    3
+                } else {
+                    2
+                };
             log.replaced(&new, &mut space);
             let gone = if start < 2 {
                 2 * each

@@ -145,7 +145,8 @@ mod tests {
     #[test]
     fn an_older_epoch_ends_at_the_log_end_while_the_current_one_has_written_nothing() {
         let e = epochs(&[(1, 0), (3, 10)]);
-        let (current, end) = (LeaderEpoch(5), Offset(20));
+        let current = LeaderEpoch(5);
+        let end = Offset(20);
         assert_eq!(e.end_of(LeaderEpoch(3), current, end), Some((LeaderEpoch(3), end)));
         assert_eq!(
             e.end_of(LeaderEpoch(4), current, end),

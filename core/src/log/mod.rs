@@ -193,7 +193,8 @@ impl Log {
         context: &AppendContext,
         space: &mut TailSpace,
     ) -> Appended {
-        let (base, header) = (self.end, *batch.header());
+        let base = self.end;
+        let header = *batch.header();
         let roll =
             self.segments.append(base, (&header, batch.size() as u64), context.shape, context.at);
         // After all records were deleted, the active segment remained. If this append has rolled a
@@ -265,7 +266,8 @@ impl Log {
     pub fn restart(&mut self, at: Offset, epoch: Option<LeaderEpoch>, space: &mut TailSpace) {
         self.tail.clear(at, space);
         // After a crash, the disk has either the old log or the new one.
-        let (cuts, kept_start) = (self.cuts + 1, self.kept_start.min(at));
+        let cuts = self.cuts + 1;
+        let kept_start = self.kept_start.min(at);
         *self = Log { cuts, kept_start, ..Log::begun_at(self.id, at) };
         if let Some(epoch) = epoch {
             self.epochs.assign(epoch, at);
@@ -427,8 +429,11 @@ impl Log {
     }
 
     fn assert_marks(&self) {
-        let (start, stable, high, flushed, end) =
-            (self.start, self.stable(), self.high, self.flushed, self.end);
+        let start = self.start;
+        let stable = self.stable();
+        let high = self.high;
+        let flushed = self.flushed;
+        let end = self.end;
         assert!(
             start <= stable && stable <= high && high <= end && flushed <= end,
             "{:?}: start {start}, stable {stable}, high {high}, flushed {flushed}, end {end}",

@@ -73,7 +73,8 @@ impl World {
                 self.written.retain(|batch| batch.base_offset < to);
             }
             Event::Delete(part) => {
-                let (start, high) = (self.log.start(), self.log.high());
+                let start = self.log.start();
+                let high = self.log.high();
                 self.log.raise_start(start + (high - start) * part / 100);
             }
         }
@@ -130,7 +131,8 @@ impl World {
     }
 
     fn check(&self) {
-        let (start, end) = (self.log.start(), self.log.end());
+        let start = self.log.start();
+        let end = self.log.end();
         let before =
             std::iter::once(Offset(0)).chain(self.written.iter().map(BatchHeader::next_offset));
         let epochs: Vec<(Offset, LeaderEpoch)> = before

@@ -107,7 +107,8 @@ impl Segments {
         now: Timestamp,
     ) -> bool {
         let roll = self.is_full(batch, size, shape, now);
-        let (active, must_roll) = (*self.active(), self.must_roll);
+        let active = *self.active();
+        let must_roll = self.must_roll;
         self.unflushed.push_back(Before { batch: batch.base_offset, end, active, must_roll });
         self.must_roll = false;
         if roll {

@@ -134,7 +134,8 @@ impl Tail {
     /// Adds a batch that already has its offsets and epoch.
     pub fn push(&mut self, log: LogId, batch: &Batch, space: &mut TailSpace) {
         let header = batch.header();
-        let (prefix, rest) = (batch.prefix(), batch.rest());
+        let prefix = batch.prefix();
+        let rest = batch.rest();
         let (head, shared) = if keeps_its_frame(batch) {
             (Bytes::copy_from_slice(&prefix), Some(batch.clone()))
         } else {
@@ -142,7 +143,8 @@ impl Tail {
         };
         let pinned = if shared.is_some() { rest.len() } else { 0 };
         let (at, frame) = space.keep(log, header.base_offset, head.len(), pinned);
-        let (base, next) = (header.base_offset, header.next_offset());
+        let base = header.base_offset;
+        let next = header.next_offset();
         self.batches.push_back(Kept { base, next, head, shared, at, frame });
     }
 
@@ -164,8 +166,10 @@ impl Tail {
 
     fn fitting(&self, range: &LogRange) -> impl Iterator<Item = &Kept> {
         let first = self.batches.partition_point(|b| b.next <= range.from);
-        let (below, most, mut forced, mut size) =
-            (range.below, range.max_bytes, range.at_least_one, 0);
+        let below = range.below;
+        let most = range.max_bytes;
+        let mut forced = range.at_least_one;
+        let mut size = 0;
         self.batches.range(first..).take_while(move |kept| {
             size += kept.size();
             let whatever_its_size = std::mem::take(&mut forced);

@@ -78,7 +78,8 @@ mod tests {
     fn a_frame_counts_whole_and_once_until_its_last_batch_is_gone() {
         let mut pins = Pins::default();
         pins.arrive(Some(1_000));
-        let (a, b) = (pins.pin(100), pins.pin(200));
+        let a = pins.pin(100);
+        let b = pins.pin(200);
         assert_eq!((a, pins.bytes()), (b, 1_000));
         pins.arrive(Some(50));
         let c = pins.pin(70);
@@ -93,7 +94,8 @@ mod tests {
     fn batches_with_memory_of_their_own_count_each() {
         let mut pins = Pins::default();
         pins.arrive(None);
-        let (a, b) = (pins.pin(100), pins.pin(200));
+        let a = pins.pin(100);
+        let b = pins.pin(200);
         assert_eq!(pins.bytes(), 300);
         pins.unpin(a);
         assert_eq!(pins.bytes(), 200);

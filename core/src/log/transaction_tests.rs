@@ -54,7 +54,8 @@ struct Replayed {
 fn replay(batches: &[Batch]) -> Replayed {
     let mut out = Replayed::default();
     for batch in batches {
-        let (id, at) = (batch.header().producer_id.0, batch.header().base_offset);
+        let id = batch.header().producer_id.0;
+        let at = batch.header().base_offset;
         match Marker::read(batch) {
             Some(marker) => {
                 let Some(first) = out.open.remove(&id) else { continue };
@@ -88,7 +89,8 @@ impl World {
                 self.append(builder.build());
             }
             Event::End { producer, outcome } => {
-                let (producer_id, ends) = (ProducerId(producer), None);
+                let producer_id = ProducerId(producer);
+                let ends = None;
                 let marker =
                     Marker { producer_id, producer_epoch: 0, coordinator_epoch: 1, outcome, ends };
                 self.append(self.log.marker(marker, NOW));
@@ -104,7 +106,8 @@ impl World {
                 self.batches.retain(|batch| batch.header().base_offset < to);
             }
             Event::Delete(part) => {
-                let (start, high) = (self.log.start(), self.log.high());
+                let start = self.log.start();
+                let high = self.log.high();
                 self.log.raise_start(start + (high - start) * part / 100);
                 self.log.trim_tail(&mut self.space);
             }
@@ -123,7 +126,8 @@ impl World {
     /// Returns the end of a batch, `part` percent of the way from the high watermark to the log end
     /// offset.
     fn boundary(&self, part: i64) -> Offset {
-        let (high, end) = (self.log.high(), self.log.end());
+        let high = self.log.high();
+        let end = self.log.end();
         let wanted = high + (end - high) * part / 100;
         let ends = self.batches.iter().map(|batch| batch.header().next_offset());
         ends.filter(|end| *end >= high).find(|end| *end >= wanted).unwrap_or(high)

@@ -189,7 +189,8 @@ fn batches(mut bytes: Bytes) -> Result<Vec<Batch>, String> {
 
 /// Checks the offsets of a batch, which its CRC does not cover.
 fn check_place(header: &BatchHeader) -> Result<(), String> {
-    let (base, delta) = (header.base_offset.0, header.last_offset_delta);
+    let base = header.base_offset.0;
+    let delta = header.last_offset_delta;
     let place_is_sane = base >= 0 && delta >= 0 && base.checked_add(i64::from(delta) + 1).is_some();
     if !place_is_sane || header.count < 0 {
         return Err(format!(

@@ -160,7 +160,8 @@ impl Me {
 /// # Errors
 /// The reason for the refusal, for people on both sides, with the setting to check.
 pub fn judge(hello: &Hello, me: &Me, expected: &BTreeSet<BrokerId>) -> Result<(), String> {
-    let (from, id) = (hello.from, me.id);
+    let from = hello.from;
+    let id = me.id;
     if !READS.contains(&hello.protocol) {
         return Err(other_version(hello.protocol));
     }

@@ -29,7 +29,8 @@ impl Quorum {
     /// risen.
     pub(super) fn follow_on(&mut self, now: Instant, log: &Log, out: &mut Vec<Output>) {
         let QuorumRole::Following(following) = &self.role else { return };
-        let (leader, flushed) = (following.leader, log.flushed());
+        let leader = following.leader;
+        let flushed = log.flushed();
         let waits = following.under_way.is_some_and(|(_, again)| now < again);
         let news = following.agrees && flushed > following.told;
         let stores = following.gathering.as_ref().is_some_and(Gathering::is_whole);
@@ -179,7 +180,8 @@ impl Quorum {
             Err((epoch, end)) => return self.following(|f| f.older = Some(Tip { epoch, end })),
         };
         if to < log.high() {
-            let (epoch, high) = (self.election.epoch, log.high());
+            let epoch = self.election.epoch;
+            let high = log.high();
             return out.push(Output::Fatal(Conflict::CommittedDiffers { epoch, from: to, high }));
         }
         out.push(Output::Cut(to));

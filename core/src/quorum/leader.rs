@@ -100,7 +100,8 @@ impl Quorum {
             parked: Some(ParkedFetch { correlation, until: parks }),
         };
         leading.progress.insert(from, progress);
-        let (voters, me) = (self.voters.ids(), self.config.me.id);
+        let voters = self.voters.ids();
+        let me = self.config.me.id;
         leading.progress.retain(|id, p| {
             *id != me && (voters.contains(id) || now.since(p.fetched) <= OBSERVER_SESSION)
         });
@@ -119,7 +120,9 @@ impl Quorum {
     /// Commits what a majority has flushed, and answers the parked fetches that have news or time
     /// out.
     pub(super) fn lead_on(&mut self, now: Instant, log: &Log, out: &mut Vec<Output>) {
-        let (me, epoch, kept) = (self.config.me, self.election.epoch, self.is_kept());
+        let me = self.config.me;
+        let epoch = self.election.epoch;
+        let kept = self.is_kept();
         let voters = &self.voters;
         let QuorumRole::Leading(leading) = &mut self.role else { return };
         let flushed = |id: BrokerId| {
@@ -148,7 +151,9 @@ impl Quorum {
                 log.has_for_replica(progress.end) || progress.told.is_none_or(|told| told < high);
             if has_news || parked.until <= now {
                 (progress.parked, progress.told) = (None, Some(high));
-                let (to, correlation, from) = (*id, parked.correlation, progress.end);
+                let to = *id;
+                let correlation = parked.correlation;
+                let from = progress.end;
                 out.push(Output::Serve(ServingRecords { to, correlation, epoch, from, high }));
             }
         }

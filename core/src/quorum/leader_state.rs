@@ -50,7 +50,9 @@ impl NodeProgress {
         now: Instant,
         caught_up: Option<Instant>,
     ) -> NodeProgress {
-        let (end, flushed, fetched) = (Offset(0), Offset(0), now);
+        let end = Offset(0);
+        let flushed = Offset(0);
+        let fetched = now;
         // Its next fetch does not prove that it had all records that exist now.
         let leader_end = Offset(i64::MAX);
         NodeProgress {

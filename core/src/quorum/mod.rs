@@ -370,7 +370,8 @@ impl Quorum {
 
     /// Returns until when this node waits for a leader before it stands for election.
     fn patience(&self, now: Instant) -> Instant {
-        let (me, epoch) = (self.config.me.id, self.election.epoch);
+        let me = self.config.me.id;
+        let epoch = self.election.epoch;
         now + jitter::within(self.config.times.election, self.config.seed, me, epoch, self.attempts)
     }
 }

@@ -67,7 +67,9 @@ impl Quorum {
     fn falls_behind(&mut self, of: Tip, log: &Log, out: &mut Vec<Output>) {
         self.following(|f| f.gathering = None);
         if of.end < log.high() {
-            let (epoch, end, high) = (self.election.epoch, of.end, log.high());
+            let epoch = self.election.epoch;
+            let end = of.end;
+            let high = log.high();
             return out.push(Output::Fatal(Conflict::SnapshotTooOld { epoch, end, high }));
         }
         if of.end == log.high() && of.end < log.end() {
@@ -124,7 +126,9 @@ impl Quorum {
         // Nothing of this epoch is sent before the election state is durable. A node without an
         // answer retries.
         if kept {
-            let (to, of, from) = (from, wanted.of, wanted.from);
+            let to = from;
+            let of = wanted.of;
+            let from = wanted.from;
             out.push(Output::ServePiece(ServingPiece { to, correlation, epoch, of, from }));
         }
     }

@@ -104,7 +104,8 @@ impl Quorum {
             self.elect(ElectionState { voted: Some(vote.candidate), ..self.election }, out);
             self.role = self.unattached(now);
         }
-        let (by, leader) = (self.config.me, self.election.leader);
+        let by = self.config.me;
+        let leader = self.election.leader;
         self.reply(from, correlation, QuorumAnswer::Vote { by, granted, leader }, out);
     }
 

@@ -143,7 +143,8 @@ impl Serving {
         session.window.end_pause();
         session.wake(now);
 
-        let (mut partitions, mut used) = (Vec::new(), 0);
+        let mut partitions = Vec::new();
+        let mut used = 0;
         let left = if session.has_behind() { most / LEFT_TO_CATCH_UP } else { 0 };
         for (in_sync, most) in [(true, most - left), (false, most)] {
             while used < most

@@ -88,7 +88,8 @@ impl Following {
     /// Returns how far the log is flushed, if the leader does not know yet. Returns `None` until
     /// the leader has confirmed that the logs agree.
     pub fn flushed(&mut self, log: &Log) -> Option<OnDisk> {
-        let (flushed, start) = (log.flushed(), log.kept_start());
+        let flushed = log.flushed();
+        let start = log.kept_start();
         let news = self.reconciled && (flushed > self.told.0 || start > self.told.1);
         if news {
             self.told = (flushed, start);

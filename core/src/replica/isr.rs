@@ -58,7 +58,8 @@ pub(super) struct Isr {
 
 impl Isr {
     pub(super) fn new(committed: BTreeSet<BrokerId>, partition_epoch: i32) -> Isr {
-        let (doubtful, not_before) = (BTreeSet::new(), Instant(0));
+        let doubtful = BTreeSet::new();
+        let not_before = Instant(0);
         Isr { committed, partition_epoch, doubtful, in_flight: None, not_before }
     }
 

@@ -52,7 +52,8 @@ impl<'a> Access<'a> {
             return true;
         }
 
-        let (mut has_acls, mut is_allowed) = (false, false);
+        let mut has_acls = false;
+        let mut is_allowed = false;
         for entries in self.acls.of(resource, name) {
             has_acls = true;
             let own = self.principals().filter_map(|principal| entries.get(principal)).flatten();

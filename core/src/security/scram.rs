@@ -85,7 +85,8 @@ impl Scram {
 
     /// Returns the salted password. This takes milliseconds.
     pub fn salted(self, password: &str, salt: &[u8], iterations: i32) -> Vec<u8> {
-        let (password, rounds) = (password.as_bytes(), iterations.unsigned_abs());
+        let password = password.as_bytes();
+        let rounds = iterations.unsigned_abs();
         match self {
             Scram::Sha256 => {
                 pbkdf2::pbkdf2_hmac_array::<Sha256, 32>(password, salt, rounds).to_vec()

@@ -114,7 +114,9 @@ impl ShareCoordinator {
         group: &str,
         question: Question,
     ) -> (Decision, Verdict) {
-        let (mut out, mut changes, none) = (Decision::default(), Changes::new(), Snapshots::new());
+        let mut out = Decision::default();
+        let mut changes = Changes::new();
+        let none = Snapshots::new();
         let Ok(shard) = self.0.check(group) else { return (out, Verdict::Unavailable) };
         let own = self.0.state(shard).groups.get(group).unwrap_or(&none);
         let Some(verdict) = context.decide(own, question, &mut changes) else {

@@ -60,8 +60,8 @@ impl InFlight {
     pub(crate) fn new(progress: &Progress, log_end: i64) -> InFlight {
         let free =
             |s: &Span| (s.from, Run { below: s.below, deliveries: s.deliveries, lock: Lock::Free });
-        let (runs, open) =
-            (progress.open.iter().map(free).collect(), progress.end - progress.finished());
+        let runs = progress.open.iter().map(free).collect();
+        let open = progress.end - progress.finished();
         let mut all = InFlight {
             runs,
             open,
@@ -133,7 +133,8 @@ impl InFlight {
             (self.end, self.open) = (self.end + more, self.open + more);
         }
         self.split(offsets.start);
-        let (mut at, mut taken) = (offsets.start, 0);
+        let mut at = offsets.start;
+        let mut taken = 0;
         while taken < most
             && let Some((&from, run)) =
                 self.runs.range(at..offsets.end).find(|(_, run)| run.lock == Lock::Free)

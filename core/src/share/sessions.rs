@@ -76,7 +76,8 @@ impl Sessions {
                 *self.by_member.entry(name.clone()).or_insert(SessionId(self.last))
             }
         };
-        let ((group, member), (partitions, locked, request)) = (name, Default::default());
+        let (group, member) = name;
+        let (partitions, locked, request) = Default::default();
         let session = self.by_id.entry(id).or_insert(Session {
             group,
             member,

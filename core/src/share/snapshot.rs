@@ -100,14 +100,21 @@ fn write(
 /// Returns the group, the partition and the snapshot of a fact.
 pub(super) fn read(fact: &Fact) -> Result<(String, LogId, Option<Snapshot>), Unreadable> {
     let (mut key, _) = Reader::value(&fact.key, 0, i16::MAX)?;
-    let (group, log) = (key.string()?, LogId { topic: key.topic_id()?, partition: key.i32()? });
+    let group = key.string()?;
+    let log = LogId { topic: key.topic_id()?, partition: key.i32()? };
     let Some(value) = &fact.value else { return Ok((group, log, None)) };
     let (mut r, _) = Reader::value(value, 0, 0)?;
-    let (version, state_epoch, leader_epoch) = (r.i32()?, r.i32()?, r.i32()?);
-    let (mut progress, _created, _written) = (Progress::at(r.i64()?), r.i64()?, r.i64()?);
+    let version = r.i32()?;
+    let state_epoch = r.i32()?;
+    let leader_epoch = r.i32()?;
+    let mut progress = Progress::at(r.i64()?);
+    let _created = r.i64()?;
+    let _written = r.i64()?;
     for _ in 0..r.count()? {
-        let (from, below, state, deliveries) =
-            (r.i64()?, r.i64()?.saturating_add(1), r.i8()?, r.i16()?);
+        let from = r.i64()?;
+        let below = r.i64()?.saturating_add(1);
+        let state = r.i8()?;
+        let deliveries = r.i16()?;
         if from < 0 || from != progress.end || below <= from {
             return Err(Unreadable::Malformed);
         }

@@ -30,7 +30,8 @@ fn step(
     rules: &ShareRules,
     (deed, by, at, types): (u8, u64, usize, Vec<i8>),
 ) {
-    let (by, length) = (SessionId(by), types.len());
+    let by = SessionId(by);
+    let length = types.len();
     let is_own = |record: &Option<(i16, _)>| record.is_some_and(|(_, holder)| holder == Some(by));
     let released = |record: Option<(i16, _)>| {
         record.filter(|(count, _)| *count < rules.delivery_limit).map(|(count, _)| (count, None))
@@ -126,7 +127,8 @@ fn malformed_acknowledgements_are_refused() {
 
 #[test]
 fn sessions_and_their_partitions_are_bounded() {
-    let (mut all, full) = (Sessions::default(), Some(ErrorCode::SHARE_SESSION_LIMIT_REACHED));
+    let mut all = Sessions::default();
+    let full = Some(ErrorCode::SHARE_SESSION_LIMIT_REACHED);
     for _ in 0..2 {
         let id = all.take_up(ConnId(1), ("g", "a"), 0, 1).unwrap();
         assert_eq!(all.take_up(ConnId(1), ("g", "b"), 0, 1).err(), full);

@@ -20,8 +20,9 @@ const ENTRY_BYTES: usize = 34;
 pub(crate) fn encode(entries: &[AbortedTransaction]) -> Bytes {
     let mut out = Vec::with_capacity(entries.len() * ENTRY_BYTES);
     for entry in entries {
-        let (first, last, stable) =
-            (entry.first_offset, entry.last_offset, entry.last_stable_offset);
+        let first = entry.first_offset;
+        let last = entry.last_offset;
+        let stable = entry.last_stable_offset;
         out.extend_from_slice(&[0; 2]);
         for number in [entry.producer_id.0, first.0, last.0, stable.0] {
             out.extend_from_slice(&number.to_be_bytes());

@@ -27,7 +27,8 @@ impl<D: Disk> Reader<D> {
         from: Offset,
         below: Offset,
     ) -> Result<Vec<AbortedTransaction>, ReadError> {
-        let (mut found, mut last) = (Vec::new(), None);
+        let mut found = Vec::new();
+        let mut last = None;
         loop {
             let part = self.stable(log, |state| {
                 let (first, _) = view_at(state, log, from)?;

@@ -250,7 +250,8 @@ impl<D: Disk> Store<D> {
         for batch in batches {
             let header = batch.header();
             let active = state.active();
-            let (position, size) = (active.span.bytes, batch.size() as u64);
+            let position = active.span.bytes;
+            let size = batch.size() as u64;
             if position == 0 {
                 active.span.first_timestamp = header.max_timestamp;
             }

@@ -99,7 +99,8 @@ impl<D: Disk> Store<D> {
 
     fn write_frame(&mut self, writes: &[Write]) -> Result<bool, Trouble> {
         let Some(frame) = self.next_frame(writes)? else { return Ok(false) };
-        let (disk, at) = (self.shelf.disk.clone(), self.journal.current);
+        let disk = self.shelf.disk.clone();
+        let at = self.journal.current;
         let mut dirs = Vec::new();
         let current = &mut self.journal.files[at];
         if current.file.is_none() {
@@ -176,7 +177,8 @@ impl<D: Disk> Store<D> {
             return Ok(());
         }
         // The file that is written next must have the later generation.
-        let (mut files, current) = (Vec::new(), self.journal.current);
+        let mut files = Vec::new();
+        let current = self.journal.current;
         for at in [current, 1 - current] {
             files.extend(self.write_empty_frame(at)?);
         }

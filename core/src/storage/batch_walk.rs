@@ -179,7 +179,8 @@ impl<'a, D: Disk> Walk<'a, D> {
             && header.last_offset_delta >= 0
             && header.base_offset.0.checked_add(i64::from(header.last_offset_delta) + 1).is_some();
         if !sane {
-            let (base, delta) = (header.base_offset, header.last_offset_delta);
+            let base = header.base_offset;
+            let delta = header.last_offset_delta;
             return Err(format!(
                 "a batch with base offset {base} and last offset delta {delta} cannot be"
             ));

@@ -51,7 +51,8 @@ pub(crate) fn unseal(version: u32, file: &Bytes) -> Result<Bytes, String> {
         return Err(format!("it is {} bytes and does not begin as such a file does", file.len()));
     }
     let word = |at: usize| u32::from_be_bytes([file[at], file[at + 1], file[at + 2], file[at + 3]]);
-    let (claimed, length) = (word(16), (u64::from(word(8)) << 32) | u64::from(word(12)));
+    let claimed = word(16);
+    let length = (u64::from(word(8)) << 32) | u64::from(word(12));
     if length != (file.len() - FRAME_BYTES) as u64 {
         return Err(format!(
             "it is {} bytes, its header says {length} after the first {FRAME_BYTES}",

@@ -278,7 +278,8 @@ mod tests {
     fn index_files_read_back_and_flipped_bit_is_found() {
         let mut indexes = filled();
         indexes.note_peak();
-        let (first_offset, last_offset) = (Offset(103), Offset(120));
+        let first_offset = Offset(103);
+        let last_offset = Offset(120);
         indexes.note_aborted(AbortedTransaction {
             producer_id: ProducerId(7),
             first_offset,
@@ -325,10 +326,12 @@ mod tests {
 
     #[test]
     fn a_cut_and_the_same_batches_again_give_the_same_indexes() {
-        let (whole, mut cut) = (filled(), filled());
+        let whole = filled();
+        let mut cut = filled();
         let from = cut.truncate(Offset(160)).expect("an entry").position;
         for i in 0..50 {
-            let (at, time) = (i as u64 * 100, if i % 3 == 0 { 1000 + i } else { 500 });
+            let at = i as u64 * 100;
+            let time = if i % 3 == 0 { 1000 + i } else { 500 };
             if at >= from {
                 cut.renote(&header(100 + i * 2, 2, time), (at, 100), 250);
             }

@@ -207,7 +207,8 @@ pub(crate) fn parse(name: &str) -> Option<Named> {
         return Some(Named::Tail(number(from)?, number(to)?, *kind));
     }
     if let Some((at, epoch)) = stem.split_once('-') {
-        let (at, epoch) = (number(at)?, LeaderEpoch(epoch.parse().ok()?));
+        let at = number(at)?;
+        let epoch = LeaderEpoch(epoch.parse().ok()?);
         return match suffix {
             ".checkpoint" => Some(Named::Snapshot(at, epoch)),
             ".known" => Some(Named::Known(at, epoch)),

@@ -164,8 +164,9 @@ impl<D: Disk> Reader<D> {
         from: Offset,
         gathered: &mut Gathered,
     ) -> Result<Option<Offset>, ReadError> {
-        let (had_batches, had_runs, had_bytes) =
-            (gathered.batches.len(), gathered.runs.len(), gathered.bytes);
+        let had_batches = gathered.batches.len();
+        let had_runs = gathered.runs.len();
+        let had_bytes = gathered.bytes;
         let had_sources = gathered.sources.0.len();
         self.stable(range.log, |state| {
             gathered.batches.truncate(had_batches);
@@ -198,7 +199,8 @@ impl<D: Disk> Reader<D> {
                 .shelf
                 .log(log)
                 .ok_or_else(|| ReadError::Gone(format!("{log:?} is not here")))?;
-            let (seen, replacements) = (outermost(&read(&state)), read(&state).replacements);
+            let seen = outermost(&read(&state));
+            let replacements = read(&state).replacements;
             let result = attempt(&state);
             let there = self.shelf.log(log).is_some_and(|now| Arc::ptr_eq(&now, &state));
             let now = read(&state);
@@ -287,7 +289,8 @@ pub(crate) fn view_at(
         return Err(ReadError::Damaged(why.clone()));
     }
     if from < state.start || from > state.end {
-        let (start, end) = (state.start, state.end);
+        let start = state.start;
+        let end = state.end;
         return Err(ReadError::Gone(format!(
             "{log:?} has the offsets {start} to {end}, not {from}"
         )));

@@ -77,7 +77,8 @@ pub(crate) fn open<D: Disk>(
         }
         None => (Ok(None), 0),
     };
-    let (mut logs, mut leftovers) = (Vec::new(), Vec::new());
+    let mut logs = Vec::new();
+    let mut leftovers = Vec::new();
     for (log, dir, point) in pair(&root, point) {
         let found = Found { log, dir, point, clean, rescan, salvage: salvaged.get(&log).cloned() };
         let Some(recovered) = recover_log(&mut store, found, now, &mut leftovers)? else {

@@ -309,7 +309,8 @@ fn check<D: Disk>(
     for (i, span) in standing.iter().enumerate() {
         let active = i + 1 == standing.len()
             && span.base == point.segments[point.segments.len() - 1].span.base;
-        let (recorded, base) = (span.bytes, span.base);
+        let recorded = span.bytes;
+        let base = span.base;
         match files.segments.get(&base) {
             None => return Ok(Some(format!("{} (offset {base} on) is missing", path(base)))),
             Some(bytes) if *bytes < recorded || (*bytes > recorded && !active) => {
@@ -329,7 +330,8 @@ fn check<D: Disk>(
             let header = disk.read_at(&file, witness.position, HEADER_BYTES)?;
             let why = unlike(&header, witness);
             Ok(why.map(|why| {
-                let (at, offset) = (witness.position, witness.base);
+                let at = witness.position;
+                let offset = witness.base;
                 format!("{} is damaged at byte {at} (offset {offset}): {why}", path(last.base))
             }))
         }

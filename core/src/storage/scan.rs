@@ -138,8 +138,8 @@ fn begin<D: Disk>(store: &mut Store<D>, found: &Found, files: &Files) -> Scanned
     };
     let last = point.witness.filter(|_| !segments.is_empty());
     let has = |base: &&Offset| segments.iter().any(|segment| segment.span.base == **base);
-    let (epochs, aborted) =
-        (point.epochs.clone(), point.aborted.iter().filter(has).copied().collect());
+    let epochs = point.epochs.clone();
+    let aborted = point.aborted.iter().filter(has).copied().collect();
     let lacks_epochs = segments.is_empty();
     Scanned {
         segments,
@@ -228,7 +228,8 @@ impl Scanned {
         if bytes == self.bytes() {
             return Ok(ReadOn { file: None, torn: None });
         }
-        let (disk, base) = (&store.shelf.disk, self.active_base());
+        let disk = &store.shelf.disk;
+        let base = self.active_base();
         let path = names::file(dir, base, FileKind::Log);
         let file = disk.open(&path)?;
         match self.read_on(disk, file.clone(), bytes, store.options.index_interval_bytes) {
@@ -283,7 +284,8 @@ impl Scanned {
             self.epochs.push(EpochStart { epoch: header.leader_epoch, start: self.end });
         }
         self.lacks_epochs = false;
-        let (position, size) = (step.position, step.size);
+        let position = step.position;
+        let size = step.size;
         self.last = Some(Witness { base: header.base_offset, position, size, crc: header.crc });
         self.end = header.next_offset();
     }

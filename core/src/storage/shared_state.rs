@@ -220,7 +220,8 @@ impl<D: Disk> Shelf<D> {
     /// Creates an empty shelf that caches up to `open_files` files and `index_bytes` bytes of
     /// indexes.
     pub(crate) fn new(disk: D, open_files: usize, index_bytes: usize) -> Shelf<D> {
-        let (files, indexes) = (Cache::new(open_files), Cache::new(index_bytes));
+        let files = Cache::new(open_files);
+        let indexes = Cache::new(index_bytes);
         Shelf { disk, logs: Arc::default(), files, indexes, unreadable: Arc::default() }
     }
 

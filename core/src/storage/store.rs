@@ -359,7 +359,8 @@ impl<D: Disk> Store<D> {
 
     pub(crate) fn stored(&mut self, done: Mark) -> Stored {
         let round = std::mem::take(&mut self.round);
-        let (failed, kept) = (round.failed.into_values().collect(), !round.unkept);
+        let failed = round.failed.into_values().collect();
+        let kept = !round.unkept;
         // A file that cannot be emptied now is tried again in later rounds.
         let more = round.emptied && !self.reclaim.is_empty();
         let replaced = round.replaced;

@@ -157,7 +157,8 @@ impl<D: Disk> Reader<D> {
         let from = best.as_ref().map_or(start, |b| b.last).max(view.span.base);
         let mut walk = self.walk_to(state, view, from, CHUNK)?;
         while let Some(step) = walk.next_header().map_err(|s| stumbled(view, from, s))? {
-            let (last, time) = (step.header.last_offset(), step.header.max_timestamp);
+            let last = step.header.last_offset();
+            let time = step.header.max_timestamp;
             if last >= below {
                 break;
             }
@@ -219,7 +220,8 @@ fn answer(found: (Offset, Timestamp), batch: &Batch) -> Found {
 }
 
 fn unreadable(view: &View, step: &Step, e: &RecordError) -> ReadError {
-    let (path, at) = (view.path(FileKind::Log), step.position);
+    let path = view.path(FileKind::Log);
+    let at = step.position;
     ReadError::Damaged(format!("{path}, byte {at} (offset {}): {e}", step.header.base_offset))
 }
 

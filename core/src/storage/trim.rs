@@ -76,7 +76,8 @@ impl<D: Disk> Store<D> {
     /// durable.
     fn send_away(&mut self, view: &View) -> Result<(), Trouble> {
         self.drop_replacement(view)?;
-        let (disk, path) = (&self.shelf.disk, view.path(FileKind::Log));
+        let disk = &self.shelf.disk;
+        let path = view.path(FileKind::Log);
         let gone = format!("{path}{DELETED}");
         disk.rename(&path, &gone)?;
         remove_indexes(disk, view)?;

@@ -238,7 +238,9 @@ pub(super) fn find<D: Disk>(
     };
     let place = indexes.truncate(to);
     let file = shelf.file(&view).map_err(ReadError::Io)?;
-    let (mut next, mut last, mut gap) = (place.map_or(view.span.base, |p| p.last), None, None);
+    let mut next = place.map_or(view.span.base, |p| p.last);
+    let mut last = None;
+    let mut gap = None;
     let mut walk = view.walk(&shelf.disk, file, place);
     let mut position = walk.position();
     while next < to {

@@ -33,7 +33,8 @@ impl<D: Disk> Store<D> {
         };
         let paths = segments.iter().map(path).collect();
         self.early = Early { bytes: 0, segments, counts: true, done: Arc::default() };
-        let (done, dead) = (Arc::clone(&self.early.done), Arc::clone(&self.dead));
+        let done = Arc::clone(&self.early.done);
+        let dead = Arc::clone(&self.dead);
         Some(EarlySync { disk: self.shelf.disk.clone(), segments: paths, done, dead })
     }
 
@@ -59,8 +60,8 @@ impl<D: Disk> Store<D> {
             let some = self.unsynced.keys().take(self.options.max_open_files).copied().collect();
             self.sync_segments(some, BTreeSet::new())?;
         }
-        let (rest, dirs) =
-            (self.unsynced.keys().copied().collect(), std::mem::take(&mut self.unsynced_dirs));
+        let rest = self.unsynced.keys().copied().collect();
+        let dirs = std::mem::take(&mut self.unsynced_dirs);
         self.sync_segments(rest, dirs)?;
         self.drop_superseded()
     }
@@ -69,7 +70,8 @@ impl<D: Disk> Store<D> {
     /// epoch files written in this round.
     pub(crate) fn sync_late_of(&mut self, logs: &[LogId]) -> Result<(), Trouble> {
         self.end_early_sync();
-        let (mut keys, mut dirs) = (Vec::new(), std::mem::take(&mut self.round.dirs));
+        let mut keys = Vec::new();
+        let mut dirs = std::mem::take(&mut self.round.dirs);
         for log in logs {
             keys.extend(SegmentKey::of_log(&self.unsynced, *log).map(|(key, _)| *key));
             let dir = read(&self.lane(*log).state).dir.clone();

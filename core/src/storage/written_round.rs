@@ -33,7 +33,8 @@ pub type Written<D> = Result<WrittenRound<D>, String>;
 /// Adds the next round to those that wait for their sync. After an error, no later round counts.
 pub fn joined<D: Disk>(waiting: Option<Written<D>>, next: Written<D>) -> Written<D> {
     let Some(waiting) = waiting else { return next };
-    let (mut first, next) = (waiting?, next?);
+    let mut first = waiting?;
+    let next = next?;
     first.join(next);
     Ok(first)
 }
@@ -69,8 +70,10 @@ impl<D: Disk> Store<D> {
 
         let Round { touched, others, dirs, .. } = &mut self.round;
         let files = mem::take(touched).into_iter().map(|(key, (file, _))| (key, file)).collect();
-        let (others, dirs) = (mem::take(others), mem::take(dirs));
-        let (disk, dead) = (self.shelf.disk.clone(), Arc::clone(&self.dead));
+        let others = mem::take(others);
+        let dirs = mem::take(dirs);
+        let disk = self.shelf.disk.clone();
+        let dead = Arc::clone(&self.dead);
         Ok(WrittenRound { disk, files, others, dirs, ends, stored: self.stored(done), dead })
     }
 }

@@ -71,8 +71,11 @@ pub(crate) fn read(bytes: &Bytes) -> Result<Transaction, Unreadable> {
     let status = usize::try_from(r.i8()?).ok().and_then(|code| Status::ALL.get(code));
     let status = *status.ok_or(Unreadable::Malformed)?;
     let partitions = read_partitions(&mut r)?;
-    let (updated, started) = (Timestamp(r.i64()?), r.timestamp()?);
-    let (mut previous_id, mut next_id, mut version) = (None, None, 0);
+    let updated = Timestamp(r.i64()?);
+    let started = r.timestamp()?;
+    let mut previous_id = None;
+    let mut next_id = None;
+    let mut version = 0;
     r.tags(|tag, field| {
         match tag {
             PREVIOUS_PRODUCER_ID => previous_id = producer_id(field.i64()?),

@@ -16,7 +16,8 @@ enum Piece {
 impl IdPattern {
     /// Parses a pattern. Returns `None` if it is not supported.
     pub(crate) fn parse(text: &str) -> Option<IdPattern> {
-        let (mut pieces, mut rest) = (Vec::new(), text.chars().peekable());
+        let mut pieces = Vec::new();
+        let mut rest = text.chars().peekable();
         while let Some(next) = rest.next() {
             pieces.push(match next {
                 '.' if rest.next_if_eq(&'*').is_some() => Piece::AnyNumber,

@@ -56,7 +56,8 @@ pub(crate) fn matches(
     known: &Transaction,
     now: Timestamp,
 ) -> bool {
-    let (states, producers) = (&request.state_filters, &request.producer_id_filters);
+    let states = &request.state_filters;
+    let producers = &request.producer_id_filters;
     let runs_ms = known.started.map(|started| now.0.saturating_sub(started.0));
     (states.is_empty() || states.iter().any(|name| known.status.name() == name))
         && (producers.is_empty() || producers.contains(&known.producer.id.0))

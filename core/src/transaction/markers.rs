@@ -12,7 +12,8 @@ impl Turn<'_> {
         self.alarms.cancel(&Alarm::Id(id.clone()));
         *self.ended += 1;
         let number = *self.ended;
-        let (unwritten, failed) = (known.partitions.clone(), Partitions::new());
+        let unwritten = known.partitions.clone();
+        let failed = Partitions::new();
         self.endings.insert(id.clone(), Ending { number, unwritten, failed });
         self.send_markers(id, known, number, known.partitions.clone());
     }
@@ -21,7 +22,8 @@ impl Turn<'_> {
     pub(crate) fn retry_markers(&mut self, id: &Id) {
         let transactions = self.transactions;
         if let (Some(known), Some(ending)) = (transactions.get(id), self.endings.get_mut(id)) {
-            let (number, failed) = (ending.number, std::mem::take(&mut ending.failed));
+            let number = ending.number;
+            let failed = std::mem::take(&mut ending.failed);
             self.send_markers(id, known, number, failed);
         }
     }

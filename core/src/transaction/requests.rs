@@ -97,7 +97,9 @@ impl Transactions {
         request: ap::AddPartitionsToTxnRequest,
         topics: &dyn TopicView,
     ) -> Outcome {
-        let (mut out, mut after, mut seen) = (Outcome::default(), BTreeSet::new(), BTreeSet::new());
+        let mut out = Outcome::default();
+        let mut after = BTreeSet::new();
+        let mut seen = BTreeSet::new();
         let transactions =
             if dialect.txn_from_broker { request.transactions } else { vec![single(request)] };
         let mut results = Vec::new();
@@ -145,7 +147,8 @@ impl Transactions {
         request: &AddOffsetsToTxnRequest,
         stored_in: (&str, i32),
     ) -> Outcome {
-        let (mut out, mut after) = (Outcome::default(), None);
+        let mut out = Outcome::default();
+        let mut after = None;
         let addition = Addition {
             transactional_id: &request.transactional_id,
             sender: Producer { id: ProducerId(request.producer_id), epoch: request.producer_epoch },
@@ -163,7 +166,8 @@ impl Transactions {
 
     /// Handles DescribeTransactions.
     pub fn describe(&self, to: Caller, request: DescribeTransactionsRequest) -> Outcome {
-        let (mut out, mut after) = (Outcome::default(), BTreeSet::new());
+        let mut out = Outcome::default();
+        let mut after = BTreeSet::new();
         let states = request.transactional_ids.into_iter().map(|id| match self.check(&id) {
             Ok(shard) => {
                 after.insert(shard);

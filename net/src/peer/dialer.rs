@@ -156,7 +156,8 @@ impl Dialer<'_> {
         mut stream: Stream,
         mut write: WriteSide,
     ) -> Result<(Stream, WriteSide), Down> {
-        let (me, to) = (self.shared.me(), self.link.to);
+        let me = self.shared.me();
+        let to = self.link.to;
         let hello = Hello { channel: self.channel, ..me.hello_in(self.protocol, to) };
         let mut pieces = VecDeque::from([Bytes::from(hello.to_bytes())]);
         write_all(&mut write, &mut pieces).await.map_err(Down::Lost)?;

@@ -66,7 +66,8 @@ impl Entrance {
             );
             return self.warn(address.ip(), what);
         };
-        let (shared, deliver) = (Arc::clone(&self.shared), Arc::clone(&self.deliver));
+        let shared = Arc::clone(&self.shared);
+        let deliver = Arc::clone(&self.deliver);
         let arrival = Arrival { shared, halves: (read, write), address, deliver, room };
         self.shared.spawner.spawn(ear::serve(arrival));
     }

@@ -83,7 +83,8 @@ impl Queue {
         now: Instant,
         protocol: u16,
     ) -> Taken {
-        let (mut taken, mut bytes) = (Taken::default(), 0);
+        let mut taken = Taken::default();
+        let mut bytes = 0;
         while bytes < GATHER_BYTES {
             let Some(frame) = self.pop() else { break };
             if now.since(frame.queued_at) > self.bounds.wait || frame.protocol > protocol {

@@ -255,7 +255,9 @@ impl Shared {
         handshake::judge(hello, &around.me, &expected)?;
         handshake::recent_enough(hello, around.oldest_protocol)?;
         self.take_in(&mut around, hello)?;
-        let (from, end, incarnation) = (hello.from, Arc::new(Notify::new()), hello.incarnation);
+        let from = hello.from;
+        let end = Arc::new(Notify::new());
+        let incarnation = hello.incarnation;
         let mut voice = Voice { end: Arc::clone(&end), incarnation, replaced: None };
         let mut is_doubled = false;
         if let Some(older) = around.voices.remove(&(from, hello.channel)) {

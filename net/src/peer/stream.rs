@@ -81,7 +81,8 @@ fn next(buffer: &mut BytesMut, limit: usize) -> Result<Option<Bytes>, String> {
     let Some(prefix) = buffer.first_chunk::<PREFIX_BYTES>() else { return Ok(None) };
     let total = PREFIX_BYTES + frame::length(*prefix, limit)?;
     if buffer.len() < total {
-        let (missing, spare) = (total - buffer.len(), buffer.capacity() - buffer.len());
+        let missing = total - buffer.len();
+        let spare = buffer.capacity() - buffer.len();
         if spare < missing.min(RESERVE_AHEAD) && (spare == 0 || missing <= RESERVE_AHEAD) {
             buffer.reserve(missing.min(RESERVE_AHEAD));
         }

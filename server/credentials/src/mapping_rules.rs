@@ -38,7 +38,8 @@ pub struct UserNames {
 impl MappingRules {
     /// Parses the setting. Without it, a user is its subject.
     pub fn parse(rules: Option<&str>) -> Result<MappingRules, String> {
-        let (mut rest, mut all) = (rules.unwrap_or("DEFAULT"), Vec::new());
+        let mut rest = rules.unwrap_or("DEFAULT");
+        let mut all = Vec::new();
         while !rest.is_empty() {
             let wrong = |why: &str| format!("ssl.principal.mapping.rules, at {rest}: {why}");
             let found = RULE

@@ -136,8 +136,10 @@ fn filter(
 
 /// Returns the filter for one ACL.
 pub(super) fn exactly(acl: &Acl) -> DeleteAclsFilter {
-    let (principal_filter, host_filter) = (Some(acl.principal.clone()), Some(acl.host.clone()));
-    let (operation, permission_type) = (acl.operation as i8, acl.permission as i8);
+    let principal_filter = Some(acl.principal.clone());
+    let host_filter = Some(acl.host.clone());
+    let operation = acl.operation as i8;
+    let permission_type = acl.permission as i8;
     let of = filter(acl.resource as i8, Some(&acl.name), acl.pattern as i8);
     DeleteAclsFilter { principal_filter, host_filter, operation, permission_type, ..of }
 }

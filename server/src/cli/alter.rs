@@ -101,7 +101,8 @@ impl AlterArgs {
             self.delete_config.iter().map(|name| format!("{name} follows the broker's default")),
         );
         done.extend(self.partitions.map(|now| format!("{now} partitions instead of {before}")));
-        let (topic, done) = (&self.topic, done.join(", "));
+        let topic = &self.topic;
+        let done = done.join(", ");
         match self.dry_run {
             true => put(format!(
                 "topic {topic} can be altered: {done}. Nothing was changed: this was a dry run"

@@ -50,7 +50,8 @@ impl Cells {
 
 /// Returns the text of a cell that begins with a quote, and the bytes after its closing quote.
 fn unquoted(cell: &[u8]) -> Result<(Bytes, &[u8]), String> {
-    let (mut text, mut at) = (Vec::new(), 1);
+    let mut text = Vec::new();
+    let mut at = 1;
     loop {
         match (cell.get(at), cell.get(at + 1)) {
             (Some(b'"'), Some(b'"')) => {

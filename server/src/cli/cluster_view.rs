@@ -149,7 +149,8 @@ pub(crate) async fn first(
     metadata: &MetadataResponse,
     request: impl Into<Request>,
 ) -> Result<Response, CallError> {
-    let (request, limit) = (request.into(), cluster.timeout.min(PATIENCE));
+    let request = request.into();
+    let limit = cluster.timeout.min(PATIENCE);
     let mut asked = JoinSet::new();
     for broker in metadata.brokers.iter().take(ASKED_AT_ONCE) {
         let Ok(port) = u16::try_from(broker.port) else { continue };

@@ -113,7 +113,9 @@ impl ConsumeArgs {
             shape.write(out, of, fetched, number);
             Ok(())
         });
-        let (count, exit_at_end, grouped) = (self.count, self.exit_at_end, self.group.is_some());
+        let count = self.count;
+        let exit_at_end = self.exit_at_end;
+        let grouped = self.group.is_some();
         let settings =
             ReadingSettings { print, count, exit_at_end, grouped, shows_rebalances: true };
         let mut reading = Reading::new(kafka.clone(), settings);
@@ -142,8 +144,9 @@ impl ConsumeArgs {
                 )));
             }
         };
-        let (cluster, topic, count) =
-            (self.remote.open(), self.topic.clone(), self.count.unwrap_or(u64::MAX));
+        let cluster = self.remote.open();
+        let topic = self.topic.clone();
+        let count = self.count.unwrap_or(u64::MAX);
         Worker { cluster, group, topic, shape: self.shape(), count, exit_at_end: self.exit_at_end }
             .run(from_beginning)
             .await

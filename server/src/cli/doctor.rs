@@ -191,7 +191,8 @@ impl Examination {
             (None, _) => {}
             (Some(first), id) if first == id => {}
             (Some(first), id) => {
-                let (first, id) = (advice::named(first), advice::named(id));
+                let first = advice::named(first);
+                let id = advice::named(id);
                 self.note(Status::Bad, "cluster", advice::another_cluster(addr, &first, &id));
             }
         }

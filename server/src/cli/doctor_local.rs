@@ -44,7 +44,8 @@ pub(super) fn check(config: Option<PathBuf>, mut note: impl FnMut(Status, &str, 
 fn writable(path: &Path) -> Result<(), String> {
     let existing = path.ancestors().find(|part| part.exists()).unwrap_or(Path::new("."));
     access(existing, Access::WRITE_OK | Access::EXEC_OK).map_err(|e| {
-        let (user, group) = (getuid().as_raw(), getgid().as_raw());
+        let user = getuid().as_raw();
+        let group = getgid().as_raw();
         format!(
             "cannot write to {}: {e}. Mount a writable volume there, and `chown -R \
              {user}:{group}` it",

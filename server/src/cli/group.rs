@@ -113,7 +113,8 @@ async fn describe(args: OneArgs) -> Result<(), Failed> {
 
 async fn delete(args: ManyArgs) -> Result<(), Failed> {
     let cluster = args.remote.open();
-    let (mut gone, mut wrong) = (Vec::new(), Vec::new());
+    let mut gone = Vec::new();
+    let mut wrong = Vec::new();
     for group in args.groups.into_iter().chain(args.group) {
         match admin::delete_group(&cluster, &group).await? {
             ErrorCode::NONE => gone.push(group),

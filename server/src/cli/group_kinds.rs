@@ -30,7 +30,8 @@ pub(crate) async fn describe(
     cluster: &Cluster,
     group: &str,
 ) -> Result<Option<DescribedGroup>, Failed> {
-    let (group_ids, include_authorized_operations) = (vec![group.to_owned()], false);
+    let group_ids = vec![group.to_owned()];
+    let include_authorized_operations = false;
     let requests: [Request; 2] = [
         share::ShareGroupDescribeRequest {
             group_ids: group_ids.clone(),
@@ -83,7 +84,8 @@ fn of_share(
             m.assignment.topic_partitions.into_iter().map(|t| (t.topic_name, t.partitions)),
         )
     });
-    let (protocol_type, members) = (SHARE.into(), members.collect());
+    let protocol_type = SHARE.into();
+    let members = members.collect();
     DescribedGroup {
         error_code,
         group_id,
@@ -110,7 +112,8 @@ fn of_streams(
         });
         member([m.member_id, m.client_id, m.client_host], reads)
     });
-    let (protocol_type, members) = (STREAMS.into(), members.collect());
+    let protocol_type = STREAMS.into();
+    let members = members.collect();
     DescribedGroup {
         error_code,
         group_id,

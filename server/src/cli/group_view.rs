@@ -54,7 +54,8 @@ impl GroupView {
         if described.group_state == DEAD {
             described = group_kinds::describe(cluster, group).await?.unwrap_or(described);
         }
-        let (mut committed, mut lags) = (committed(cluster, group).await?, BTreeMap::new());
+        let mut committed = committed(cluster, group).await?;
+        let mut lags = BTreeMap::new();
         if described.protocol_type == SHARE {
             for topic in group_kinds::share_offsets(cluster, group).await? {
                 for part in topic.partitions.iter().filter(|part| part.start_offset >= 0) {

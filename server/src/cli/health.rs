@@ -141,7 +141,8 @@ impl Health {
 }
 
 fn of_quorum(quorum: &QuorumView) -> Vec<Finding> {
-    let (leader, epoch) = (quorum.state.leader_id, quorum.state.leader_epoch);
+    let leader = quorum.state.leader_id;
+    let epoch = quorum.state.leader_epoch;
     let voters = &quorum.state.current_voters;
     let others = voters.iter().filter(|v| v.replica_id != leader);
     let mut findings: Vec<Finding> = others.filter_map(|v| of_voter(quorum, v)).collect();
@@ -160,7 +161,8 @@ fn of_quorum(quorum: &QuorumView) -> Vec<Finding> {
 
 /// Returns the problem of a voter that is not the leader, if it has one.
 fn of_voter(quorum: &QuorumView, voter: &ReplicaState) -> Option<Finding> {
-    let (id, leader) = (voter.replica_id, quorum.state.leader_id);
+    let id = voter.replica_id;
+    let leader = quorum.state.leader_id;
     let Some(lag) = quorum.lag(voter) else {
         let text = format!(
             "voter {id} has fetched nothing since {leader} leads the metadata quorum: it is down, \

@@ -23,17 +23,21 @@ pub(crate) fn parse(text: &str) -> Result<Timestamp, String> {
 
 /// Formats a time in UTC, as `2026-11-22T01:30:05.250Z`.
 pub(crate) fn text(Timestamp(ms): Timestamp) -> String {
-    let (days, ms) = (ms.div_euclid(86_400_000), ms.rem_euclid(86_400_000));
+    let days = ms.div_euclid(86_400_000);
+    let ms = ms.rem_euclid(86_400_000);
     // A year begins in March here, so that the leap day is its last. The first year is 0.
     let since_0 = days + 719_468;
-    let (era, day) = (since_0.div_euclid(146_097), since_0.rem_euclid(146_097));
+    let era = since_0.div_euclid(146_097);
+    let day = since_0.rem_euclid(146_097);
     let year = (day - day / 1460 + day / 36_524 - day / 146_096) / 365;
     let day = day - (365 * year + year / 4 - year / 100);
     let month = (5 * day + 2) / 153;
     let day = day - (153 * month + 2) / 5 + 1;
-    let (year, month) =
-        (era * 400 + year + i64::from(month >= 10), if month < 10 { month + 3 } else { month - 9 });
-    let (hour, minute, second) = (ms / 3_600_000, ms / 60_000 % 60, ms / 1000 % 60);
+    let year = era * 400 + year + i64::from(month >= 10);
+    let month = if month < 10 { month + 3 } else { month - 9 };
+    let hour = ms / 3_600_000;
+    let minute = ms / 60_000 % 60;
+    let second = ms / 1000 % 60;
     format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{:03}Z", ms % 1000)
 }
 
@@ -41,11 +45,13 @@ fn dated(text: &str) -> Option<i64> {
     let text = text.strip_suffix('Z').unwrap_or(text);
     let (date, time) = text.split_once(['T', ' ']).unwrap_or((text, "00:00"));
     let mut date = date.split('-');
-    let (year, month, day) =
-        (number(date.next()?, 4)?, number(date.next()?, 2)?, number(date.next()?, 2)?);
+    let year = number(date.next()?, 4)?;
+    let month = number(date.next()?, 2)?;
+    let day = number(date.next()?, 2)?;
     let (clock, fraction) = time.split_once('.').unwrap_or((time, "0"));
     let mut clock = clock.split(':');
-    let (hour, minute) = (number(clock.next()?, 2)?, number(clock.next()?, 2)?);
+    let hour = number(clock.next()?, 2)?;
+    let minute = number(clock.next()?, 2)?;
     let second = clock.next().map_or(Some(0), |s| number(s, 2))?;
     if date.next().is_some() || clock.next().is_some() || hour > 23 || minute > 59 || second > 59 {
         return None;

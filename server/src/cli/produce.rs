@@ -423,7 +423,8 @@ mod tests {
         let mut report = Report::default();
         for offset in [7, 5, 6] {
             let partition = TopicPartition::new("t", 1);
-            let (offset, timestamp) = (Some(quipu_core::ids::Offset(offset)), Default::default());
+            let offset = Some(quipu_core::ids::Offset(offset));
+            let timestamp = Default::default();
             report.note(1, Outcome::Done(Placed { partition, offset, timestamp }));
         }
         assert_eq!(report.text("t"), "wrote 3 records to t (partition 1: 3 at offsets 5 to 7)");

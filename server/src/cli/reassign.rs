@@ -227,7 +227,9 @@ impl ReassignArgs {
     /// Waits until none of these partitions is being reassigned, and shows the progress on standard
     /// error.
     async fn follow(&self, cluster: &Cluster, ours: &BTreeSet<Partition>) -> Result<(), Failed> {
-        let (mut last, mut moved, mut told) = (String::new(), Instant::now(), None::<Instant>);
+        let mut last = String::new();
+        let mut moved = Instant::now();
+        let mut told = None::<Instant>;
         loop {
             let mut ongoing = under_way(cluster).await?;
             ongoing.retain(|of, _| ours.contains(of));
@@ -236,7 +238,8 @@ impl ReassignArgs {
                 return Ok(());
             }
             progress::measure(cluster, &cluster.metadata(None).await?, &mut ongoing).await;
-            let (state, summary) = (format!("{ongoing:?}"), progress::summary(&ongoing));
+            let state = format!("{ongoing:?}");
+            let summary = progress::summary(&ongoing);
             if state != last {
                 (last, moved) = (state, Instant::now());
             }

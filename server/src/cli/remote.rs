@@ -190,7 +190,8 @@ impl Cluster {
     where
         Response: Answer<R>,
     {
-        let (mut found, mut wrong) = (Vec::new(), Vec::new());
+        let mut found = Vec::new();
+        let mut wrong = Vec::new();
         for id in brokers.iter().map(|broker| broker.node_id) {
             match self.ask::<R>(Target::Broker(BrokerId(id)), request.clone()).await {
                 Ok(response) if code(&response).is_none() => found.push((id, response)),

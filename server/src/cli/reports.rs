@@ -118,12 +118,14 @@ pub(crate) async fn ask_each(
     brokers: &[BrokerView],
 ) -> (BTreeMap<i32, Settings>, BTreeMap<i32, String>) {
     let limit = cluster.timeout.min(PATIENCE);
-    let (mut found, mut silent) = (BTreeMap::new(), BTreeMap::new());
+    let mut found = BTreeMap::new();
+    let mut silent = BTreeMap::new();
     for some in brokers.chunks(ASKED_AT_ONCE) {
         let mut asked = JoinSet::new();
         for broker in some {
             let Ok(port) = u16::try_from(broker.port) else { continue };
-            let (addr, id) = (Address { host: broker.host.clone(), port }, broker.id);
+            let addr = Address { host: broker.host.clone(), port };
+            let id = broker.id;
             asked.spawn(async move { (id, ask(addr, request(id).into(), limit).await) });
         }
         while let Some(Ok((id, answer))) = asked.join_next().await {

@@ -125,8 +125,8 @@ impl ResetArgs {
         // Every position is found before the first is committed, so that a mistake changes nothing.
         let mut planned = Vec::new();
         for (topic, positions) in self.wanted()? {
-            let (r, mut moves) =
-                (cluster.metadata(Some(std::slice::from_ref(&topic))).await?, Vec::new());
+            let r = cluster.metadata(Some(std::slice::from_ref(&topic))).await?;
+            let mut moves = Vec::new();
             for (partitions, to) in positions {
                 let reset =
                     TopicReset { group: &self.group, topic: &topic, partitions: &partitions, to };
@@ -215,7 +215,8 @@ impl TopicReset<'_> {
         let mut moves = Vec::new();
         for partition in self.chosen(topic)? {
             let of = TopicPartition::new(self.topic, partition);
-            let (start, end) = (found(&starts, &of)?, found(&ends, &of)?);
+            let start = found(&starts, &of)?;
+            let end = found(&ends, &of)?;
             let from = committed.get(&of).copied();
             let to = match self.to {
                 To::Earliest => start,

@@ -78,7 +78,8 @@ impl Worker {
         let stop = tokio::spawn(async {
             tokio::select! { biased; _ = tokio::signal::ctrl_c() => {}, () = unread() => {} }
         });
-        let (began, mut written) = (std::time::Instant::now(), 0);
+        let began = std::time::Instant::now();
+        let mut written = 0;
         while written < self.count && !stop.is_finished() {
             let now = Instant::default() + began.elapsed();
             let Some(request) =
@@ -87,7 +88,8 @@ impl Worker {
                 tokio::time::sleep(Duration::from_millis(50)).await;
                 continue;
             };
-            let (is_fetch, mut out) = (matches!(request.1, Request::ShareFetch(_)), Vec::new());
+            let is_fetch = matches!(request.1, Request::ShareFetch(_));
+            let mut out = Vec::new();
             let held = self.ask(member, now, request).await?;
             for one in &held {
                 written += 1;

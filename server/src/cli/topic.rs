@@ -190,7 +190,8 @@ async fn describe(args: DescribeArgs) -> Result<(), Failed> {
         asked.0.extend(questions(topic, START).0);
         asked.1.extend(questions(topic, END).0);
     }
-    let (starts, ends) = (offsets(&cluster, &asked.0).await?, offsets(&cluster, &asked.1).await?);
+    let starts = offsets(&cluster, &asked.0).await?;
+    let ends = offsets(&cluster, &asked.1).await?;
     let configs = changed_configs(&cluster, &topics).await?;
     let mut all = Vec::new();
     for topic in &topics {
@@ -289,7 +290,8 @@ fn described_json(
 async fn delete(args: DeleteArgs) -> Result<(), Failed> {
     let cluster = args.remote.open();
     let r = admin::delete_topics(&cluster, &[args.names, args.topic].concat()).await?;
-    let (mut gone, mut wrong) = (Vec::new(), Vec::new());
+    let mut gone = Vec::new();
+    let mut wrong = Vec::new();
     for result in r.responses {
         let name = result.name.unwrap_or_default();
         match result.error_code {

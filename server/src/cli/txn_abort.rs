@@ -50,8 +50,9 @@ impl AbortArgs {
             check_hanging(&cluster, &of, &producer).await?;
         }
         abort(&cluster, &of, &producer).await?;
-        let (offset, id, epoch) =
-            (producer.current_txn_start_offset, producer.producer_id, producer.producer_epoch);
+        let offset = producer.current_txn_start_offset;
+        let id = producer.producer_id;
+        let epoch = producer.producer_epoch;
         match self.remote.format {
             Format::Json => {
                 put(json!({"topic": &*of.topic, "partition": of.partition, "start_offset": offset,
@@ -199,7 +200,8 @@ mod tests {
 
     #[test]
     fn wrong_start_offset_names_the_open_transactions() {
-        let (of, open) = (TopicPartition::new("t", 0), [producer(7, 3), producer(8, 5)]);
+        let of = TopicPartition::new("t", 0);
+        let open = [producer(7, 3), producer(8, 5)];
         assert_eq!(chosen(&of, &open, Some(5)).unwrap().producer_id, 8);
         for offset in [None, Some(4)] {
             let Failed(why) = chosen(&of, &open, offset).unwrap_err();

@@ -146,8 +146,9 @@ pub(super) async fn alter(
     scram: Scram,
     password: Option<(String, i32)>,
 ) -> Result<(), Failed> {
-    let (mut request, name, mechanism) =
-        (AlterUserScramCredentialsRequest::default(), user.into(), scram as i8);
+    let mut request = AlterUserScramCredentialsRequest::default();
+    let name = user.into();
+    let mechanism = scram as i8;
     match password {
         Some((password, _)) if password.is_empty() => {
             return Err(Failed::one("the password is empty"));

@@ -28,7 +28,8 @@ pub(crate) struct VoterArgs {
 
 /// Gives a broker a vote.
 pub(crate) async fn add(args: VoterArgs) -> Result<(), Failed> {
-    let (cluster, id) = (args.remote.open(), args.broker);
+    let cluster = args.remote.open();
+    let id = args.broker;
     let view = look(&cluster).await?;
     let request = AddRaftVoterRequest {
         cluster_id: view.cluster_id.clone(),
@@ -45,7 +46,8 @@ pub(crate) async fn add(args: VoterArgs) -> Result<(), Failed> {
 
 /// Removes a broker's vote.
 pub(crate) async fn remove(args: VoterArgs) -> Result<(), Failed> {
-    let (cluster, id) = (args.remote.open(), args.broker);
+    let cluster = args.remote.open();
+    let id = args.broker;
     let view = look(&cluster).await?;
     let request = RemoveRaftVoterRequest {
         cluster_id: view.cluster_id.clone(),

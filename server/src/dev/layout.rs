@@ -60,7 +60,8 @@ impl Layout {
             ids.clone().map(|id| format!("{id}@{}", at(id, PEERS_ABOVE))).collect();
         let voters = (!is_alone).then(|| voters.join(","));
         let member = |id: u16| {
-            let (clients, peers) = (at(id, 0), (!is_alone).then(|| at(id, PEERS_ABOVE)));
+            let clients = at(id, 0);
+            let peers = (!is_alone).then(|| at(id, PEERS_ABOVE));
             let home = Path::new(data_dir).join(id.to_string()).to_string_lossy().into_owned();
             let arguments = arguments(args, (id, &clients), voters.as_deref(), home);
             Member { id, clients, peers, arguments }

@@ -56,7 +56,8 @@ impl Broker {
         // Ctrl-C on the terminal reaches only this process, which then stops the brokers.
         command.process_group(0);
         let mut child = command.spawn().map_err(failed)?;
-        let (stdout, stderr) = (child.stdout.take(), child.stderr.take());
+        let stdout = child.stdout.take();
+        let stderr = child.stderr.take();
         let id = member.id;
         listen(id, false, stdout.expect("it is piped"), tell.clone());
         listen(id, true, stderr.expect("it is piped"), tell.clone());

@@ -149,7 +149,8 @@ impl Disk for RealDisk {
     }
 
     fn rename(&self, from: &str, to: &str) -> DiskResult<()> {
-        let (from, to) = (self.at(from), self.at(to));
+        let from = self.at(from);
+        let to = self.at(to);
         let renamed = self.replaced.after(&to, || fs::rename(&from, &to));
         renamed.map_err(|e| failed(&format!("rename to {}", to.display()), &from, &e))
     }

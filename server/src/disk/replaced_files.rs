@@ -60,7 +60,8 @@ mod tests {
         let scratch = Scratch::new("replaced-files");
         let path = scratch.path().join("segment");
         fs::write(&path, vec![1; LARGE as usize]).expect("there is room");
-        let (files, started) = (ReplacedFiles::default(), Instant::now());
+        let files = ReplacedFiles::default();
+        let started = Instant::now();
         let was_open = files.after(&path, || fs::remove_file(&path).is_ok() && is_open(&path));
         assert!(was_open, "its space is still in use");
         while is_open(&path) {

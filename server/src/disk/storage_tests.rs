@@ -119,7 +119,8 @@ fn litter(directory: &Path, outside: &Path) {
 
 #[test]
 fn start_leaves_foreign_entries_alone() {
-    let (scratch, outside) = (Scratch::new("storage"), Scratch::new("outside"));
+    let scratch = Scratch::new("storage");
+    let outside = Scratch::new("outside");
     litter(scratch.path(), outside.path());
     let (mut store, _) = open(&scratch);
     create_and_append(&mut store, vec![batch(0, "first")]);
@@ -142,7 +143,8 @@ fn start_leaves_foreign_entries_alone() {
 #[test]
 fn removed_log_takes_foreign_entries_along_and_follows_no_link() {
     for is_killed in [false, true] {
-        let (scratch, outside) = (Scratch::new("storage"), Scratch::new("outside"));
+        let scratch = Scratch::new("storage");
+        let outside = Scratch::new("outside");
         let (mut store, _) = open(&scratch);
         create_and_append(&mut store, vec![batch(0, "first")]);
         let log_dir = log_dirs(&scratch).remove(0);
@@ -163,9 +165,11 @@ fn removed_log_takes_foreign_entries_along_and_follows_no_link() {
 
 #[test]
 fn linked_log_is_served_and_only_its_link_is_removed() {
-    let (scratch, outside) = (Scratch::new("storage"), Scratch::new("outside"));
+    let scratch = Scratch::new("storage");
+    let outside = Scratch::new("outside");
     create_and_append(&mut open(&scratch).0, vec![batch(0, "first")]);
-    let (log_dir, moved) = (log_dirs(&scratch).remove(0), outside.path().join("moved"));
+    let log_dir = log_dirs(&scratch).remove(0);
+    let moved = outside.path().join("moved");
     fs::rename(&log_dir, &moved).unwrap();
     symlink(&moved, &log_dir).unwrap();
 
@@ -180,14 +184,16 @@ fn linked_log_is_served_and_only_its_link_is_removed() {
 #[test]
 fn trimmed_segment_keeps_its_bytes_under_another_name() {
     for is_symbolic in [false, true] {
-        let (scratch, outside) = (Scratch::new("storage"), Scratch::new("outside"));
+        let scratch = Scratch::new("storage");
+        let outside = Scratch::new("outside");
         let (mut store, _) = open(&scratch);
         create_and_append(&mut store, vec![batch(0, "first")]);
         let append =
             StoreOp::Append { log: LogId::METADATA, batches: vec![batch(1, "second")], roll: true };
         run_and_settle(&mut store, append);
 
-        let (segment, copy) = (log_dirs(&scratch)[0].join(SEGMENT), outside.path().join(SEGMENT));
+        let segment = log_dirs(&scratch)[0].join(SEGMENT);
+        let copy = outside.path().join(SEGMENT);
         fs::hard_link(&segment, &copy).unwrap();
         if is_symbolic {
             fs::remove_file(&segment).unwrap();

@@ -37,8 +37,8 @@ impl Guard {
         let failed =
             |e: io::Error| format!("cannot watch the data directory {}: {e}", home.path.display());
         let guard = Guard::default();
-        let (mut watched, is_lost) =
-            (home.try_clone().map_err(failed)?, Arc::clone(&guard.is_lost));
+        let mut watched = home.try_clone().map_err(failed)?;
+        let is_lost = Arc::clone(&guard.is_lost);
         let watch = move || {
             loop {
                 thread::sleep(PAUSE);

@@ -101,7 +101,8 @@ fn quorum(page: &mut Page, summary: &Summary) {
 }
 
 fn network(page: &mut Page, node: &Monitor) {
-    let (clients, peers) = (node.stats().counts(), node.peer_counts());
+    let clients = node.stats().counts();
+    let peers = node.peer_counts();
     page.gauge(
         "kafka_server_socket_server_metrics_connection_count",
         "Open connections of clients.",

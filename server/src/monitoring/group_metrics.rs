@@ -95,7 +95,8 @@ async fn ends<'a>(
         .collect();
     let mut elsewhere: BTreeMap<BrokerId, Vec<Question>> = BTreeMap::new();
     for partition in partitions {
-        let (topic, index) = (partition.topic.name.as_str(), partition.index);
+        let topic = partition.topic.name.as_str();
+        let index = partition.index;
         let Some((end, leader)) = ends.get_mut(&(topic, index)).zip(partition.leader) else {
             continue;
         };

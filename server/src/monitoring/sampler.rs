@@ -79,7 +79,8 @@ impl Sampler {
 
     /// Writes the metrics. The most detailed come last, and are the first to be left out.
     async fn page(&self) -> Bytes {
-        let (summary, partitions) = (self.node.summary(), self.node.partitions());
+        let summary = self.node.summary();
+        let partitions = self.node.partitions();
         let mut page = Page::default();
         page.gauge("quipu_ready", "1 if /health/ready succeeds.")
             .one(u8::from(self.health.why_not_ready().is_empty()));

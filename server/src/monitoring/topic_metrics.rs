@@ -30,7 +30,8 @@ pub(super) fn write_topics(
     for topic in topics().map(|partitions| &partitions[0].topic) {
         let keys = [(topic.name.clone(), TopicId::ZERO), (String::new(), topic.id)];
         let out = keys.map(|key| fetched.remove(&key).unwrap_or_default());
-        let (sum, p) = (|field: fn(&Fetched) -> u64| out.iter().map(field).sum(), topic.produced);
+        let sum = |field: fn(&Fetched) -> u64| out.iter().map(field).sum();
+        let p = topic.produced;
         let values = [
             p.records,
             p.bytes,

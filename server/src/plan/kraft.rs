@@ -31,7 +31,8 @@ pub(super) enum Quorum {
 /// files.
 pub(super) fn quorum(config: &BrokerConfig, by_variable: bool) -> Result<Quorum, String> {
     let list = |name| words(config.settings().get(name).unwrap_or_default()).collect::<Vec<_>>();
-    let (voters, servers) = (list(VOTERS), list(SERVERS));
+    let voters = list(VOTERS);
+    let servers = list(SERVERS);
     if !config.is_alone() {
         return no_strangers(config, &voters).map(|()| Quorum::Unused);
     }
@@ -40,7 +41,8 @@ pub(super) fn quorum(config: &BrokerConfig, by_variable: bool) -> Result<Quorum,
         _ if config.cluster.is_controller_only => false,
         ([only], _) => {
             let (id, address) = only.split_once('@').unwrap_or((only, ""));
-            let (is_own, is_here) = (id == config.node_id.to_string(), is_loopback(address));
+            let is_own = id == config.node_id.to_string();
+            let is_here = is_loopback(address);
             if by_variable { is_own && is_here } else { is_own || is_here }
         }
         ([], [only]) => !by_variable || is_loopback(only) && is_own_port(config.settings(), only),

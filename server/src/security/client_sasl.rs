@@ -72,8 +72,8 @@ impl Credentials {
     }
 
     async fn prove(&self, scram: Scram, socket: &mut Box<dyn Socket>) -> Result<(), String> {
-        let (name, own) =
-            (self.user.replace('=', "=3D").replace(',', "=2C"), Base64::encode_string(&random()?));
+        let name = self.user.replace('=', "=3D").replace(',', "=2C");
+        let own = Base64::encode_string(&random()?);
         let first =
             format!("n={name},r={own}{}", if self.is_token { ",tokenauth=true" } else { "" });
         let challenge = send(socket, format!("n,,{first}")).await?;

@@ -66,7 +66,8 @@ impl KeySet {
         if let Source::File(path) = &source {
             source.load().map_err(|why| format!("{URL}: {path}: {why}"))?;
         }
-        let (keys, (tried, first_attempt)) = (Arc::default(), mpsc::channel());
+        let keys = Arc::default();
+        let (tried, first_attempt) = mpsc::channel();
         let used = Arc::downgrade(&keys);
         let thread = std::thread::Builder::new().name("quipu-jwks".into());
         thread
@@ -102,7 +103,8 @@ impl KeySet {
 
 impl Source {
     fn watch(&self, used: &Weak<Mutex<Keys>>, period: Duration, tried: &mpsc::Sender<()>) {
-        let (mut last, mut failures) = (None::<Instant>, 0_u64);
+        let mut last = None::<Instant>;
+        let mut failures = 0_u64;
         while let Some(shared) = used.upgrade() {
             let keys = || shared.lock().expect("no panic under this lock");
             let pause = if keys().is_outdated { PATIENCE.min(period) } else { period };
@@ -180,12 +182,10 @@ async fn get(
     uri: &Uri,
     settings: &SecuritySettings,
 ) -> Result<Bytes, Box<dyn Error + Send + Sync>> {
-    let (authority, is_tls) =
-        (uri.authority().ok_or("it has no host")?, uri.scheme_str() == Some("https"));
-    let (host, port) = (
-        authority.host().trim_matches(['[', ']']),
-        uri.port_u16().unwrap_or(if is_tls { 443 } else { 80 }),
-    );
+    let authority = uri.authority().ok_or("it has no host")?;
+    let is_tls = uri.scheme_str() == Some("https");
+    let host = authority.host().trim_matches(['[', ']']);
+    let port = uri.port_u16().unwrap_or(if is_tls { 443 } else { 80 });
     let mut socket: Box<dyn Socket> = Box::new(tokio::net::TcpStream::connect((host, port)).await?);
     if is_tls {
         socket = tls::connect(tls::web_client(settings)?.into(), host, socket).await?.0;

@@ -106,8 +106,8 @@ impl Realm for ListenerRealm {
     }
 
     fn token_credential(&self, scram: Scram, password: &str) -> Credential {
-        let (salt, iterations) =
-            (scram.hmac(password.as_bytes(), b"salt")[..24].to_vec(), *ITERATIONS.start());
+        let salt = scram.hmac(password.as_bytes(), b"salt")[..24].to_vec();
+        let iterations = *ITERATIONS.start();
         let mut tokens = self.tokens.lock().expect("no panic under this lock");
         if tokens.len() > MOST_TOKENS {
             tokens.clear();

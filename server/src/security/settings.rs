@@ -132,7 +132,8 @@ impl SecuritySettings {
     /// Returns the settings as one SASL mechanism of the listener sees them:
     /// `listener.name.NAME.MECHANISM.*` comes first.
     pub(super) fn of_mechanism(&self, mechanism: &str) -> SecuritySettings {
-        let (own, mut all) = (format!("{}{}.", self.prefix, normal(mechanism)), self.clone());
+        let own = format!("{}{}.", self.prefix, normal(mechanism));
+        let mut all = self.clone();
         let renamed = |(name, value): (&String, &String)| {
             Some(([&self.prefix, name.strip_prefix(&own)?].concat(), value.clone()))
         };

@@ -125,7 +125,8 @@ fn replaced(
     providers: &BTreeMap<String, Option<Provider>>,
     environment: &BTreeMap<String, String>,
 ) -> Result<String, String> {
-    let (mut out, mut rest) = (String::new(), value);
+    let mut out = String::new();
+    let mut rest = value;
     while let Some((before, after)) = rest.split_once("${") {
         let variable =
             after.split_once('}').and_then(|(inner, after)| Some((inner.split_once(':')?, after)));

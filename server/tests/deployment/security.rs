@@ -30,7 +30,8 @@ pub(crate) fn certify(nodes: &mut [Node]) -> String {
 /// certificates.
 pub(crate) fn broker(protocol: &str) -> ([Node; 1], String) {
     let mut nodes = [Node::new(1)];
-    let (dir, [node]) = (certify(&mut nodes), &mut nodes);
+    let dir = certify(&mut nodes);
+    let [node] = &mut nodes;
     node.set("KAFKA_LISTENERS", &format!("{protocol}://{}:9092", node.host))
         .set("KAFKA_SASL_ENABLED_MECHANISMS", "PLAIN")
         .set(
@@ -94,7 +95,8 @@ fn only_valid_certificates_get_in() {
 fn certificate_is_replaced_without_a_restart() {
     let (mut nodes, dir) = broker("SSL");
     start_all(&mut nodes);
-    let ([node], keystore) = (&nodes, format!("{dir}/broker.p12"));
+    let [node] = &nodes;
+    let keystore = format!("{dir}/broker.p12");
     client(&dir, "");
     fs::write(&keystore, [0xfe, 0xed, 0xfe, 0xed]).unwrap();
     node.wait_for("this JKS file is damaged", || node.log());
@@ -158,8 +160,8 @@ fn requests_behind_a_login_are_answered_only_if_it_succeeds() {
     let (mut nodes, _) = broker("SASL_PLAINTEXT");
     start_all(&mut nodes);
     let frame = |bytes: &[u8]| [&(bytes.len() as u32).to_be_bytes(), bytes].concat();
-    let (handshake, metadata) =
-        (frame(b"\0\x11\0\0\0\0\0\x01\0\0\0\x05PLAIN"), frame(b"\0\x03\0\0MARK\0\0\0\0\0\0"));
+    let handshake = frame(b"\0\x11\0\0\0\0\0\x01\0\0\0\x05PLAIN");
+    let metadata = frame(b"\0\x03\0\0MARK\0\0\0\0\0\0");
     for (login, is_answered) in [
         ([&handshake[..], &frame(b"\0bob\0bobs-secret")].concat(), true),
         ([&handshake[..], &frame(b"\0bob\0bobs-secre")].concat(), false),

@@ -165,7 +165,8 @@ impl Consumer {
         let Some(spot) = self.spots.get_mut(of) else { return false };
         spot.attempts = 0;
         spot.place = Place::At(next);
-        let (news, any) = (spot.told != Some((next, end)), !records.is_empty());
+        let news = spot.told != Some((next, end));
+        let any = !records.is_empty();
         spot.told = Some((next, end));
         if news || any {
             net.event(Event::Records { partition: of.clone(), records, next, end });
@@ -185,7 +186,8 @@ pub(crate) fn open(
     let listed = part.aborted_transactions.filter(|_| committed).unwrap_or_default();
     let mut aborted =
         Aborted::new(listed.iter().map(|a| (ProducerId(a.producer_id), Offset(a.first_offset))));
-    let (mut records, mut next) = (Vec::new(), at);
+    let mut records = Vec::new();
+    let mut next = at;
     let whole = bytes.len();
     while !bytes.is_empty() {
         let batch = match Batch::take(&mut bytes) {

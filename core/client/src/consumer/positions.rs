@@ -33,7 +33,8 @@ impl Consumer {
                 topics: by_topic(&parts),
                 ..Default::default()
             };
-            let (peer, timeout_ms) = (Peer::Broker(leader), net.settings.request_timeout_ms);
+            let peer = Peer::Broker(leader);
+            let timeout_ms = net.settings.request_timeout_ms;
             let id =
                 net.ask(Ask::new(peer, Line::Main, Owner::Consumer, request.into(), timeout_ms));
             for (of, _, _) in &parts {

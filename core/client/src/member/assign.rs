@@ -77,7 +77,8 @@ fn range(
         if wanting.is_empty() {
             continue;
         }
-        let (each, more) = (all.len() / wanting.len(), all.len() % wanting.len());
+        let each = all.len() / wanting.len();
+        let more = all.len() % wanting.len();
         let mut rest = all.as_slice();
         for (i, member) in wanting.iter().enumerate() {
             let (mine, others) = rest.split_at(each + usize::from(i < more));

@@ -115,8 +115,8 @@ impl Member {
             }
         }
         if all_known {
-            let (protocol, shares) =
-                (strategy.name().to_string(), assign(*strategy, members.clone(), &partitions));
+            let protocol = strategy.name().to_string();
+            let shares = assign(*strategy, members.clone(), &partitions);
             self.stage = Stage::Sync { protocol, assignments: shares };
             self.ask_sync(world.net, coordinator);
         }
@@ -155,7 +155,8 @@ impl Member {
         self.attempts = 0;
         self.next_beat = world.net.now.mono.after_ms(self.settings.heartbeat_ms);
         self.commits.begin(world.net, self.settings.auto_commit_ms);
-        let (generation, member) = (self.generation, self.id.clone());
+        let generation = self.generation;
+        let member = self.id.clone();
         let assigned = Assigned { generation, member, partitions: self.assignment.clone() };
         world.net.event(Event::Assigned(assigned));
         self.stage = if self.assignment.is_empty() { Stage::Stable } else { Stage::Offsets };

@@ -188,7 +188,8 @@ impl Member {
         let longer_ms =
             if parked { i64::from(self.settings.rebalance_timeout_ms) + 5_000 } else { 0 };
         let timeout_ms = net.settings.request_timeout_ms.max(longer_ms);
-        let (peer, owner) = (Peer::Broker(coordinator), Owner::Member);
+        let peer = Peer::Broker(coordinator);
+        let owner = Owner::Member;
         net.ask(Ask::new(peer, line, owner, request, timeout_ms))
     }
 

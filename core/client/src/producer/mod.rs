@@ -298,7 +298,8 @@ impl Producer {
 
     /// Sends at most one batch of each lane. Returns true if any was sent.
     fn send_round(&mut self, net: &mut Net, cluster: &mut Cluster) -> bool {
-        let (limit, idempotent) = (self.in_flight_limit(), self.idempotent());
+        let limit = self.in_flight_limit();
+        let idempotent = self.idempotent();
         let mut bundles: BTreeMap<BrokerId, Bundle> = BTreeMap::new();
         for of in &self.active {
             let Some(lane) = self.lanes.get_mut(of) else { continue };

@@ -180,7 +180,8 @@ impl Lane {
             self.next_sequence = advance(self.next_sequence, batch.records.len());
         }
         for pending in &batch.records {
-            let (record, timestamp) = (&pending.record, pending.timestamp);
+            let record = &pending.record;
+            let timestamp = pending.timestamp;
             let headers: Vec<(&[u8], Option<&[u8]>)> =
                 record.headers.iter().map(|h| (h.key.as_ref(), h.value.as_deref())).collect();
             builder.push_with_headers(
@@ -271,7 +272,8 @@ impl Lane {
     pub(crate) fn split(&mut self, at: usize) {
         let Some(mut batch) = self.given_up(at, false) else { return };
         let second = batch.records.split_off(batch.records.len() / 2);
-        let (first, second) = (self.sealed(batch.records), self.sealed(second));
+        let first = self.sealed(batch.records);
+        let second = self.sealed(second);
         self.queue.insert(at, second);
         self.queue.insert(at, first);
     }

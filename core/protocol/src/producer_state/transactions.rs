@@ -280,7 +280,8 @@ mod tests {
 
     #[test]
     fn marker_is_checked_against_epochs_of_producer_and_coordinator() {
-        let (open, ended) = (table(None), table(Some(4)));
+        let open = table(None);
+        let ended = table(Some(4));
         for (table, marker, raises_epoch, wanted) in [
             (&open, marker(3, 5), false, MarkerCheck::Next),
             (&open, marker(4, 5), true, MarkerCheck::Next),
@@ -309,7 +310,8 @@ mod tests {
 
     #[test]
     fn producer_with_open_transaction_does_not_expire() {
-        let (mut open, mut ended) = (table(None), table(Some(3)));
+        let mut open = table(None);
+        let mut ended = table(Some(3));
         assert_eq!((open.expire(Timestamp(9)), ended.expire(Timestamp(9))), (0, 1));
         assert!(first_open(&open).is_some() && ended.is_empty());
     }

@@ -79,8 +79,9 @@ impl Unpacked {
             header.set_delete_horizon(horizon);
         }
         let moved = self.header.base_timestamp.0.checked_sub(header.base_timestamp.0);
-        let (mut body, mut count, mut newest) =
-            (Vec::with_capacity(self.body.len()), 0, Timestamp(-1));
+        let mut body = Vec::with_capacity(self.body.len());
+        let mut count = 0;
+        let mut newest = Timestamp(-1);
         self.each_raw(|raw| {
             if !keep(keyed(raw)) {
                 return Ok(());

@@ -215,7 +215,8 @@ mod tests {
     #[test]
     fn the_level_in_force_is_told_beside_the_supported_ones_once_it_is_known() {
         let told = answer(4, &software("a", "1"), &broker());
-        let (level, levels) = (&told.finalized_features[3], &told.supported_features[4]);
+        let level = &told.finalized_features[3];
+        let levels = &told.supported_features[4];
         assert_eq!((level.name.as_str(), level.max_version_level), ("quipu.feature.level", 1));
         assert_eq!(
             (levels.min_version, levels.max_version, told.finalized_features_epoch),

@@ -175,7 +175,8 @@ pub fn encode_request(
     request: &Request,
 ) -> Result<(), WireError> {
     assert_eq!(header.api_key, request.key(), "the header must name the request's key");
-    let (key, version) = (header.api_key, header.version);
+    let key = header.api_key;
+    let version = header.version;
     frame(out, |out| {
         let header_version = key.request_header_version(version);
         let fields = table::RequestHeader {

@@ -150,7 +150,8 @@ impl Out {
         contents: impl FnOnce(&mut Out) -> Result<(), E>,
     ) -> Result<(), E> {
         self.uvarint(tag);
-        let (from, spliced) = (self.fields.len(), self.spliced.len());
+        let from = self.fields.len();
+        let spliced = self.spliced.len();
         contents(self)?;
         assert_eq!(
             spliced,

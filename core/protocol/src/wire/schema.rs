@@ -60,7 +60,8 @@ impl Rows {
     /// function pointer, because a generic function would be compiled for every field of every
     /// message, which made up a sixth of all code.
     pub(crate) fn field(&mut self, row: &Row, inside: fn(&mut Rows, At), at: At) {
-        let (outer, brackets) = (self.prefix.len(), if row.array { "[]" } else { "" });
+        let outer = self.prefix.len();
+        let brackets = if row.array { "[]" } else { "" };
         let path =
             format!("{}{}{brackets}", self.prefix, row.name.strip_prefix("r#").unwrap_or(row.name));
         let null = if row.nullable { "null" } else { "-" };

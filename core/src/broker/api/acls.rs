@@ -84,8 +84,9 @@ pub(super) fn delete(
             format!("with so many ACLs, a request may have {most} filters"),
         ));
     }
-    let (mut response, mut deleted, mut listed) =
-        (DeleteAclsResponse::default(), BTreeSet::new(), 0);
+    let mut response = DeleteAclsResponse::default();
+    let mut deleted = BTreeSet::new();
+    let mut listed = 0;
     for filter in &request.filters {
         let mut result = DeleteAclsFilterResult {
             error_message: check_filter(filter).err(),

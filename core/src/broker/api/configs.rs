@@ -191,8 +191,8 @@ impl Cluster {
         if *kind == GROUP {
             return self.alter_group_configs(name, alterations?, replace);
         }
-        let (owner, alterations) =
-            (self.owner(self.controller.draft(), *kind, name)?, alterations?);
+        let owner = self.owner(self.controller.draft(), *kind, name)?;
+        let alterations = alterations?;
         let invalid = |why: String| (ErrorCode::INVALID_CONFIG, why);
         if let Some(twice) = repeated(alterations.iter().map(|(name, ..)| name)).first() {
             return Err((

@@ -47,7 +47,8 @@ impl DelayedRequests {
         request: DeleteRecordsRequest,
     ) {
         let answer = self.answers.reserve();
-        let (mut trimmed, mut others) = (false, 0);
+        let mut trimmed = false;
+        let mut others = 0;
         let mut response = DeleteRecordsResponse::default();
         for (t, topic) in request.topics.into_iter().enumerate() {
             let mut partitions = Vec::with_capacity(topic.partitions.len());

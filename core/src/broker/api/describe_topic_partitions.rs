@@ -127,7 +127,8 @@ fn names(
     if !asked.is_empty() {
         return asked.into_iter().map(|t| t.name).filter(|name| name.as_str() >= first).collect();
     }
-    let (access, all) = (cluster.access(from), cluster.image().topics_from(first).map(|t| &t.name));
+    let access = cluster.access(from);
+    let all = cluster.image().topics_from(first).map(|t| &t.name);
     all.filter(|name| access.allows(Operation::Describe, ResourceType::Topic, name))
         .take(limit + 1)
         .cloned()

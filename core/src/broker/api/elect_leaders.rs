@@ -87,7 +87,8 @@ impl Cluster {
     /// Elects leaders in all partitions that need one, and leaves the others out of the results.
     /// Elections beyond the limit of one decision are refused, and the client asks again.
     fn elect_everywhere(&self, election: Election) -> Elections {
-        let (view, mut elections) = (self.view(), Elections::default());
+        let view = self.view();
+        let mut elections = Elections::default();
         for (topic, partition, _) in view.image.partitions() {
             let told = match self.elect_one(&topic.name, partition, election) {
                 Ok(_) if elections.facts.len() >= MAX_PARTITIONS => (

@@ -121,7 +121,8 @@ impl DelayedRequests {
         if plan.is_enough(&request) || wait_ms <= 0 || plan.logs.is_empty() {
             return self.reply_fetch(turn, to, session, plan);
         }
-        let (asker, deadline) = ((to, Arc::clone(from)), turn.now.mono.after_ms(wait_ms));
+        let asker = (to, Arc::clone(from));
+        let deadline = turn.now.mono.after_ms(wait_ms);
         let id = self.fetches.park(asker, (request, session, dialect), plan.logs.clone(), deadline);
         if let Some(session) = session {
             self.fetches.sessions.parks(session, Some(id));
@@ -262,8 +263,8 @@ impl Logs {
         }
         // A log that was just restarted is committed up to its start offset, but nothing of it is
         // on disk yet.
-        let (start, end) =
-            (partition.log.start(), partition.log.high().min(partition.log.flushed()));
+        let start = partition.log.start();
+        let end = partition.log.high().min(partition.log.flushed());
         // An offset between the high watermark and the log end offset is valid: its records are not
         // committed yet.
         if from < start || from > partition.log.end() {

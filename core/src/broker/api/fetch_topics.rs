@@ -37,7 +37,8 @@ impl<'a> FetchTopics<'a> {
     /// Returns the id of a topic, which requests name by name or, from version 13 on, by id; and an
     /// error code if it cannot be read.
     pub(crate) fn find(&self, (name, id): (&str, TopicId)) -> (TopicId, Option<ErrorCode>) {
-        let (image, by_id) = (self.cluster.image(), self.dialect.fetch_topic_ids);
+        let image = self.cluster.image();
+        let by_id = self.dialect.fetch_topic_ids;
         let found = if by_id { image.topic_by_id(id) } else { image.topic(name) };
         let name = found.map_or(name, |topic| &topic.name);
         let code = match found {

@@ -30,7 +30,8 @@ const CLUSTER_OPERATIONS: i32 = bits(&[5, 7, 8, 9, 10, 11, 12]);
 pub(crate) const TOPIC_OPERATIONS: i32 = bits(&[3, 4, 5, 6, 7, 8, 10, 11]);
 
 const fn bits(operations: &[u8]) -> i32 {
-    let (mut out, mut i) = (0, 0);
+    let mut out = 0;
+    let mut i = 0;
     while i < operations.len() {
         out |= 1 << operations[i];
         i += 1;

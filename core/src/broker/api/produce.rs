@@ -169,7 +169,8 @@ impl Logs {
         terms: Terms<'_>,
         batch: Batch,
     ) -> Verdict {
-        let (first, last) = (batch.header().base_sequence, last_sequence(batch.header()));
+        let first = batch.header().base_sequence;
+        let last = last_sequence(batch.header());
         let sequence = Sequence::of(topic, index, batch.header());
         let verdict = match terms.refusal {
             Some(refusal) => Err(refusal.clone()),
@@ -292,12 +293,14 @@ impl DelayedRequests {
         request: Produce,
         refused: &Refusals,
     ) {
-        let (acks, timeout_ms) = (request.acks, i64::from(request.timeout_ms));
+        let acks = request.acks;
+        let timeout_ms = i64::from(request.timeout_ms);
         let in_transaction = request.transactional_id.is_some();
         let refusal = logs.refuse_request(cluster, acks, in_transaction);
         let terms = Terms { acks, in_transaction, refusal: refusal.as_ref() };
         let answer = self.answers.reserve();
-        let (mut response, mut waits) = (ProduceResponse::default(), Vec::new());
+        let mut response = ProduceResponse::default();
+        let mut waits = Vec::new();
         logs.tails.arrive(Some(request.frame_bytes));
         for (t, topic) in request.topics.into_iter().enumerate() {
             let mut results = Vec::with_capacity(topic.partitions.len());
@@ -314,7 +317,8 @@ impl DelayedRequests {
                     Err(refused) => refused_batch(index, refused),
                 });
             }
-            let (name, topic_id) = (topic.name, topic.id.unwrap_or_default());
+            let name = topic.name;
+            let topic_id = topic.id.unwrap_or_default();
             response.responses.push(TopicProduceResponse {
                 name,
                 topic_id,

@@ -130,7 +130,9 @@ impl Cluster {
         let named = request.topics.iter();
         let named =
             named.flat_map(|t| t.partitions.iter().map(|p| (t.name.as_str(), p.partition_index)));
-        let (twice, mut seen, mut facts) = (repeated(named), Named::new(), Vec::new());
+        let twice = repeated(named);
+        let mut seen = Named::new();
+        let mut facts = Vec::new();
         for topic in &request.topics {
             let told = self.reassign_topic(
                 turn.now.mono,

@@ -20,7 +20,8 @@ const TWICE: &str = "A request may name each user only once.";
 
 pub(super) fn describe(state: &SecurityState, request: &Describe) -> Described {
     let named = request.users.iter().flatten().map(|user| &user.name);
-    let (twice, mut users) = (repeated(named.clone()), named.collect::<BTreeSet<_>>());
+    let twice = repeated(named.clone());
+    let mut users = named.collect::<BTreeSet<_>>();
     if users.is_empty() {
         users.extend(state.credentials.keys().map(|(user, _)| user));
     }

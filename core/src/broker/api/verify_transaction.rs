@@ -69,7 +69,8 @@ impl Broker {
             return self
                 .write_in_transaction(turn, TxnWrite::Produce { to, from, dialect, produce });
         }
-        let (cluster, logs) = (&self.cluster, &mut self.logs);
+        let cluster = &self.cluster;
+        let logs = &mut self.logs;
         self.waiting.produce(cluster, logs, turn, (to, &from), produce, &Refusals::new());
     }
 
@@ -124,7 +125,8 @@ impl Broker {
     /// Returns what the coordinator must confirm before these records are appended, or `None` if
     /// they continue transactions that are open.
     fn question_about_records(&self, produce: &Produce) -> Option<Question> {
-        let (mut partitions, mut producer) = (BTreeMap::new(), None);
+        let mut partitions = BTreeMap::new();
+        let mut producer = None;
         for (topic, index, header) in headers(produce) {
             if let Some(marker) =
                 self.logs.begins_transaction(&self.cluster, (topic, index), header)
@@ -145,7 +147,8 @@ impl Broker {
     }
 
     fn offsets_place(&self, group: &str, producer: ProducerId) -> (Place, Option<Offset>) {
-        let (topic, shard) = (StateTopic::GroupOffsets, self.coordinators.groups.shard_of(group));
+        let topic = StateTopic::GroupOffsets;
+        let shard = self.coordinators.groups.shard_of(group);
         let log =
             self.cluster.shard_log(topic, shard).and_then(|log| self.logs.partitions.get(&log));
         let last = log.and_then(|p| p.log.producers().transactions().last_marker_of(producer));

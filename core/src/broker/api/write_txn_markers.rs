@@ -26,9 +26,11 @@ impl Broker {
         request: WriteTxnMarkersRequest,
     ) {
         let answer = self.waiting.answers.reserve();
-        let (mut response, mut waits) = (WriteTxnMarkersResponse::default(), Vec::new());
+        let mut response = WriteTxnMarkersResponse::default();
+        let mut waits = Vec::new();
         for marker in request.markers {
-            let (parsed, raises_epoch) = (parse(&marker), marker.transaction_version >= 2);
+            let parsed = parse(&marker);
+            let raises_epoch = marker.transaction_version >= 2;
             let mut topics = Vec::new();
             for topic in marker.topics {
                 let write = |index: i32| {

@@ -159,7 +159,8 @@ impl<'a> Check<'a> {
         if operation == Operation::Delete && matches!(api, Api::DeleteTopics(_)) {
             self.take_missing(api);
         }
-        let (is_metadata, image) = (matches!(api, Api::Metadata(_)), self.cluster.image());
+        let is_metadata = matches!(api, Api::Metadata(_));
+        let image = self.cluster.image();
         let mut is_denied = |part @ (kind, name, id): Part<'_>| {
             // The handler refuses ids in old versions, and creates only topics that are missing.
             let is_harmless = match operation {

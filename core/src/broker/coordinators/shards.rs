@@ -108,8 +108,9 @@ impl Broker {
     pub(crate) fn lead_shard(&mut self, turn: &mut Turn, log: LogId) {
         let Some(topic) = self.state_topic(log) else { return };
         let Ok(partition) = self.logs.usable(&self.cluster, log) else { return };
-        let (start, end, flushed) =
-            (partition.log.start(), partition.log.end(), partition.log.flushed());
+        let start = partition.log.start();
+        let end = partition.log.end();
+        let flushed = partition.log.flushed();
         let shards = self.coordinators.of(topic).shard_logs();
         // The shard may already be loading, if it had to wait for the disk.
         if !shards.is_loading(log.partition) {
@@ -139,7 +140,8 @@ impl Broker {
     /// Replays one record of a batch in a coordinator's log.
     pub(crate) fn replay_shard_record(&mut self, log: LogId, batch: &Batch, record: Record) {
         let Some(topic) = self.state_topic(log) else { return };
-        let (shards, header) = (self.coordinators.of(topic).shard_logs(), batch.header());
+        let shards = self.coordinators.of(topic).shard_logs();
+        let header = batch.header();
         if let Some(marker) = Marker::read(batch) {
             shards.end_transaction(
                 log.partition,

@@ -77,7 +77,8 @@ impl Broker {
         };
         let leader_epoch =
             &|log| self.cluster.image().partition(log).map(|state| state.leader_epoch.0);
-        let (log, fresh_epoch) = (shard.log.id(), shard.log.end().0 as i32 & i32::MAX);
+        let log = shard.log.id();
+        let fresh_epoch = shard.log.end().0 as i32 & i32::MAX;
         let (decision, verdict) = self.coordinators.shares.ask(
             &Context { now: turn.now.wall, fresh_epoch, leader_epoch },
             group,

@@ -89,8 +89,9 @@ impl Cluster {
     }
 
     fn new_state_topic(&self, topic: StateTopic) -> Result<NewTopic, ApiError> {
-        let (groups, transactions, s) =
-            (&self.config.groups, &self.config.transactions, &self.config.groups.share);
+        let groups = &self.config.groups;
+        let transactions = &self.config.transactions;
+        let s = &self.config.groups.share;
         let (partitions, (factor_config, factor), segment_bytes) = match topic {
             StateTopic::GroupOffsets => (
                 groups.offsets_partitions,

@@ -31,10 +31,8 @@ impl Broker {
         }
         *last += 1;
         waiting.insert(*last, group);
-        let (to, dialect) = (
-            Caller { conn: OF_STREAMS, seq: *last },
-            Dialect { refuses_mutations: true, ..Dialect::default() },
-        );
+        let to = Caller { conn: OF_STREAMS, seq: *last };
+        let dialect = Dialect { refuses_mutations: true, ..Dialect::default() };
         let request = Request::Api(CreateTopicsRequest { topics, ..Default::default() }.into());
         self.route(turn, HeldRequest { to, from: Arc::new(from.clone()), dialect, request });
     }

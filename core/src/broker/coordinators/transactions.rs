@@ -30,8 +30,8 @@ impl Broker {
             let limit = self.cluster.topic_config(topic.id).max_message_bytes;
             self.coordinators.transactions.limit_facts(limit as usize);
         }
-        let (transactions, topics) =
-            (&mut self.coordinators.transactions, Topics(self.cluster.image()));
+        let transactions = &mut self.coordinators.transactions;
+        let topics = Topics(self.cluster.image());
         match request {
             Request::InitProducerId(r) => transactions.init_producer_id(turn.now, to, dialect, r),
             Request::AddPartitionsToTxn(r) => {

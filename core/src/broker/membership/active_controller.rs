@@ -176,7 +176,9 @@ impl Cluster {
         (from, run): (BrokerId, Incarnation),
         proposals: Vec<(LogId, Proposal)>,
     ) {
-        let (mut facts, mut refused, mut seen) = (Vec::new(), Vec::new(), BTreeSet::new());
+        let mut facts = Vec::new();
+        let mut refused = Vec::new();
+        let mut seen = BTreeSet::new();
         for (log, proposal) in proposals {
             if !seen.insert(log) {
                 refused.push((log, proposal.partition_epoch, NotChanged::Stale));
@@ -389,7 +391,8 @@ impl Broker {
             self.cluster.active.as_mut().filter(|_| registered == Some(beat.incarnation))
         {
             active.clocks.reported(from, report.clock, turn.now.mono);
-            let (mark, clock) = (report.mark, report.clock);
+            let mark = report.mark;
+            let clock = report.clock;
             let said =
                 |(run, report): &(u64, Report)| (*run, report.supports, report.voters.clone());
             let now = (beat.incarnation, report);

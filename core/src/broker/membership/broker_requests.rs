@@ -39,7 +39,8 @@ impl Cluster {
         api: &Api,
         purpose: Purpose,
     ) -> Result<(), Purpose> {
-        let (key, mut out) = (api.key(), Out::new());
+        let key = api.key();
+        let mut out = Out::new();
         let header = RequestHeader {
             api_key: key,
             version: version(key),
@@ -65,7 +66,8 @@ impl Cluster {
         if requests.waiting.len() >= self.bounds.broker_requests {
             return Err(purpose);
         }
-        let (number, deadline) = (requests.next_number(), turn.now.mono.after_ms(PATIENCE_MS));
+        let number = requests.next_number();
+        let deadline = turn.now.mono.after_ms(PATIENCE_MS);
         requests.waiting.insert(number, Waiting { to, deadline, purpose });
         let settled = requests.waiting.keys().next().copied().unwrap_or(number);
         Ok(RequestId { run: self.member.run, number, settled })
@@ -127,8 +129,8 @@ impl Broker {
         };
         let seq = self.cluster.requests.next_number();
         self.cluster.requests.served.insert(seq, Served { to: from, id });
-        let (to, dialect) =
-            (Caller { conn: OF_BROKERS, seq }, Dialect::of(api.key(), header.version));
+        let to = Caller { conn: OF_BROKERS, seq };
+        let dialect = Dialect::of(api.key(), header.version);
         match api {
             Api::AddPartitionsToTxn(_) => self.transaction_request(turn, to, dialect, api),
             Api::WriteTxnMarkers(markers) => self.write_txn_markers(turn, to, markers),

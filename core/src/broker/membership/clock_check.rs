@@ -129,8 +129,8 @@ impl Cluster {
         turn: &mut Turn,
         broker: BrokerId,
     ) -> Option<ClockVerdict> {
-        let (interval, most) =
-            (self.config.cluster.heartbeat_ms, self.config.cluster.clock_offset_ms);
+        let interval = self.config.cluster.heartbeat_ms;
+        let most = self.config.cluster.clock_offset_ms;
         let active = self.active.as_mut()?;
         if active.clocks.are_due(turn.now.mono, interval) {
             let brokers = self.controller.draft().brokers();

@@ -106,8 +106,8 @@ impl Broker {
     /// [`Effect::Cluster`] does.
     pub fn me(&self) -> Me {
         let incarnation = self.cluster.member.run.0;
-        let (directory, address) =
-            (self.cluster.identity.directory_id, self.cluster.config.peer_address.clone());
+        let directory = self.cluster.identity.directory_id;
+        let address = self.cluster.config.peer_address.clone();
         let runs = self.cluster.member.runs.clone();
         Me { cluster: None, id: self.cluster.me, directory, incarnation, address, runs }
     }

@@ -295,7 +295,8 @@ impl Cluster {
         let Some((controller, epoch)) = self.known_controller().zip(self.quorum_epoch()) else {
             return;
         };
-        let (run, settled) = (self.member.run, self.forwards.settled());
+        let run = self.member.run;
+        let settled = self.forwards.settled();
         let reads_origin = self.supports >= FeatureLevel::SECURITY
             && (self.image().level() >= FeatureLevel::SECURITY
                 || self.greetings.reads(controller, 3)

@@ -82,7 +82,8 @@ impl Cluster {
 
     /// Sends the current directory id and run in greetings from now on.
     pub(crate) fn tell_identity(&self, turn: &mut Turn) {
-        let (directory, incarnation) = (self.identity.directory_id, self.member.run.0);
+        let directory = self.identity.directory_id;
+        let incarnation = self.member.run.0;
         turn.out.push(Effect::Identity { directory, incarnation, runs: self.member.runs.clone() });
     }
 

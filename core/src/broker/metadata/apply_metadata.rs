@@ -254,10 +254,8 @@ impl Broker {
     /// Applies the broker's configs, and with them those of every topic, when they have changed or
     /// are first known.
     pub(crate) fn reconfigure(&mut self, turn: &mut Turn) {
-        let (cluster, own) = (
-            self.cluster.dynamic_configs(ConfigOwner::Cluster),
-            self.cluster.dynamic_configs(ConfigOwner::Broker(self.cluster.me)),
-        );
+        let cluster = self.cluster.dynamic_configs(ConfigOwner::Cluster);
+        let own = self.cluster.dynamic_configs(ConfigOwner::Broker(self.cluster.me));
         let (config, left_out) = self.cluster.config.altered(&cluster, &own);
         let left_out: BTreeSet<String> = left_out.into_iter().collect();
         left_out.difference(&self.left_out).for_each(|why| turn.warn(why));

@@ -23,7 +23,8 @@ impl Cluster {
     /// without a report, if there is one.
     pub(crate) fn supported_by_all(&self) -> (FeatureLevel, Option<BrokerId>) {
         let Some(active) = &self.active else { return (FeatureLevel::FIRST, None) };
-        let (mut level, mut silent) = (self.supports, None);
+        let mut level = self.supports;
+        let mut silent = None;
         for (id, registration) in self.controller.draft().brokers() {
             match active.reports.get(id).filter(|(run, _)| *run == registration.incarnation) {
                 Some((_, report)) => level = level.min(report.supports),

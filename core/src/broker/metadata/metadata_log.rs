@@ -83,11 +83,13 @@ impl Cluster {
             _ => None,
         });
         let known = || self.controller.draft().metadata_leader().map(|(_, epoch)| epoch);
-        let (has, wants) = (batch.header().leader_epoch, opened.or_else(known));
+        let has = batch.header().leader_epoch;
+        let wants = opened.or_else(known);
         if wants.is_none_or(|wants| wants == has) {
             return Ok(());
         }
-        let (at, wants) = (batch.header().base_offset, wants.unwrap_or_default());
+        let at = batch.header().base_offset;
+        let wants = wants.unwrap_or_default();
         Err(format!(
             "the batch at offset {at} is damaged: its leader epoch is {has}, but the log is in \
              epoch {wants}"

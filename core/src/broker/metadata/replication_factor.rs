@@ -86,7 +86,8 @@ impl Cluster {
         for id in topic.partitions.iter().flat_map(|state| &state.replicas) {
             load.entry(*id).and_modify(|count| *count += 1);
         }
-        let (mut facts, mut waits) = (Vec::new(), false);
+        let mut facts = Vec::new();
+        let mut waits = false;
         for (partition, state) in topic.partitions.iter().enumerate() {
             let cordoned = state.replicas.iter().filter(|id| view.image.is_cordoned(**id)).count();
             let wanted = factor.min(load.len() + cordoned);

@@ -82,13 +82,17 @@ impl Cluster {
             let most = (self.config.snapshot_bytes / PIECES_BETWEEN).clamp(PIECES.0, PIECES.1);
             let range =
                 serving.from as usize..serving.from.saturating_add(most).min(whole) as usize;
-            let (of, from, crc, bytes) =
-                (newest.of, serving.from, newest.crc, newest.bytes[range].to_vec());
+            let of = newest.of;
+            let from = serving.from;
+            let crc = newest.crc;
+            let bytes = newest.bytes[range].to_vec();
             QuorumAnswer::Piece(Piece { of, from, whole, crc, bytes })
         } else {
             QuorumAnswer::Snapshot(newest.of)
         };
-        let (correlation, epoch, body) = (serving.correlation, serving.epoch, Body::Answer(answer));
+        let correlation = serving.correlation;
+        let epoch = serving.epoch;
+        let body = Body::Answer(answer);
         say(turn, serving.to, Message { correlation, epoch, body });
     }
 

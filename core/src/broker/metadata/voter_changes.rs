@@ -67,7 +67,8 @@ impl Cluster {
     /// Returns whether the voters may change now: no other change may be pending. Only a leader
     /// that has committed something in its epoch knows that.
     pub(crate) fn voters_may_change(&self) -> bool {
-        let (image, draft) = (self.controller.image(), self.controller.draft());
+        let image = self.controller.image();
+        let draft = self.controller.draft();
         let leads = self.quorum.as_ref().filter(|quorum| quorum.is_leader()).map(Quorum::epoch);
         image.voters() == draft.voters() && leads == Some(self.controller.position().1)
     }
@@ -121,7 +122,9 @@ mod tests {
 
     #[test]
     fn vote_moves_to_another_directory_in_two_steps() {
-        let (b, old, new) = (BrokerId, [7; 16], [8; 16]);
+        let b = BrokerId;
+        let old = [7; 16];
+        let new = [8; 16];
         let voters = Electorate::from([(b(1), [1; 16]), (b(2), [2; 16]), (b(3), old)]);
         assert_eq!(next_electorate(&voters, b(3), old), None);
         let (without, _) = next_electorate(&voters, b(3), new).unwrap();

@@ -157,7 +157,8 @@ impl Logs {
     pub(crate) fn snapshot_producers_of(&mut self, turn: &mut Turn, log: LogId) {
         self.tasks.checkpoints.dirty.remove(&log);
         let Some(partition) = self.partitions.get(&log) else { return };
-        let (at, table) = (partition.log.end(), partition.log.producers().clone());
+        let at = partition.log.end();
+        let table = partition.log.producers().clone();
         self.lanes.store(turn, StoreOp::Producers { log, at, table });
     }
 

@@ -84,7 +84,8 @@ impl Logs {
             // The other voters may store the batch while this broker's disk is still busy with it.
             self.metadata_changed = true;
         }
-        let (cuts, start) = (partition.log.cuts(), partition.log.start());
+        let cuts = partition.log.cuts();
+        let start = partition.log.start();
         self.write(turn, (log, batch), appended, (cuts, start));
         appended
     }
@@ -102,7 +103,8 @@ impl Logs {
             self.partitions.get_mut(&log).expect("an append to a partition that is here");
         let appended = partition.log.follow(batch, shape, turn.now.wall, &mut self.tails)?;
         partition.appended_at = cluster.controller.position().0;
-        let (cuts, start) = (partition.log.cuts(), partition.log.start());
+        let cuts = partition.log.cuts();
+        let start = partition.log.start();
         self.write(turn, (log, batch.clone()), appended, (cuts, start));
         if log != LogId::METADATA {
             let is_in_sync =

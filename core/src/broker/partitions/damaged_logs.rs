@@ -225,11 +225,13 @@ impl Broker {
 
         for batch in batches {
             let header = *batch.header();
-            let (first, last) = (epochs.of(header.base_offset), epochs.of(header.last_offset()));
+            let first = epochs.of(header.base_offset);
+            let last = epochs.of(header.last_offset());
             let Some((first, last)) = first.zip(last) else { continue };
 
             if !(first..=last).contains(&header.leader_epoch) {
-                let (at, has) = (header.base_offset, header.leader_epoch);
+                let at = header.base_offset;
+                let has = header.leader_epoch;
                 damage = Some(format!(
                     "the batch at offset {at} has leader epoch {has} instead of {last}"
                 ));

@@ -37,8 +37,8 @@ impl Logs {
         let Some(partition) = self.partitions.get(&log).filter(|_| !cluster.is_alone()) else {
             return;
         };
-        let (start, unkept) =
-            (partition.log.start(), partition.log.start() > partition.log.kept_start());
+        let start = partition.log.start();
+        let unkept = partition.log.start() > partition.log.kept_start();
         // If the log has yet to restart, the restart stores its start offset.
         if log != LogId::METADATA && unkept && partition.log.flushed() >= start {
             self.tasks.checkpoints.trimmed();

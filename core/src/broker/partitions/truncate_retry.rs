@@ -52,7 +52,8 @@ impl Logs {
     /// Truncates a log on disk to its end in memory.
     pub(crate) fn truncate_on_disk(&mut self, turn: &mut Turn, log: LogId) {
         let Some(partition) = self.partitions.get(&log) else { return };
-        let (end, cuts) = (partition.log.end(), partition.log.cuts());
+        let end = partition.log.end();
+        let cuts = partition.log.cuts();
         let op = StoreOp::Truncate { log, to: end };
         // For a log that could not restart, this does it. For any other log, the truncation does
         // not show that all of it is on disk, as that of a follower does (`cut_follower`): records

@@ -41,8 +41,9 @@ impl Logs {
              leader's",
             partition.topic, log.partition
         ));
-        let (flushed, cuts, op) =
-            (partition.log.flushed(), partition.log.cuts(), StoreOp::Truncate { log, to });
+        let flushed = partition.log.flushed();
+        let cuts = partition.log.cuts();
+        let op = StoreOp::Truncate { log, to };
         // Pending writes say nothing about the truncated log, and no other write may follow for
         // long. Once the truncation is done, the whole log is known to be on disk.
         if flushed < to {

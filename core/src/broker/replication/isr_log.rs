@@ -40,7 +40,8 @@ fn of(now: Instant, progress: Option<&Progress>) -> String {
         return "it has not fetched in this leader epoch".to_owned();
     };
     let ago = |then: Instant| format!("{} ms ago", now.since(then).as_millis());
-    let (records, disk) = (progress.records(), progress.disk());
+    let records = progress.records();
+    let disk = progress.disk();
     let all = disk.caught_up().map(|then| format!("it was caught up {}", ago(then)));
     let all =
         all.unwrap_or("it has not caught up since its last removal or the election".to_owned());

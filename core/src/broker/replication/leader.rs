@@ -95,7 +95,8 @@ impl Logs {
         turn: &mut Turn,
         refused: &[(LogId, i32, NotChanged)],
     ) {
-        let (now, retry) = (turn.now.mono, cluster.config.cluster.fetch_backoff);
+        let now = turn.now.mono;
+        let retry = cluster.config.cluster.fetch_backoff;
         for (log, partition_epoch, why) in refused {
             if let Some(Partition { role: Role::Leads(leading), .. }) = self.partitions.get_mut(log)
             {
@@ -376,7 +377,9 @@ fn found(
     read: &mut Option<LogRange>,
     ReadTerms { most, rests, is_throttled }: ReadTerms,
 ) -> FollowerRead<Carried> {
-    let (mut bytes, mut more, mut quota) = (0, false, Share::None);
+    let mut bytes = 0;
+    let mut more = false;
+    let mut quota = Share::None;
     let news = news.map(|wanted| {
         match most.map(|most| partition.log.read_for_replica(wanted.from, most)) {
             None => {

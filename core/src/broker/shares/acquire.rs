@@ -25,10 +25,13 @@ impl Broker {
     /// fetch waits there.
     pub(super) fn acquire(&mut self, turn: &mut Turn, number: u64, only: Option<LogId>) {
         let Some(request) = self.shares.requests.get(&number) else { return };
-        let (from, group, session) =
-            (Arc::clone(&request.from), request.group.clone(), request.session);
+        let from = Arc::clone(&request.from);
+        let group = request.group.clone();
+        let session = request.session;
         let Some(mut wants) = request.wants else { return };
-        let (rules, mut is_urgent, mut on_disk) = (self.cluster.share_rules(&group), false, None);
+        let rules = self.cluster.share_rules(&group);
+        let mut is_urgent = false;
+        let mut on_disk = None;
         for log in only.map_or_else(|| request.logs.clone(), |log| vec![log]) {
             let key = (log, group.clone());
             let checked = self
@@ -116,7 +119,9 @@ impl Shares {
     /// Takes what is in memory. Returns the range that must be read from disk to go on.
     fn take(&mut self, key: &Key, log: &Log, taking: &mut Taking<'_>) -> Option<LogRange> {
         let records = self.partitions.get_mut(key)?.records.as_mut()?;
-        let (before, rules, mut on_disk) = (records.version, taking.rules, None);
+        let before = records.version;
+        let rules = taking.rules;
+        let mut on_disk = None;
         records.skip(0..log.start().0);
         for _ in 0..MOST_PIECES {
             let Some(range) = next_range(records, log, &rules).filter(|_| taking.wants.records > 0)
@@ -184,7 +189,8 @@ impl Taking<'_> {
                 self.wants.records = 0;
                 return;
             }
-            let (base, next) = (batch.header().base_offset.0, batch.header().next_offset().0);
+            let base = batch.header().base_offset.0;
+            let next = batch.header().next_offset().0;
             // Compaction leaves gaps between batches.
             let from = if piece.delivers(batch) { base } else { next };
             records.skip(at..from);
@@ -204,8 +210,8 @@ impl Taking<'_> {
             }
             if taken > 0 {
                 self.chunks.extend([Bytes::copy_from_slice(&batch.prefix()), batch.rest()]);
-                let (records, bytes) =
-                    (self.wants.records - taken, self.wants.bytes.saturating_sub(batch.size()));
+                let records = self.wants.records - taken;
+                let bytes = self.wants.bytes.saturating_sub(batch.size());
                 *self.wants = Wants { records, bytes, has_some: true, ..*self.wants };
             }
             if last_chance < next {

@@ -51,7 +51,8 @@ pub(super) fn altered(
     image: &MetadataImage,
     request: &alter::AlterShareGroupOffsetsRequest,
 ) -> (Vec<(LogId, i64)>, alter::AlterShareGroupOffsetsResponse) {
-    let (mut starts, mut responses) = (BTreeMap::new(), Vec::new());
+    let mut starts = BTreeMap::new();
+    let mut responses = Vec::new();
     for alter::AskedTopic { topic_name, partitions } in &request.topics {
         let topic_id = topic_id(image, topic_name);
         let results =
@@ -84,8 +85,8 @@ impl OffsetRequest {
         request: &delete::DeleteShareGroupOffsetsRequest,
     ) -> delete::DeleteShareGroupOffsetsResponse {
         let results = request.topics.iter().map(|asked| {
-            let (topic_name, topic_id) =
-                (asked.topic_name.clone(), topic_id(image, &asked.topic_name));
+            let topic_name = asked.topic_name.clone();
+            let topic_id = topic_id(image, &asked.topic_name);
             let (error_code, error_message) = match self
                 .of(&request.group_id)
                 .binary_search_by_key(&topic_id, |known| known.log.topic)

@@ -52,8 +52,9 @@ impl Broker {
         (to, from): (Caller, &Arc<Client>),
         request: Api,
     ) {
-        let (from, deadline, (steps, groups, ends)) =
-            (Arc::clone(from), turn.now.mono.after_ms(PATIENCE_MS), Default::default());
+        let from = Arc::clone(from);
+        let deadline = turn.now.mono.after_ms(PATIENCE_MS);
+        let (steps, groups, ends) = Default::default();
         self.plan_offsets(
             turn,
             OffsetRequest { to: Some(to), from, request, steps, deadline, groups, ends },
@@ -95,7 +96,8 @@ impl Broker {
         turn: &mut Turn,
         request: &Api,
     ) -> Result<Vec<(String, Question)>, ErrorCode> {
-        let (groups, image) = (&mut self.coordinators.groups, self.cluster.image());
+        let groups = &mut self.coordinators.groups;
+        let image = self.cluster.image();
         Ok(match request {
             Api::DescribeShareGroupOffsets(r) => {
                 let exists = |id: &&String| {
@@ -124,8 +126,8 @@ impl Broker {
             }
             Api::AlterShareGroupOffsets(r) => {
                 self.cluster.check_consumer_groups().map_err(|(code, _)| code)?;
-                let (created, (starts, _)) =
-                    (groups.need_empty_share_group(turn.now, &r.group_id)?, altered(image, r));
+                let created = groups.need_empty_share_group(turn.now, &r.group_id)?;
+                let (starts, _) = altered(image, r);
                 self.carry_out(turn, StateTopic::GroupOffsets, created);
                 vec![(r.group_id.clone(), Question::Reset(starts))]
             }
@@ -238,7 +240,8 @@ impl Broker {
     }
 
     fn answer_offsets(&mut self, turn: &mut Turn, to: Caller, waiting: OffsetRequest) {
-        let (image, groups) = (self.cluster.image(), &self.coordinators.groups);
+        let image = self.cluster.image();
+        let groups = &self.coordinators.groups;
         match &waiting.request {
             Api::DescribeShareGroupOffsets(r) => {
                 let access = self.cluster.access(&waiting.from);

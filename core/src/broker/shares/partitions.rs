@@ -44,12 +44,15 @@ impl Broker {
             .ok()
             .filter(|replica| replica.epoch == partition.leader_epoch);
         let Some(replica) = led else { return self.drop_share(turn, key) };
-        let (rules, now) = (self.cluster.share_rules(&key.1), turn.now.mono);
+        let rules = self.cluster.share_rules(&key.1);
+        let now = turn.now.mono;
         if let Some(records) = &mut partition.records {
             records.unlock(&rules, |_, until| until <= now);
             if let Some((count, first)) = records.given_up.take() {
-                let (group, topic, index, limit) =
-                    (quoted(&key.1), &replica.topic, key.0.partition, rules.delivery_limit);
+                let group = quoted(&key.1);
+                let topic = &replica.topic;
+                let index = key.0.partition;
+                let limit = rules.delivery_limit;
                 self.audit_log.gave_up(
                     turn,
                     format!(
@@ -86,9 +89,11 @@ impl Broker {
 
     /// Asks the share coordinator the next question, one at a time, and sets the timer.
     fn store_share(&mut self, turn: &mut Turn, key: &Key) {
-        let (number, now) = (self.shares.next_number(), turn.now.mono);
+        let number = self.shares.next_number();
+        let now = turn.now.mono;
         let partition = self.shares.partitions.get_mut(key).expect("it is led here");
-        let (leader_epoch, state_epoch) = (partition.leader_epoch.0, partition.state_epoch);
+        let leader_epoch = partition.leader_epoch.0;
+        let state_epoch = partition.state_epoch;
         let (version, timeout) =
             partition.records.as_ref().map_or((0, None), |r| (r.version, r.next_timeout()));
         let idle = partition.used.after_ms(IDLE_MS);

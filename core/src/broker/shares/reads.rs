@@ -99,10 +99,8 @@ impl Broker {
             }
             OffsetReset::Latest => below,
             OffsetReset::Ago(ms) => {
-                let (lookup, since) = (
-                    self.waiting.lookups.next_id(),
-                    Timestamp(turn.now.wall.0.saturating_sub(ms).max(0)),
-                );
+                let lookup = self.waiting.lookups.next_id();
+                let since = Timestamp(turn.now.wall.0.saturating_sub(ms).max(0));
                 self.shares.lookups.insert(lookup, (key.clone(), below));
                 return turn.out.push(Effect::Look {
                     lookup,

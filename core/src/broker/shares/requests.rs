@@ -81,18 +81,19 @@ impl Broker {
         r: &ShareFetchRequest,
         is_fetch: bool,
     ) -> Result<(), ApiError> {
-        let (id, number) =
-            (self.shares.take_up(&self.cluster, to.conn, r, is_fetch)?, self.shares.next_number());
+        let id = self.shares.take_up(&self.cluster, to.conn, r, is_fetch)?;
+        let number = self.shares.next_number();
         let session = self.shares.sessions.get_mut(id).expect("it was just taken up");
-        let (group, earlier) =
-            (session.group.clone(), std::mem::replace(&mut session.request, number));
+        let group = session.group.clone();
+        let earlier = std::mem::replace(&mut session.request, number);
         let fetches = !r.is_renew_ack
             && r.share_session_epoch != CLOSES
             && r.max_records.min(r.max_bytes) > 0;
         let logs = if fetches { session.in_turn() } else { Vec::new() };
         self.shares.stop_fetching(&self.cluster, turn, earlier);
         let wants = Some(wants(r, self.cluster.config.fetch_max_bytes));
-        let (from, (parts, unstored)) = (Arc::clone(from), Default::default());
+        let from = Arc::clone(from);
+        let (parts, unstored) = Default::default();
         self.shares.requests.insert(
             number,
             Waiting {
@@ -141,9 +142,10 @@ impl Broker {
         if batches.is_empty() {
             return Ok(());
         }
-        let (rules, Waiting { session, from, .. }) =
-            (self.cluster.share_rules(&key.1), &self.shares.requests[&number]);
-        let (session, from) = (*session, Arc::clone(from));
+        let rules = self.cluster.share_rules(&key.1);
+        let Waiting { session, from, .. } = &self.shares.requests[&number];
+        let session = *session;
+        let from = Arc::clone(from);
         if !are_valid(batches, renews && rules.renews) {
             let why = "Acknowledgements must be in order and of known types. Renewals need \
                        share.renew.acknowledge.enable.";

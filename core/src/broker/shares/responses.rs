@@ -80,8 +80,9 @@ impl Shares {
             }
         }
         self.forget(number, &request);
-        let (to, is_fetch, fetched) =
-            (request.to, request.is_fetch, cluster.share_response(request, lock_ms));
+        let to = request.to;
+        let is_fetch = request.is_fetch;
+        let fetched = cluster.share_response(request, lock_ms);
         turn.reply(to, if is_fetch { fetched.into() } else { acknowledged(fetched).into() });
     }
 
@@ -108,8 +109,8 @@ impl Cluster {
         request: Waiting,
         acquisition_lock_timeout_ms: i32,
     ) -> ShareFetchResponse {
-        let (mut responses, mut leaders) =
-            (Vec::<ShareFetchableTopicResponse>::new(), BTreeSet::new());
+        let mut responses = Vec::<ShareFetchableTopicResponse>::new();
+        let mut leaders = BTreeSet::new();
         for (log, mut part) in request.parts {
             let hint = |code| self.hint(code, || Some(log.topic), log.partition);
             if let Some((Some(leader), leader_epoch)) =

@@ -134,7 +134,8 @@ fn new_groups_and_foreign_offset_commits_are_logged() {
 #[test]
 fn broker_that_received_the_request_logs_it() {
     let mut trio = Trio::new();
-    let (leader, other) = (trio.leader(), trio.others()[0]);
+    let leader = trio.leader();
+    let other = trio.others()[0];
     trio.rigs[other].send(create("t", false));
     trio.run(1_000);
     assert_eq!(told(&mut trio.rigs[other]), ["topic 't' created with 2 partitions"]);

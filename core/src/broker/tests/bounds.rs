@@ -40,7 +40,8 @@ fn partition_limit_is_checked_before_a_topic_is_created() {
     let mut rig = Rig::new(&[]);
     for validate_only in [true, false] {
         let asked = [("a", 9_000), ("b", 1_001), ("c", 1_000), ("d", i32::MAX)];
-        let (fine, refused) = (ErrorCode::NONE, ErrorCode::POLICY_VIOLATION);
+        let fine = ErrorCode::NONE;
+        let refused = ErrorCode::POLICY_VIOLATION;
         assert_eq!(codes(create(&mut rig, &asked, validate_only)), [fine, refused, fine, refused]);
     }
     let names: BTreeSet<&str> =

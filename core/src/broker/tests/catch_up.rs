@@ -79,7 +79,8 @@ fn producers_yield_the_disk_to_in_sync_replicas() {
     let leader = |trio: &Trio, partition| {
         leader_of(trio, 0, trio.rigs[0].log("t", partition)).expect("a leader")
     };
-    let (slow, other) = (leader(&trio, 0), leader(&trio, 1));
+    let slow = leader(&trio, 0);
+    let other = leader(&trio, 1);
 
     trio.rigs[slow].broker.cluster.bounds.follower_backlog_bytes = 4 * batch(&["a"]).size();
     trio.rigs[slow].prompt = false;

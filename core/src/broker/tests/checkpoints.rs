@@ -25,7 +25,8 @@ fn checkpoint_of_many_logs_lets_appends_through() {
     }
     rig.prompt = false;
     rig.pass_ms(1_000);
-    let (mut tidied, mut steps) = (0, 0);
+    let mut tidied = 0;
+    let mut steps = 0;
     loop {
         let (logs, moves) = told(&rig);
         assert!(logs <= 16, "{logs} logs in one round");

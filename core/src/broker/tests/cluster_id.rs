@@ -38,7 +38,8 @@ fn decision(fact: &Fact) -> Batch {
 
 /// The registration of broker 4 with this directory.
 fn registered(directory: u8) -> Fact {
-    let (broker, peer) = (BrokerId(4), PeerAddress { host: "d".into(), port: 9192 });
+    let broker = BrokerId(4);
+    let peer = PeerAddress { host: "d".into(), port: 9192 };
     let directory = [directory; 16];
     let endpoints = Vec::new();
     Fact::BrokerRegistered {

@@ -31,7 +31,8 @@ fn done(to: Offset) -> Input {
 
 /// Returns a compacted segment that replaces the first one.
 fn first_segment() -> CleanedSegment {
-    let (first_timestamp, max_timestamp) = (Timestamp(1), Timestamp(1));
+    let first_timestamp = Timestamp(1);
+    let max_timestamp = Timestamp(1);
     let span = SegmentSpan { base: Offset(0), bytes: 10, first_timestamp, max_timestamp };
     CleanedSegment {
         span,
@@ -90,7 +91,8 @@ fn new_segment_is_in_its_place_before_the_next_step() {
     let before = rig.broker.logs.partitions[&log].log.segments().bytes();
     let done = rig.queued.pop().expect("an operation").0;
     let replaced = vec![(log, segment)];
-    let (free_bytes, total_bytes) = (1 << 40, 1 << 40);
+    let free_bytes = 1 << 40;
+    let total_bytes = 1 << 40;
     let stored = Stored {
         done,
         failed: Vec::new(),

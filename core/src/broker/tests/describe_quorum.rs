@@ -105,7 +105,8 @@ fn every_broker_returns_the_active_controllers_view() {
     trio.run(3_000);
     let leader = trio.leader();
     let log = trio.rigs[leader].broker.log(LogId::METADATA).unwrap();
-    let (end, high) = (log.end().0, log.high().0);
+    let end = log.end().0;
+    let high = log.high().0;
     let epoch = trio.rigs[leader].broker.quorum().unwrap().epoch.0;
     for at in 0..3 {
         let told = told_at(&mut trio, at, 0);
@@ -133,7 +134,8 @@ fn last_fetch_of_a_dead_voter_grows_old() {
     let mut trio = Trio::new();
     trio.decide(10);
     trio.run(3_000);
-    let (leader, dead) = (trio.leader(), trio.others()[0]);
+    let leader = trio.leader();
+    let dead = trio.others()[0];
     let before = told_at(&mut trio, leader, 0);
     trio.crash(dead);
     trio.run(4_000);
@@ -142,13 +144,15 @@ fn last_fetch_of_a_dead_voter_grows_old() {
     let other = trio.others().into_iter().find(|at| *at != dead).unwrap();
     for asked in [leader, other] {
         let told = told_at(&mut trio, asked, 0);
-        let (was, is) = (voter(&before, dead), voter(&told, dead));
+        let was = voter(&before, dead);
+        let is = voter(&told, dead);
         assert_eq!(is.log_end_offset, was.log_end_offset);
         let wall = trio.rigs[leader].now.wall.0;
         for then in [is.last_fetch_timestamp, is.last_caught_up_timestamp] {
             assert!((7_000..9_000).contains(&(wall - then)), "{} ms", wall - then);
         }
-        let (end, high) = (voter(&told, other).log_end_offset, quorum(&told).high_watermark);
+        let end = voter(&told, other).log_end_offset;
+        let high = quorum(&told).high_watermark;
         assert!(end > is.log_end_offset && high == end, "the others go on: {told:?}");
     }
     trio.crash(leader);
@@ -170,9 +174,10 @@ fn last_fetch_of_a_dead_voter_grows_old() {
 #[test]
 fn node_with_a_new_directory_is_an_observer() {
     let mut trio = Trio::new();
-    let (leader, lost) = (trio.leader(), trio.others()[0]);
-    let (id, end) =
-        (BrokerId(lost as i32 + 1), trio.rigs[leader].broker.log(LogId::METADATA).unwrap().end().0);
+    let leader = trio.leader();
+    let lost = trio.others()[0];
+    let id = BrokerId(lost as i32 + 1);
+    let end = trio.rigs[leader].broker.log(LogId::METADATA).unwrap().end().0;
     trio.crash(lost);
     trio.run(500);
     let by = Voter { id, directory: [77; 16] };
@@ -209,8 +214,10 @@ fn broker_without_a_known_leader_answers_at_once() {
 #[test]
 fn removed_voter_is_not_reported_after_the_leader_is_lost() {
     let mut trio = Trio::new();
-    let (leader, others) = (trio.leader(), trio.others());
-    let (removed, left) = (others[0], others[1]);
+    let leader = trio.leader();
+    let others = trio.others();
+    let removed = others[0];
+    let left = others[1];
     trio.crash(removed);
     trio.run(3_000);
     trio.act(leader, |broker, turn| {
@@ -242,7 +249,8 @@ fn removed_voter_is_not_reported_after_the_leader_is_lost() {
 #[test]
 fn fenced_brokers_are_described_on_request() {
     let mut trio = Trio::new();
-    let (leader, dead) = (trio.leader(), trio.others()[0]);
+    let leader = trio.leader();
+    let dead = trio.others()[0];
     trio.crash(dead);
     trio.run(20_000);
     for include_fenced_brokers in [false, true] {

@@ -92,7 +92,8 @@ fn epoch_end_offset_is_the_start_of_the_next_epoch() {
 #[test]
 fn older_client_epoch_is_fenced_and_newer_is_unknown() {
     let mut rig = two_lives();
-    let (older, newer) = (ErrorCode::FENCED_LEADER_EPOCH, ErrorCode::UNKNOWN_LEADER_EPOCH);
+    let older = ErrorCode::FENCED_LEADER_EPOCH;
+    let newer = ErrorCode::UNKNOWN_LEADER_EPOCH;
     for (known, code) in [(0, older), (1, ErrorCode::NONE), (2, newer), (-1, ErrorCode::NONE)] {
         let mut request = rig.fetch_from("t", 0);
         request.topics[0].partitions[0].current_leader_epoch = known;

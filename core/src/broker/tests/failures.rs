@@ -69,7 +69,8 @@ fn deletion_waits_until_it_can_be_stored() {
         let topics = vec![dr::DeleteRecordsTopic { name: "t".into(), partitions }];
         let to = rig.send(dr::DeleteRecordsRequest { topics, timeout_ms: 1000 });
         let done = rig.queued.drain(..).map(|(mark, _)| mark).max().unwrap_or(Mark(0));
-        let (free_bytes, total_bytes) = (1 << 40, 1 << 40);
+        let free_bytes = 1 << 40;
+        let total_bytes = 1 << 40;
         let stored = Stored {
             done,
             failed: Vec::new(),

@@ -56,8 +56,8 @@ impl Reader {
             advertised: ("localhost".into(), 9092),
             ..Client::default()
         };
-        let (dialect, request) =
-            (Dialect::of(ApiKey::Fetch, version), Request::Api(request.into()));
+        let dialect = Dialect::of(ApiKey::Fetch, version);
+        let request = Request::Api(request.into());
         self.rig.step(Input::Request { to, from: Arc::new(from), dialect, request });
         to
     }

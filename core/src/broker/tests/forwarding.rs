@@ -59,7 +59,8 @@ fn repeated_forwarded_request_is_done_once() {
 #[test]
 fn forwarded_request_is_valid_for_one_epoch_and_run() {
     let mut trio = Trio::new();
-    let (leader, other) = (trio.leader(), trio.others()[0]);
+    let leader = trio.leader();
+    let other = trio.others()[0];
     let (_, echo) = topic_asked_for(&mut trio, other);
     trio.crash(leader);
     trio.run(20_000);
@@ -84,7 +85,8 @@ fn forwarded_request_is_valid_for_one_epoch_and_run() {
 fn request_is_answered_if_its_broker_becomes_the_controller() {
     for place in 0..2 {
         let mut trio = Trio::new();
-        let (leader, asked) = (trio.leader(), trio.others()[place]);
+        let leader = trio.leader();
+        let asked = trio.others()[place];
         trio.crash(leader);
         trio.unheard = Some((asked, asked));
         let to = trio.rigs[asked].send(CreateTopicsRequest::default());

@@ -29,7 +29,8 @@ pub(super) fn recovered(log: LogId, batches: &[Batch]) -> RecoveredLog {
         }
     }
     let bytes = batches.iter().map(|b| b.size() as u64).sum();
-    let (first_timestamp, max_timestamp) = (Timestamp(-1), Timestamp(-1));
+    let first_timestamp = Timestamp(-1);
+    let max_timestamp = Timestamp(-1);
     let segments = vec![SegmentSpan { base: start, bytes, first_timestamp, max_timestamp }];
     RecoveredLog {
         log,

@@ -100,7 +100,8 @@ fn truncation_without_room_is_retried_after_a_pause() {
         let is_cut =
             |rig: &Rig| rig.queued.iter().any(|(_, op)| matches!(op, StoreOp::Truncate { .. }));
         if begins_anew {
-            let (now, mut out) = (rig.now, Vec::new());
+            let now = rig.now;
+            let mut out = Vec::new();
             let turn = &mut Turn { now, out: &mut out };
             rig.broker.logs.restart_follower(turn, log, Offset(7), "its leader begins there");
             out.into_iter().for_each(|effect| rig.effect(effect));

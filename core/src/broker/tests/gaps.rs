@@ -80,7 +80,8 @@ fn refused_batch_does_not_delay_other_producers() {
     rig.create("third", 1, &[]);
     // The partition does not know producer 3, which continues where it was. Producer 2 has lost a
     // batch by itself.
-    let (gap, later) = (ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER, ErrorCode::LEADER_NOT_AVAILABLE);
+    let gap = ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER;
+    let later = ErrorCode::LEADER_NOT_AVAILABLE;
     assert_eq!(told(&mut rig, "t", [(3, 5), (2, 2), (1, 2)]), [ErrorCode::NONE, gap, later]);
     assert_eq!(
         told(&mut rig, "t", [(1, 1), (1, 3), (1, 2)]),

@@ -12,7 +12,8 @@ use crate::wire::messages::offset_commit::{
 #[test]
 fn pages_of_any_size_list_each_partition_and_offset_once() {
     let mut rig = Rig::new(&[("offsets.topic.num.partitions", "2")]);
-    let (topics, groups) = (["a", "b"], ["f", "g", "h"]);
+    let topics = ["a", "b"];
+    let groups = ["f", "g", "h"];
     topics.iter().for_each(|name| rig.create(name, 3, &[]));
     rig.ask(FindCoordinatorRequest { coordinator_keys: vec!["g".into()], ..Default::default() });
     rig.pass_ms(10);
@@ -36,8 +37,9 @@ fn pages_of_any_size_list_each_partition_and_offset_once() {
         );
     }
     for most in 1..9 {
-        let (mut listed, mut offsets, mut cursor) =
-            (Vec::new(), Vec::new(), GroupCursor::default());
+        let mut listed = Vec::new();
+        let mut offsets = Vec::new();
+        let mut cursor = GroupCursor::default();
         for _ in 0..30 {
             let page = rig.broker.partition_metrics(listed.last(), most);
             assert!(page.len() <= most);
@@ -88,7 +90,8 @@ fn leader_counts_records_refusals_and_isr_changes() {
 #[test]
 fn last_voter_reports_no_leader() {
     let mut trio = Trio::new();
-    let (leader, others) = (trio.leader(), trio.others());
+    let leader = trio.leader();
+    let others = trio.others();
     [leader, others[0]].into_iter().for_each(|at| trio.crash(at));
     trio.run(20_000);
     assert_eq!(trio.rigs[others[1]].broker.summary().quorum.unwrap().leader, None);

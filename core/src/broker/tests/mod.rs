@@ -293,7 +293,9 @@ impl Rig {
                 _ => {}
             }
         }
-        let (free_bytes, total_bytes, replaced) = (self.free_bytes, 1 << 40, Vec::new());
+        let free_bytes = self.free_bytes;
+        let total_bytes = 1 << 40;
+        let replaced = Vec::new();
         self.step(Input::Stored {
             lane: LaneId(0),
             result: Ok(Stored {

@@ -248,7 +248,8 @@ fn leader_serves_a_new_replica_once_it_knows_it() {
 #[test]
 fn reassignment_waits_for_the_new_replica_and_can_be_cancelled() {
     let mut trio = Trio::new();
-    let (late, first) = (trio.others()[0], trio.leader());
+    let late = trio.others()[0];
+    let first = trio.leader();
     let second = 3 - late - first;
     let [to, from, other] = [late, first, second].map(|at| at as i32 + 1);
     let log = create(&mut trio, "t", &[from, other], &[]);
@@ -398,7 +399,8 @@ fn running_broker_stays_out_after_it_is_unregistered() {
 
 /// Alters `min.insync.replicas` of a topic (2) or a broker (4).
 fn in_sync_at_least(trio: &mut Trio, (kind, name): (i8, &str), value: &str) -> ErrorCode {
-    let (name, value) = (name.to_owned(), Some(value.to_owned()));
+    let name = name.to_owned();
+    let value = Some(value.to_owned());
     let config = AlterableConfig { name: "min.insync.replicas".into(), config_operation: 0, value };
     let resource =
         AlterConfigsResource { resource_type: kind, resource_name: name, configs: vec![config] };

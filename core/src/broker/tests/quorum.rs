@@ -96,7 +96,8 @@ fn node_with_a_wrong_leader_epoch_copies_the_metadata_again() {
     trio.decide(10);
     trio.run(3_000);
     let log = |trio: &Trio, at: usize| trio.rigs[at].disk[&LogId::METADATA].clone();
-    let (before, damaged) = (log(&trio, 0), trio.others()[0]);
+    let before = log(&trio, 0);
+    let damaged = trio.others()[0];
     trio.crash(damaged);
     let batch = &mut trio.rigs[damaged].disk.get_mut(&LogId::METADATA).unwrap()[1];
     batch.stamp(batch.header().base_offset, LeaderEpoch(1 << 25));

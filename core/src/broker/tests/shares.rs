@@ -36,11 +36,9 @@ fn fetch(trio: &mut Trio, at: usize, share_session_epoch: i32, accepts: Option<i
         partition_index: 0,
         acknowledgement_batches: accepted.into_iter().collect(),
     }];
-    let (topics, group_id, member_id) = (
-        vec![FetchTopic { topic_id: trio.rigs[at].log("t", 0).topic, partitions }],
-        Some("g".into()),
-        Some("m".into()),
-    );
+    let topics = vec![FetchTopic { topic_id: trio.rigs[at].log("t", 0).topic, partitions }];
+    let group_id = Some("g".into());
+    let member_id = Some("m".into());
     let one = ShareFetchRequest {
         max_wait_ms: 500,
         max_records: 1,

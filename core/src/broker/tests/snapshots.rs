@@ -133,8 +133,10 @@ fn snapshot_updates_partitions_of_a_running_broker() {
     let mut trio = Trio::new();
     create(&mut trio, 0, "stays", 3);
     create(&mut trio, 0, "goes", 2);
-    let (away, leader) = (trio.others()[0], trio.leader());
-    let (stays, goes) = (trio.rigs[leader].log("stays", 0), trio.rigs[leader].log("goes", 0));
+    let away = trio.others()[0];
+    let leader = trio.leader();
+    let stays = trio.rigs[leader].log("stays", 0);
+    let goes = trio.rigs[leader].log("goes", 0);
     trio.cut_off.insert(away);
     trio.run(25_000);
     delete(&mut trio, leader, "goes");
@@ -184,7 +186,8 @@ fn create_on(trio: &mut Trio, at: usize, name: &str) {
 #[test]
 fn broker_registers_again_after_a_snapshot_with_an_older_run() {
     let mut trio = Trio::new();
-    let (away, leader) = (trio.others()[0], trio.leader());
+    let away = trio.others()[0];
+    let leader = trio.leader();
     let me = trio.rigs[away].broker.cluster.me;
     trio.cut_off.insert(away);
     // This registration was sent before the current run began, and arrives late.

@@ -246,7 +246,8 @@ fn restart_of_the_metadata_log_precedes_every_append() {
     let (mut rig, snapshot) = behind_its_snapshot();
     rig.prompt = false;
     rig.wake();
-    let (at, epoch) = (snapshot.0, Some(snapshot.1));
+    let at = snapshot.0;
+    let epoch = Some(snapshot.1);
     let StoreOp::Restart { log: LogId::METADATA, at: to, epoch: of } = rig.queued[0].1 else {
         panic!("{:?}", rig.queued)
     };

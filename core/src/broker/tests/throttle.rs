@@ -193,10 +193,8 @@ fn in_sync_replicas_are_never_throttled() {
     let mut trio = Trio::new();
     create(&mut trio, "other", &[1, 3]);
     for (side, rate) in [("leader", "0"), ("follower", "0")] {
-        let (rates, which) = (
-            format!("{side}.replication.throttled.rate"),
-            format!("{side}.replication.throttled.replicas"),
-        );
+        let rates = format!("{side}.replication.throttled.rate");
+        let which = format!("{side}.replication.throttled.replicas");
         set(&mut trio, 0, (BROKER, ""), (&rates, Some(rate)));
         set(&mut trio, 0, (TOPIC, "other"), (&which, Some("*")));
     }
@@ -208,10 +206,8 @@ fn in_sync_replicas_are_never_throttled() {
 #[test]
 fn changed_throttle_takes_effect_at_once() {
     for side in ["leader", "follower"] {
-        let (rate, which) = (
-            format!("{side}.replication.throttled.rate"),
-            format!("{side}.replication.throttled.replicas"),
-        );
+        let rate = format!("{side}.replication.throttled.rate");
+        let which = format!("{side}.replication.throttled.replicas");
         let ways: [((i8, &str), &str, Option<&str>); 4] = [
             ((BROKER, ""), &rate, None),
             ((BROKER, ""), &rate, Some("100000000")),

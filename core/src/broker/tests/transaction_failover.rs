@@ -31,7 +31,8 @@ impl World {
         greet(&mut trio, 0..3);
         trio.rigs[0].send(find("x"));
         trio.run(2_000);
-        let (log, shard) = (trio.rigs[0].log("t", 0), trio.rigs[0].log("__transaction_state", 0));
+        let log = trio.rigs[0].log("t", 0);
+        let shard = trio.rigs[0].log("__transaction_state", 0);
         let mut world = World { trio, by: (-1, -1), log, shard };
         world.part();
         let to = world.ask(None, init("x").into());
@@ -78,7 +79,8 @@ impl World {
     }
 
     fn write(&mut self, sequence: i32) -> ErrorCode {
-        let (leader, request) = (self.leader(Some(0)), produce("x", batch(self.by, sequence, "v")));
+        let leader = self.leader(Some(0));
+        let request = produce("x", batch(self.by, sequence, "v"));
         let to = self.trio.rigs[leader].send_as("test", request, Dialect::of(ApiKey::Produce, 11));
         error(self.answer(Some(0), to))
     }
@@ -186,7 +188,8 @@ fn write_is_refused_with_a_retriable_error_while_the_coordinator_is_silent() {
     let to = world.ask(None, add("x", world.by, "t").into());
     assert_eq!(error(world.answer(None, to)), NONE);
     world.trio.loses_requests = true;
-    let (leader, request) = (world.leader(Some(0)), produce("x", batch(world.by, 0, "v")));
+    let leader = world.leader(Some(0));
+    let request = produce("x", batch(world.by, 0, "v"));
     let to = world.trio.rigs[leader].send_as("test", request, Dialect::of(ApiKey::Produce, 11));
     world.trio.run(4_000);
     assert_eq!(error(world.trio.rigs[leader].answer(to)), ErrorCode::NOT_ENOUGH_REPLICAS);
@@ -198,7 +201,8 @@ fn write_is_refused_with_a_retriable_error_while_the_coordinator_is_silent() {
 fn marker_that_arrives_late_does_not_end_the_next_transaction() {
     let mut world = World::new();
     let late = world.late_marker();
-    let (coordinator, leader) = (world.leader(None), world.leader(Some(0)));
+    let coordinator = world.leader(None);
+    let leader = world.leader(Some(0));
     world.begin(1);
     assert_eq!(world.ends(), (2, 3));
     let from = BrokerId(coordinator as i32 + 1);
@@ -211,7 +215,8 @@ fn marker_that_arrives_late_does_not_end_the_next_transaction() {
 fn write_is_refused_if_its_transaction_ends_while_the_coordinator_is_asked_about_another_partition()
 {
     let mut world = World::new();
-    let (leader, coordinator) = (world.leader(Some(0)), world.leader(None));
+    let leader = world.leader(Some(0));
+    let coordinator = world.leader(None);
     create(&mut world.trio, leader, "s", 3);
     let is_here = |p: &i32| {
         leader_of(&world.trio, leader, world.trio.rigs[leader].log("s", *p)) == Some(leader)
@@ -249,7 +254,8 @@ fn request_of_an_earlier_run_does_not_let_old_ones_count_as_new() {
     let PeerMessage::Request { id, frame } = late.clone() else { panic!("{late:?}") };
     let earlier = RequestId { run: Incarnation(id.run.0 + 1), ..id };
     world.begin(1);
-    let (from, leader) = (BrokerId(world.leader(None) as i32 + 1), world.leader(Some(0)));
+    let from = BrokerId(world.leader(None) as i32 + 1);
+    let leader = world.leader(Some(0));
     for message in [PeerMessage::Request { id: earlier, frame }, late] {
         world.trio.rigs[leader].step(Input::Peer { from, message });
         world.trio.run(1_000);
@@ -300,7 +306,8 @@ fn next_transaction_waits_for_the_markers_of_the_last_one() {
     world.trio.run(2_550);
     world.trio.loses_requests = false;
     // The lost marker is sent again 100 ms after its response is overdue.
-    let (leader, request) = (world.leader(Some(0)), produce("x", batch(world.by, 0, "v")));
+    let leader = world.leader(Some(0));
+    let request = produce("x", batch(world.by, 0, "v"));
     let to = world.trio.rigs[leader].send_as("test", request, Dialect::of(ApiKey::Produce, 12));
     assert_eq!(error(world.answer(Some(0), to)), NONE);
     assert_eq!(world.ends(), (2, 3));

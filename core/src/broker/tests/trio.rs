@@ -54,7 +54,8 @@ fn start(
     before: Option<Rig>,
     run: u64,
 ) -> Rig {
-    let (id, own) = ((at + 1).to_string(), address(at + 1));
+    let id = (at + 1).to_string();
+    let own = address(at + 1);
     let all: Vec<String> = (1..=voters).map(|id| format!("{id}@{}", address(id))).collect();
     // An empty disk gets a new directory id.
     let new = if run < FIRST_RESTART { [at as u8 + 1; 16] } else { u128::from(run).to_le_bytes() };

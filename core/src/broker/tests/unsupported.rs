@@ -120,7 +120,8 @@ fn config_resources_are_brokers_and_topics() {
         let named = told.config_resources.into_iter().map(|r| (r.resource_type, r.resource_name));
         (told.error_code, named.collect::<Vec<_>>())
     };
-    let (broker, topic) = ((4, "1".to_owned()), (2, "t".to_owned()));
+    let broker = (4, "1".to_owned());
+    let topic = (2, "t".to_owned());
     assert_eq!(ask(1, &[]), (ErrorCode::NONE, vec![broker, topic.clone()]));
     assert_eq!(ask(1, &[2, 16, 32]), (ErrorCode::NONE, vec![topic]));
     assert_eq!(ask(1, &[3]), (ErrorCode::UNSUPPORTED_VERSION, vec![]));
@@ -233,11 +234,13 @@ fn clients_get_an_instance_id_and_are_asked_for_no_metrics() {
         Response::GetTelemetrySubscriptions(response) => response,
         other => panic!("{other:?}"),
     };
-    let (first, second) = (subscribe([0; 16]), subscribe([0; 16]));
+    let first = subscribe([0; 16]);
+    let second = subscribe([0; 16]);
     assert_ne!(first.client_instance_id, second.client_instance_id);
     assert_eq!(subscribe(first.client_instance_id), first);
     assert!(first.requested_metrics.is_empty());
-    let (id, subscription) = (first.client_instance_id, first.subscription_id);
+    let id = first.client_instance_id;
+    let subscription = first.subscription_id;
     for (client_instance_id, subscription_id, bytes, code) in [
         (id, subscription, 0, ErrorCode::NONE),
         (id, subscription + 1, 0, ErrorCode::UNKNOWN_SUBSCRIPTION_ID),

@@ -110,7 +110,8 @@ impl Broker {
         if self.waiting.metadata.waiting.is_empty() {
             return;
         }
-        let (known, now) = (!self.waiting.names_lost_leader(turn), turn.now.mono);
+        let known = !self.waiting.names_lost_leader(turn);
+        let now = turn.now.mono;
         while let Some((_, held)) =
             self.waiting.metadata.waiting.pop_front_if(|(until, _)| known || *until <= now)
         {

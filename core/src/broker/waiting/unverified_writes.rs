@@ -92,7 +92,8 @@ impl UnverifiedWrites {
     /// Lets a write wait for the coordinator.
     pub(crate) fn wait(&mut self, write: TxnWrite, question: Question, attempts: u32) {
         let id = write.transactional_id().to_owned();
-        let (write, behind) = (Some(write), VecDeque::new());
+        let write = Some(write);
+        let behind = VecDeque::new();
         self.by_id.insert(id, Verification { question, attempts, write, behind });
     }
 

@@ -116,7 +116,8 @@ impl Stage {
     }
 
     pub(super) fn register(&mut self, request: RegistrationRequest) -> ErrorCode {
-        let (now, end) = (self.now, self.end());
+        let now = self.now;
+        let end = self.end();
         let view = ControllerView { image: &self.image, config: &self.config };
         match register(&view, &mut self.liveness, &request, now, end) {
             Ok(facts) => {
@@ -129,7 +130,8 @@ impl Stage {
 
     /// Handles this heartbeat.
     pub(super) fn heartbeat(&mut self, beat: Heartbeat) -> Result<BrokerControlState, ApiError> {
-        let (now, end) = (self.now, self.end());
+        let now = self.now;
+        let end = self.end();
         let view = ControllerView { image: &self.image, config: &self.config };
         let (standing, facts) = heartbeat(&view, &mut self.liveness, beat, now, end)?;
         self.fold(facts);

@@ -120,7 +120,8 @@ impl World {
             self.stage.now = self.stage.now.after_ms(super::SESSION_MS);
         }
         let request = RegistrationRequest { lost_tail, ..request(broker, run + 1, disk) };
-        let (now, end) = (self.stage.now, self.stage.end());
+        let now = self.stage.now;
+        let end = self.stage.end();
         let view = ControllerView { image: &self.stage.image, config: &self.stage.config };
         let lost =
             wiped || lost_tail || !self.stage.image.brokers().contains_key(&BrokerId(broker));
@@ -143,7 +144,8 @@ impl World {
             wants_stop: self.draw.below(40) == 0,
             ..quiet(broker, self.runs[&broker].0)
         };
-        let (now, end) = (self.stage.now, self.stage.end());
+        let now = self.stage.now;
+        let end = self.stage.end();
         let view = ControllerView { image: &self.stage.image, config: &self.stage.config };
         if let Ok((_, facts)) = heartbeat(&view, &mut self.stage.liveness, beat, now, end) {
             self.take("heartbeat", facts, Cause::Plain);
@@ -318,7 +320,8 @@ fn look(before: &MetadataImage, fact: &Fact, after: &MetadataImage) {
 #[test]
 fn random_decisions_keep_committed_records_electable() {
     let mut decided: BTreeMap<&str, usize> = BTreeMap::new();
-    let (mut offline, mut from_elr) = (0, 0);
+    let mut offline = 0;
+    let mut from_elr = 0;
     for seed in 0..SEEDS {
         let mut world = World::new(seed);
         for _ in 0..STEPS {

@@ -156,7 +156,8 @@ impl Verifier<'_> {
         let mut fields = bare.split(',');
         let mut field =
             |key| fields.next().and_then(|field| field.strip_prefix(key)).ok_or(MALFORMED);
-        let (name, theirs) = (unescape(field("n=")?), field("r=")?);
+        let name = unescape(field("n=")?);
+        let theirs = field("r=")?;
         check_same(&acts_as, &name)?;
         let claimed = ScramName {
             name,

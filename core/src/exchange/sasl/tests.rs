@@ -43,7 +43,8 @@ impl Realm for Shouted {
 }
 
 fn frame(version: i16, request: impl Into<wire::Request>) -> Bytes {
-    let (request, mut out) = (request.into(), Out::new());
+    let request = request.into();
+    let mut out = Out::new();
     let header =
         RequestHeader { api_key: request.key(), version, correlation_id: 1, client_id: None };
     wire::encode_request(&mut out, &header, &request).unwrap();
@@ -64,7 +65,8 @@ fn steps(frames: &[&Bytes]) -> String {
 }
 
 fn steps_with(realm: Shouted, frames: &[&Bytes]) -> String {
-    let (mut session, rules) = (Session::new(Arc::new(realm)), &Rules::default());
+    let mut session = Session::new(Arc::new(realm));
+    let rules = &Rules::default();
     let secrets = &|claimed: &ScramName| {
         (!claimed.is_token).then(|| {
             ScramSecret::User(Shouted(0).token_credential(SCRAM, &claimed.name.to_uppercase()))
@@ -89,8 +91,9 @@ fn steps_with(realm: Shouted, frames: &[&Bytes]) -> String {
 
 #[test]
 fn session_lasts_until_it_expires_and_keeps_its_user() {
-    let (plain, ann, ask) =
-        (choose(1, PLAIN), send("\0ann\0ANN"), frame(1, MetadataRequest::default()));
+    let plain = choose(1, PLAIN);
+    let ann = send("\0ann\0ANN");
+    let ask = frame(1, MetadataRequest::default());
     assert_eq!(steps(&[&plain, &ann, &ask, &ask, &ask]), "rrppF");
     assert_eq!(steps(&[&plain, &ann, &ask, &ask, &plain, &ann, &ask]), "rrpprrp");
     assert_eq!(steps(&[&plain, &ann, &plain, &send("\0bob\0BOB"), &ask]), "rrrFF");
@@ -138,8 +141,9 @@ fn proof(password: &str, own_nonce: &str) -> Bytes {
 
 #[test]
 fn scram_proof_counts_only_in_its_own_exchange() {
-    let (scram, first, ask) =
-        (choose(1, SCRAM.name()), send("n,,n=ann,r=x"), frame(1, MetadataRequest::default()));
+    let scram = choose(1, SCRAM.name());
+    let first = send("n,,n=ann,r=x");
+    let ask = frame(1, MetadataRequest::default());
     let recorded = [&scram, &first, &proof("ANN", "x"), &ask];
     assert_eq!((&*steps(&recorded), &*steps_with(Shouted(1), &recorded)), ("rrrp", "rrFF"));
     assert_eq!(
@@ -159,7 +163,8 @@ fn scram_proof_counts_only_in_its_own_exchange() {
 
 #[test]
 fn session_ends_with_its_signed_token() {
-    let (bearer, ask) = (choose(1, "OAUTHBEARER"), frame(1, MetadataRequest::default()));
+    let bearer = choose(1, "OAUTHBEARER");
+    let ask = frame(1, MetadataRequest::default());
     assert_eq!(steps(&[&bearer, &send("n,,\x01auth=Bearer 2500\x01\x01"), &ask, &ask]), "rrpF");
     assert_eq!(steps(&[&bearer, &send("n,a=bob,\x01auth=Bearer 2500\x01\x01"), &ask]), "rFF");
 }

@@ -24,7 +24,8 @@ type IsNear<'a> = &'a dyn Fn(usize, Partition) -> bool;
 pub(super) fn range(topics: &[Subscribed], members: usize) -> Vec<Partitions> {
     let mut out = vec![Partitions::new(); members];
     for topic in topics {
-        let (mut rest, count) = (0..topic.partitions, topic.members.len());
+        let mut rest = 0..topic.partitions;
+        let count = topic.members.len();
         for (at, member) in topic.members.iter().enumerate() {
             let share = rest.len().div_ceil(count - at);
             out[*member].extend(rest.by_ref().take(share).map(|index| (topic.id, index)));
@@ -35,7 +36,8 @@ pub(super) fn range(topics: &[Subscribed], members: usize) -> Vec<Partitions> {
 
 /// Gives each partition a member, and each member a partition of each of its topics.
 pub(super) fn shared(topics: &[Subscribed], members: usize) -> Vec<Partitions> {
-    let (mut out, mut turn) = (vec![Partitions::new(); members], 0);
+    let mut out = vec![Partitions::new(); members];
+    let mut turn = 0;
     for Subscribed { id, partitions, members } in topics {
         for index in (0..*partitions).cycle().take(members.len().max(*partitions as usize)) {
             out[members[turn % members.len()]].insert((*id, index));
@@ -55,8 +57,8 @@ pub(super) fn uniform(
     topics.sort_by_key(|topic| topic.members.len());
     let owners: BTreeMap<Partition, usize> =
         before.iter().enumerate().flat_map(|(m, own)| own.iter().map(move |p| (*p, m))).collect();
-    let (mut out, mut free) =
-        (vec![Partitions::new(); before.len()], vec![Partitions::new(); topics.len()]);
+    let mut out = vec![Partitions::new(); before.len()];
+    let mut free = vec![Partitions::new(); topics.len()];
     for (topic, free) in topics.iter().zip(&mut free) {
         for partition in (0..topic.partitions).map(|index| (topic.id, index)) {
             let owner =

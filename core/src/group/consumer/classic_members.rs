@@ -149,7 +149,8 @@ impl Group {
         self.renew_session(turn, &id);
         // The same timer waits for its SyncGroup.
         self.await_revocation(turn, &id);
-        let (protocol_type, protocol_name) = (Some(CONSUMER.into()), Some(protocol.clone()));
+        let protocol_type = Some(CONSUMER.into());
+        let protocol_name = Some(protocol.clone());
         let generation_id = self.consumer.members[&id].holding.epoch;
         Ok(m::join_group::JoinGroupResponse {
             generation_id,
@@ -176,7 +177,8 @@ impl Group {
         let assignment = encoded(&holding.assigned, |id| {
             topics.name(id).filter(|name| topics.is_visible(name)).map(Into::into)
         });
-        let (protocol_type, protocol_name) = (r.protocol_type.clone(), r.protocol_name.clone());
+        let protocol_type = r.protocol_type.clone();
+        let protocol_name = r.protocol_name.clone();
         Ok(m::sync_group::SyncGroupResponse {
             protocol_type,
             protocol_name,

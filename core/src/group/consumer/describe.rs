@@ -90,7 +90,8 @@ impl ConsumerGroup {
                 member_assignment: encoded(holding.all(), name),
             }
         });
-        let (group_state, protocol_data) = (self.state().into(), self.assignor(config).into());
+        let group_state = self.state().into();
+        let protocol_data = self.assignor(config).into();
         classic::DescribedGroup {
             group_state,
             protocol_type: CONSUMER.into(),

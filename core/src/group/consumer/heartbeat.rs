@@ -37,7 +37,8 @@ pub(crate) struct Sender<'a> {
 }
 
 fn validate(turn: &Turn<'_>, r: &Heartbeat) -> Result<(), Refusal> {
-    let (joins, assignors) = (r.member_epoch == JOINS, &turn.config.consumer.assignors);
+    let joins = r.member_epoch == JOINS;
+    let assignors = &turn.config.consumer.assignors;
     let why = match () {
         () if r.member_id.len() > MOST_ID_BYTES || r.member_id.is_empty() && !joins => {
             "MemberId must have 1 to 300 bytes."
@@ -123,7 +124,9 @@ impl Group {
         let owned: Option<Partitions> =
             r.topic_partitions.as_ref().map(|all| all.iter().flat_map(each).collect());
         self.check_member(&r, owned.as_ref()).map_err(|code| (code, code.message().into()))?;
-        let (id, epoch, is_full) = (r.member_id.clone(), r.member_epoch, is_full(&r));
+        let id = r.member_id.clone();
+        let epoch = r.member_epoch;
+        let is_full = is_full(&r);
         if epoch < JOINS {
             return Ok(self.take_leave(turn, id, epoch));
         }
@@ -194,7 +197,8 @@ impl Group {
     }
 
     fn answer(&self, turn: &Turn<'_>, id: String, has_assignment: bool) -> Answer {
-        let (member, target) = (&self.consumer.members[&id], &self.consumer.target);
+        let member = &self.consumer.members[&id];
+        let target = &self.consumer.target;
         let scans = member
             .profile
             .regex

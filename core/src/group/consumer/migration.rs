@@ -27,8 +27,8 @@ impl Group {
         protocol: Protocol,
         kind: Option<&Kind>,
     ) -> Result<(), Refusal> {
-        let (own, is_new) =
-            (self.consumer.protocol(), self.is_nothing() && !turn.offsets.has_any(&self.id));
+        let own = self.consumer.protocol();
+        let is_new = self.is_nothing() && !turn.offsets.has_any(&self.id);
         let name = if self.consumer.is_active() { own.name() } else { "classic" };
         let refused = |advice| {
             Err((
@@ -120,9 +120,11 @@ impl Group {
     /// from their assignor.
     fn as_consumers(&self, topics: &dyn GroupTopics) -> Option<Vec<(String, ConsumerMember)>> {
         self.roster.protocol_type.as_ref().filter(|kind| *kind == CONSUMER)?;
-        let (mut all, mut taken) = (Vec::new(), Partitions::new());
+        let mut all = Vec::new();
+        let mut taken = Partitions::new();
         for (id, member) in &self.roster.members {
-            let ((profile, revoking), bytes) = (profile(member, topics)?, self.assignment(id));
+            let (profile, revoking) = profile(member, topics)?;
+            let bytes = self.assignment(id);
             let given = if bytes.is_empty() {
                 Default::default()
             } else {
@@ -198,8 +200,10 @@ impl Group {
                 };
                 Some((Id::from(id.as_str()), member))
             });
-        let (generation, members) = (self.consumer.epoch?, members.collect::<Option<_>>()?);
-        let (protocol_type, protocol) = (Some(CONSUMER.into()), protocol.cloned());
+        let generation = self.consumer.epoch?;
+        let members = members.collect::<Option<_>>()?;
+        let protocol_type = Some(CONSUMER.into());
+        let protocol = protocol.cloned();
         Some(StoredGroup {
             protocol_type,
             generation,

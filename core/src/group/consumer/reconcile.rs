@@ -30,10 +30,8 @@ impl Group {
         profile: &Profile,
     ) -> Result<(), Refusal> {
         let protocol = self.consumer.protocol();
-        let (members, most) = (
-            self.consumer.members.len().max(self.roster.members.len()),
-            turn.config.consumer.max_size[protocol as usize],
-        );
+        let members = self.consumer.members.len().max(self.roster.members.len());
+        let most = turn.config.consumer.max_size[protocol as usize];
         let is_known = || {
             self.consumer.members.contains_key(id)
                 || profile.instance.iter().any(|i| self.consumer.of_instance(i).is_some())
@@ -209,7 +207,8 @@ impl ConsumerGroup {
         owned: Option<&Partitions>,
         known: i32,
     ) -> Option<Holding> {
-        let (now, target) = (&self.members[id].holding, self.target_of(id));
+        let now = &self.members[id].holding;
+        let target = self.target_of(id);
         let still_has = |some: &Partitions| {
             !some.is_empty() && owned.is_none_or(|owned| !owned.is_disjoint(some))
         };
@@ -222,7 +221,8 @@ impl ConsumerGroup {
         }
         let is_free =
             |partition: &_| now.assigned.contains(partition) || self.is_free(id, *partition);
-        let (epoch, assigned) = (self.epoch?, target.iter().copied().filter(is_free).collect());
+        let epoch = self.epoch?;
+        let assigned = target.iter().copied().filter(is_free).collect();
         let previous_epoch = if epoch == now.epoch { now.previous_epoch } else { known };
         Some(Holding { epoch, previous_epoch, assigned, revoking: Partitions::new() })
             .filter(|next| next != now)
@@ -267,7 +267,8 @@ impl ConsumerGroup {
         topics: &dyn GroupTopics,
     ) -> Result<(), ErrorCode> {
         self.check_has_offsets()?;
-        let (id, epoch) = (&request.member_id, request.generation_id_or_member_epoch);
+        let id = &request.member_id;
+        let epoch = request.generation_id_or_member_epoch;
         if epoch < 0
             && (self.members.is_empty()
                 || in_transaction && id.is_empty() && request.group_instance_id.is_none())

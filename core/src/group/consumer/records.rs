@@ -136,10 +136,8 @@ impl Record {
         let kind @ (KIND_KEY | EPOCH_KEY | PROFILE_KEY | HOLDING_KEY) = key.version()? else {
             return Ok(None);
         };
-        let (group, value) = (
-            key.string()?,
-            fact.value.as_ref().map(|bytes| Reader::value(bytes, 0, 0)).transpose()?,
-        );
+        let group = key.string()?;
+        let value = fact.value.as_ref().map(|bytes| Reader::value(bytes, 0, 0)).transpose()?;
         let mut value = value.map(|(reader, _)| reader);
         let record = match kind {
             KIND_KEY => {
@@ -224,7 +222,8 @@ fn read_profile(r: &mut Reader<'_>) -> Result<Profile, Unreadable> {
         if tag == PROCESS_TAG {
             profile.process = Some(r.postcard()?);
         } else if tag == 0 && r.i8()? > 0 {
-            let (session_timeout_ms, mut protocols) = (r.i32()?, Vec::new());
+            let session_timeout_ms = r.i32()?;
+            let mut protocols = Vec::new();
             for _ in 0..r.count()? {
                 protocols.push((r.string()?, r.bytes()?));
                 r.end_of_struct()?;
@@ -252,8 +251,8 @@ fn write_holding(w: &mut Writer, holding: &Holding) {
 }
 
 fn read_holding(r: &mut Reader<'_>) -> Result<Holding, Unreadable> {
-    let (mut holding, _state) =
-        (Holding { epoch: r.i32()?, previous_epoch: r.i32()?, ..Holding::default() }, r.i8()?);
+    let mut holding = Holding { epoch: r.i32()?, previous_epoch: r.i32()?, ..Holding::default() };
+    let _state = r.i8()?;
     for partitions in [&mut holding.assigned, &mut holding.revoking] {
         for _ in 0..r.count()? {
             let topic = r.topic_id()?;

@@ -57,7 +57,8 @@ impl RegexScan {
             }
         }
 
-        let ((first, mut found), mut bytes) = (self.pass.take().unwrap_or_default(), 0);
+        let (first, mut found) = self.pass.take().unwrap_or_default();
+        let mut bytes = 0;
         for name in topics.names_from(&first) {
             bytes += name.len();
             if bytes > BYTES_AT_ONCE {

@@ -41,7 +41,8 @@ pub(crate) fn commit(
             return ErrorCode::INVALID_COMMIT_OFFSET_SIZE;
         };
         room = left;
-        let (offset, leader_epoch) = (p.committed_offset, p.committed_leader_epoch);
+        let offset = p.committed_offset;
+        let leader_epoch = p.committed_leader_epoch;
         let value = Committed { offset, leader_epoch, metadata, committed: turn.now.wall, expires };
         turn.record(offset_committed(&group, topic, p.partition_index, &value));
         ErrorCode::NONE

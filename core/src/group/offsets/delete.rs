@@ -36,7 +36,8 @@ pub(crate) fn delete(
     in_use: &InUse<'_>,
     topics: &dyn TopicView,
 ) -> od::OffsetDeleteResponse {
-    let (offsets, group) = (turn.offsets, request.group_id);
+    let offsets = turn.offsets;
+    let group = request.group_id;
     let known = offsets.places(&group);
     let mut delete = |topic: &str, partition: i32| {
         if !exists(topics, topic, partition) {

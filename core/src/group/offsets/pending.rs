@@ -131,7 +131,8 @@ mod tests {
     const TWO: ProducerId = ProducerId(2);
 
     fn at(offset: i64) -> Committed {
-        let (metadata, committed) = (String::new(), Timestamp(1));
+        let metadata = String::new();
+        let committed = Timestamp(1);
         Committed { offset, leader_epoch: -1, metadata, committed, expires: None }
     }
 

@@ -53,7 +53,8 @@ impl Assignor<'_> {
     /// more before the second ones.
     fn quotas(&self, tasks: &[Task]) -> Vec<usize> {
         let members = self.out.len();
-        let (mut quotas, mut had) = (vec![tasks.len() / members; members], vec![0; members]);
+        let mut quotas = vec![tasks.len() / members; members];
+        let mut had = vec![0; members];
         // A task without an owner counts for a member that has its state.
         tasks
             .iter()
@@ -70,7 +71,8 @@ impl Assignor<'_> {
     /// Places the tasks of one subtopology: with their owners, then in processes with their state,
     /// then anywhere.
     fn place_active(&mut self, mut tasks: Vec<Task>) -> Vec<(Task, usize)> {
-        let (mut room, mut placed) = (self.quotas(&tasks), Vec::new());
+        let mut room = self.quotas(&tasks);
+        let mut placed = Vec::new();
         for may_move in [false, true] {
             tasks.retain(|task| {
                 let warm =
@@ -96,7 +98,8 @@ impl Assignor<'_> {
         let mut loads: BTreeSet<(usize, usize)> =
             self.out.iter().map(BTreeSet::len).zip(0..).collect();
         for (task, owner) in stateful {
-            let (mut used, [active, standby]) = (vec![self.processes[*owner]], both(*task));
+            let mut used = vec![self.processes[*owner]];
+            let [active, standby] = both(*task);
             for _ in 0..copies {
                 let is_new = |member: &usize| !used.contains(&self.processes[*member]);
                 let taker = self

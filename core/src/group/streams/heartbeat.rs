@@ -41,10 +41,8 @@ fn take_join(r: &mut Heartbeat) -> Result<(Option<Topology>, Option<Process>), R
         .map(Topology::new)
         .transpose()
         .map_err(|why| (ErrorCode::STREAMS_INVALID_TOPOLOGY, why.into()))?;
-    let (endpoint, tags) = (
-        r.user_endpoint.take().map(|at| (at.host, at.port)),
-        by_key(r.client_tags.take().unwrap_or_default()),
-    );
+    let endpoint = r.user_endpoint.take().map(|at| (at.host, at.port));
+    let tags = by_key(r.client_tags.take().unwrap_or_default());
     let process = r.process_id.take().filter(|_| joins).map(|id| Process { id, endpoint, tags });
     Ok((sent, process))
 }
@@ -107,8 +105,9 @@ impl Group {
                 "A member needs Describe on all topics of its topology.".into(),
             ));
         }
-        let (member_id, shuts_down, known_endpoints) =
-            (r.member_id.clone(), r.shutdown_application, r.endpoint_information_epoch);
+        let member_id = r.member_id.clone();
+        let shuts_down = r.shutdown_application;
+        let known_endpoints = r.endpoint_information_epoch;
         let request = as_consumer(r, topology)?;
         let sender =
             Sender { from, protocol: Protocol::Streams, kind: sent.map(Kind::Streams), process };
@@ -177,11 +176,10 @@ impl Group {
     }
 
     fn add_status(&mut self, turn: &mut Turn<'_>, answer: &mut Answer) {
-        let (target, now) = (&mut self.consumer.target, turn.now.mono);
-        let (usual_ms, streams) = (
-            turn.config.consumer.times_of(&self.id, Protocol::Streams).heartbeat_ms,
-            &mut target.streams,
-        );
+        let target = &mut self.consumer.target;
+        let now = turn.now.mono;
+        let usual_ms = turn.config.consumer.times_of(&self.id, Protocol::Streams).heartbeat_ms;
+        let streams = &mut target.streams;
         let all = answer.status.insert(Vec::new());
         if let Some(mut problem) = streams.layout.problem.clone() {
             // The client gives up on missing source topics after two intervals.

@@ -121,7 +121,8 @@ fn a_fetched_offset_has_leader_epoch_and_metadata() {
     for version in [1, 5, 7] {
         let number = w.ask_in(version, request(Some(asked.clone())));
         let Response::OffsetFetch(told) = w.answer(number) else { panic!() };
-        let (known, missing) = (&told.topics[0].partitions[0], &told.topics[0].partitions[1]);
+        let known = &told.topics[0].partitions[0];
+        let missing = &told.topics[0].partitions[1];
         assert_eq!((known.committed_offset, known.metadata.as_deref()), (7, Some("note")));
         assert_eq!(known.committed_leader_epoch, if version >= 5 { 3 } else { -1 });
         assert_eq!((missing.committed_offset, missing.error_code), (-1, ErrorCode::NONE));

@@ -110,10 +110,8 @@ fn member_that_does_not_release_is_removed_with_a_reason() {
 
 #[test]
 fn static_member_comes_back_without_a_rebalance() {
-    let (mut w, own) = (World::quick(), |id, epoch| Beat {
-        instance_id: Some("i".into()),
-        ..beat(id, epoch, &[])
-    });
+    let mut w = World::quick();
+    let own = |id, epoch| Beat { instance_id: Some("i".into()), ..beat(id, epoch, &[]) };
     let told =
         [own("a", 0), own("b", 0), own("a", -2), own("b", 0), own("a", 2)].map(|b| w.told(b));
     assert_eq!(

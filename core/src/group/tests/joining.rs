@@ -60,7 +60,8 @@ fn only_the_leader_gets_the_list_of_members() {
     let (a, join_a) = w.enter("g");
     let (b, join_b) = w.enter("g");
     w.pass(6_000);
-    let (a_told, b_told) = (w.joined(join_a), w.joined(join_b));
+    let a_told = w.joined(join_a);
+    let b_told = w.joined(join_b);
     assert_eq!((&a_told.leader, &b_told.leader), (&a, &a));
     let told: BTreeSet<_> = a_told.members.iter().map(|m| m.member_id.clone()).collect();
     assert_eq!(told, BTreeSet::from([a, b]));

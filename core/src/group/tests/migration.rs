@@ -175,10 +175,11 @@ proptest! {
 #[test]
 fn any_beginning_of_an_upgrade_keeps_the_owner() {
     for kept in 0..9 {
-        let (mut w, mut classic) =
-            (World::quick(), Consumer { is_classic: true, ..Consumer::default() });
+        let mut w = World::quick();
+        let mut classic = Consumer { is_classic: true, ..Consumer::default() };
         (0..3).for_each(|_| classic.step(&mut w, false));
-        let (before, mut new) = (w.log.len(), Consumer { id: "new".into(), ..Consumer::default() });
+        let before = w.log.len();
+        let mut new = Consumer { id: "new".into(), ..Consumer::default() };
         new.step(&mut w, true);
         w.log.truncate(before + kept);
         w.fail_over();

@@ -27,7 +27,8 @@ enum Step {
 }
 
 fn steps() -> impl Strategy<Value = Vec<Step>> {
-    let (group, member) = (0..2usize, 0..12usize);
+    let group = 0..2usize;
+    let member = 0..12usize;
     let step = prop_oneof![
         6 => (group.clone(), prop_oneof![Just(3i16), Just(9)], member.clone(), 0..3u8)
             .prop_map(|(group, version, member, topics)| Step::Join { group, version, member, topics }),
@@ -83,7 +84,8 @@ impl Run {
             }
             Step::Sync { group, member, lag } => self.sync(group, member, lag),
             Step::Beat { group, member } => {
-                let (id, generation) = (self.id(member), self.generation(group));
+                let id = self.id(member);
+                let generation = self.generation(group);
                 self.w.beat(GROUPS[group], &id, generation);
             }
             Step::Leave { group, member } => {
@@ -111,12 +113,14 @@ impl Run {
     /// Syncs a member. A leader assigns the whole topic to one member, and each SyncGroup response
     /// shows its owner.
     fn sync(&mut self, group: usize, member: usize, lag: i32) {
-        let (id, generation) = (self.id(member), self.generation(group) - lag);
+        let id = self.id(member);
+        let generation = self.generation(group) - lag;
         self.w.ask(sync(GROUPS[group], &id, generation, &[(&id, "all")]));
     }
 
     fn commit(&mut self, group: usize, member: usize, lag: i32) {
-        let (id, generation) = (self.id(member), self.generation(group) - lag);
+        let id = self.id(member);
+        let generation = self.generation(group) - lag;
         let live = self.w.groups.shards.state(0).groups.get(GROUPS[group]);
         let in_it = live.is_some_and(|g| g.roster.members.contains_key(id.as_str()));
         let empty = live.is_none_or(|g| g.state == State::Empty);
@@ -148,7 +152,8 @@ impl Run {
             folded.apply(fact, *transaction).expect("every fact that is written can be read");
         }
         for name in GROUPS {
-            let (live, fold) = (shard.groups.get(name), folded.groups.get(name));
+            let live = shard.groups.get(name);
+            let fold = folded.groups.get(name);
             assert_eq!(live.and_then(|g| g.stored.as_ref()), fold.and_then(|g| g.stored.as_ref()));
         }
         assert_eq!(shard.offsets, folded.offsets);

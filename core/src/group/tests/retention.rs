@@ -21,7 +21,8 @@ fn patient(w: &mut World, topics: &[&str]) -> (String, i32) {
     };
     let number = w.ask_in(3, patient(""));
     let joined = w.joined(number);
-    let (id, generation) = (joined.member_id, joined.generation_id);
+    let id = joined.member_id;
+    let generation = joined.generation_id;
     w.ask(sync("g", &id, generation, &[]));
     assert_eq!(w.commit("g", &id, generation), ErrorCode::NONE);
     (id, generation)

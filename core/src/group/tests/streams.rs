@@ -20,9 +20,8 @@ fn join(change: impl FnOnce(&mut [Subtopology])) -> Beat {
         source_topics: vec![source.into()],
         ..Default::default()
     };
-    let (mut parts, internal) = (vec![part("0", "u"), part("1", "t")], |name: &str| {
-        vec![TopicInfo { name: name.into(), ..Default::default() }]
-    });
+    let mut parts = vec![part("0", "u"), part("1", "t")];
+    let internal = |name: &str| vec![TopicInfo { name: name.into(), ..Default::default() }];
     (
         parts[0].repartition_source_topics,
         parts[0].state_changelog_topics,
@@ -35,8 +34,8 @@ fn join(change: impl FnOnce(&mut [Subtopology])) -> Beat {
     }];
     change(&mut parts);
     let [active_tasks, standby_tasks, warmup_tasks] = [(); 3].map(|()| Some(Vec::new()));
-    let (topology, process_id) =
-        (Some(Topology { epoch: 0, subtopologies: parts }), Some("p".into()));
+    let topology = Some(Topology { epoch: 0, subtopologies: parts });
+    let process_id = Some("p".into());
     Beat {
         topology,
         process_id,
@@ -91,7 +90,8 @@ fn topology_that_cannot_run_says_why() {
 
 #[test]
 fn topology_and_protocol_change_only_while_the_group_is_empty() {
-    let (mut w, other) = (World::quick(), || join(|p| p[0].state_changelog_topics.clear()));
+    let mut w = World::quick();
+    let other = || join(|p| p[0].state_changelog_topics.clear());
     w.topics.0.extend([("store".into(), 2), ("moved".into(), 2)]);
     assert_eq!(told(&mut w, join(|_| {})), "The group waits for more members.");
     w.fail_over();

@@ -89,7 +89,8 @@ fn a_new_member_ends_waiting_syncs_with_a_rebalance() {
     assert_eq!(w.synced(follower).error_code, ErrorCode::REBALANCE_IN_PROGRESS);
     let late = w.ask(sync("g", &a, 1, &[(&a, "all")]));
     assert_eq!(w.synced(late).error_code, ErrorCode::REBALANCE_IN_PROGRESS);
-    let (join_a, join_b) = (w.ask(join("g", &a)), w.ask(join("g", &b)));
+    let join_a = w.ask(join("g", &a));
+    let join_b = w.ask(join("g", &b));
     for number in [third, join_a, join_b] {
         assert_eq!(
             (w.joined(number).error_code, w.joined(number).generation_id),

@@ -22,7 +22,8 @@ fn batches_of(message: PeerMessage) -> Vec<Batch> {
 }
 
 fn lies_within(part: &[u8], whole: &[u8]) -> bool {
-    let (part, whole) = (part.as_ptr_range(), whole.as_ptr_range());
+    let part = part.as_ptr_range();
+    let whole = whole.as_ptr_range();
     whole.start <= part.start && part.end <= whole.end
 }
 

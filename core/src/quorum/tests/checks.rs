@@ -27,7 +27,8 @@ impl World {
 
     /// C: no message depends on state that the disk could still lose.
     pub(super) fn check_message(&mut self, id: i32, message: &Message) {
-        let (me, kept) = (self.node(id).me, self.node(id).disk.election);
+        let me = self.node(id).me;
+        let kept = self.node(id).disk.election;
         let story = || self.story.join("\n");
         assert!(
             kept.epoch >= message.epoch,

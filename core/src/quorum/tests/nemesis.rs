@@ -109,7 +109,10 @@ fn committed_records_survive_faults_and_logs_converge() {
 
 #[test]
 fn logs_converge_with_snapshots() {
-    let (mut trims, mut caught_up, mut truncations, mut replaced) = (0, 0, 0, 0);
+    let mut trims = 0;
+    let mut caught_up = 0;
+    let mut truncations = 0;
+    let mut replaced = 0;
     for seed in 0..SEEDS {
         let world = round(seed, true);
         trims += world.trims;

@@ -15,7 +15,8 @@ fn tip(epoch: i32, end: i64) -> Tip {
 }
 
 fn piece(of: Tip, range: std::ops::Range<usize>) -> Piece {
-    let (from, whole) = (range.start as u64, CONTENTS.len() as u64);
+    let from = range.start as u64;
+    let whole = CONTENTS.len() as u64;
     Piece { of, from, whole, crc: crc32c(CONTENTS), bytes: CONTENTS[range].to_vec() }
 }
 

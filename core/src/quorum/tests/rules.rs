@@ -301,7 +301,8 @@ fn parked_fetch_is_answered_before_fetch_timeout() {
     let fetch = || Body::Question(Question::Fetch(Fetch { by: voter(2), tip, flushed: Offset(2) }));
     let serves = |out: &[Output]| out.iter().any(|o| matches!(o, Output::Serve(_)));
     assert!(serves(&one.hear(2, 2, 70, fetch())), "the high watermark is news");
-    let (now, patience) = (one.now, one.quorum.config.times.fetch);
+    let now = one.now;
+    let patience = one.quorum.config.times.fetch;
     assert!(!serves(&one.hear(2, 2, 71, fetch())), "it waits for something to answer");
     assert!((0..5).any(|_| serves(&one.wait())) && one.now < now + patience);
 }

@@ -166,7 +166,8 @@ fn record_commits_after_a_majority_has_flushed() {
     world.propose(leader);
     world.propose(leader);
     world.run(20);
-    let (log, theirs) = (&world.process(leader).log, &world.process(one).log);
+    let log = &world.process(leader).log;
+    let theirs = &world.process(one).log;
     assert_eq!(
         (log.flushed(), theirs.end()),
         (log.end(), log.end()),

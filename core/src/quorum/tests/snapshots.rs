@@ -59,7 +59,8 @@ impl World {
 
     pub(super) fn serve_piece(&mut self, id: i32, serving: ServingPiece) {
         let Some(newest) = &self.running(id).snapshot else { return };
-        let (of, whole) = (newest.of, newest.encode());
+        let of = newest.of;
+        let whole = newest.encode();
         let from = serving.from as usize;
         let answer = if of == serving.of && from < whole.len() {
             let bytes = whole[from..whole.len().min(from + PIECE)].to_vec();
@@ -161,7 +162,8 @@ fn lagging_follower_catches_up_from_leaders_snapshot() {
         let (mut world, leader, away) = behind(seed);
         world.start(away);
         world.run(3_000);
-        let (mine, theirs) = (&world.process(away).log, &world.process(leader).log);
+        let mine = &world.process(away).log;
+        let theirs = &world.process(leader).log;
         assert_eq!(
             (mine.end(), mine.high(), mine.flushed()),
             (theirs.end(), theirs.high(), theirs.end())

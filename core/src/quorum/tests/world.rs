@@ -113,10 +113,12 @@ impl World {
     /// Starts a node from its disk.
     pub(super) fn start(&mut self, id: i32) {
         let seed = self.draw(u64::MAX);
-        let (now, initial) = (self.now, self.initial.clone());
+        let now = self.now;
+        let initial = self.initial.clone();
         let node = self.node(id);
         node.disk.recover();
-        let (me, disk) = (node.me, node.disk.clone());
+        let me = node.me;
+        let disk = node.disk.clone();
         let mut space = TailSpace::new(1 << 20);
         let log = disk.log(&mut space);
         let voters = voters_in(&disk.facts(), &initial);
@@ -126,8 +128,11 @@ impl World {
         if let Some(snapshot) = &disk.snapshot {
             quorum.set_snapshot(snapshot.of);
         }
-        let (tail, snapshot, writes) = (disk.tail, disk.snapshot, VecDeque::new());
-        let (on_its_way, taken) = (None, None);
+        let tail = disk.tail;
+        let snapshot = disk.snapshot;
+        let writes = VecDeque::new();
+        let on_its_way = None;
+        let taken = None;
         node.process =
             Some(Process { quorum, log, tail, space, writes, snapshot, on_its_way, taken });
         self.tell(format!("{id} starts in epoch {}", disk.election.epoch));
@@ -357,7 +362,8 @@ impl World {
             if key.0 > self.now {
                 break;
             }
-            let (from, to) = (flight.from, flight.to);
+            let from = flight.from;
+            let to = flight.to;
             let paused = self.node(to.0).paused;
             let flight = self.flights.remove(&key).expect("it is the first");
             if paused > self.now {

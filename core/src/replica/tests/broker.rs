@@ -174,7 +174,8 @@ impl World {
     }
 
     fn commit(&mut self, id: i32, log: LogId) {
-        let (now, min_isr) = (self.now, MinIsr::new(self.min_isr));
+        let now = self.now;
+        let min_isr = MinIsr::new(self.min_isr);
         let Some(Process { replicas, image, serving, .. }) = &mut self.node(id).process else {
             return;
         };
@@ -191,12 +192,14 @@ impl World {
     }
 
     fn propose(&mut self, id: i32, log: LogId) {
-        let (now, min_isr) = (self.now, MinIsr::new(self.min_isr));
+        let now = self.now;
+        let min_isr = MinIsr::new(self.min_isr);
         let Some(Process { replicas, image, run, .. }) = &mut self.node(id).process else { return };
         let replica = replicas.get_mut(&log).expect("it is kept here");
         let ReplicaRole::Leads(leading) = &mut replica.role else { return };
         let terms = LeaderTerms { lag_max: LAG_MAX, min_isr, retry: RETRY, alive: &image.alive };
-        let (log_now, run) = (&replica.log, *run);
+        let log_now = &replica.log;
+        let run = *run;
         let proposal = leading
             .resend(now, &terms)
             .or_else(|| leading.shrink(now, log_now, &terms))
@@ -222,7 +225,8 @@ impl World {
                     }
                     _ => News::Refused(ReplicaRefusal::NotLeader),
                 };
-                let (mut bytes, mut more) = (0, false);
+                let mut bytes = 0;
+                let mut more = false;
                 let news = news.map(|wanted| {
                     let from = (wanted.after(room.sent_below).from - replica.kept.start) as usize;
                     let mut batches = Vec::new();

@@ -16,7 +16,8 @@ impl World {
         self.tell(format!("{id} leads {log:?} in epoch {epoch}"));
         let before = self.ghost(log).leaders.insert(epoch.0, (id, run));
         assert_eq!(before, None, "two leaders of {log:?} in epoch {epoch}\n{}", self.told());
-        let (start, deleted) = (self.replica(id, log).log.start(), self.ghosts[&log].deleted);
+        let start = self.replica(id, log).log.start();
+        let deleted = self.ghosts[&log].deleted;
         if self.controller.image.partitions[&log].epoch == epoch {
             assert!(
                 start >= deleted,
@@ -48,7 +49,8 @@ impl World {
     /// replicas have flushed them.
     pub(super) fn check_committed(&mut self, id: i32, log: LogId) {
         let replica = self.replica(id, log);
-        let (start, high) = (replica.log.start(), replica.log.high());
+        let start = replica.log.start();
+        let high = replica.log.high();
         let there: Vec<(i32, Bytes)> =
             (start.0..high.0).map(|at| replica.kept.said(Offset(at))).collect();
         let known = &self.ghosts[&log].committed;
@@ -110,7 +112,8 @@ impl World {
             self.told()
         );
         for at in kept.start.0..end {
-            let (here, there) = (kept.said(Offset(at)), &known[at as usize]);
+            let here = kept.said(Offset(at));
+            let there = &known[at as usize];
             assert_eq!(
                 here,
                 *there,

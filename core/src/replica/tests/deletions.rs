@@ -9,7 +9,8 @@ use crate::replica::messages::{Follower, Position};
 
 /// Fetches as a follower that has the whole log, and this log start durable on its disk.
 fn fetch(one: &mut Leads, from: i32, start: i64) {
-    let (tip, flushed) = (Tip::of(&one.kept.log), one.kept.log.end());
+    let tip = Tip::of(&one.kept.log);
+    let flushed = one.kept.log.end();
     let at = Position { epoch: LeaderEpoch(5), tip, flushed, start: Offset(start) };
     one.leading.fetched(
         one.now,

@@ -129,7 +129,8 @@ fn reconcile(leader: &[i32], follower: &[i32]) -> (Vec<i32>, usize) {
         isr: vec![BrokerId(1)],
         partition_epoch: 0,
     };
-    let (theirs, mut ours) = (FollowerLog::of(leader), FollowerLog::of(follower));
+    let theirs = FollowerLog::of(leader);
+    let mut ours = FollowerLog::of(follower);
     let mut leading = Leading::new(Instant(0), &given, &theirs.log);
     let mut following = Following::new(BrokerId(1), LeaderEpoch(50));
     for cuts in 0..20 {
@@ -201,7 +202,8 @@ fn random_logs_are_truncated_where_they_diverge() {
             epochs.sort_unstable();
             [shared.clone(), epochs].concat()
         };
-        let (one, other) = (alone(0), alone(1));
+        let one = alone(0);
+        let other = alone(1);
         assert_eq!(reconcile(&one, &other).0, shared, "{one:?} and {other:?}");
     }
 }

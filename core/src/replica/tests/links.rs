@@ -67,7 +67,9 @@ impl Link {
     }
 
     fn answer(&mut self) -> Option<NumbersAnswer> {
-        let (there, high, in_sync) = (&self.there, self.high, &self.in_sync);
+        let there = &self.there;
+        let high = self.high;
+        let in_sync = &self.in_sync;
         self.serving.answer(self.now, FOLLOWER, |log, at, _, room: Room| {
             let all = there[&log] - at.tip.end.0;
             let fits = (room.bytes as i64 / 100).max(i64::from(room.at_least_one));

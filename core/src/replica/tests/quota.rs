@@ -84,7 +84,9 @@ fn quota_is_kept_and_used_over_any_period() {
         };
         let rate = 1_000 + draw(1_000_000);
         let largest = 1 + draw(rate);
-        let (mut quota, mut now, mut gone) = (Quota::new(Some(rate)), START, Vec::new());
+        let mut quota = Quota::new(Some(rate));
+        let mut now = START;
+        let mut gone = Vec::new();
         for _ in 0..400 {
             match quota.room(now) {
                 Ok(room) => {

@@ -68,7 +68,9 @@ pub(super) fn run(id: i32) -> Incarnation {
 }
 
 pub(super) fn on_disk(epoch: i32, flushed: i64, start: i64) -> OnDisk {
-    let (epoch, flushed, start) = (LeaderEpoch(epoch), Offset(flushed), Offset(start));
+    let epoch = LeaderEpoch(epoch);
+    let flushed = Offset(flushed);
+    let start = Offset(start);
     OnDisk { log: log_id(0), epoch, flushed, start }
 }
 
@@ -172,7 +174,8 @@ fn fetch_answer_depends_on_where_logs_diverge() {
     let mut one = Leads::new(&[1, 1, 3, 3, 3], &[1, 2]);
     let parts =
         |epoch: i32, end: i64| News::Diverging(Tip { epoch: LeaderEpoch(epoch), end: Offset(end) });
-    let (from, below) = (Offset(4), Offset(5));
+    let from = Offset(4);
+    let below = Offset(5);
     let records =
         News::Records { records: RecordRange { from, below }, high: Offset(0), start: Offset(0) };
     assert_eq!(one.fetch(2, 5, (3, 4), 4), records);
@@ -221,7 +224,8 @@ fn diverging_or_outdated_fetch_is_no_progress() {
     assert_eq!(one.high(), 0, "KAFKA-13141");
     one.fetch(2, 5, (1, 3), 1);
     let log = &one.kept.log;
-    let (now, leading) = (one.now, &mut one.leading);
+    let now = one.now;
+    let leading = &mut one.leading;
     assert!(!leading.flushed(
         now,
         Follower { id: BrokerId(2), run: run(2) },

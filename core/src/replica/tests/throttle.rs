@@ -131,7 +131,8 @@ impl World {
 
     fn serve(&mut self) {
         for to in self.serving.due(self.now) {
-            let (now, id) = (self.now, to.0);
+            let now = self.now;
+            let id = to.0;
             let World { serving, quota, ends, throttled, in_sync, shares, .. } = self;
             let answer = serving.answer(now, to, |log, at, _, room| {
                 let all = ends[&log] - at.tip.end.0;
@@ -323,7 +324,8 @@ fn throttled_followers_take_turns() {
         }
         let had = shares_of(&world);
         assert_eq!(had.len(), FOLLOWERS as usize * LOGS as usize, "everybody has had one");
-        let (least, most) = (had.values().min().unwrap(), had.values().max().unwrap());
+        let least = had.values().min().unwrap();
+        let most = had.values().max().unwrap();
         assert!(most - least <= 2 + most / 10, "at {rate} bytes a second: {had:?}");
     }
 }

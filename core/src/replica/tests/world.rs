@@ -187,7 +187,9 @@ impl World {
     /// Appends a record, if the broker leads and has enough in-sync replicas.
     pub(super) fn produce(&mut self, id: i32, log: LogId) -> bool {
         self.values += 1;
-        let (value, now, min_isr) = (format!("value {}", self.values), self.now, self.min_isr);
+        let value = format!("value {}", self.values);
+        let now = self.now;
+        let min_isr = self.min_isr;
         let Some(process) = &mut self.node(id).process else { return false };
         let replica = process.replicas.get_mut(&log).expect("it is kept here");
         let ReplicaRole::Leads(leading) = &mut replica.role else { return false };
@@ -355,7 +357,9 @@ impl World {
         }
         for (log, partition) in &image.partitions {
             if self.announced.partitions.get(log) != Some(partition) {
-                let (leader, epoch, isr) = (partition.leader, partition.epoch, &partition.isr);
+                let leader = partition.leader;
+                let epoch = partition.epoch;
+                let isr = &partition.isr;
                 let isr: Vec<i32> = isr.iter().map(|id| id.0).collect();
                 self.tell(format!("{log:?}: leader {leader:?} in epoch {epoch}, isr {isr:?}"));
                 self.check_in_sync(*log);

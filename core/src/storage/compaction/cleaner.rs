@@ -167,10 +167,12 @@ impl<D: Disk> Job<D> {
         let first = &group[0];
         let key = SegmentKey { birth: *next, ..first.view.key };
         *next += 2;
-        let (dir, interval) = (Arc::clone(&first.view.dir), first.view.interval);
+        let dir = Arc::clone(&first.view.dir);
+        let interval = first.view.interval;
         let room = Room::measure(&shelf.disk, self.order.reserve_bytes)?;
         let writer = SegmentWriter::new(shelf.disk.clone(), dir, key, interval, room);
-        let (at, aborted) = (first.begin(), aborted_in(shelf, first)?);
+        let at = first.begin();
+        let aborted = aborted_in(shelf, first)?;
         let Phase::Segments { open, .. } = &mut self.phase else {
             unreachable!("the caller is in this phase")
         };
@@ -252,7 +254,8 @@ impl<D: Disk> Job<D> {
 /// group has aborted transactions, so that their index stays small.
 fn groups<'a>(sources: impl Iterator<Item = &'a Source>, most_bytes: u64) -> VecDeque<Vec<Source>> {
     let mut groups: VecDeque<Vec<Source>> = VecDeque::new();
-    let (mut bytes, mut has_aborted) = (0, false);
+    let mut bytes = 0;
+    let mut has_aborted = false;
     for source in sources {
         let View { span, has_aborted: aborts, .. } = &source.view;
         bytes += span.bytes;

@@ -72,7 +72,8 @@ impl KeyOffsets {
     /// Returns the next number of slots, or `None` if the memory is used up. The old slots are
     /// needed until all keys have moved to the new ones.
     fn grown(&self) -> Option<usize> {
-        let (now, most) = (self.slots.len(), self.limit_bytes / size_of::<Slot>());
+        let now = self.slots.len();
+        let most = self.limit_bytes / size_of::<Slot>();
         Some(most.saturating_sub(now).min(now * 2)).filter(|grown| *grown > now + now / 4)
     }
 
@@ -115,7 +116,9 @@ mod tests {
 
     #[test]
     fn memory_stays_within_the_limit() {
-        let (limit, mut keys, mut most) = (1 << 20, KeyOffsets::new(1 << 20), 0);
+        let limit = 1 << 20;
+        let mut keys = KeyOffsets::new(1 << 20);
+        let mut most = 0;
         let mut offset = 0_i64;
         while !keys.is_full() {
             let before = keys.slots.len();

@@ -78,7 +78,9 @@ impl<D: Disk> Store<D> {
 
     /// Shows the new segment to readers.
     fn take_over(&self, new: &CleanedSegment, gone: &[View]) {
-        let (log, base, birth) = (gone[0].key.log, new.span.base, new.birth);
+        let log = gone[0].key.log;
+        let base = new.span.base;
+        let birth = new.birth;
         // The cleaner has left the indexes in the cache. They are written to files with the next
         // checkpoint.
         let key = SegmentKey { log, base, birth };
@@ -120,7 +122,8 @@ impl<D: Disk> Store<D> {
     /// recovery point on disk names the new segments already.
     pub(crate) fn finish_replacements(&mut self) -> Result<(), Trouble> {
         let replaced = std::mem::take(&mut self.replaced);
-        let (mut dirs, disk) = (BTreeSet::new(), self.shelf.disk.clone());
+        let mut dirs = BTreeSet::new();
+        let disk = self.shelf.disk.clone();
         for Replaced { log, base, n, merged } in &replaced {
             let dir = Arc::clone(&read(&self.lane(*log).state).dir);
             match disk

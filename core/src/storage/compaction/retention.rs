@@ -119,7 +119,8 @@ impl Retention {
     fn filter(&mut self, batch: &Batch) -> Result<Rest, RecordError> {
         let header = batch.header();
         let unpacked = Unpacked::open(batch)?;
-        let (mut stays, mut has_tombstone) = (Vec::new(), false);
+        let mut stays = Vec::new();
+        let mut has_tombstone = false;
         unpacked.each(|record| {
             let stay = self.keeps(header, record);
             stays.push(stay);

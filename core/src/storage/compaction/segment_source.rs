@@ -57,7 +57,8 @@ impl Source {
         })?;
         let place = Place { last: at.next, position: at.byte };
         let walk = self.view.walk(&shelf.disk, file, Some(place)).whole(bytes);
-        let (mut walk, limit) = (walk.expecting(at.next), at.byte + bytes as u64);
+        let mut walk = walk.expecting(at.next);
+        let limit = at.byte + bytes as u64;
         let mut batches = Vec::new();
         while at.byte < limit {
             let step =

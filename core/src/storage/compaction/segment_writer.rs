@@ -116,7 +116,8 @@ impl<D: Disk> SegmentWriter<D> {
 
     fn put(&mut self, batch: &Batch) -> Result<(), CleanerError> {
         let header = batch.header();
-        let (position, size) = (self.span.bytes, batch.size() as u64);
+        let position = self.span.bytes;
+        let size = batch.size() as u64;
         if position == 0 {
             self.span.first_timestamp = header.max_timestamp;
         }
@@ -145,7 +146,8 @@ impl<D: Disk> SegmentWriter<D> {
             None => self.file.insert(self.disk.create(&path).map_err(|e| failed(&e))?).clone(),
         };
         let bytes = Bytes::from(std::mem::take(&mut self.pending));
-        let (at, len) = (self.written, bytes.len() as u64);
+        let at = self.written;
+        let len = bytes.len() as u64;
         self.disk.write_at(&file, at, &[bytes]).map_err(|e| failed(&e))?;
         self.written += len;
         Ok(())

@@ -12,7 +12,8 @@ fn init(w: &mut World, sender: Producer) -> Result<Producer, ErrorCode> {
 #[test]
 fn a_new_producer_fences_the_previous_one() {
     let mut w = World::new();
-    let (a, b) = (w.producer("x"), w.producer("x"));
+    let a = w.producer("x");
+    let b = w.producer("x");
     assert_eq!((a.epoch, b), (0, Producer { epoch: 1, ..a }));
     assert_eq!(w.add("x", a, &[0]), ErrorCode::PRODUCER_FENCED);
     assert_eq!(
@@ -57,7 +58,8 @@ fn a_producer_renews_its_epoch_and_a_retry_gets_the_same() {
 #[test]
 fn a_fenced_producer_does_not_abort_the_transaction_of_its_successor() {
     let mut w = World::new();
-    let (a, b) = (w.producer("x"), w.producer("x"));
+    let a = w.producer("x");
+    let b = w.producer("x");
     w.add("x", b, &[0]);
     assert_eq!(init(&mut w, a), Err(ErrorCode::PRODUCER_FENCED));
     assert_eq!(w.state("x"), "Ongoing");
@@ -148,7 +150,8 @@ fn ids_and_waiting_requests_are_limited() {
         ..Default::default()
     };
     let dialect = Dialect::of(ApiKey::InitProducerId, 5);
-    let (first, second) = (w.caller(), w.caller());
+    let first = w.caller();
+    let second = w.caller();
     let outcome = w.transactions.init_producer_id(w.now, first, dialect, request("a"));
     assert!(outcome.decision.replies.is_empty(), "it waits for a producer id");
     let outcome = w.transactions.init_producer_id(w.now, second, dialect, request("b"));

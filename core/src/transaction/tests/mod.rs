@@ -136,7 +136,8 @@ impl World {
         version: i16,
         request: ap::AddPartitionsToTxnRequest,
     ) -> ap::AddPartitionsToTxnResponse {
-        let (to, dialect) = (self.caller(), Dialect::of(ApiKey::AddPartitionsToTxn, version));
+        let to = self.caller();
+        let dialect = Dialect::of(ApiKey::AddPartitionsToTxn, version);
         let outcome =
             self.transactions.add_partitions_to_txn(self.now, to, dialect, request, &Topics);
         self.absorb(outcome);

@@ -38,7 +38,8 @@ fn batch(
 #[test]
 fn brokers_add_partitions_to_several_transactions_at_once() {
     let mut w = World::new();
-    let (a, b) = (w.producer("x"), w.producer("y"));
+    let a = w.producer("x");
+    let b = w.producer("y");
     let zombie = Producer { epoch: 7, ..b };
     let errors = batch(
         &mut w,
@@ -151,7 +152,8 @@ fn the_partition_of_a_groups_offsets_gets_a_marker() {
 #[test]
 fn transactions_are_listed_by_state_producer_duration_and_id() {
     let mut w = World::new();
-    let (a, b) = (w.producer("x"), w.producer("y"));
+    let a = w.producer("x");
+    let b = w.producer("y");
     w.add("x", a, &[0]);
     w.pass(5_000);
     w.add("y", b, &[0]);

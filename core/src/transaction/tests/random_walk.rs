@@ -53,7 +53,8 @@ enum Step {
 fn steps() -> impl Strategy<Value = Vec<Step>> {
     // New sessions are rare, so that most requests come from a producer that is not fenced.
     let session = prop_oneof![3 => Just(0usize), 1 => 0..6usize];
-    let (flag, marker) = (any::<bool>, 0..20usize);
+    let flag = any::<bool>;
+    let marker = 0..20usize;
     let step = prop_oneof![
         2 => (0..2usize, prop_oneof![Just(V1), Just(V2)]).prop_map(|(id, version)| Step::Start { id, version }),
         1 => session.clone().prop_map(|session| Step::Renew { session }),
@@ -174,7 +175,8 @@ impl Run {
 
     fn renew(&mut self, session: usize) {
         let Some(at) = self.session(session) else { return };
-        let (id, before) = (self.sessions[at].id, self.sessions[at].producer);
+        let id = self.sessions[at].id;
+        let before = self.sessions[at].producer;
         if let Some(producer) = self.init(id, Some(before)) {
             assert_eq!(self.init(id, Some(before)), Some(producer), "a retry gets the same epoch");
             assert!(self.given.insert(producer), "{producer:?} is given to two producers");
@@ -191,7 +193,8 @@ impl Run {
         }
         let number = open.unwrap_or(self.transactions.len());
         if open.is_none() {
-            let (partitions, markers) = (BTreeSet::new(), BTreeMap::new());
+            let partitions = BTreeSet::new();
+            let markers = BTreeMap::new();
             self.transactions.push(Written { producer, partitions, told: None, markers });
             self.sessions[at].open = Some(number);
         }
@@ -218,7 +221,8 @@ impl Run {
                 "{again:?}"
             );
         }
-        let (verdict, other) = (if commit { Verdict::Commit } else { Verdict::Abort }, !commit);
+        let verdict = if commit { Verdict::Commit } else { Verdict::Abort };
+        let other = !commit;
         let reversed = self.w.end(version, IDS[id], producer, other).error_code;
         assert_eq!(reversed, ErrorCode::INVALID_TXN_STATE, "a decision is final");
         if let Some(number) = open {

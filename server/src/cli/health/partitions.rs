@@ -49,11 +49,13 @@ fn of_partition(
     let sorted = |nodes: &[i32]| {
         nodes.iter().copied().collect::<BTreeSet<i32>>().into_iter().collect::<Vec<i32>>()
     };
-    let (all, mut isr) = (sorted(&p.replica_nodes), sorted(&p.isr_nodes));
+    let all = sorted(&p.replica_nodes);
+    let mut isr = sorted(&p.isr_nodes);
     isr.retain(|id| !dead.contains(id));
     let missing: Vec<i32> = all.iter().copied().filter(|id| !isr.contains(id)).collect();
     let in_sync = isr.len() as i32;
-    let (all, isr) = (list(&all), list(&isr));
+    let all = list(&all);
+    let isr = list(&isr);
     let lacks = format!("not in sync: {}; in sync: {isr}; replicas: {all}", list(&missing));
     let finding = |kind, text: String| {
         let partitions = vec![(topic.to_string(), p.partition_index)];

@@ -59,7 +59,8 @@ fn of_voter_lists(view: &ClusterView) -> Vec<Finding> {
 }
 
 fn of_clock(id: i32, settings: &Settings) -> Option<Finding> {
-    let (ahead, most) = (settings.clock_ahead_ms?, settings.clock_limit_ms?);
+    let ahead = settings.clock_ahead_ms?;
+    let most = settings.clock_limit_ms?;
     let text = match ahead {
         None => format!(
             "broker {id} finds no majority of clocks that agree, so it deletes no records by age. \

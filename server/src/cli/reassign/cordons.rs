@@ -26,7 +26,8 @@ pub(super) async fn cordoned(
         let mut answers = JoinSet::new();
         for broker in some {
             let Ok(port) = u16::try_from(broker.port) else { continue };
-            let (address, id) = (Address { host: broker.host.clone(), port }, broker.node_id);
+            let address = Address { host: broker.host.clone(), port };
+            let id = broker.node_id;
             let request = DescribeLogDirsRequest { topics: Some(Vec::new()) };
             answers.spawn(async move { (id, ask(address, request.into(), limit).await) });
         }

@@ -110,7 +110,8 @@ async fn sizes(
             else {
                 continue;
             };
-            let (addr, id) = (Address { host: broker.host.clone(), port }, *id);
+            let addr = Address { host: broker.host.clone(), port };
+            let id = *id;
             let request = question(partitions);
             answers.spawn(async move { (id, ask(addr, request.into(), limit).await) });
         }

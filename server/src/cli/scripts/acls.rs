@@ -83,15 +83,18 @@ fn show(how: &str, acls: &[Acl]) {
     for same in
         acls.chunk_by(|a, b| (a.resource, a.pattern, &a.name) == (b.resource, b.pattern, &b.name))
     {
-        let (kind, name, pattern) =
-            (constant(same[0].resource), printable(&same[0].name), constant(same[0].pattern));
+        let kind = constant(same[0].resource);
+        let name = printable(&same[0].name);
+        let pattern = constant(same[0].pattern);
         put(format!(
             "{how} ACLs for resource `ResourcePattern(resourceType={kind}, name={name}, \
              patternType={pattern})`:"
         ));
         for acl in same {
-            let (principal, host) = (printable(&acl.principal), printable(&acl.host));
-            let (operation, permission) = (constant(acl.operation), constant(acl.permission));
+            let principal = printable(&acl.principal);
+            let host = printable(&acl.host);
+            let operation = constant(acl.operation);
+            let permission = constant(acl.permission);
             put(format!(
                 "\t(principal={principal}, host={host}, operation={operation}, \
                  permissionType={permission})"

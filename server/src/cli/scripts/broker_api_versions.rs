@@ -47,7 +47,8 @@ impl BrokerApiVersions {
             ));
         }
         for broker in brokers {
-            let (id, rack) = (broker.node_id, broker.rack.as_deref().unwrap_or("null"));
+            let id = broker.node_id;
+            let rack = broker.rack.as_deref().unwrap_or("null");
             let answer = match cluster.ask(Target::Broker(BrokerId(id)), request.clone()).await {
                 Ok(response) => listed(&response),
                 Err(Failed(reasons)) => format!("ERROR: {}", reasons.join("; ")),
@@ -74,7 +75,8 @@ fn listed(response: &ApiVersionsResponse) -> String {
 }
 
 fn versions(api: &ApiVersion) -> String {
-    let (min, max) = (api.min_version, api.max_version);
+    let min = api.min_version;
+    let max = api.max_version;
     let range = if min == max { min.to_string() } else { format!("{min} to {max}") };
     match ApiKey::from_number(api.api_key) {
         Some(key) => format!("{range} [usable: {}]", max.min(*key.accepted().end())),

@@ -122,12 +122,13 @@ impl ConsoleConsumer {
         events: &mut Events,
     ) -> Result<Option<i32>, Failed> {
         let listen = |kind| signal(kind).map_err(|e| format!("cannot listen for signals: {e}"));
-        let (mut interrupt, mut terminate) =
-            (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
+        let mut interrupt = listen(SignalKind::interrupt())?;
+        let mut terminate = listen(SignalKind::terminate())?;
         let mut unread = std::pin::pin!(unread());
         let limit =
             self.timeout_ms.and_then(|ms| u64::try_from(ms).ok()).map(Duration::from_millis);
-        let (mut written, mut written_at) = (0, Instant::now());
+        let mut written = 0;
+        let mut written_at = Instant::now();
         while self.max_messages != Some(0) {
             tokio::select! {
                 biased;

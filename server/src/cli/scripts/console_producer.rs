@@ -63,7 +63,8 @@ impl ConsoleProducer {
         pairs.extend(flags.into_iter().filter_map(|(name, value)| Some((name.into(), value?))));
         let mut properties = self.connection.properties(&pairs)?;
         let settings = producer_settings(&mut properties)?;
-        let (acks, max_bytes) = (settings.acks, settings.request_max_bytes);
+        let acks = settings.acks;
+        let max_bytes = settings.request_max_bytes;
         let cluster = self.connection.open_with(properties, Role::Producer)?;
         let on_terminal = io::stdin().is_terminal() && io::stdout().is_terminal();
         prompt(on_terminal);

@@ -146,7 +146,8 @@ async fn consumer_groups(cluster: &Cluster) -> Result<Vec<ListedGroup>, Failed> 
 /// Deletes groups. As in Kafka, a refusal is a part of the output and does not change the exit
 /// code.
 async fn delete(cluster: &Cluster, groups: &[String]) -> Result<(), Failed> {
-    let (mut gone, mut refused) = (Vec::new(), Vec::new());
+    let mut gone = Vec::new();
+    let mut refused = Vec::new();
     for group in groups {
         match admin::delete_group(cluster, group).await? {
             ErrorCode::NONE => gone.push(printable(group)),

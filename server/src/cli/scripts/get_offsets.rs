@@ -35,7 +35,8 @@ pub(super) struct GetOffsets {
 impl GetOffsets {
     pub(super) async fn run(self) -> Result<(), Failed> {
         let cluster = self.connection.open()?;
-        let (mut asked, mut skipped) = (Vec::new(), Vec::new());
+        let mut asked = Vec::new();
+        let mut skipped = Vec::new();
         for topic in matching(&cluster, self.topic.as_ref(), self.exclude_internal_topics).await? {
             let (led, leaderless) = questions(&topic, self.time);
             asked.extend(led.into_iter().filter(|(of, ..)| self.wants(of)));

@@ -130,7 +130,9 @@ fn check_attributes(header: &BatchHeader, rules: &TopicRules) -> Result<(), Refu
 }
 
 fn check_producer(header: &BatchHeader) -> Result<(), Refused> {
-    let (id, epoch, sequence) = (header.producer_id, header.producer_epoch, header.base_sequence);
+    let id = header.producer_id;
+    let epoch = header.producer_epoch;
+    let sequence = header.base_sequence;
     let message = if !header.has_producer() {
         if !header.is_transactional() {
             return Ok(());

@@ -53,7 +53,8 @@ pub fn encoder_bytes(codec: Codec, level: Option<i32>, most: usize) -> usize {
 /// Returns the largest window of all frames, and an upper bound for the decompressed size of all
 /// blocks.
 fn zstd_frames(mut body: &[u8]) -> (usize, usize) {
-    let (mut window, mut output) = (0, 0_usize);
+    let mut window = 0;
+    let mut output = 0_usize;
     while let Some(frame) = take_frame(&mut body) {
         // The decoder refuses larger windows.
         window = window.max(frame.memory.min(1 << ZSTD_WINDOW_LOG));

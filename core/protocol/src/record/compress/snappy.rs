@@ -64,8 +64,10 @@ impl<'a> Blocks<'a> {
 /// Returns the decompressed sizes of the largest block and of all blocks. Stops at the first
 /// malformed block.
 pub(super) fn block_bytes(body: &[u8]) -> (usize, usize) {
-    let (mut rest, framed) = (body, body.starts_with(MAGIC));
-    let (mut largest, mut all) = (0, 0_usize);
+    let mut rest = body;
+    let framed = body.starts_with(MAGIC);
+    let mut largest = 0;
+    let mut all = 0_usize;
     while let Ok(Some(block)) = take_block(&mut rest, framed) {
         let Ok(declared) = declared_bytes(block) else { break };
         largest = largest.max(declared);

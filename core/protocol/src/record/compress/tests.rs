@@ -68,14 +68,16 @@ fn a_body_that_is_cut_short_is_refused() {
 
 #[test]
 fn streams_that_follow_one_another_are_read_as_kafkas_java_client_reads_them() {
-    let (one, two) = (text(100_000), text(70_000));
+    let one = text(100_000);
+    let two = text(70_000);
     let both = [&one[..], &two].concat();
     for codec in [Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd] {
         let joined = [compress(codec, None, &one), compress(codec, None, &two)].concat();
         // Of lz4, only the first frame is read.
         let expected = if codec == Codec::Lz4 { &one } else { &both };
         assert_eq!(decompress(codec, &joined, 1 << 20).as_ref(), Ok(expected), "{codec}");
-        let (first, second) = (one.len(), both.len() - 1);
+        let first = one.len();
+        let second = both.len() - 1;
         let limit = if codec == Codec::Lz4 { first - 1 } else { second };
         assert_eq!(
             decompress(codec, &joined, limit),
@@ -102,8 +104,8 @@ fn what_is_no_stream_behind_the_last_one_is_ignored_as_by_kafkas_java_client_but
 #[test]
 fn skippable_frames_of_zstd_are_passed_over() {
     let body = text(5000);
-    let (packed, skippable) =
-        (compress(Codec::Zstd, None, &body), hex("5a2a4d180300000001020304")[..11].to_vec());
+    let packed = compress(Codec::Zstd, None, &body);
+    let skippable = hex("5a2a4d180300000001020304")[..11].to_vec();
     for frames in [[&skippable[..], &packed], [&packed[..], &skippable]] {
         assert_eq!(decompress(Codec::Zstd, &frames.concat(), 1 << 20).as_ref(), Ok(&body));
     }

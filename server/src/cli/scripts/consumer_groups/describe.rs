@@ -59,7 +59,8 @@ pub(super) fn offsets(view: &GroupView) {
 }
 
 pub(super) fn members(view: &GroupView) {
-    let (members, partitions) = (&view.group.members, view.partitions());
+    let members = &view.group.members;
+    let partitions = view.partitions();
     let row = |member: &DescribedGroupMember| {
         let readers = partitions.iter().filter_map(|of| view.reader(of));
         vec![
@@ -70,8 +71,8 @@ pub(super) fn members(view: &GroupView) {
             readers.filter(|reader| reader.member_id == member.member_id).count().to_string(),
         ]
     };
-    let (mut columns, mut rows) =
-        (MEMBER_COLUMNS.to_vec(), members.iter().map(row).collect::<Vec<_>>());
+    let mut columns = MEMBER_COLUMNS.to_vec();
+    let mut rows = members.iter().map(row).collect::<Vec<_>>();
     if members.iter().any(|member| member.group_instance_id.is_some()) {
         columns.insert(2, ("GROUP-INSTANCE-ID", AtLeast(17)));
         for (row, member) in rows.iter_mut().zip(members) {

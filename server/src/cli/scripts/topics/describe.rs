@@ -103,7 +103,8 @@ impl Filters {
     }
 
     fn shows(&self, partition: &Partition, replication_factor: usize, min_isr: usize) -> bool {
-        let (in_sync, leaderless) = (partition.isr_nodes.len(), partition.leader_id < 0);
+        let in_sync = partition.isr_nodes.len();
+        let leaderless = partition.leader_id < 0;
         !(self.chooses_partitions() || self.topics_with_overrides)
             || self.under_replicated_partitions && in_sync < replication_factor
             || self.unavailable_partitions && leaderless
