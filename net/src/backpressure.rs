@@ -4,7 +4,7 @@
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use quipu_core::broker::door::Backpressure;
+use quipu_core::broker::interface::Backpressure;
 use quipu_core::exchange::producer_queue::{Place, ProducerQueue};
 
 use crate::rt::Notify;

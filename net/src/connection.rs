@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quipu_core::broker::StoreChange;
-use quipu_core::broker::door::{Backpressure, Input, Request};
+use quipu_core::broker::interface::{Backpressure, Input, Request};
 use quipu_core::caller::{Caller, Client};
 use quipu_core::exchange::quota_meter::REQUEST_WAIT_MS;
 use quipu_core::exchange::request_decoding::{self, Decoded, Entry, LONG_CHECK_BYTES};
@@ -236,7 +236,7 @@ impl Connection {
         add(&self.conn.shell.stats.requests, 1);
         self.frames.understood();
         match parsed {
-            Entry::Ask { ask, client_id, dialect, mut request } => {
+            Entry::Ask { ask, client_id, version_flags, mut request } => {
                 self.rename(client_id);
                 if began.is_some() {
                     self.wait_for_quota(&mut request)
@@ -268,7 +268,7 @@ impl Connection {
                     this.inputs.push(Input::Request {
                         to,
                         from: Arc::clone(&this.client),
-                        dialect,
+                        version_flags,
                         request,
                     });
                 };

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
-use quipu_core::broker::door::Input;
+use quipu_core::broker::interface::Input;
 use quipu_core::ids::LogId;
 
 use crate::rt::Notify;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
-use quipu_core::broker::door::{Caller, Effect, Input, Note};
+use quipu_core::broker::interface::{Caller, Effect, Input, Note};
 use quipu_core::ids::LogRange;
 use quipu_core::ids::{LoadId, LookupId};
 use quipu_core::storage::compaction::progress::CleanerOrder;

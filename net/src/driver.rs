@@ -7,9 +7,9 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, RwLock};
 
 use quipu_core::broker::Broker;
-use quipu_core::broker::door::{Effect, Input};
+use quipu_core::broker::interface::{Effect, Input};
 use quipu_core::exchange::sasl::{Context, Session, Step};
-use quipu_core::ids::{BrokerId, ConnId, Mark};
+use quipu_core::ids::{BrokerId, ConnId, WriteSequence};
 use quipu_core::peer::message::PeerMessage;
 use quipu_core::record::check::Rules;
 use quipu_core::storage::ops::StoreOp;
@@ -53,7 +53,7 @@ struct Locked {
     broker: Broker,
     out: Vec<Effect>,
     /// The new operations of each lane.
-    ops: Vec<Vec<(Mark, StoreOp)>>,
+    ops: Vec<Vec<(WriteSequence, StoreOp)>>,
     messages: Vec<(BrokerId, PeerMessage)>,
     /// The time at which the timer task will wake.
     armed: Option<Instant>,

@@ -7,9 +7,9 @@ use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use quipu_core::broker::door::Input;
+use quipu_core::broker::interface::Input;
 use quipu_core::disk::Disk;
-use quipu_core::ids::{LaneId, Mark};
+use quipu_core::ids::{LaneId, WriteSequence};
 use quipu_core::storage::lanes::round_length;
 use quipu_core::storage::ops::{StoreOp, Stored};
 use quipu_core::storage::store::Store;
@@ -38,7 +38,7 @@ pub(crate) struct Lane {
 
 #[derive(Debug, Default)]
 struct Queue {
-    ops: Vec<(Mark, StoreOp)>,
+    ops: Vec<(WriteSequence, StoreOp)>,
     /// True once the directory is dead or the node has stopped: no more operations run.
     closed: bool,
 }
@@ -56,7 +56,7 @@ impl Lane {
     /// Queues operations, in order. Returns whether the worker must be woken with [`Lane::ring`].
     /// That may be done later, without the lock under which the order was decided.
     #[must_use]
-    pub(crate) fn push(&self, ops: &mut Vec<(Mark, StoreOp)>) -> bool {
+    pub(crate) fn push(&self, ops: &mut Vec<(WriteSequence, StoreOp)>) -> bool {
         let mut queue = self.lock();
         if queue.closed {
             ops.clear();
@@ -90,7 +90,7 @@ impl Lane {
     }
 
     /// Moves the queued operations to the end of `ops`.
-    fn take(&self, ops: &mut Vec<(Mark, StoreOp)>) -> ControlFlow<()> {
+    fn take(&self, ops: &mut Vec<(WriteSequence, StoreOp)>) -> ControlFlow<()> {
         let mut queue = self.lock();
         if queue.closed {
             return ControlFlow::Break(());
@@ -153,7 +153,7 @@ struct Worker<D: Disk> {
     store: Store<D>,
     /// The operations that were taken from the queue and are not executed yet. This memory and the
     /// queue's are swapped each round.
-    ops: Vec<(Mark, StoreOp)>,
+    ops: Vec<(WriteSequence, StoreOp)>,
     pace: Pace,
     syncs: Arc<RoundSyncs<D>>,
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use quipu_core::broker::door::Input;
+use quipu_core::broker::interface::Input;
 use quipu_core::broker::startup_checks::StartOptions;
 use quipu_core::broker::{Broker, Status};
 use quipu_core::cluster::registration::Endpoint;

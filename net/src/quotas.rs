@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use quipu_core::broker::door::Request;
+use quipu_core::broker::interface::Request;
 use quipu_core::caller::Client;
 use quipu_core::exchange::quota_meter::QuotaMeter;
 use quipu_core::security::quotas::Quotas;

@@ -11,7 +11,7 @@ use quipu_core::wire::{ApiKey, ErrorCode, Records, Response};
 use crate::histogram::{Durations, Histogram};
 
 /// The most topics whose fetches are counted. Deleted topics count until the metrics are read.
-const MOST_TOPICS: usize = 50_000;
+const MAX_TOPICS: usize = 50_000;
 
 /// A topic as a fetch names it: by its name, or with an empty name by its id.
 pub type FetchedTopic = (String, TopicId);
@@ -66,7 +66,7 @@ impl RequestMetrics {
         }
         let key = (topic.topic.clone(), topic.topic_id);
         let mut all = self.lock();
-        if all.len() < MOST_TOPICS || all.contains_key(&key) {
+        if all.len() < MAX_TOPICS || all.contains_key(&key) {
             let counted = all.entry(key).or_default();
             for partition in &topic.partitions {
                 counted.partitions += 1;

@@ -7,12 +7,12 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
 use quipu_core::broker::Broker;
-use quipu_core::broker::door::{Caller, Client, Effect, Input};
+use quipu_core::broker::interface::{Caller, Client, Effect, Input};
 use quipu_core::config::{BrokerConfig, Settings};
 use quipu_core::disk::{Disk, DiskError, DiskErrorKind, DiskResult};
 use quipu_core::exchange::replies::Replies;
 use quipu_core::exchange::request_decoding::{self, Entry};
-use quipu_core::ids::{ConnId, LaneId, Mark};
+use quipu_core::ids::{ConnId, LaneId, WriteSequence};
 use quipu_core::record::BatchBuilder;
 use quipu_core::record::check::Rules;
 use quipu_core::storage::ops::StoreOp;
@@ -56,7 +56,7 @@ fn main() -> Result<(), String> {
 struct Process {
     broker: Broker,
     store: Store<Nowhere>,
-    ops: Vec<(Mark, StoreOp)>,
+    ops: Vec<(WriteSequence, StoreOp)>,
     replies: Replies,
     rules: Arc<Rules>,
     from: Arc<Client>,
@@ -99,9 +99,9 @@ impl Process {
     /// Handles a frame. Returns the length of the response.
     fn handle(&mut self, frame: &Bytes) -> usize {
         let entry = request_decoding::read(frame, frame.len(), &self.rules, NOW.wall);
-        let Ok(Entry::Ask { ask, dialect, request, .. }) = entry else { panic!("{entry:?}") };
+        let Ok(Entry::Ask { ask, version_flags, request, .. }) = entry else { panic!("{entry:?}") };
         let to = Caller { conn: CONN, seq: self.replies.open(ask) };
-        self.step(Input::Request { to, from: Arc::clone(&self.from), dialect, request });
+        self.step(Input::Request { to, from: Arc::clone(&self.from), version_flags, request });
         let (ask, answer) = self.replies.pop().expect("it is answered at once");
         wire::encode_response(&mut self.out, ask.correlation, ask.version, &answer)
             .expect("it has a frame");

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use quipu_core::broker::door::{Caller, Effect, Input, Note, Request};
+use quipu_core::broker::interface::{Caller, Effect, Input, Note, Request};
 use quipu_core::cluster::topic_names::GROUP_OFFSETS;
-use quipu_core::ids::{LaneId, LogId, LookupId, Mark, Offset};
+use quipu_core::ids::{LaneId, LogId, LookupId, Offset, WriteSequence};
 use quipu_core::storage::compaction::progress::CleanerOrder;
 use quipu_core::storage::ops::{Recovered, StoreOp, Stored, TIDIED_AT_ONCE};
 use quipu_core::wire::messages::fetch::FetchResponse;
@@ -23,7 +23,7 @@ const EVERY: u64 = 32;
 struct UnderWay {
     ready: bool,
     requests: BTreeMap<Caller, ApiKey>,
-    orders: VecDeque<(LaneId, Mark, &'static str)>,
+    orders: VecDeque<(LaneId, WriteSequence, &'static str)>,
     replays: usize,
     lookups: BTreeSet<LookupId>,
     rebalances: bool,

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quipu_core::cluster::facts::Fact;
+use quipu_core::cluster::records::MetadataRecord;
 use quipu_core::ids::{BrokerId, LogId};
 use quipu_core::record::{Batch, Records};
 
@@ -21,7 +21,7 @@ pub struct CommittedMetadata {
     /// The quorum epoch in which each batch was first reported as committed.
     epochs: Vec<i32>,
     /// The facts in every batch that any broker has ever written.
-    said: BTreeMap<Key, Vec<(i64, Fact)>>,
+    said: BTreeMap<Key, Vec<(i64, MetadataRecord)>>,
     held: BTreeMap<Key, Held>,
     /// For each broker, the number of batches already known to be on its disk.
     looked: Vec<usize>,
@@ -157,7 +157,7 @@ impl CommittedMetadata {
         let records = Records::read_all(batch, 1 << 20).map_err(|e| e.to_string())?;
         let facts = records
             .into_iter()
-            .map(|r| Ok((r.offset.0, Fact::decode(&r.value.unwrap_or_default())?)));
+            .map(|r| Ok((r.offset.0, MetadataRecord::decode(&r.value.unwrap_or_default())?)));
         self.said.insert(key(written), facts.collect::<Result<_, String>>()?);
         Ok(())
     }
@@ -167,7 +167,7 @@ impl CommittedMetadata {
     pub fn changes(&self) -> (u64, u64) {
         let facts = self.batches.iter().flat_map(|batch| self.facts(batch));
         let changes = facts.filter_map(|(_, fact)| match fact {
-            Fact::PartitionChanged { change, .. } => Some(change),
+            MetadataRecord::PartitionChanged { change, .. } => Some(change),
             _ => None,
         });
         changes.fold((0, 0), |(led, in_sync), change| {
@@ -177,7 +177,7 @@ impl CommittedMetadata {
     }
 
     /// Returns the facts in a batch, each with its offset.
-    pub fn facts(&self, batch: &Written) -> &[(i64, Fact)] {
+    pub fn facts(&self, batch: &Written) -> &[(i64, MetadataRecord)] {
         self.said.get(&key(batch)).map_or(&[], Vec::as_slice)
     }
 
@@ -336,8 +336,8 @@ fn is_majority(has: impl Fn(&Disk) -> bool, voters: &BTreeMap<usize, [u8; 16]>) 
     voters.iter().filter(|(id, directory)| has(&(**id, **directory))).count() * 2 > voters.len()
 }
 
-fn voters_in(fact: &Fact) -> Option<BTreeMap<usize, [u8; 16]>> {
-    let Fact::QuorumFormed { voters, .. } = fact else { return None };
+fn voters_in(fact: &MetadataRecord) -> Option<BTreeMap<usize, [u8; 16]>> {
+    let MetadataRecord::QuorumFormed { voters, .. } = fact else { return None };
     Some(voters.iter().map(|(id, directory)| (id.0 as usize - 1, *directory)).collect())
 }
 

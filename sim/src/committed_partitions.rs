@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quipu_core::broker::door::{Effect, Note};
+use quipu_core::broker::interface::{Effect, Note};
 use quipu_core::cluster::partition::PartitionState;
 use quipu_core::ids::{BrokerId, LogId, Offset};
 use quipu_core::storage::ops::StoreOp;

@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use memchr::memmem::Finder;
-use quipu_core::broker::door::{Effect, Note};
-use quipu_core::ids::{LaneId, LogId, Mark};
+use quipu_core::broker::interface::{Effect, Note};
+use quipu_core::ids::{LaneId, LogId, WriteSequence};
 use quipu_core::storage::lanes::LaneLayout;
 use quipu_core::storage::ops::{Recovered, StoreOp};
 
@@ -25,11 +25,11 @@ pub struct BrokerModel {
     /// The logs whose files were ever damaged, where the damage was confined to one log.
     pub damaged: BTreeSet<LogId>,
     /// The checkpoints in progress, each with the offsets that it guarantees once it is done.
-    checkpoints: Vec<(LaneId, Mark, BTreeMap<LogId, i64>)>,
+    checkpoints: Vec<(LaneId, WriteSequence, BTreeMap<LogId, i64>)>,
     /// The outdated logs, while `logs` has their copies. A crash brings them back.
     outdated: BTreeMap<LogId, LogModel>,
     /// The copies that are being finished.
-    finishing: VecDeque<(Mark, LogId)>,
+    finishing: VecDeque<(WriteSequence, LogId)>,
 }
 
 /// The model of one log.
@@ -195,7 +195,7 @@ impl BrokerModel {
 
     /// Records that a lane has completed all operations up to `done`. `kept` tells whether it had
     /// room for the recovery points.
-    pub fn stored(&mut self, layout: LaneLayout, lane: LaneId, done: Mark, kept: bool) {
+    pub fn stored(&mut self, layout: LaneLayout, lane: LaneId, done: WriteSequence, kept: bool) {
         while let Some((_, log)) =
             self.finishing.pop_front_if(|(mark, log)| layout.of_log(*log) == lane && *mark <= done)
         {

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use quipu_core::broker::door::Effect;
+use quipu_core::broker::interface::Effect;
 use quipu_core::broker::view::QuorumView;
 use quipu_core::ids::LogId;
 use quipu_core::peer::message::PeerMessage;

@@ -1,7 +1,7 @@
 //! Fills a fetch response with records from disk, and reports failed reads to the broker, as the
 //! network shell does.
 
-use quipu_core::broker::door::Input;
+use quipu_core::broker::interface::Input;
 use quipu_core::exchange::records;
 use quipu_core::storage::error::ReadError;
 use quipu_core::storage::reader::Reader;

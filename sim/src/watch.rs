@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_client::TopicPartition;
 use quipu_core::broker::Broker;
-use quipu_core::broker::door::{Effect, Input, Note};
+use quipu_core::broker::interface::{Effect, Input, Note};
 use quipu_core::ids::LogId;
 use quipu_core::log::Log;
 use quipu_core::storage::ops::{Recovered, StoreOp};

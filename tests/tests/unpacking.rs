@@ -15,7 +15,7 @@ use quipu_tests::server::Server;
 const CLIENTS: usize = 12;
 const PATIENCE: Duration = Duration::from_secs(120);
 /// The memory limit: the documented 256 MiB for decompression, and what a broker uses in any case.
-const MOST_BYTES: u64 = 400 << 20;
+const MAX_BYTES: u64 = 400 << 20;
 
 /// Returns a batch with one record of zeros, in a zstd frame with a window of 128 MiB. A Java
 /// producer with `compression.zstd.level=22` writes such frames.
@@ -94,7 +94,7 @@ fn highly_compressed_batches_use_bounded_memory() {
         most
     });
     assert!(most > 100 << 20, "the window was used: {most} bytes");
-    assert!(most < MOST_BYTES, "{CLIENTS} clients took {most} bytes");
+    assert!(most < MAX_BYTES, "{CLIENTS} clients took {most} bytes");
     assert_eq!(
         produce(&server, &squeezed(1_025)),
         ErrorCode::MESSAGE_TOO_LARGE,

@@ -7,7 +7,7 @@ use quipu_protocol::wire::{Request, Response};
 use super::cluster::{Cluster, Known};
 use super::connections::Net;
 use super::coordinators::{Coordinated, Coordinators};
-use super::door::{CallError, Event, Failure, Target};
+use super::interface::{CallError, Event, Failure, Target};
 use super::requests::{Ask, AskId, Done, Line, Lost, Owner, Peer};
 use super::routing::{misrouted, only_reads};
 

@@ -13,7 +13,7 @@ use quipu_protocol::wire::{ErrorCode, Request, Response};
 
 use super::address::Address;
 use super::connections::Net;
-use super::door::{Failure, TopicPartition};
+use super::interface::{Failure, TopicPartition};
 use super::requests::{AskId, Done, Owner, Peer};
 
 /// The cluster's metadata.

@@ -12,8 +12,8 @@ use quipu_protocol::wire::{ErrorCode, Request, Response};
 
 use super::address::Address;
 use super::connection::{Heard, Link, Sent, State, negotiated, negotiation};
-use super::door::{ClientEffect, Event};
 use super::frame;
+use super::interface::{ClientEffect, Event};
 use super::random::{Backoff, draw};
 use super::requests::{Ask, AskId, Done, Line, Lost, Owner, Peer};
 use super::settings::ClientSettings;

@@ -11,7 +11,7 @@ use quipu_protocol::wire::messages::find_coordinator::{
 
 use super::address::Address;
 use super::connections::Net;
-use super::door::Failure;
+use super::interface::Failure;
 use super::requests::{AskId, Done, Owner};
 
 /// What a coordinator is responsible for.

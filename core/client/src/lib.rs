@@ -14,8 +14,8 @@ mod connection;
 mod connections;
 mod consumer;
 mod coordinators;
-mod door;
 mod frame;
+mod interface;
 mod machine;
 mod member;
 mod partitioner;
@@ -33,7 +33,7 @@ mod versions;
 
 pub use address::Address;
 pub use cluster::metadata_of;
-pub use door::{
+pub use interface::{
     Assigned, CallError, ClientEffect, ClientInput, Command, Event, Failure, Fetched, NewRecord,
     Outcome, Placed, Reset, Start, Target, TopicPartition,
 };

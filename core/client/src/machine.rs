@@ -8,7 +8,7 @@ use super::cluster::Cluster;
 use super::connections::Net;
 use super::consumer::Consumer;
 use super::coordinators::Coordinators;
-use super::door::{ClientEffect, ClientInput, Command, Event, Failure, Outcome};
+use super::interface::{ClientEffect, ClientInput, Command, Event, Failure, Outcome};
 use super::member::{Member, World};
 use super::producer::Producer;
 use super::requests::{Done, Owner};

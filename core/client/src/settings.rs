@@ -7,7 +7,7 @@ use quipu_protocol::record::Codec;
 use quipu_protocol::wire::ApiKey;
 
 use super::address::Address;
-use super::door::Reset;
+use super::interface::Reset;
 use super::member::assign::Strategy;
 
 /// The settings of every client.

@@ -24,7 +24,7 @@ use quipu_protocol::wire::{ErrorCode, Request, Response};
 
 use crate::cluster::metadata_of;
 use crate::consumer::fetched::open;
-use crate::door::{CallError, Failure, Fetched, Target, TopicPartition};
+use crate::interface::{CallError, Failure, Fetched, Target, TopicPartition};
 
 /// How long a round over all leaders waits for records, and the pause after a failure.
 const WAIT_MS: i32 = 300;

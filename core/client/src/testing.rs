@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 
 use super::address::Address;
-use super::door::{ClientEffect, ClientInput, Command, Event};
+use super::interface::{ClientEffect, ClientInput, Command, Event};
 use super::{Client, ClientSettings};
 use quipu_protocol::ids::{ConnId, TopicId};
 use quipu_protocol::time::{Instant, Now, Timestamp};

@@ -45,9 +45,9 @@ id! {
     LaneId(u32)
 }
 id! {
-    /// Marks a position in a lane. When it completes, all operations sent with this mark or a lower
-    /// one are done.
-    Mark(u64)
+    /// The number of a disk operation in its lane. When it completes, all operations with this
+    /// number or a lower one are done.
+    WriteSequence(u64)
 }
 id! {
     /// The id of a request by the machine to read record batches from disk.
@@ -182,6 +182,10 @@ pub struct LogRange {
     /// If true, the first batch is read even if it is larger than `max_bytes` (KIP-74).
     pub at_least_one: bool,
 }
+
+/// The former name of [`WriteSequence`]. A type alias could not be used as a constructor.
+#[deprecated(note = "renamed to `WriteSequence`")]
+pub use WriteSequence as Mark;
 
 #[cfg(test)]
 mod tests {

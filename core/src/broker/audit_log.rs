@@ -9,8 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::broker::Broker;
-use crate::broker::door::{Caller, Client, Effect, Note};
-use crate::broker::turn::Turn;
+use crate::broker::interface::{Caller, Client, Effect, Note};
+use crate::broker::step_context::StepContext;
 use crate::config::AlterOp;
 use crate::config::broker_table::broker_def;
 use crate::ids::ConnId;
@@ -23,14 +23,14 @@ use crate::wire::{ApiKey, Response};
 
 /// The most requests that are tracked until they are answered. Further ones are logged without
 /// their result.
-const MOST_ASKED: usize = 1_000;
+const MAX_ASKED: usize = 1_000;
 /// The most lines within [`WHILE`], so that a client that makes many changes cannot fill the disk
 /// with them.
-const MOST_LINES: usize = 1_000;
-/// The period that [`MOST_LINES`] applies to.
+const MAX_LINES: usize = 1_000;
+/// The period that [`MAX_LINES`] applies to.
 const WHILE: Duration = Duration::from_secs(10);
 /// The most configs that one line names.
-const MOST_CONFIGS: usize = 20;
+const MAX_CONFIGS: usize = 20;
 
 /// A topic, a broker or a group, by resource type and name.
 type Thing = (i8, String);
@@ -67,7 +67,13 @@ struct Asked {
 
 impl AuditLog {
     /// Remembers the client of a request that changes something.
-    pub(super) fn ask(&mut self, turn: &mut Turn, to: Caller, from: &Arc<Client>, api: &Api) {
+    pub(super) fn ask(
+        &mut self,
+        step: &mut StepContext,
+        to: Caller,
+        from: &Arc<Client>,
+        api: &Api,
+    ) {
         if let Api::CreateTopics(create) = api {
             create.topics.iter().for_each(|topic| drop(self.first_users.remove(&topic.name)));
         }
@@ -81,70 +87,70 @@ impl AuditLog {
         }
         let Some(words) = intended(api) else { return };
         let asked = Asked { from: Arc::clone(from), key: api.key(), words };
-        match self.asked.len() < MOST_ASKED {
+        match self.asked.len() < MAX_ASKED {
             true => drop(self.asked.insert(to, asked)),
-            false => self.tell_unanswered(turn, &asked),
+            false => self.tell_unanswered(step, &asked),
         }
     }
 
     /// Logs a request whose result will not be seen. Otherwise a client could hide a change by
     /// closing its connection.
-    fn tell_unanswered(&mut self, turn: &mut Turn, Asked { from, key, words }: &Asked) {
+    fn tell_unanswered(&mut self, step: &mut StepContext, Asked { from, key, words }: &Asked) {
         let names: String = words
             .keys()
-            .take(MOST_CONFIGS)
+            .take(MAX_CONFIGS)
             .map(|(_, name)| format!(" '{}'", quoted(name)))
             .collect();
-        self.tell(turn, &format!("{key}{names} requested, with unknown result,"), from);
+        self.tell(step, &format!("{key}{names} requested, with unknown result,"), from);
     }
 
     /// Remembers the client whose request causes a topic to be created automatically.
     pub(super) fn ask_first(&mut self, topic: &str, from: &Client) {
-        if self.first_users.len() >= MOST_ASKED {
+        if self.first_users.len() >= MAX_ASKED {
             self.first_users.clear();
         }
         self.first_users.insert(topic.to_owned(), Arc::new(from.clone()));
     }
 
     /// Forgets a closed connection.
-    pub(super) fn gone(&mut self, turn: &mut Turn, conn: ConnId) {
+    pub(super) fn gone(&mut self, step: &mut StepContext, conn: ConnId) {
         let open: Vec<_> = self.asked.extract_if(.., |to, _| to.conn == conn).collect();
-        open.iter().for_each(|(_, asked)| self.tell_unanswered(turn, asked));
+        open.iter().for_each(|(_, asked)| self.tell_unanswered(step, asked));
         self.set_by.remove(&conn);
     }
 
-    fn tell(&mut self, turn: &mut Turn, what: &str, from: &Client) {
-        self.changes.write(turn, "changes", format!("{what} {}", by(from)));
+    fn tell(&mut self, step: &mut StepContext, what: &str, from: &Client) {
+        self.changes.write(step, "changes", format!("{what} {}", by(from)));
     }
 
     /// Logs a denial. A flood of them does not displace the changes.
-    pub(super) fn denied(&mut self, turn: &mut Turn, what: &str, from: &Client) {
-        self.denials.write(turn, "denied requests", format!("{what} {}", by(from)));
+    pub(super) fn denied(&mut self, step: &mut StepContext, what: &str, from: &Client) {
+        self.denials.write(step, "denied requests", format!("{what} {}", by(from)));
     }
 
     /// Logs records that a share group has delivered too often.
-    pub(super) fn gave_up(&mut self, turn: &mut Turn, line: String) {
-        self.given_up.write(turn, "last deliveries", line);
+    pub(super) fn gave_up(&mut self, step: &mut StepContext, line: String) {
+        self.given_up.write(step, "last deliveries", line);
     }
 
     /// Logs a rebalance with its causes.
-    pub(super) fn rebalanced(&mut self, turn: &mut Turn, line: String) {
-        self.rebalances.write(turn, "rebalances", line);
+    pub(super) fn rebalanced(&mut self, step: &mut StepContext, line: String) {
+        self.rebalances.write(step, "rebalances", line);
     }
 }
 
 impl Allowance {
-    fn write(&mut self, turn: &mut Turn, kind: &str, line: String) {
-        let now = turn.now.mono;
+    fn write(&mut self, step: &mut StepContext, kind: &str, line: String) {
+        let now = step.now.mono;
         if now.since(self.since) >= WHILE {
             (self.since, self.lines) = (now, 0);
         }
         self.lines += 1;
-        if self.lines <= MOST_LINES {
-            turn.out.push(Effect::Note(Note::Audit(line)));
-        } else if self.lines == MOST_LINES + 1 {
-            turn.info(format!(
-                "clients make more than {MOST_LINES} {kind} in {} s: further {kind} are not logged",
+        if self.lines <= MAX_LINES {
+            step.out.push(Effect::Note(Note::Audit(line)));
+        } else if self.lines == MAX_LINES + 1 {
+            step.info(format!(
+                "clients make more than {MAX_LINES} {kind} in {} s: further {kind} are not logged",
                 WHILE.as_secs()
             ));
         }
@@ -154,12 +160,12 @@ impl Allowance {
 impl Broker {
     /// Logs the changes that the replies of this step report as done. `first` is the index of the
     /// step's first effect.
-    pub(super) fn write_audit_log(&mut self, turn: &mut Turn, first: usize) {
+    pub(super) fn write_audit_log(&mut self, step: &mut StepContext, first: usize) {
         if self.audit_log.asked.is_empty() {
             return;
         }
         let mut told = Vec::new();
-        for effect in &turn.out[first..] {
+        for effect in &step.out[first..] {
             let Effect::Reply { to, response } = effect else { continue };
             let Some(Asked { from, words, .. }) = self.audit_log.asked.remove(to) else { continue };
             let lines = done(response, &words);
@@ -170,14 +176,14 @@ impl Broker {
             }
             told.extend(lines.into_iter().map(|what| (what, Arc::clone(&from))));
         }
-        told.into_iter().for_each(|(what, from)| self.audit_log.tell(turn, &what, &from));
+        told.into_iter().for_each(|(what, from)| self.audit_log.tell(step, &what, &from));
     }
 
     /// Logs the creation of a topic if a client caused it by using the topic.
-    pub(super) fn tell_first_user(&mut self, turn: &mut Turn, topic: &str) {
+    pub(super) fn tell_first_user(&mut self, step: &mut StepContext, topic: &str) {
         if let Some(from) = self.audit_log.first_users.remove(topic) {
             self.audit_log.tell(
-                turn,
+                step,
                 &format!("topic '{}' created on first use", quoted(topic)),
                 &from,
             );
@@ -187,10 +193,10 @@ impl Broker {
     /// Handles a group request, and logs the group if the request creates it.
     pub(super) fn watch_groups(
         &mut self,
-        turn: &mut Turn,
+        step: &mut StepContext,
         from: &Client,
         api: Api,
-        handle: impl FnOnce(&mut Broker, &mut Turn, Api),
+        handle: impl FnOnce(&mut Broker, &mut StepContext, Api),
     ) {
         let joined = match &api {
             Api::JoinGroup(join) => Some(&join.group_id),
@@ -200,9 +206,9 @@ impl Broker {
             _ => None,
         };
         let joined = joined.filter(|group| !self.coordinators.groups.has(group)).cloned();
-        handle(self, turn, api);
+        handle(self, step, api);
         if let Some(group) = joined.filter(|group| self.coordinators.groups.has(group)) {
-            self.audit_log.tell(turn, &format!("group '{}' created", quoted(&group)), from);
+            self.audit_log.tell(step, &format!("group '{}' created", quoted(&group)), from);
         }
     }
 }
@@ -290,9 +296,9 @@ fn altered(kind: i8, (name, value): (&str, Option<&str>), op: AlterOp) -> String
 }
 
 fn listed(configs: impl Iterator<Item = String>) -> String {
-    let mut some: Vec<String> = configs.take(MOST_CONFIGS + 1).collect();
-    if some.len() > MOST_CONFIGS {
-        some[MOST_CONFIGS] = "...".to_owned();
+    let mut some: Vec<String> = configs.take(MAX_CONFIGS + 1).collect();
+    if some.len() > MAX_CONFIGS {
+        some[MAX_CONFIGS] = "...".to_owned();
     }
     if some.is_empty() { "none is set".to_owned() } else { some.join(", ") }
 }

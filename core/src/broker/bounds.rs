@@ -32,8 +32,9 @@ pub struct Bounds {
     pub share_read_bytes: usize,
     /// The most partitions in all fetch sessions together. They take about 30 MiB.
     pub session_partitions: usize,
-    /// The most facts of a coordinator in one batch.
-    pub facts_in_a_batch: usize,
+    /// The most records of a coordinator in one batch.
+    #[serde(rename = "facts_in_a_batch")] // Stored plans of the simulator have this name.
+    pub records_in_a_batch: usize,
     /// The most logs that one wake handles, so that a step stays short with ten thousand logs.
     pub logs_per_wake: usize,
     /// The most partitions that get a leader, or return to their preferred one, at once. The rest
@@ -70,7 +71,7 @@ impl Default for Bounds {
             round_bytes: 16 << 20,
             share_read_bytes: 512 << 10,
             session_partitions: 200_000,
-            facts_in_a_batch: 1_000,
+            records_in_a_batch: 1_000,
             logs_per_wake: 256,
             elections_at_once: 256,
             extensions_at_once: 1_000,

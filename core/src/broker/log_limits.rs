@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::broker::door::{Effect, Note};
+use crate::broker::interface::{Effect, Note};
 use crate::time::Instant;
 
 /// How often the same line may be logged within [`WHILE`]. More than one, since the same event may

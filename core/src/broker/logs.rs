@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::broker::counters::Counters;
-use crate::broker::door::Caller;
+use crate::broker::interface::Caller;
 use crate::broker::partitions::compaction_state::Compactions;
 use crate::broker::partitions::damaged_logs::DamagedLogs;
 use crate::broker::partitions::disk_space::DiskSpace;

@@ -129,7 +129,7 @@ impl Broker {
             }),
             metadata: self
                 .log(LogId::METADATA)
-                .map(|log| (log.high(), log.end()))
+                .map(|log| (log.high_watermark(), log.end()))
                 .unwrap_or_default(),
             takes_part: self.cluster.is_alone() || self.cluster.takes_part(),
             lost_votes: self.cluster.lost_votes.report().map(str::to_string),
@@ -196,7 +196,7 @@ impl Broker {
             in_sync: state.isr.len(),
             local: replica.map(|replica| ReplicaMetrics {
                 start: replica.log.start(),
-                high: replica.log.high(),
+                high: replica.log.high_watermark(),
                 end: replica.log.end(),
                 bytes: replica.log.segments().bytes(),
                 is_in_sync: state.isr.contains(&self.cluster.me),

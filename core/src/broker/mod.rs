@@ -7,7 +7,7 @@ pub mod bounds;
 mod cluster;
 mod coordinators;
 mod counters;
-pub mod door;
+pub mod interface;
 mod log_limits;
 mod logs;
 mod membership;
@@ -20,7 +20,7 @@ mod requests;
 mod shares;
 mod start;
 pub mod startup_checks;
-mod turn;
+mod step_context;
 pub mod view;
 mod waiting;
 
@@ -37,14 +37,14 @@ use crate::broker::authorization::amendments::Amendment;
 use crate::broker::bounds::Bounds;
 use crate::broker::cluster::Cluster;
 use crate::broker::coordinators::Coordinators;
-use crate::broker::door::{Caller, Effect, Input};
+use crate::broker::interface::{Caller, Effect, Input};
 use crate::broker::log_limits::Lines;
 use crate::broker::logs::{Logs, Replica};
 use crate::broker::partitions::lanes::Lanes;
 use crate::broker::replication::state::Replication;
 use crate::broker::shares::state::Shares;
 use crate::broker::start::Phase;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::broker::waiting::{DelayedRequests, HeldRequest};
 use crate::config::BrokerConfig;
 use crate::ids::{BrokerId, LeaderEpoch, LogId};
@@ -145,43 +145,43 @@ impl Broker {
     /// `out`.
     pub fn step(&mut self, now: Now, input: Input, out: &mut Vec<Effect>) {
         let first = out.len();
-        let turn = &mut Turn { now, out };
+        let step = &mut StepContext { now, out };
         self.cluster.notice_pause(now.mono);
 
         match input {
-            Input::Request { to, from, dialect, request } => {
-                self.request(turn, HeldRequest { to, from, dialect, request });
+            Input::Request { to, from, version_flags, request } => {
+                self.request(step, HeldRequest { to, from, version_flags, request });
             }
-            Input::Greeted { by } => self.cluster.greeted(&self.logs, turn, by),
-            Input::Peer { from, message } => self.peer_message(turn, from, message),
-            Input::Absent { broker } => self.absent(turn, broker),
-            Input::Unlinked { broker } => self.peer_link_broken(turn, broker),
-            Input::Stored { lane, result } => self.stored(turn, lane, result),
-            Input::Loaded { load, result } => self.loaded(turn, load, result),
-            Input::Read { load, result } => self.share_read(turn, load, result),
-            Input::Looked { lookup, result } => self.looked(turn, lookup, result),
-            Input::Cleaned { result } => self.cleaned(turn, result),
+            Input::Greeted { by } => self.cluster.greeted(&self.logs, step, by),
+            Input::Peer { from, message } => self.peer_message(step, from, message),
+            Input::Absent { broker } => self.absent(step, broker),
+            Input::Unlinked { broker } => self.peer_link_broken(step, broker),
+            Input::Stored { lane, result } => self.stored(step, lane, result),
+            Input::Loaded { load, result } => self.loaded(step, load, result),
+            Input::Read { load, result } => self.share_read(step, load, result),
+            Input::Looked { lookup, result } => self.looked(step, lookup, result),
+            Input::Cleaned { result } => self.cleaned(step, result),
             Input::Damaged { log, why } => {
-                self.logs.log_damaged(&mut self.cluster, turn, log, &why)
+                self.logs.log_damaged(&mut self.cluster, step, log, &why)
             }
-            Input::Unreadable { log, why } => self.logs.read_failed(&self.cluster, turn, log, &why),
-            Input::Gone { conn } => self.gone(turn, conn),
-            Input::Wake => self.wake(turn),
-            Input::Stop => self.stop(turn),
+            Input::Unreadable { log, why } => self.logs.read_failed(&self.cluster, step, log, &why),
+            Input::Gone { conn } => self.gone(step, conn),
+            Input::Wake => self.wake(step),
+            Input::Stop => self.stop(step),
         }
-        self.settle(turn);
-        self.cluster.return_responses(turn, first);
+        self.settle(step);
+        self.cluster.return_responses(step, first);
         while !self.cluster.to_myself.is_empty() {
-            self.settle(turn);
-            self.cluster.return_responses(turn, first);
+            self.settle(step);
+            self.cluster.return_responses(step, first);
         }
-        self.test_stalled_disk(turn);
-        self.amend_replies(turn, first);
-        self.cluster.return_forwarded(turn, first);
-        self.hint_leaders(turn, first);
-        self.write_audit_log(turn, first);
-        self.take_creation_results(turn, first);
-        self.lines.drop_repeated(now.mono, turn.out, first);
+        self.test_stalled_disk(step);
+        self.amend_replies(step, first);
+        self.cluster.return_forwarded(step, first);
+        self.hint_leaders(step, first);
+        self.write_audit_log(step, first);
+        self.take_creation_results(step, first);
+        self.lines.drop_repeated(now.mono, step.out, first);
     }
 
     /// Returns the moment at which [`Input::Wake`] is needed next.
@@ -233,25 +233,25 @@ impl Broker {
 
     /// Handles everything that follows from a step: answers requests that waited, and evicts
     /// records that exceed the memory limit.
-    fn settle(&mut self, turn: &mut Turn) {
-        self.settle_queues(turn);
+    fn settle(&mut self, step: &mut StepContext) {
+        self.settle_queues(step);
         while !self.cluster.is_alone() {
             if std::mem::take(&mut self.cluster.addresses_stale) {
-                self.cluster.tell_addresses(turn);
+                self.cluster.tell_addresses(step);
             }
-            self.answer_delayed_metadata(turn);
-            self.serve_followers(turn);
-            self.ask_leaders(turn);
+            self.answer_delayed_metadata(step);
+            self.serve_followers(step);
+            self.ask_leaders(step);
             if self.cluster.to_myself.is_empty() {
                 break;
             }
-            self.settle_queues(turn);
+            self.settle_queues(step);
         }
-        self.logs.keep_starts(turn);
-        self.logs.forget_crash_when_verified(turn);
-        self.cluster.checkpoint_when_much(&mut self.logs, turn);
+        self.logs.keep_starts(step);
+        self.logs.forget_crash_when_verified(step);
+        self.cluster.checkpoint_when_much(&mut self.logs, step);
         if std::mem::take(&mut self.cluster.rules_stale) {
-            self.cluster.publish_rules(turn);
+            self.cluster.publish_rules(step);
         }
         while let Some((log, base)) = self.logs.tails.overdue() {
             if let Some(partition) = self.logs.partitions.get_mut(&log) {
@@ -261,24 +261,24 @@ impl Broker {
     }
 
     /// Handles what the parts have queued for each other, until nothing is left.
-    fn settle_queues(&mut self, turn: &mut Turn) {
+    fn settle_queues(&mut self, step: &mut StepContext) {
         loop {
             if let Some(answer) = self.logs.answers.pop_front() {
                 self.waiting.answer_once_committed(&mut self.logs, answer);
             } else if let Some(message) = self.cluster.to_myself.pop_front() {
-                self.peer(turn, self.cluster.me, message);
+                self.peer(step, self.cluster.me, message);
             } else if let Some(before) = self.cluster.snapshots.replaced.take() {
-                self.apply_snapshot(turn, &before);
+                self.apply_snapshot(step, &before);
             } else if std::mem::take(&mut self.logs.metadata_changed) {
-                self.drive_quorum(turn, |quorum, now, log, out| quorum.settle(now, log, out));
+                self.drive_quorum(step, |quorum, now, log, out| quorum.settle(now, log, out));
             } else if let Some(log) = self.logs.moved.pop_first() {
-                self.committed(turn, log);
+                self.committed(step, log);
             } else if let Some(log) = self.logs.touched.pop_first() {
-                self.advance(turn, log);
+                self.advance(step, log);
             } else if let Some(asker) = self.coordinators.share_askers_left.pop() {
-                self.share_question_dropped(turn, &asker);
+                self.share_question_dropped(step, &asker);
             } else if let Some(key) = self.shares.touched.pop_first() {
-                self.settle_share(turn, &key);
+                self.settle_share(step, &key);
             } else {
                 break;
             }
@@ -288,7 +288,7 @@ impl Broker {
         }
     }
 
-    fn gone(&mut self, turn: &mut Turn, conn: crate::ids::ConnId) {
+    fn gone(&mut self, step: &mut StepContext, conn: crate::ids::ConnId) {
         self.waiting.answers.gone(conn);
         self.waiting.fetches.sessions.gone(conn);
         let parked = self.waiting.fetches.gone(conn);
@@ -301,7 +301,7 @@ impl Broker {
         self.waiting.lookups.gone(conn);
         self.cluster.forwards.gone(conn);
         self.leader_hints.gone(conn);
-        self.audit_log.gone(turn, conn);
+        self.audit_log.gone(step, conn);
         self.amendments
             .extract_if(Caller { conn, seq: 0 }..=Caller { conn, seq: u64::MAX }, |_, _| true)
             .for_each(drop);
@@ -329,4 +329,10 @@ impl Broker {
         .flatten()
         .min()
     }
+}
+
+/// The former name of [`interface`].
+#[deprecated(note = "renamed to `interface`")]
+pub mod door {
+    pub use super::interface::*;
 }

@@ -5,14 +5,14 @@ use std::sync::Arc;
 
 use crate::broker::api::client_telemetry::push_telemetry;
 use crate::broker::api::repeated_names::once;
-use crate::broker::door::{Caller, Client, Request};
+use crate::broker::interface::{Caller, Client, Request};
 use crate::broker::membership::forwarding::is_forwarded;
 use crate::broker::start::Phase;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::broker::waiting::DelayedRequests;
 use crate::broker::{Broker, HeldRequest};
 use crate::wire::Request as Api;
-use crate::wire::dialect::Dialect;
+use crate::wire::version_flags::VersionFlags;
 
 /// The reason to close a connection whose request must not get here.
 const NOT_FOR_THE_MACHINE: &str = "this request is answered by the connection, not by the machine";
@@ -76,44 +76,44 @@ macro_rules! of_security {
 
 impl DelayedRequests {
     /// Closes the connections of requests that waited for a start that failed.
-    pub(super) fn refuse_held(&mut self, turn: &mut Turn) {
+    pub(super) fn refuse_held(&mut self, step: &mut StepContext) {
         for held in std::mem::take(&mut self.held) {
-            turn.close(held.to.conn, "the broker could not start");
+            step.close(held.to.conn, "the broker could not start");
         }
     }
 }
 
 impl Broker {
     /// Handles a client request.
-    pub(super) fn request(&mut self, turn: &mut Turn, held: HeldRequest) {
-        if self.waiting.should_delay(turn, &held.request, self.cluster.bounds.metadata_requests) {
-            self.waiting.delay_metadata(turn, held);
+    pub(super) fn request(&mut self, step: &mut StepContext, held: HeldRequest) {
+        if self.waiting.should_delay(step, &held.request, self.cluster.bounds.metadata_requests) {
+            self.waiting.delay_metadata(step, held);
         } else {
-            self.serve(turn, held);
+            self.serve(step, held);
         }
     }
 
     /// Answers a client request now, unless the broker is still starting, or is stopping or dead.
-    pub(super) fn serve(&mut self, turn: &mut Turn, held: HeldRequest) {
+    pub(super) fn serve(&mut self, step: &mut StepContext, held: HeldRequest) {
         match &self.logs.phase {
-            _ if self.turns_away(turn, held.to, &held.request) => {}
-            Phase::Ready => self.route(turn, held),
+            _ if self.turns_away(step, held.to, &held.request) => {}
+            Phase::Ready => self.route(step, held),
             Phase::Found { .. } | Phase::Replaying { .. } | Phase::Starting { .. } => {
-                self.waiting.held.extend(self.cluster.explain_lost_votes(turn, held))
+                self.waiting.held.extend(self.cluster.explain_lost_votes(step, held))
             }
-            Phase::Stopping => turn.close(held.to.conn, "the broker is stopping"),
-            Phase::Dead(why) => turn.close(held.to.conn, format!("the broker cannot serve: {why}")),
+            Phase::Stopping => step.close(held.to.conn, "the broker is stopping"),
+            Phase::Dead(why) => step.close(held.to.conn, format!("the broker cannot serve: {why}")),
         }
     }
 
-    pub(super) fn route(&mut self, turn: &mut Turn, mut held: HeldRequest) {
+    pub(super) fn route(&mut self, step: &mut StepContext, mut held: HeldRequest) {
         if let Request::Api(api) = &mut held.request {
             once(api);
         }
-        if !self.authorize(turn, &mut held) {
+        if !self.authorize(step, &mut held) {
             return;
         }
-        let HeldRequest { to, from, dialect, request } = held;
+        let HeldRequest { to, from, version_flags, request } = held;
         if !self.cluster.is_alone()
             && matches!(request, Request::Produce(_) | Request::Api(Api::Fetch(_)))
         {
@@ -122,46 +122,46 @@ impl Broker {
         match request {
             Request::Produce(mut produce) => {
                 self.cluster.name_produced(&mut produce);
-                self.produce(turn, (to, dialect), from, produce);
+                self.produce(step, (to, version_flags), from, produce);
             }
             Request::Api(mut api) => {
                 if !is_forwarded(to) {
-                    self.audit_log.ask(turn, to, &from, &api);
+                    self.audit_log.ask(step, to, &from, &api);
                 }
                 self.refuse_wrong_cordons(to, &mut api);
                 if self.cluster.is_for_controller(&api) {
-                    return self.cluster.forward(turn, (to, &from, dialect), &api);
+                    return self.cluster.forward(step, (to, &from, version_flags), &api);
                 }
-                self.limit_mutations(turn, (to, &from, dialect), &mut api);
+                self.limit_mutations(step, (to, &from, version_flags), &mut api);
                 self.cluster.remember_undecided(to, &from, &api);
-                self.route_api(turn, (to, &from, dialect), api);
+                self.route_api(step, (to, &from, version_flags), api);
             }
         }
     }
 
     fn route_to_groups(
         &mut self,
-        turn: &mut Turn,
-        (to, from, dialect): (Caller, &Arc<Client>, Dialect),
+        step: &mut StepContext,
+        (to, from, version_flags): (Caller, &Arc<Client>, VersionFlags),
         api: Api,
     ) {
         match api {
-            Api::ShareFetch(r) => self.share_fetch(turn, (to, from), r),
-            Api::ShareAcknowledge(r) => self.share_acknowledge(turn, (to, from), r),
+            Api::ShareFetch(r) => self.share_fetch(step, (to, from), r),
+            Api::ShareAcknowledge(r) => self.share_acknowledge(step, (to, from), r),
             Api::DescribeShareGroupOffsets(_)
             | Api::AlterShareGroupOffsets(_)
             | Api::DeleteShareGroupOffsets(_)
-            | Api::DeleteGroups(_) => self.share_offsets(turn, (to, from), api),
-            _ => self.watch_groups(turn, from, api, |broker, turn, api| {
-                broker.group_request(turn, to, (from, dialect), api)
+            | Api::DeleteGroups(_) => self.share_offsets(step, (to, from), api),
+            _ => self.watch_groups(step, from, api, |broker, step, api| {
+                broker.group_request(step, to, (from, version_flags), api)
             }),
         }
     }
 
     fn route_api(
         &mut self,
-        turn: &mut Turn,
-        (to, from, dialect): (Caller, &Arc<Client>, Dialect),
+        step: &mut StepContext,
+        (to, from, version_flags): (Caller, &Arc<Client>, VersionFlags),
         api: Api,
     ) {
         let cluster = &mut self.cluster;
@@ -169,52 +169,52 @@ impl Broker {
         let waiting = &mut self.waiting;
         let groups = &self.coordinators.groups;
         match api {
-            Api::Fetch(r) => waiting.fetch(cluster, logs, turn, to, (from, dialect), r),
-            Api::ListOffsets(r) => waiting.list_offsets(cluster, logs, turn, to, dialect, r),
-            Api::OffsetForLeaderEpoch(r) => logs.offset_for_leader_epoch(cluster, turn, to, r),
-            Api::Metadata(r) => self.metadata(turn, to, (from, dialect), r),
-            Api::DescribeCluster(r) => cluster.describe_cluster(turn, to, from, r),
-            Api::DescribeQuorum(r) => cluster.describe_quorum(logs, turn, to, &r),
+            Api::Fetch(r) => waiting.fetch(cluster, logs, step, to, (from, version_flags), r),
+            Api::ListOffsets(r) => waiting.list_offsets(cluster, logs, step, to, version_flags, r),
+            Api::OffsetForLeaderEpoch(r) => logs.offset_for_leader_epoch(cluster, step, to, r),
+            Api::Metadata(r) => self.metadata(step, to, (from, version_flags), r),
+            Api::DescribeCluster(r) => cluster.describe_cluster(step, to, from, r),
+            Api::DescribeQuorum(r) => cluster.describe_quorum(logs, step, to, &r),
             Api::DescribeTopicPartitions(r) => {
-                logs.describe_topic_partitions(cluster, turn, (to, from), r)
+                logs.describe_topic_partitions(cluster, step, (to, from), r)
             }
-            Api::FindCoordinator(r) => self.find_coordinator(turn, to, from, r),
-            Api::CreateTopics(r) => cluster.create_topics(logs, turn, to, r),
-            Api::DeleteTopics(r) => cluster.delete_topics(logs, turn, to, r),
-            Api::CreatePartitions(r) => cluster.create_partitions(logs, turn, to, r),
-            Api::ElectLeaders(r) => cluster.elect_leaders(logs, turn, to, r),
+            Api::FindCoordinator(r) => self.find_coordinator(step, to, from, r),
+            Api::CreateTopics(r) => cluster.create_topics(logs, step, to, r),
+            Api::DeleteTopics(r) => cluster.delete_topics(logs, step, to, r),
+            Api::CreatePartitions(r) => cluster.create_partitions(logs, step, to, r),
+            Api::ElectLeaders(r) => cluster.elect_leaders(logs, step, to, r),
             Api::AlterPartitionReassignments(r) => {
-                cluster.alter_partition_reassignments(logs, turn, to, r)
+                cluster.alter_partition_reassignments(logs, step, to, r)
             }
             Api::ListPartitionReassignments(r) => {
-                cluster.list_partition_reassignments(turn, to, &r)
+                cluster.list_partition_reassignments(step, to, &r)
             }
-            Api::UnregisterBroker(r) => self.unregister_broker(turn, to, &r),
+            Api::UnregisterBroker(r) => self.unregister_broker(step, to, &r),
             Api::AddRaftVoter(_) | Api::RemoveRaftVoter(_) => {
-                cluster.change_voters(logs, turn, to, &api)
+                cluster.change_voters(logs, step, to, &api)
             }
-            Api::DeleteRecords(r) => waiting.delete_records(cluster, logs, turn, to, r),
-            Api::DescribeConfigs(r) => cluster.describe_configs((logs, groups), turn, to, r),
-            Api::AlterConfigs(r) => cluster.alter_configs(logs, turn, to, r),
-            Api::IncrementalAlterConfigs(r) => cluster.incremental_alter_configs(logs, turn, to, r),
-            Api::DescribeLogDirs(r) => logs.describe_log_dirs(cluster, turn, to, r),
-            Api::AlterReplicaLogDirs(r) => logs.alter_replica_log_dirs(cluster, turn, to, r),
+            Api::DeleteRecords(r) => waiting.delete_records(cluster, logs, step, to, r),
+            Api::DescribeConfigs(r) => cluster.describe_configs((logs, groups), step, to, r),
+            Api::AlterConfigs(r) => cluster.alter_configs(logs, step, to, r),
+            Api::IncrementalAlterConfigs(r) => cluster.incremental_alter_configs(logs, step, to, r),
+            Api::DescribeLogDirs(r) => logs.describe_log_dirs(cluster, step, to, r),
+            Api::AlterReplicaLogDirs(r) => logs.alter_replica_log_dirs(cluster, step, to, r),
             Api::ListConfigResources(r) => {
-                cluster.list_config_resources(turn, to, (from, dialect), &r)
+                cluster.list_config_resources(step, to, (from, version_flags), &r)
             }
-            Api::UpdateFeatures(r) => cluster.update_features(logs, turn, to, r),
-            Api::GetTelemetrySubscriptions(r) => turn.reply(to, cluster.telemetry_subscription(&r)),
-            Api::PushTelemetry(r) => turn.reply(to, push_telemetry(&r)),
-            api @ of_security!() => cluster.security_request(logs, turn, (to, from), &api),
-            Api::InitProducerId(r) => self.init_producer_id(turn, (to, dialect), r),
+            Api::UpdateFeatures(r) => cluster.update_features(logs, step, to, r),
+            Api::GetTelemetrySubscriptions(r) => step.reply(to, cluster.telemetry_subscription(&r)),
+            Api::PushTelemetry(r) => step.reply(to, push_telemetry(&r)),
+            api @ of_security!() => cluster.security_request(logs, step, (to, from), &api),
+            Api::InitProducerId(r) => self.init_producer_id(step, (to, version_flags), r),
             transaction @ of_transactions!() => {
-                self.transaction_request(turn, to, dialect, transaction)
+                self.transaction_request(step, to, version_flags, transaction)
             }
-            Api::TxnOffsetCommit(r) => self.txn_offset_commit(turn, to, (from, dialect), r),
-            Api::WriteTxnMarkers(r) => self.write_txn_markers(turn, to, r),
-            Api::DescribeProducers(r) => logs.describe_producers(cluster, turn, to, r),
-            group @ of_groups!() => self.route_to_groups(turn, (to, from, dialect), group),
-            Api::ApiVersions(_) | Api::Produce(_) => turn.close(to.conn, NOT_FOR_THE_MACHINE),
+            Api::TxnOffsetCommit(r) => self.txn_offset_commit(step, to, (from, version_flags), r),
+            Api::WriteTxnMarkers(r) => self.write_txn_markers(step, to, r),
+            Api::DescribeProducers(r) => logs.describe_producers(cluster, step, to, r),
+            group @ of_groups!() => self.route_to_groups(step, (to, from, version_flags), group),
+            Api::ApiVersions(_) | Api::Produce(_) => step.close(to.conn, NOT_FOR_THE_MACHINE),
         }
     }
 }

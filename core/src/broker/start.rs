@@ -6,21 +6,21 @@ use std::collections::BTreeMap;
 use crate::broker::cluster::Cluster;
 use crate::broker::coordinators::loads::{Load, Purpose};
 use crate::broker::coordinators::state_topics::StateTopic;
-use crate::broker::door::{Effect, Note};
+use crate::broker::interface::{Effect, Note};
 use crate::broker::logs::Logs;
-use crate::broker::metadata::metadata_log::facts_of;
+use crate::broker::metadata::metadata_log::records_of;
 use crate::broker::partitions::roles::NO_ROLE;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::broker::{Broker, Replica};
-use crate::cluster::facts::Fact;
 use crate::cluster::image::MetadataImage;
+use crate::cluster::records::MetadataRecord;
 use crate::cluster::topic_names;
 use crate::ids::{LeaderEpoch, LoadId, LogId, Offset};
 use crate::log::Log;
 use crate::quorum::Quorum;
 use crate::record::iter::Record;
 use crate::record::{Batch, RecordError, Records};
-use crate::replica::divergence::Tip;
+use crate::replica::divergence::OffsetAndEpoch;
 use crate::storage::error::ReadError;
 use crate::storage::ops::{EpochStart, RecoveredLog, StoreOp};
 
@@ -77,7 +77,7 @@ impl Cluster {
         if let Some((at, epoch, bytes)) = &found.snapshot {
             self.controller.restore(MetadataImage::decode(bytes)?, (*at, *epoch));
             if !self.is_alone() {
-                self.snapshots.found(Tip { epoch: *epoch, end: *at }, bytes.clone());
+                self.snapshots.found(OffsetAndEpoch { epoch: *epoch, end: *at }, bytes.clone());
             }
         }
         Ok(())
@@ -92,7 +92,7 @@ impl Logs {
 
 impl Broker {
     /// Handles the first wake: opens the metadata log, or creates it.
-    pub(super) fn begin(&mut self, turn: &mut Turn) {
+    pub(super) fn begin(&mut self, step: &mut StepContext) {
         let Phase::Found { logs } = &mut self.logs.phase else { return };
         let mut logs: BTreeMap<LogId, RecoveredLog> =
             std::mem::take(logs).into_iter().map(|l| (l.log, l)).collect();
@@ -102,22 +102,22 @@ impl Broker {
 
         let found = match metadata {
             Some(found) => found,
-            None if is_empty => return self.make_metadata_log(turn),
+            None if is_empty => return self.make_metadata_log(step),
             None => {
                 let why = "the data directory has logs of topics, but no metadata log. Restore \
                            the directory of __cluster_metadata, or start with an empty data \
                            directory";
-                return self.metadata_unusable(turn, why.into());
+                return self.metadata_unusable(step, why.into());
             }
         };
         if let Some(damage) = &found.damage {
-            return self.metadata_unusable(turn, format!("the metadata log is damaged: {damage}"));
+            return self.metadata_unusable(step, format!("the metadata log is damaged: {damage}"));
         }
         if let Err(why) = self.cluster.restore_snapshot(&found) {
-            return self.metadata_unusable(turn, why);
+            return self.metadata_unusable(step, why);
         }
 
-        self.logs.truncations.found_at_start(turn, &found, self.cluster.is_alone());
+        self.logs.truncations.found_at_start(step, &found, self.cluster.is_alone());
         let last = found
             .epochs
             .last()
@@ -126,13 +126,13 @@ impl Broker {
         let epoch = last.unwrap_or_default();
         let log = Log::recovered(&found);
         self.logs.keep(Replica::new(log, topic_names::CLUSTER_METADATA.into(), epoch, None));
-        self.begin_behind_snapshot(turn, &found);
+        self.begin_behind_snapshot(step, &found);
         let from = self.cluster.controller.position().0.max(found.start);
         let upto = self.logs.partitions[&LogId::METADATA].log.end();
         if from < upto {
-            self.coordinators.loads.begin(turn, &self.cluster.bounds, LogId::METADATA, from..upto)
+            self.coordinators.loads.begin(step, &self.cluster.bounds, LogId::METADATA, from..upto)
         } else {
-            self.replayed(turn)
+            self.replayed(step)
         }
     }
 
@@ -141,14 +141,14 @@ impl Broker {
     /// this only happens if the disk has lost records that it reported as durable. In a cluster,
     /// the broker may have stopped just before it restarted its log at the leader's snapshot. Then
     /// the log may also extend beyond the snapshot, with another history.
-    fn begin_behind_snapshot(&mut self, turn: &mut Turn, found: &RecoveredLog) {
+    fn begin_behind_snapshot(&mut self, step: &mut StepContext, found: &RecoveredLog) {
         let Some((at, epoch, _)) = &found.snapshot else { return };
         let alone = self.cluster.is_alone();
         if *at <= found.end && (alone || goes_on_from(found, *at, *epoch)) {
             return;
         }
         let end = found.end;
-        turn.warn(if alone {
+        step.warn(if alone {
             format!(
                 "the metadata log ends at offset {end}, but its snapshot holds everything below \
                  offset {at}: the disk has lost the end of the log after reporting it as written. \
@@ -166,15 +166,15 @@ impl Broker {
         let Logs { partitions, tails, .. } = &mut self.logs;
         let log = &mut partitions.get_mut(&LogId::METADATA).expect("kept just now").log;
         log.restart(*at, Some(*epoch), tails);
-        let cuts = log.cuts();
+        let cuts = log.truncations();
         let op = StoreOp::Restart { log: LogId::METADATA, at: *at, epoch: Some(*epoch) };
-        self.logs.lanes.append(turn, op, *at, cuts);
+        self.logs.lanes.append(step, op, *at, cuts);
     }
 
-    pub(super) fn make_metadata_log(&mut self, turn: &mut Turn) {
+    pub(super) fn make_metadata_log(&mut self, step: &mut StepContext) {
         let name = topic_names::CLUSTER_METADATA.to_string();
         self.logs.lanes.store(
-            turn,
+            step,
             StoreOp::Create {
                 log: LogId::METADATA,
                 name: name.clone(),
@@ -183,35 +183,35 @@ impl Broker {
             },
         );
         self.logs.keep(Replica::new(Log::empty(LogId::METADATA), name, LeaderEpoch(0), None));
-        self.replayed(turn);
+        self.replayed(step);
     }
 
     /// Adds a partition, and takes this broker's role in it.
-    pub(crate) fn open(&mut self, turn: &mut Turn, partition: Replica) {
+    pub(crate) fn open(&mut self, step: &mut StepContext, partition: Replica) {
         let log = partition.log.id();
         self.logs.keep(partition);
         if let Some(state) = self.cluster.image().partition(log).cloned() {
-            self.take_role(turn, log, &state);
+            self.take_role(step, log, &state);
         }
     }
 
     /// Handles the result of a read.
     pub(super) fn loaded(
         &mut self,
-        turn: &mut Turn,
+        step: &mut StepContext,
         load: LoadId,
         result: Result<Vec<Batch>, ReadError>,
     ) {
         let Some(Load { log, purpose, began }) = self.coordinators.loads.take(load) else { return };
-        self.disk_responded(turn, began);
+        self.disk_responded(step, began);
         match &result {
             Err(ReadError::Damaged(why)) => {
-                self.logs.log_damaged(&mut self.cluster, turn, log, why)
+                self.logs.log_damaged(&mut self.cluster, step, log, why)
             }
             Err(ReadError::Io(error))
                 if matches!(purpose, Purpose::Serve(_) | Purpose::Follower(..)) =>
             {
-                self.logs.read_failed(&self.cluster, turn, log, &error.message);
+                self.logs.read_failed(&self.cluster, step, log, &error.message);
             }
             _ => {}
         }
@@ -220,65 +220,65 @@ impl Broker {
             Purpose::Replay(upto) => upto,
             Purpose::Serve(serving) => {
                 return self.metadata_read(
-                    turn,
+                    step,
                     serving,
                     result.map_err(|error| error.to_string()),
                 );
             }
-            Purpose::OldRecords(of, from) => return self.old_records_read(turn, of, from, result),
+            Purpose::OldRecords(of, from) => return self.old_records_read(step, of, from, result),
             Purpose::Follower(answer, from) => {
-                return self.follower_read(turn, (answer, log), from, result);
+                return self.follower_read(step, (answer, log), from, result);
             }
         };
         let batches = match result {
             Ok(batches) if batches.is_empty() => {
                 return self.load_failed(
-                    turn,
+                    step,
                     log,
                     format!("nothing could be read below offset {upto}"),
                 );
             }
             Ok(batches) => batches,
             Err(error @ ReadError::Damaged(_)) => {
-                return self.replay_failed(turn, log, error.to_string());
+                return self.replay_failed(step, log, error.to_string());
             }
-            Err(error) => return self.load_failed(turn, log, error.to_string()),
+            Err(error) => return self.load_failed(step, log, error.to_string()),
         };
         let next = batches.last().map_or(upto, |b| b.header().next_offset());
         let replayed = batches.iter().try_for_each(|batch| self.replay(log, batch));
         match replayed {
-            Err(Unfit::Newer(why)) => self.refuse(turn, why),
-            Err(Unfit::Unreadable(why)) => self.replay_failed(turn, log, why),
+            Err(Unfit::Newer(why)) => self.refuse(step, why),
+            Err(Unfit::Unreadable(why)) => self.replay_failed(step, log, why),
             Ok(()) if next < upto => {
-                self.coordinators.loads.begin(turn, &self.cluster.bounds, log, next..upto)
+                self.coordinators.loads.begin(step, &self.cluster.bounds, log, next..upto)
             }
-            Ok(()) if log == LogId::METADATA => self.replayed(turn),
-            Ok(()) => self.shard_loaded(turn, log),
+            Ok(()) if log == LogId::METADATA => self.replayed(step),
+            Ok(()) => self.shard_loaded(step, log),
         }
     }
 
     fn replay(&mut self, log: LogId, batch: &Batch) -> Result<(), Unfit> {
         if log == LogId::METADATA && !self.cluster.is_alone() {
             // Only the quorum's leader can tell how much of the log is committed.
-            let facts = facts_of(batch)?;
-            facts
+            let records = records_of(batch)?;
+            records
                 .iter()
-                .try_for_each(|fact| self.cluster.check_feature_level(fact))
+                .try_for_each(|record| self.cluster.check_feature_level(record))
                 .map_err(Unfit::Newer)?;
-            self.cluster.check_epoch(batch, &facts)?;
+            self.cluster.check_epoch(batch, &records)?;
             let header = batch.header();
-            self.cluster.controller.decided(facts, header.next_offset(), header.leader_epoch);
+            self.cluster.controller.decided(records, header.next_offset(), header.leader_epoch);
             return Ok(());
         }
-        for record in Records::read_all(batch, REPLAY_BYTES).map_err(|e| unreadable(batch, &e))? {
+        for entry in Records::read_all(batch, REPLAY_BYTES).map_err(|e| unreadable(batch, &e))? {
             if log != LogId::METADATA {
-                self.replay_shard_record(log, batch, record);
+                self.replay_shard_record(log, batch, entry);
             } else if !batch.header().is_control() {
-                let fact = fact_in(&record)?;
-                self.cluster.check_feature_level(&fact).map_err(Unfit::Newer)?;
+                let record = record_in(&entry)?;
+                self.cluster.check_feature_level(&record).map_err(Unfit::Newer)?;
                 self.cluster.controller.replay(
-                    &fact,
-                    record.offset + 1,
+                    &record,
+                    entry.offset + 1,
                     batch.header().leader_epoch,
                 );
             }
@@ -287,24 +287,24 @@ impl Broker {
     }
 
     /// Handles records that a later attempt could not read either.
-    fn replay_failed(&mut self, turn: &mut Turn, log: LogId, why: String) {
+    fn replay_failed(&mut self, step: &mut StepContext, log: LogId, why: String) {
         if log == LogId::METADATA && matches!(self.logs.phase, Phase::Replaying { .. }) {
-            self.metadata_unusable(turn, format!("the metadata log cannot be read: {why}"));
+            self.metadata_unusable(step, format!("the metadata log cannot be read: {why}"));
         } else {
-            self.load_failed(turn, log, why);
+            self.load_failed(step, log, why);
         }
     }
 
-    fn load_failed(&mut self, turn: &mut Turn, log: LogId, why: String) {
+    fn load_failed(&mut self, step: &mut StepContext, log: LogId, why: String) {
         if log == LogId::METADATA {
-            self.die(turn, format!("the metadata log cannot be read: {why}"));
+            self.die(step, format!("the metadata log cannot be read: {why}"));
         } else {
-            self.shard_unreadable(turn, log, why);
+            self.shard_unreadable(step, log, why);
         }
     }
 
     /// Begins the election once the metadata log is replayed.
-    fn replayed(&mut self, turn: &mut Turn) {
+    fn replayed(&mut self, step: &mut StepContext) {
         let logs = match std::mem::replace(&mut self.logs.phase, Phase::Stopping) {
             Phase::Replaying { logs } => logs,
             // The broker was asked to stop before the replay had ended.
@@ -320,32 +320,32 @@ impl Broker {
 
         // Other nodes may refuse the static keystore, and only they can tell how much of the log is
         // committed.
-        turn.out.push(Effect::ListenerStores(
+        step.out.push(Effect::ListenerStores(
             self.cluster.store_configs(self.cluster.controller.draft()),
         ));
-        self.take_seat(turn);
+        self.take_seat(step);
     }
 
     /// Opens all partitions that the metadata assigns to this broker, and answers the requests that
     /// waited for the start.
-    pub(super) fn started(&mut self, turn: &mut Turn) {
+    pub(super) fn started(&mut self, step: &mut StepContext) {
         let Phase::Starting { logs } = std::mem::replace(&mut self.logs.phase, Phase::Ready) else {
             return;
         };
-        self.reconfigure(turn);
-        self.brokers_changed(turn);
+        self.reconfigure(step);
+        self.brokers_changed(step);
         StateTopic::ALL.into_iter().for_each(|topic| self.count_shards(topic));
-        self.open_partitions(turn, logs);
+        self.open_partitions(step, logs);
         self.cluster.quorum.iter_mut().for_each(Quorum::trust_log);
-        self.logs.begin_upkeep(&self.cluster, turn);
-        turn.out.push(Effect::Note(Note::Ready));
-        self.logs.watch_space(&self.cluster, turn);
+        self.logs.begin_upkeep(&self.cluster, step);
+        step.out.push(Effect::Note(Note::Ready));
+        self.logs.watch_space(&self.cluster, step);
         while let Some(held) = self.waiting.held.pop_front() {
-            self.request(turn, held);
+            self.request(step, held);
         }
     }
 
-    fn open_partitions(&mut self, turn: &mut Turn, mut logs: BTreeMap<LogId, RecoveredLog>) {
+    fn open_partitions(&mut self, step: &mut StepContext, mut logs: BTreeMap<LogId, RecoveredLog>) {
         let image = self.cluster.image();
         let mut wanted = Vec::with_capacity(image.partition_count());
         for topic in image.topics() {
@@ -360,8 +360,8 @@ impl Broker {
             let high = self.logs.marks.get(&log).copied().unwrap_or_default();
             let found = logs.remove(&log);
             let is_truncated = match &found {
-                Some(found) => self.logs.truncations.found(turn, &name, found, high),
-                None => self.logs.truncations.missing(turn, &name, log, high),
+                Some(found) => self.logs.truncations.found(step, &name, found, high),
+                None => self.logs.truncations.missing(step, &name, log, high),
             };
             let tail = found.as_ref().and_then(|found| found.truncated.as_ref());
             self.logs.reports.recovered(
@@ -371,18 +371,18 @@ impl Broker {
             );
 
             match found {
-                Some(found) => self.open_found(turn, found, name, epoch),
-                None => self.make_log(turn, log, name),
+                Some(found) => self.open_found(step, found, name, epoch),
+                None => self.make_log(step, log, name),
             }
         }
         for (stray, found) in logs {
-            self.logs.remove_stray_log(&self.cluster, turn, stray, found.known_at);
+            self.logs.remove_stray_log(&self.cluster, step, stray, found.known_at);
         }
     }
 
     fn open_found(
         &mut self,
-        turn: &mut Turn,
+        step: &mut StepContext,
         found: RecoveredLog,
         name: String,
         epoch: LeaderEpoch,
@@ -403,35 +403,35 @@ impl Broker {
             self.logs.marks.extend((mark > log.end()).then_some((id, mark)));
         }
         let appended_at = self.cluster.metadata_found;
-        self.open(turn, Replica { appended_at, ..Replica::new(log, name, NO_ROLE, damage) });
-        self.logs.report_damage_at_start(&self.cluster, turn, id);
+        self.open(step, Replica { appended_at, ..Replica::new(log, name, NO_ROLE, damage) });
+        self.logs.report_damage_at_start(&self.cluster, step, id);
     }
 
     /// Shuts down in order: what was appended becomes durable, then the clean checkpoint is
     /// written.
-    pub(super) fn stop(&mut self, turn: &mut Turn) {
+    pub(super) fn stop(&mut self, step: &mut StepContext) {
         if matches!(self.logs.phase, Phase::Dead(_)) {
-            return turn.out.push(Effect::Stopped);
+            return step.out.push(Effect::Stopped);
         }
-        if !self.hands_over(turn) {
-            self.stop_at_once(turn);
+        if !self.hands_over(step) {
+            self.stop_at_once(step);
         }
     }
 
     /// Stops without waiting for other brokers.
-    pub(super) fn stop_at_once(&mut self, turn: &mut Turn) {
+    pub(super) fn stop_at_once(&mut self, step: &mut StepContext) {
         self.cluster.leave();
         if !self.cluster.is_alone() {
-            self.drive_quorum(turn, |quorum, now, _, out| quorum.resign(now, out));
+            self.drive_quorum(step, |quorum, now, _, out| quorum.resign(now, out));
             self.cluster.quorum = None;
             self.cluster.active = None;
         }
         if self.logs.is_ready() {
             if self.cluster.is_alone() {
-                self.logs.keep_snapshot(&self.cluster, turn);
+                self.logs.keep_snapshot(&self.cluster, step);
             }
-            self.logs.snapshot_producers(turn);
-            self.logs.keep_high_watermarks(&self.cluster, turn);
+            self.logs.snapshot_producers(step);
+            self.logs.keep_high_watermarks(&self.cluster, step);
         } else {
             // A broker that does not lead yet need not start to lead any more.
             self.cluster.quorum = None;
@@ -440,26 +440,26 @@ impl Broker {
         // The cluster must learn that records were lost before a clean checkpoint hides it.
         let clean =
             !self.cluster.lost_tail || self.cluster.is_alone() || self.cluster.is_registered();
-        self.logs.lanes.close(turn, clean);
+        self.logs.lanes.close(step, clean);
     }
 
     /// Ends all service because the log directory cannot be used.
-    pub(super) fn die(&mut self, turn: &mut Turn, why: String) {
-        self.end_service(turn, Note::DiskDead(why.clone()), why);
+    pub(super) fn die(&mut self, step: &mut StepContext, why: String) {
+        self.end_service(step, Note::DiskDead(why.clone()), why);
     }
 
     /// Ends all service after a fatal error: nothing is acknowledged from here on. If the broker
     /// was stopping, it has stopped.
-    pub(super) fn end_service(&mut self, turn: &mut Turn, note: Note, why: String) {
+    pub(super) fn end_service(&mut self, step: &mut StepContext, note: Note, why: String) {
         let stopping =
             matches!(self.logs.phase, Phase::Stopping) || self.cluster.member.is_leaving();
         self.cluster.leave();
         (self.cluster.quorum, self.cluster.active) = (None, None);
-        turn.out.push(Effect::Note(note));
+        step.out.push(Effect::Note(note));
         self.logs.phase = Phase::Dead(why);
-        self.waiting.refuse_held(turn);
+        self.waiting.refuse_held(step);
         if stopping {
-            turn.out.push(Effect::Stopped);
+            step.out.push(Effect::Stopped);
         }
     }
 }
@@ -484,10 +484,10 @@ fn from_the_future(found: &RecoveredLog, epoch: LeaderEpoch) -> Option<String> {
     ))
 }
 
-/// Decodes the fact in a record of the metadata log.
-pub(super) fn fact_in(record: &Record) -> Result<Fact, String> {
+/// Decodes the record in a record of the metadata log.
+pub(super) fn record_in(record: &Record) -> Result<MetadataRecord, String> {
     let value = record.value.as_deref().unwrap_or_default();
-    Fact::decode(value).map_err(|why| format!("{why}, at offset {}", record.offset))
+    MetadataRecord::decode(value).map_err(|why| format!("{why}, at offset {}", record.offset))
 }
 
 pub(super) fn unreadable(batch: &Batch, why: &RecordError) -> String {

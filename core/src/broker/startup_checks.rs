@@ -8,10 +8,10 @@ use std::collections::BTreeMap;
 
 use crate::broker::Broker;
 use crate::broker::cluster::Cluster;
-use crate::broker::door::{Effect, Note};
+use crate::broker::interface::{Effect, Note};
 use crate::broker::start::Phase;
-use crate::broker::turn::Turn;
-use crate::cluster::facts::Fact;
+use crate::broker::step_context::StepContext;
+use crate::cluster::records::MetadataRecord;
 use crate::ids::BrokerId;
 use crate::quorum::Voters;
 
@@ -83,7 +83,12 @@ impl Cluster {
 
     /// Handles the cluster id of another broker: if this broker does not know a cluster yet, it
     /// must not form a second one.
-    pub(super) fn check_cluster_of_peer(&mut self, turn: &mut Turn, from: BrokerId, cluster: &str) {
+    pub(super) fn check_cluster_of_peer(
+        &mut self,
+        step: &mut StepContext,
+        from: BrokerId,
+        cluster: &str,
+    ) {
         let Some(quorum) = &mut self.quorum else { return };
         let is_new = matches!(quorum.voters(), Voters::Forming(_)) && !self.belongs;
         if !is_new || self.options.new_cluster {
@@ -92,7 +97,7 @@ impl Cluster {
         let only_voter = quorum.voters().others(self.me).is_empty();
         quorum.know_cluster();
         if only_voter {
-            turn.warn(format!(
+            step.warn(format!(
                 "broker {from} belongs to the cluster {cluster}, whose only voter is this broker, \
                  but the data directory of this broker is empty. It waits, because it would form \
                  a second cluster. Start it on its old directory. If that is lost, start another \
@@ -113,17 +118,17 @@ impl Cluster {
     }
 
     /// Returns the first record of a recovered quorum: this broker is the only voter from now on.
-    pub(super) fn recover_quorum(&mut self, turn: &mut Turn) -> Option<Fact> {
+    pub(super) fn recover_quorum(&mut self, step: &mut StepContext) -> Option<MetadataRecord> {
         self.recovering_voters()?;
         self.has_recovered_quorum = true;
         let cluster_id = self.controller.draft().cluster_id()?.to_owned();
-        turn.warn(format!(
+        step.warn(format!(
             "--recover-quorum: this broker is now the only voter of the cluster {cluster_id}, \
              with the metadata on its disk. The other brokers in --voters get their votes back \
              once they have caught up. Start this broker without the flag next time"
         ));
         let voters = [(self.me, self.identity.directory_id)].into();
-        Some(Fact::QuorumFormed { cluster_id, voters })
+        Some(MetadataRecord::QuorumFormed { cluster_id, voters })
     }
 }
 
@@ -136,11 +141,11 @@ impl Broker {
     }
 
     /// Stops a broker that must not run with its start options. Nothing was changed.
-    pub(super) fn refuse(&mut self, turn: &mut Turn, why: String) {
+    pub(super) fn refuse(&mut self, step: &mut StepContext, why: String) {
         self.cluster.leave();
         (self.cluster.quorum, self.cluster.active) = (None, None);
-        turn.out.push(Effect::Note(Note::Refused(why.clone())));
+        step.out.push(Effect::Note(Note::Refused(why.clone())));
         self.logs.phase = Phase::Dead(why);
-        self.waiting.refuse_held(turn);
+        self.waiting.refuse_held(step);
     }
 }

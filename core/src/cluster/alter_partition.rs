@@ -2,10 +2,10 @@
 //! `ReplicationControlManager.alterPartition`, KIP-497, KIP-841, KIP-903).
 
 use crate::cluster::api_error::ApiError;
-use crate::cluster::facts::Fact;
 use crate::cluster::heartbeats::check_run;
 use crate::cluster::partition::{PartitionChange, PartitionState};
 use crate::cluster::partition_change::Target;
+use crate::cluster::records::MetadataRecord;
 use crate::cluster::view::{ControllerView, Movement, PartitionPlace};
 use crate::ids::{BrokerId, LeaderEpoch, LogId};
 use crate::wire::error::ErrorCode;
@@ -34,15 +34,15 @@ pub struct AlterPartition {
     pub isr: Vec<IsrMember>,
 }
 
-/// Decides an ISR change. Returns the fact and the resulting state. If this change completes a
+/// Decides an ISR change. Returns the record and the resulting state. If this change completes a
 /// reassignment, the new state may name another leader; the caller then answers NEW_LEADER_ELECTED.
 ///
 /// If the partition already has this ISR and the request is based on an older partition epoch, no
-/// fact is returned. So a request whose answer was lost can be repeated (KAFKA-14144).
+/// record is returned. So a request whose answer was lost can be repeated (KAFKA-14144).
 pub fn alter_partition(
     view: &ControllerView<'_>,
     asked: &AlterPartition,
-) -> Result<(Option<Fact>, PartitionState), ApiError> {
+) -> Result<(Option<MetadataRecord>, PartitionState), ApiError> {
     check_run(view, asked.leader.broker, asked.leader.incarnation)?;
     let place = find(view, asked.log)?;
     let state = place.2;
@@ -55,12 +55,12 @@ pub fn alter_partition(
         let mut next = state.clone();
         let change = PartitionChange::default();
         next.apply(&change);
-        let fact = Fact::PartitionChanged {
+        let record = MetadataRecord::PartitionChanged {
             topic: asked.log.topic,
             partition: asked.log.partition,
             change,
         };
-        return Ok((Some(fact), next));
+        return Ok((Some(record), next));
     }
     if same {
         return Ok((None, state.clone()));
@@ -72,12 +72,12 @@ pub fn alter_partition(
     }
     check_isr(view, state, asked)?;
     let target = Target { isr, ..Target::of(state) };
-    let fact = view.change(place, target, None, Movement::default());
+    let record = view.change(place, target, None, Movement::default());
     let mut next = state.clone();
-    if let Some(Fact::PartitionChanged { change, .. }) = &fact {
+    if let Some(MetadataRecord::PartitionChanged { change, .. }) = &record {
         next.apply(change);
     }
-    Ok((fact, next))
+    Ok((record, next))
 }
 
 fn find<'a>(view: &ControllerView<'a>, log: LogId) -> Result<PartitionPlace<'a>, ApiError> {

@@ -12,9 +12,9 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::facts::Fact;
 use crate::cluster::image::MetadataImage;
 use crate::cluster::partition::{PartitionChange, PartitionState};
+use crate::cluster::records::MetadataRecord;
 use crate::cluster::view::ControllerView;
 use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset, TopicId};
 use crate::time::Instant;
@@ -46,8 +46,8 @@ struct PartitionReports {
 /// The decision to raise a watermark.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Raise {
-    /// The facts. They must be decided together.
-    pub facts: Vec<Fact>,
+    /// The records. They must be decided together.
+    pub records: Vec<MetadataRecord>,
     /// The replicas that were away for too long. They may have to copy the log anew.
     pub left_behind: Vec<BrokerId>,
 }
@@ -85,17 +85,17 @@ impl CompactionReports {
         // compaction would disturb clients.
         let left_behind: Vec<BrokerId> =
             std::mem::take(&mut reports.away_since).into_keys().collect();
-        let mut facts = vec![Fact::CompactionWatermarkRaised { log, below }];
+        let mut records = vec![MetadataRecord::CompactionWatermarkRaised { log, below }];
         if !left_behind.is_empty() {
             let change =
                 PartitionChange { leader: Some(state.leader), ..PartitionChange::default() };
-            facts.push(Fact::PartitionChanged {
+            records.push(MetadataRecord::PartitionChanged {
                 topic: log.topic,
                 partition: log.partition,
                 change,
             });
         }
-        Some(Raise { facts, left_behind })
+        Some(Raise { records, left_behind })
     }
 
     /// Forgets the partitions of a deleted topic.

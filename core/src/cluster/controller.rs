@@ -3,19 +3,19 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::cluster::facts::Fact;
 use crate::cluster::image::MetadataImage;
 use crate::cluster::log_comparison::MetadataPosition;
+use crate::cluster::records::MetadataRecord;
 use crate::cluster::registration::DirectoryId;
 use crate::ids::TopicId;
 use crate::ids::{BrokerId, LeaderEpoch, Offset};
 
-/// Both images and the facts that lie between them.
+/// Both images and the records that lie between them.
 #[derive(Debug, Default)]
 pub struct Controller {
-    /// The image of all committed facts. Clients see this one.
+    /// The image of all committed records. Clients see this one.
     committed: MetadataImage,
-    /// The same image with the facts that are appended but not committed yet. Decisions are made
+    /// The same image with the records that are appended but not committed yet. Decisions are made
     /// against this one.
     speculative: MetadataImage,
     under_way: VecDeque<Decided>,
@@ -29,12 +29,12 @@ pub struct Controller {
     away_since: BTreeMap<BrokerId, MetadataPosition>,
 }
 
-/// The facts of one decision, which are appended as one batch.
+/// The records of one decision, which are appended as one batch.
 #[derive(Debug)]
 struct Decided {
     end: Offset,
     epoch: LeaderEpoch,
-    facts: Vec<Fact>,
+    records: Vec<MetadataRecord>,
 }
 
 impl Controller {
@@ -72,13 +72,13 @@ impl Controller {
         self.away_since = away.map(|(broker, _)| (*broker, (epoch, end))).collect();
     }
 
-    /// Notes a fact that was committed at the current position.
-    fn note_away(&mut self, fact: &Fact) {
-        let (Fact::BrokerRegistered { broker, .. }
-        | Fact::BrokerFenced { broker, .. }
-        | Fact::BrokerUnfenced { broker, .. }
-        | Fact::BrokerStopping { broker, .. }
-        | Fact::BrokerUnregistered { broker, .. }) = fact
+    /// Notes a record that was committed at the current position.
+    fn note_away(&mut self, record: &MetadataRecord) {
+        let (MetadataRecord::BrokerRegistered { broker, .. }
+        | MetadataRecord::BrokerFenced { broker, .. }
+        | MetadataRecord::BrokerUnfenced { broker, .. }
+        | MetadataRecord::BrokerStopping { broker, .. }
+        | MetadataRecord::BrokerUnregistered { broker, .. }) = record
         else {
             return;
         };
@@ -102,32 +102,35 @@ impl Controller {
         self.away_since.get(&broker).copied()
     }
 
-    /// Applies a committed fact that is read back from the log. `next` is the offset after it.
-    pub fn replay(&mut self, fact: &Fact, next: Offset, epoch: LeaderEpoch) {
-        self.committed.apply(fact);
-        self.speculative.apply(fact);
+    /// Applies a committed record that is read back from the log. `next` is the offset after it.
+    pub fn replay(&mut self, record: &MetadataRecord, next: Offset, epoch: LeaderEpoch) {
+        self.committed.apply(record);
+        self.speculative.apply(record);
         self.position = (next, epoch);
-        self.note_away(fact);
+        self.note_away(record);
     }
 
-    /// Applies facts that were appended to the log and end before `end`, but are not committed yet.
-    pub fn decided(&mut self, facts: Vec<Fact>, end: Offset, epoch: LeaderEpoch) {
-        facts.iter().for_each(|f| self.speculative.apply(f));
-        self.under_way.push_back(Decided { end, epoch, facts });
+    /// Applies records that were appended to the log and end before `end`, but are not committed
+    /// yet.
+    pub fn decided(&mut self, records: Vec<MetadataRecord>, end: Offset, epoch: LeaderEpoch) {
+        records.iter().for_each(|f| self.speculative.apply(f));
+        self.under_way.push_back(Decided { end, epoch, records });
     }
 
-    /// Takes the next committed decision, applies it and returns its facts.
-    pub fn commit(&mut self, high: Offset) -> Option<Vec<Fact>> {
+    /// Takes the next committed decision, applies it and returns its records.
+    pub fn commit(&mut self, high: Offset) -> Option<Vec<MetadataRecord>> {
         let decided = self.under_way.pop_front_if(|d| d.end <= high)?;
-        let deleted = decided.facts.iter().filter_map(|fact| match fact {
-            Fact::TopicDeleted { id } => Some((*id, self.committed.topic_by_id(*id)?.name.clone())),
+        let deleted = decided.records.iter().filter_map(|record| match record {
+            MetadataRecord::TopicDeleted { id } => {
+                Some((*id, self.committed.topic_by_id(*id)?.name.clone()))
+            }
             _ => None,
         });
         self.deleted = deleted.collect();
-        decided.facts.iter().for_each(|f| self.committed.apply(f));
+        decided.records.iter().for_each(|f| self.committed.apply(f));
         self.position = (decided.end, decided.epoch);
-        decided.facts.iter().for_each(|fact| self.note_away(fact));
-        Some(decided.facts)
+        decided.records.iter().for_each(|record| self.note_away(record));
+        Some(decided.records)
     }
 
     /// Returns the name of a topic that the last committed decision has deleted.
@@ -141,16 +144,22 @@ impl Controller {
         self.speculative = self.committed.clone();
         self.under_way
             .iter()
-            .flat_map(|decided| &decided.facts)
-            .for_each(|fact| self.speculative.apply(fact));
+            .flat_map(|decided| &decided.records)
+            .for_each(|record| self.speculative.apply(record));
     }
 
-    /// Returns the facts that a truncation to this offset would drop.
-    pub fn facts_beyond(&self, to: Offset) -> impl Iterator<Item = &Fact> {
+    /// Returns the records that a truncation to this offset would drop.
+    pub fn records_beyond(&self, to: Offset) -> impl Iterator<Item = &MetadataRecord> {
         self.under_way
             .iter()
             .filter(move |decided| decided.end > to)
-            .flat_map(|decided| &decided.facts)
+            .flat_map(|decided| &decided.records)
+    }
+
+    /// The former name of [`Self::records_beyond`].
+    #[deprecated(note = "renamed to `records_beyond`")]
+    pub fn facts_beyond(&self, to: Offset) -> impl Iterator<Item = &MetadataRecord> {
+        self.records_beyond(to)
     }
 
     /// Returns whether a decision in flight removes a voter from the quorum, as far as is known
@@ -158,9 +167,8 @@ impl Controller {
     pub fn is_losing_vote(&self, voter: BrokerId, directory: DirectoryId) -> bool {
         let votes =
             |voters: &BTreeMap<BrokerId, DirectoryId>| voters.get(&voter) == Some(&directory);
-        let voted =
-            |fact: &Fact| matches!(fact, Fact::QuorumFormed { voters, .. } if votes(voters));
-        let under_way = || self.under_way.iter().flat_map(|decided| &decided.facts).any(voted);
+        let voted = |record: &MetadataRecord| matches!(record, MetadataRecord::QuorumFormed { voters, .. } if votes(voters));
+        let under_way = || self.under_way.iter().flat_map(|decided| &decided.records).any(voted);
         !votes(self.speculative.voters()) && (votes(self.committed.voters()) || under_way())
     }
 
@@ -188,21 +196,29 @@ mod tests {
     #[test]
     fn truncated_decisions_are_dropped() {
         let mut c = Controller::default();
-        let fact = |next| vec![Fact::ProducerIdsAllocated { next }];
-        (1..=3).for_each(|n| c.decided(fact(n * 10), Offset(n), LeaderEpoch(0)));
+        let record = |next| vec![MetadataRecord::ProducerIdsAllocated { next }];
+        (1..=3).for_each(|n| c.decided(record(n * 10), Offset(n), LeaderEpoch(0)));
         assert!(c.commit(Offset(1)).is_some());
         c.cut(Offset(2));
         assert_eq!((c.image().next_producer_id(), c.draft().next_producer_id()), (10, 20));
-        c.decided(fact(50), Offset(3), LeaderEpoch(1));
-        assert_eq!(c.commit(Offset(3)), Some(fact(20)));
-        assert_eq!(c.commit(Offset(3)), Some(fact(50)));
+        c.decided(record(50), Offset(3), LeaderEpoch(1));
+        assert_eq!(c.commit(Offset(3)), Some(record(20)));
+        assert_eq!(c.commit(Offset(3)), Some(record(50)));
     }
 
     #[test]
     fn draft_has_uncommitted_decisions_and_image_has_not() {
         let mut c = Controller::default();
-        c.decided(vec![Fact::ProducerIdsAllocated { next: 10 }], Offset(1), LeaderEpoch(0));
-        c.decided(vec![Fact::ProducerIdsAllocated { next: 20 }], Offset(2), LeaderEpoch(0));
+        c.decided(
+            vec![MetadataRecord::ProducerIdsAllocated { next: 10 }],
+            Offset(1),
+            LeaderEpoch(0),
+        );
+        c.decided(
+            vec![MetadataRecord::ProducerIdsAllocated { next: 20 }],
+            Offset(2),
+            LeaderEpoch(0),
+        );
         assert_eq!((c.image().next_producer_id(), c.draft().next_producer_id()), (0, 20));
         assert!(c.commit(Offset(1)).is_some() && c.commit(Offset(1)).is_none());
         assert_eq!(c.image().next_producer_id(), 10);

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use crate::cluster::api_error::ApiError;
-use crate::cluster::facts::{ConfigOwner, Fact};
 use crate::cluster::image::{Configs, MetadataImage};
+use crate::cluster::records::{ConfigOwner, MetadataRecord};
 use crate::cluster::registration::Registration;
 use crate::config::cordon::{CORDONED_LOG_DIRS, cordons};
 use crate::ids::BrokerId;
@@ -27,9 +27,14 @@ impl MetadataImage {
         self.config_of(broker, STATIC_CORDON).is_some()
     }
 
-    /// Returns the fact that records a broker's static cordon, or `None` if it is recorded already.
-    pub(crate) fn record_static_cordon(&self, broker: BrokerId, is_cordoned: bool) -> Option<Fact> {
-        (self.has_static_cordon(broker) != is_cordoned).then(|| Fact::ConfigSet {
+    /// Returns the record that records a broker's static cordon, or `None` if it is recorded
+    /// already.
+    pub(crate) fn record_static_cordon(
+        &self,
+        broker: BrokerId,
+        is_cordoned: bool,
+    ) -> Option<MetadataRecord> {
+        (self.has_static_cordon(broker) != is_cordoned).then(|| MetadataRecord::ConfigSet {
             of: ConfigOwner::Broker(broker),
             name: STATIC_CORDON.into(),
             value: is_cordoned.then(|| "true".into()),
@@ -74,10 +79,10 @@ mod tests {
 
     const CORDONED: BrokerId = BrokerId(3);
 
-    fn set_cordon(value: Option<&str>) -> Fact {
+    fn set_cordon(value: Option<&str>) -> MetadataRecord {
         let of = ConfigOwner::Broker(CORDONED);
         let name = CORDONED_LOG_DIRS.into();
-        Fact::ConfigSet { of, name, value: value.map(str::to_string) }
+        MetadataRecord::ConfigSet { of, name, value: value.map(str::to_string) }
     }
 
     /// Three brokers, and a topic with a replica on the third one, which is cordoned since.
@@ -88,7 +93,11 @@ mod tests {
         stage
     }
 
-    fn created(stage: &Stage, replication_factor: i16, assigned: &[i32]) -> Result<Fact, ApiError> {
+    fn created(
+        stage: &Stage,
+        replication_factor: i16,
+        assigned: &[i32],
+    ) -> Result<MetadataRecord, ApiError> {
         let (partitions, assignments) = match assigned {
             [] => (12, Vec::new()),
             some => (-1, vec![(0, some.to_vec())]),
@@ -105,8 +114,8 @@ mod tests {
         let grown = grow(&stage.image, stage.image.topic("old").unwrap(), 12, None);
 
         for decided in [created(&stage, 2, &[]), grown] {
-            let (Ok(Fact::TopicCreated { replicas, .. })
-            | Ok(Fact::PartitionsAdded { replicas, .. })) = decided
+            let (Ok(MetadataRecord::TopicCreated { replicas, .. })
+            | Ok(MetadataRecord::PartitionsAdded { replicas, .. })) = decided
             else {
                 panic!("{decided:?}")
             };

@@ -4,9 +4,9 @@
 use std::collections::BTreeSet;
 
 use crate::cluster::api_error::ApiError;
-use crate::cluster::facts::Fact;
 use crate::cluster::image::{MetadataImage, Topic};
 use crate::cluster::partition_memory::PartitionMemory;
+use crate::cluster::records::MetadataRecord;
 use crate::cluster::topic_names;
 use crate::cluster::topics::{self, NewTopic};
 use crate::ids::TopicId;
@@ -17,10 +17,10 @@ use crate::wire::error::ErrorCode;
 /// thousand topics; this bounds the partitions that they add up to.
 pub const MAX_PARTITIONS: usize = 10_000;
 
-/// The topics and partitions that a request adds, as facts.
+/// The topics and partitions that a request adds, as records.
 #[derive(Debug, Default)]
 pub struct Additions {
-    facts: Vec<Fact>,
+    records: Vec<MetadataRecord>,
     partitions: usize,
     shown: BTreeSet<String>,
     memory: Option<PartitionMemory>,
@@ -41,13 +41,13 @@ impl Additions {
         self.memory_refusal.as_deref()
     }
 
-    /// Adds a topic. Returns the fact, or why the topic is refused.
+    /// Adds a topic. Returns the record, or why the topic is refused.
     pub fn create(
         &mut self,
         image: &MetadataImage,
         topic: NewTopic,
         id: TopicId,
-    ) -> Result<&Fact, ApiError> {
+    ) -> Result<&MetadataRecord, ApiError> {
         let shown = shown(&topic.name);
         if self.shown.contains(&shown) {
             return Err((
@@ -61,25 +61,26 @@ impl Additions {
             topic.assignments.len() as i32
         };
         self.has_room(partitions)?;
-        let fact = topics::create(image, topic, id)?;
+        let record = topics::create(image, topic, id)?;
         self.check_memory(image, partitions)?;
         self.shown.insert(shown);
-        Ok(self.add(partitions, fact))
+        Ok(self.add(partitions, record))
     }
 
-    /// Adds partitions to a topic until it has `count`. Returns the fact, or why they are refused.
+    /// Adds partitions to a topic until it has `count`. Returns the record, or why they are
+    /// refused.
     pub fn grow(
         &mut self,
         image: &MetadataImage,
         topic: &Topic,
         count: i32,
         given: Option<&[Vec<i32>]>,
-    ) -> Result<&Fact, ApiError> {
+    ) -> Result<&MetadataRecord, ApiError> {
         let more = count.saturating_sub(topic.partitions.len() as i32);
         self.has_room(more)?;
-        let fact = topics::grow(image, topic, count, given)?;
+        let record = topics::grow(image, topic, count, given)?;
         self.check_memory(image, more)?;
-        Ok(self.add(more, fact))
+        Ok(self.add(more, record))
     }
 
     /// Returns whether the request adds a topic with this name, or with one that looks the same in
@@ -88,9 +89,15 @@ impl Additions {
         self.shown.contains(&shown(name))
     }
 
-    /// Returns the facts in the order in which they were added.
-    pub fn into_facts(self) -> Vec<Fact> {
-        self.facts
+    /// Returns the records in the order in which they were added.
+    pub fn into_records(self) -> Vec<MetadataRecord> {
+        self.records
+    }
+
+    /// The former name of [`Self::into_records`].
+    #[deprecated(note = "renamed to `into_records`")]
+    pub fn into_facts(self) -> Vec<MetadataRecord> {
+        self.into_records()
     }
 
     fn has_room(&self, more: i32) -> Result<(), ApiError> {
@@ -113,10 +120,10 @@ impl Additions {
         memory.check(existing, new).inspect_err(|(_, why)| self.memory_refusal = Some(why.clone()))
     }
 
-    fn add(&mut self, partitions: i32, fact: Fact) -> &Fact {
+    fn add(&mut self, partitions: i32, record: MetadataRecord) -> &MetadataRecord {
         self.partitions += usize::try_from(partitions).unwrap_or(0);
-        self.facts.push(fact);
-        self.facts.last().expect("a fact was just added")
+        self.records.push(record);
+        self.records.last().expect("a record was just added")
     }
 }
 
@@ -133,7 +140,7 @@ mod tests {
     /// An image with one broker.
     fn alone() -> MetadataImage {
         let mut image = MetadataImage::default();
-        image.apply(&Fact::BrokerStarted { broker: BrokerId(1), incarnation: 7 });
+        image.apply(&MetadataRecord::BrokerStarted { broker: BrokerId(1), incarnation: 7 });
         image
     }
 
@@ -157,7 +164,7 @@ mod tests {
         assert_eq!(add(&mut additions, "b", i32::MAX), ErrorCode::POLICY_VIOLATION);
         assert_eq!(add(&mut additions, "c", 1), ErrorCode::NONE);
         assert_eq!(add(&mut additions, "d", 1), ErrorCode::POLICY_VIOLATION);
-        assert_eq!(additions.into_facts().len(), 2);
+        assert_eq!(additions.into_records().len(), 2);
     }
 
     #[test]
@@ -173,7 +180,7 @@ mod tests {
         let mut image = alone();
         let mut made = Additions::default();
         add(&mut made, "t", 5);
-        made.into_facts().iter().for_each(|fact| image.apply(fact));
+        made.into_records().iter().for_each(|record| image.apply(record));
         let topic = image.topic("t").unwrap();
         let mut grown = Additions::default();
         let mut ask = |count| {

@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 
 use crate::cluster::api_error::ApiError;
-use crate::cluster::facts::Fact;
 use crate::cluster::partition::PartitionState;
 use crate::cluster::partition_change::{Election, Target};
+use crate::cluster::records::MetadataRecord;
 use crate::cluster::view::{ControllerView, Movement};
 use crate::ids::{BrokerId, LogId};
 use crate::quoted::quoted;
@@ -19,7 +19,7 @@ pub fn elect(
     topic: &str,
     partition: i32,
     election: Election,
-) -> Result<Fact, ApiError> {
+) -> Result<MetadataRecord, ApiError> {
     let Some(place) = view.find(topic, partition) else {
         let why = format!("There is no partition {partition} of topic '{}'.", quoted(topic));
         return Err((ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, why));
@@ -35,8 +35,8 @@ pub fn elect(
             "Leader election not needed for topic partition.".into(),
         ));
     }
-    let fact = view.change(place, Target::of(state), Some(election), Movement::default());
-    fact.ok_or_else(|| match election {
+    let record = view.change(place, Target::of(state), Some(election), Movement::default());
+    record.ok_or_else(|| match election {
         Election::Preferred => (
             ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE,
             "The preferred leader is not available, or not in sync.".into(),
@@ -58,13 +58,13 @@ pub enum Choice {
 }
 
 /// Elects a chosen replica. Followers give up committed records only after an election from outside
-/// the eligible leader replicas, so a first fact changes those to say which kind this one is.
+/// the eligible leader replicas, so a first record changes those to say which kind this one is.
 pub fn elect_chosen(
     view: &ControllerView<'_>,
     log: LogId,
     leader: BrokerId,
     choice: Choice,
-) -> Vec<Fact> {
+) -> Vec<MetadataRecord> {
     let Some(topic) = view.image.topic_by_id(log.topic) else { return Vec::new() };
     let Some(state) = view.image.partition(log) else { return Vec::new() };
 
@@ -77,26 +77,30 @@ pub fn elect_chosen(
     let elr = state.replicas.iter().copied().filter(is_eligible).collect();
     let prepared = PartitionState { elr, ..state.clone() };
 
-    let mut facts = Vec::new();
+    let mut records = Vec::new();
     if prepared != *state {
         let change = state.difference(&prepared, false);
-        facts.push(Fact::PartitionChanged { topic: log.topic, partition: log.partition, change });
+        records.push(MetadataRecord::PartitionChanged {
+            topic: log.topic,
+            partition: log.partition,
+            change,
+        });
     }
 
     let election = Some(Election::Chosen(leader));
-    facts.extend(view.change(
+    records.extend(view.change(
         (topic, log.partition, &prepared),
         Target::of(state),
         election,
         Movement::default(),
     ));
-    facts
+    records
 }
 
 /// Elects leaders for partitions without one, where a replica may lead by now. This runs every
 /// `unclean.leader.election.interval.ms` and after topic configs have changed (Kafka:
-/// `ReplicationControlManager.maybeElectUncleanLeaders`). Returns at most `limit` facts.
-pub fn elect_leaderless(view: &ControllerView<'_>, limit: usize) -> Vec<Fact> {
+/// `ReplicationControlManager.maybeElectUncleanLeaders`). Returns at most `limit` records.
+pub fn elect_leaderless(view: &ControllerView<'_>, limit: usize) -> Vec<MetadataRecord> {
     let leaderless = view.image.partitions().filter(|(.., state)| state.leader.is_none());
     let elected = leaderless
         .filter_map(|place| view.change(place, Target::of(place.2), None, Movement::default()));
@@ -104,9 +108,9 @@ pub fn elect_leaderless(view: &ControllerView<'_>, limit: usize) -> Vec<Fact> {
 }
 
 /// Clears eligible leader replicas after `min.insync.replicas` was lowered, because leaders commit
-/// without them from now on. `view` must have the new configs. Append the facts in the same batch,
-/// after those that change the configs.
-pub fn settle_eligible(view: &ControllerView<'_>) -> Vec<Fact> {
+/// without them from now on. `view` must have the new configs. Append the records in the same
+/// batch, after those that change the configs.
+pub fn settle_eligible(view: &ControllerView<'_>) -> Vec<MetadataRecord> {
     let held = view.image.partitions().filter(|(.., state)| !state.elr.is_empty());
     held.filter_map(|place| view.change(place, Target::of(place.2), None, Movement::default()))
         .collect()
@@ -117,14 +121,14 @@ pub fn settle_eligible(view: &ControllerView<'_>) -> Vec<Fact> {
 /// (`leader.imbalance.per.broker.percentage`), with `None` for all. Brokers that are not `fit` get
 /// nothing back.
 ///
-/// Returns at most `limit` facts and leaves the rest to the next call (Kafka:
+/// Returns at most `limit` records and leaves the rest to the next call (Kafka:
 /// `MAX_ELECTIONS_PER_IMBALANCE`, 1000).
 pub fn rebalance(
     view: &ControllerView<'_>,
     over_percent: Option<u32>,
     limit: usize,
     fit: impl Fn(BrokerId) -> bool,
-) -> Vec<Fact> {
+) -> Vec<MetadataRecord> {
     let wanting = over_percent.map(|percent| imbalanced(view, percent));
     let preferred = |state: &PartitionState| state.replicas.first().copied();
     let chosen = view.image.partitions().filter(|(.., state)| {
@@ -133,15 +137,15 @@ pub fn rebalance(
         is_misled(state) && preferred(state).is_some_and(wants)
     });
     let moved = chosen.filter_map(|place| {
-        let fact = view.change(
+        let record = view.change(
             place,
             Target::of(place.2),
             Some(Election::Preferred),
             Movement::default(),
         )?;
         // If the preferred leader may not lead yet, another election is of no use.
-        let Fact::PartitionChanged { change, .. } = &fact else { return None };
-        (change.leader == Some(preferred(place.2))).then_some(fact)
+        let MetadataRecord::PartitionChanged { change, .. } = &record else { return None };
+        (change.leader == Some(preferred(place.2))).then_some(record)
     });
     moved.take(limit).collect()
 }

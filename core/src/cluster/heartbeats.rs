@@ -4,8 +4,8 @@
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::api_error::ApiError;
-use crate::cluster::facts::Fact;
 use crate::cluster::liveness::Liveness;
+use crate::cluster::records::MetadataRecord;
 use crate::cluster::view::ControllerView;
 use crate::ids::{BrokerId, Offset};
 use crate::time::Instant;
@@ -39,14 +39,15 @@ pub enum BrokerControlState {
     MayStop,
 }
 
-/// Decides what follows from a heartbeat. `end` is the metadata offset after the last decided fact.
+/// Decides what follows from a heartbeat. `end` is the metadata offset after the last decided
+/// record.
 pub fn heartbeat(
     view: &ControllerView<'_>,
     liveness: &mut Liveness,
     beat: Heartbeat,
     now: Instant,
     end: Offset,
-) -> Result<(BrokerControlState, Vec<Fact>), ApiError> {
+) -> Result<(BrokerControlState, Vec<MetadataRecord>), ApiError> {
     check_run(view, beat.broker, beat.incarnation)?;
     let registration = &view.image.brokers()[&beat.broker];
     liveness.touch(beat.broker, beat.incarnation, beat.applied, now);
@@ -75,9 +76,9 @@ pub fn heartbeat(
                 if is_new { nothing_new(view) } else { Vec::new() },
             ));
         }
-        let facts = stop(view, beat.broker, beat.incarnation);
-        liveness.stopping(beat.broker, end + facts.len() as i64);
-        return Ok((BrokerControlState::Stopping, facts));
+        let records = stop(view, beat.broker, beat.incarnation);
+        liveness.stopping(beat.broker, end + records.len() as i64);
+        return Ok((BrokerControlState::Stopping, records));
     }
     Ok((BrokerControlState::Active, Vec::new()))
 }
@@ -86,7 +87,7 @@ fn heartbeat_of_fenced(
     view: &ControllerView<'_>,
     beat: Heartbeat,
     is_behind: bool,
-) -> (BrokerControlState, Vec<Fact>) {
+) -> (BrokerControlState, Vec<MetadataRecord>) {
     match (beat.wants_stop, beat.wants_fence || is_behind) {
         (true, _) => (BrokerControlState::MayStop, Vec::new()),
         (false, true) => (BrokerControlState::Fenced, Vec::new()),
@@ -116,46 +117,54 @@ pub fn check_run(
 }
 
 /// Fences a broker. Its partitions first get other leaders, and it leaves every ISR; where it was
-/// the last in-sync replica, it stays eligible to lead. Returns no facts if this run is already
+/// the last in-sync replica, it stays eligible to lead. Returns no records if this run is already
 /// fenced or not registered (Kafka: `ReplicationControlManager.handleBrokerFenced`).
-pub fn fence(view: &ControllerView<'_>, broker: BrokerId, incarnation: u64) -> Vec<Fact> {
+pub fn fence(view: &ControllerView<'_>, broker: BrokerId, incarnation: u64) -> Vec<MetadataRecord> {
     fence_together(view, &[(broker, incarnation)])
 }
 
 /// Fences several brokers that failed at the same time. Otherwise one of them could remain as the
 /// only in-sync replica for a moment, and if it never came back, records that the others have as
 /// well would be lost.
-pub fn fence_together(view: &ControllerView<'_>, brokers: &[(BrokerId, u64)]) -> Vec<Fact> {
+pub fn fence_together(
+    view: &ControllerView<'_>,
+    brokers: &[(BrokerId, u64)],
+) -> Vec<MetadataRecord> {
     let takes_part = |(broker, incarnation): &&(BrokerId, u64)| {
         view.image.brokers().get(broker).is_some_and(|r| !r.fenced && r.incarnation == *incarnation)
     };
     let leaving: Vec<(BrokerId, u64)> = brokers.iter().filter(takes_part).copied().collect();
     let ids: Vec<BrokerId> = leaving.iter().map(|(broker, _)| *broker).collect();
-    let mut facts = if ids.is_empty() { Vec::new() } else { view.leave_together(&ids, None) };
-    facts.extend(
-        leaving.into_iter().map(|(broker, incarnation)| Fact::BrokerFenced { broker, incarnation }),
+    let mut records = if ids.is_empty() { Vec::new() } else { view.leave_together(&ids, None) };
+    records.extend(
+        leaving
+            .into_iter()
+            .map(|(broker, incarnation)| MetadataRecord::BrokerFenced { broker, incarnation }),
     );
-    facts
+    records
 }
 
-fn unfence(view: &ControllerView<'_>, broker: BrokerId, incarnation: u64) -> Vec<Fact> {
-    let mut facts = vec![Fact::BrokerUnfenced { broker, incarnation }];
-    facts.extend(view.join(broker));
-    facts
+fn unfence(view: &ControllerView<'_>, broker: BrokerId, incarnation: u64) -> Vec<MetadataRecord> {
+    let mut records = vec![MetadataRecord::BrokerUnfenced { broker, incarnation }];
+    records.extend(view.join(broker));
+    records
 }
 
 /// Returns a decision that changes nothing.
-fn nothing_new(view: &ControllerView<'_>) -> Vec<Fact> {
+fn nothing_new(view: &ControllerView<'_>) -> Vec<MetadataRecord> {
     let leader = view.image.metadata_leader();
-    leader.map(|(leader, epoch)| Fact::LeaderElected { leader, epoch }).into_iter().collect()
+    leader
+        .map(|(leader, epoch)| MetadataRecord::LeaderElected { leader, epoch })
+        .into_iter()
+        .collect()
 }
 
 /// Starts a controlled shutdown: from now on the broker leads no partition and is in no ISR
 /// (KIP-841).
-fn stop(view: &ControllerView<'_>, broker: BrokerId, incarnation: u64) -> Vec<Fact> {
-    let mut facts = view.leave(broker, None);
-    facts.push(Fact::BrokerStopping { broker, incarnation });
-    facts
+fn stop(view: &ControllerView<'_>, broker: BrokerId, incarnation: u64) -> Vec<MetadataRecord> {
+    let mut records = view.leave(broker, None);
+    records.push(MetadataRecord::BrokerStopping { broker, incarnation });
+    records
 }
 
 fn leads(view: &ControllerView<'_>, broker: BrokerId) -> bool {

@@ -1,14 +1,14 @@
-//! The metadata image: the state that results from all facts so far. It has only ordered maps, so
-//! the same facts give the same bytes on every broker.
+//! The metadata image: the state that results from all records so far. It has only ordered maps, so
+//! the same records give the same bytes on every broker.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::facts::{ConfigOwner, Fact};
 use crate::cluster::features::FeatureLevel;
 use crate::cluster::partition::{PartitionChange, PartitionState};
+use crate::cluster::records::{ConfigOwner, MetadataRecord};
 use crate::cluster::registration::{DirectoryId, Holder, Registration};
 use crate::cluster::topic_names::shown_ambiguously;
 use crate::config::consumer_groups::GroupOverrides;
@@ -70,57 +70,64 @@ pub struct Topic {
 }
 
 impl MetadataImage {
-    /// Applies a fact. Facts about topics or brokers that no longer exist change nothing.
-    pub fn apply(&mut self, fact: &Fact) {
-        match fact {
-            Fact::BrokerStarted { broker, incarnation } => {
+    /// Applies a record. Records about topics or brokers that no longer exist change nothing.
+    pub fn apply(&mut self, record: &MetadataRecord) {
+        match record {
+            MetadataRecord::BrokerStarted { broker, incarnation } => {
                 self.broker_started(*broker, *incarnation)
             }
-            Fact::TopicCreated { id, name, replicas, configs } => {
+            MetadataRecord::TopicCreated { id, name, replicas, configs } => {
                 let partitions = self.new_partitions(replicas);
                 let id = *id;
                 let name = name.clone();
                 let configs = configs.clone();
                 self.topic_created(Topic { id, name, partitions, configs });
             }
-            Fact::PartitionsAdded { id, replicas } => {
+            MetadataRecord::PartitionsAdded { id, replicas } => {
                 let partitions = self.new_partitions(replicas);
                 self.topics.entry(*id).and_modify(|topic| topic.partitions.extend(partitions));
             }
-            Fact::TopicDeleted { id } => self.topic_deleted(*id),
-            Fact::ConfigSet { of, name, value } => self.config_set(*of, name, value.as_deref()),
-            Fact::ProducerIdsAllocated { next: end } | Fact::ProducerIdsGranted { end, .. } => {
+            MetadataRecord::TopicDeleted { id } => self.topic_deleted(*id),
+            MetadataRecord::ConfigSet { of, name, value } => {
+                self.config_set(*of, name, value.as_deref())
+            }
+            MetadataRecord::ProducerIdsAllocated { next: end }
+            | MetadataRecord::ProducerIdsGranted { end, .. } => {
                 self.next_producer_id = self.next_producer_id.max(*end);
             }
-            Fact::PartitionChanged { topic, partition, change } => {
+            MetadataRecord::PartitionChanged { topic, partition, change } => {
                 self.partition_changed(LogId { topic: *topic, partition: *partition }, change);
             }
-            Fact::QuorumFormed { cluster_id, voters } => {
+            MetadataRecord::QuorumFormed { cluster_id, voters } => {
                 (self.cluster_id, self.voters) = (Some(cluster_id.clone()), voters.clone());
             }
-            Fact::LeaderElected { leader, epoch } => self.metadata_leader = Some((*leader, *epoch)),
-            Fact::FeatureLevelRaised { level } => self.level = self.level.max(*level),
-            Fact::VoterRemoved { broker } => drop(self.removed_voters.insert(*broker)),
-            Fact::VoterAllowed { broker } => drop(self.removed_voters.remove(broker)),
-            Fact::Security(fact) => self.security.apply(fact),
-            Fact::LeaseGranted { .. } => {}
-            Fact::GroupConfigured { group, configs } => self.group_configured(group, configs),
-            Fact::CompactionWatermarkRaised { log, below } => {
+            MetadataRecord::LeaderElected { leader, epoch } => {
+                self.metadata_leader = Some((*leader, *epoch))
+            }
+            MetadataRecord::FeatureLevelRaised { level } => self.level = self.level.max(*level),
+            MetadataRecord::VoterRemoved { broker } => drop(self.removed_voters.insert(*broker)),
+            MetadataRecord::VoterAllowed { broker } => drop(self.removed_voters.remove(broker)),
+            MetadataRecord::Security(record) => self.security.apply(record),
+            MetadataRecord::LeaseGranted { .. } => {}
+            MetadataRecord::GroupConfigured { group, configs } => {
+                self.group_configured(group, configs)
+            }
+            MetadataRecord::CompactionWatermarkRaised { log, below } => {
                 self.compaction_watermark_raised(*log, *below)
             }
-            Fact::BrokerRegistered { .. }
-            | Fact::BrokerFenced { .. }
-            | Fact::BrokerUnfenced { .. }
-            | Fact::BrokerStopping { .. }
-            | Fact::DirectoryMarked { .. }
-            | Fact::BrokerUnregistered { .. } => self.broker_changed(fact),
+            MetadataRecord::BrokerRegistered { .. }
+            | MetadataRecord::BrokerFenced { .. }
+            | MetadataRecord::BrokerUnfenced { .. }
+            | MetadataRecord::BrokerStopping { .. }
+            | MetadataRecord::DirectoryMarked { .. }
+            | MetadataRecord::BrokerUnregistered { .. } => self.broker_changed(record),
         }
     }
 
-    /// Applies a fact about a registered broker.
-    fn broker_changed(&mut self, fact: &Fact) {
-        match fact {
-            Fact::BrokerRegistered {
+    /// Applies a record about a registered broker.
+    fn broker_changed(&mut self, record: &MetadataRecord) {
+        match record {
+            MetadataRecord::BrokerRegistered {
                 broker,
                 incarnation,
                 at,
@@ -142,23 +149,23 @@ impl MetadataImage {
                 self.brokers.insert(*broker, registration);
                 self.marks.remove(broker);
             }
-            Fact::DirectoryMarked { broker, incarnation, mark } => {
+            MetadataRecord::DirectoryMarked { broker, incarnation, mark } => {
                 if self.brokers.get(broker).is_some_and(|r| r.incarnation == *incarnation) {
                     self.marks.insert(*broker, *mark);
                 }
             }
-            Fact::BrokerFenced { broker, incarnation } => {
+            MetadataRecord::BrokerFenced { broker, incarnation } => {
                 self.change_broker(*broker, *incarnation, |r| {
                     (r.fenced, r.stopping) = (true, false)
                 });
             }
-            Fact::BrokerUnfenced { broker, incarnation } => {
+            MetadataRecord::BrokerUnfenced { broker, incarnation } => {
                 self.change_broker(*broker, *incarnation, |r| r.fenced = false);
             }
-            Fact::BrokerStopping { broker, incarnation } => {
+            MetadataRecord::BrokerStopping { broker, incarnation } => {
                 self.change_broker(*broker, *incarnation, |r| r.stopping = true);
             }
-            Fact::BrokerUnregistered { broker, incarnation } => {
+            MetadataRecord::BrokerUnregistered { broker, incarnation } => {
                 if self.brokers.get(broker).is_some_and(|r| r.incarnation == *incarnation) {
                     self.brokers.remove(broker);
                     self.marks.remove(broker);
@@ -174,7 +181,7 @@ impl MetadataImage {
         incarnation: u64,
         change: impl FnOnce(&mut Registration),
     ) {
-        // A fact about an earlier run does not apply to the current one.
+        // A record about an earlier run does not apply to the current one.
         if let Some(registration) =
             self.brokers.get_mut(&broker).filter(|r| r.incarnation == incarnation)
         {
@@ -407,9 +414,9 @@ mod tests {
     use crate::cluster::registration::PeerAddress;
     use crate::ids::Offset;
 
-    fn created(id: u8, name: &str) -> Fact {
+    fn created(id: u8, name: &str) -> MetadataRecord {
         let replicas = vec![vec![BrokerId(1)]; 2];
-        Fact::TopicCreated {
+        MetadataRecord::TopicCreated {
             id: TopicId([id; 16]),
             name: name.into(),
             replicas,
@@ -418,29 +425,32 @@ mod tests {
     }
 
     #[test]
-    fn snapshot_plus_later_facts_equals_all_facts() {
-        let facts = [
+    fn snapshot_plus_later_records_equals_all_records() {
+        let records = [
             created(1, "a"),
-            Fact::BrokerStarted { broker: BrokerId(1), incarnation: 5 },
+            MetadataRecord::BrokerStarted { broker: BrokerId(1), incarnation: 5 },
             created(2, "b"),
-            Fact::ConfigSet {
+            MetadataRecord::ConfigSet {
                 of: ConfigOwner::Topic(TopicId([2; 16])),
                 name: "retention.ms".into(),
                 value: Some("1".into()),
             },
-            Fact::TopicDeleted { id: TopicId([1; 16]) },
+            MetadataRecord::TopicDeleted { id: TopicId([1; 16]) },
             created(3, "a"),
-            Fact::PartitionsAdded { id: TopicId([3; 16]), replicas: vec![vec![BrokerId(1)]] },
-            Fact::ProducerIdsAllocated { next: 1000 },
+            MetadataRecord::PartitionsAdded {
+                id: TopicId([3; 16]),
+                replicas: vec![vec![BrokerId(1)]],
+            },
+            MetadataRecord::ProducerIdsAllocated { next: 1000 },
         ];
-        let fold = |mut image: MetadataImage, facts: &[Fact]| {
-            facts.iter().for_each(|f| image.apply(f));
+        let fold = |mut image: MetadataImage, records: &[MetadataRecord]| {
+            records.iter().for_each(|f| image.apply(f));
             image
         };
-        let whole = fold(MetadataImage::default(), &facts);
-        for cut in 0..=facts.len() {
-            let snapshot = fold(MetadataImage::default(), &facts[..cut]).encode();
-            assert_eq!(fold(MetadataImage::decode(&snapshot).unwrap(), &facts[cut..]), whole);
+        let whole = fold(MetadataImage::default(), &records);
+        for cut in 0..=records.len() {
+            let snapshot = fold(MetadataImage::default(), &records[..cut]).encode();
+            assert_eq!(fold(MetadataImage::decode(&snapshot).unwrap(), &records[cut..]), whole);
         }
         assert_eq!(whole.topic("a").unwrap().partitions.len(), 3);
     }
@@ -449,7 +459,7 @@ mod tests {
     fn directory_without_newest_mark_is_an_older_copy() {
         let broker = BrokerId(1);
         let directory = [1; 16];
-        let registered = |incarnation| Fact::BrokerRegistered {
+        let registered = |incarnation| MetadataRecord::BrokerRegistered {
             broker,
             incarnation,
             at: Offset(0),
@@ -459,12 +469,12 @@ mod tests {
             rack: None,
         };
         let mut image = MetadataImage::default();
-        image.apply(&Fact::FeatureLevelRaised { level: FeatureLevel::RUNS });
+        image.apply(&MetadataRecord::FeatureLevelRaised { level: FeatureLevel::RUNS });
         image.apply(&registered(5));
         assert!(!image.is_older_copy(broker, directory, 6, &[5, 6]));
-        image.apply(&Fact::DirectoryMarked { broker, incarnation: 4, mark: 8 });
+        image.apply(&MetadataRecord::DirectoryMarked { broker, incarnation: 4, mark: 8 });
         assert_eq!(image.newest_mark(broker), Some(5), "an earlier run marks nothing");
-        image.apply(&Fact::DirectoryMarked { broker, incarnation: 5, mark: 9 });
+        image.apply(&MetadataRecord::DirectoryMarked { broker, incarnation: 5, mark: 9 });
         assert_eq!(
             [5, 8, 9, 10].map(|mark| image.is_new_mark(broker, mark)),
             [false, false, false, true]
@@ -485,8 +495,8 @@ mod tests {
     fn restarted_single_broker_leads_in_new_epochs() {
         let mut image = MetadataImage::default();
         image.apply(&created(1, "a"));
-        image.apply(&Fact::BrokerStarted { broker: BrokerId(1), incarnation: 1 });
-        image.apply(&Fact::BrokerStarted { broker: BrokerId(2), incarnation: 2 });
+        image.apply(&MetadataRecord::BrokerStarted { broker: BrokerId(1), incarnation: 1 });
+        image.apply(&MetadataRecord::BrokerStarted { broker: BrokerId(2), incarnation: 2 });
         assert_eq!(image.topic("a").unwrap().partitions[0].leader_epoch, LeaderEpoch(1));
     }
 }

@@ -6,9 +6,9 @@
 //! replica may lead it any more. The records are still in the old directory. When the broker comes
 //! back with that directory, it is eligible again, without an unclean election.
 
-use crate::cluster::facts::Fact;
 use crate::cluster::image::MetadataImage;
 use crate::cluster::partition::{PartitionChange, PartitionState};
+use crate::cluster::records::MetadataRecord;
 use crate::cluster::registration::{DirectoryId, Holder};
 use crate::ids::{BrokerId, LogId};
 
@@ -48,10 +48,15 @@ impl MetadataImage {
         self.holders.get(&log).copied()
     }
 
-    /// Returns the facts that make a broker eligible again for the partitions whose holder is this
-    /// directory. An out-of-date copy of the directory does not count: it lacks the mark that was
-    /// recorded.
-    pub fn returned(&self, broker: BrokerId, directory: DirectoryId, runs: &[u64]) -> Vec<Fact> {
+    /// Returns the records that make a broker eligible again for the partitions whose holder is
+    /// this directory. An out-of-date copy of the directory does not count: it lacks the mark that
+    /// was recorded.
+    pub fn returned(
+        &self,
+        broker: BrokerId,
+        directory: DirectoryId,
+        runs: &[u64],
+    ) -> Vec<MetadataRecord> {
         let back = self.holders.iter().filter(|(log, holder)| {
             let replica =
                 self.partition(**log).is_some_and(|state| state.replicas.contains(&broker));
@@ -59,7 +64,7 @@ impl MetadataImage {
                 && (holder.broker, holder.directory) == (broker, directory)
                 && runs.contains(&holder.mark)
         });
-        let eligible = |(log, _): (&LogId, &Holder)| Fact::PartitionChanged {
+        let eligible = |(log, _): (&LogId, &Holder)| MetadataRecord::PartitionChanged {
             topic: log.topic,
             partition: log.partition,
             change: PartitionChange { elr: Some(vec![broker]), ..PartitionChange::default() },

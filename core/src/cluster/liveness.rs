@@ -252,13 +252,16 @@ impl Contact {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::facts::Fact;
+    use crate::cluster::records::MetadataRecord;
     use crate::mix::mix;
 
     fn image(runs: &[(i32, u64)]) -> MetadataImage {
         let mut image = MetadataImage::default();
         for (id, incarnation) in runs {
-            image.apply(&Fact::BrokerStarted { broker: BrokerId(*id), incarnation: *incarnation });
+            image.apply(&MetadataRecord::BrokerStarted {
+                broker: BrokerId(*id),
+                incarnation: *incarnation,
+            });
         }
         image
     }
@@ -365,7 +368,7 @@ mod tests {
         assert_eq!(liveness.expired(&known, at(1002)), []);
         assert_eq!(liveness.expired(&known, at(10_001)), [(BrokerId(1), 10), (BrokerId(2), 20)]);
 
-        known.apply(&Fact::BrokerStarted { broker: BrokerId(2), incarnation: 21 });
+        known.apply(&MetadataRecord::BrokerStarted { broker: BrokerId(2), incarnation: 21 });
         liveness.touch(BrokerId(2), 21, Offset(5), at(1003));
         liveness.lost(BrokerId(2));
         assert_eq!(liveness.expired(&known, at(1004)), [(BrokerId(2), 21)]);
@@ -386,7 +389,7 @@ mod tests {
     fn fenced_brokers_do_not_expire_again() {
         let mut image = image(&[(1, 10)]);
         let mut liveness = Liveness::new(BrokerId(3), &image, 9000, at(0));
-        image.apply(&Fact::BrokerFenced { broker: BrokerId(1), incarnation: 10 });
+        image.apply(&MetadataRecord::BrokerFenced { broker: BrokerId(1), incarnation: 10 });
         assert_eq!(
             (liveness.expired(&image, at(99_000)), liveness.next_expiry(&image)),
             (vec![], None)
@@ -422,12 +425,12 @@ mod tests {
                 2 => liveness.touch(broker, run + 1, Offset(0), now),
                 3 => {
                     liveness.touch(broker, run + 1, Offset(0), now);
-                    image.apply(&Fact::BrokerStarted { broker, incarnation: run + 1 });
+                    image.apply(&MetadataRecord::BrokerStarted { broker, incarnation: run + 1 });
                 }
-                4 => image.apply(&Fact::BrokerFenced { broker, incarnation: run }),
+                4 => image.apply(&MetadataRecord::BrokerFenced { broker, incarnation: run }),
                 _ => {
                     liveness.touch(broker, run, Offset(0), now);
-                    image.apply(&Fact::BrokerUnfenced { broker, incarnation: run });
+                    image.apply(&MetadataRecord::BrokerUnfenced { broker, incarnation: run });
                 }
             }
             let (expired, next) = scan(&liveness, &image, now);

@@ -6,10 +6,10 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::api_error::ApiError;
-use crate::cluster::facts::Fact;
 use crate::cluster::features::FeatureLevel;
 use crate::cluster::liveness::Liveness;
 use crate::cluster::partition_change::Lost;
+use crate::cluster::records::MetadataRecord;
 use crate::cluster::registration::{DirectoryId, Endpoint, PeerAddress, Registration};
 use crate::cluster::view::ControllerView;
 use crate::ids::{BrokerId, Offset};
@@ -40,9 +40,9 @@ pub struct RegistrationRequest {
     pub lost_tail: bool,
 }
 
-/// Decides a registration. `at` is the metadata offset of its first fact. Returns no facts if the
-/// broker is already registered. The broker is fenced until it has caught up with its registration
-/// (Kafka: `ClusterControlManager.registerBroker`).
+/// Decides a registration. `at` is the metadata offset of its first record. Returns no records if
+/// the broker is already registered. The broker is fenced until it has caught up with its
+/// registration (Kafka: `ClusterControlManager.registerBroker`).
 ///
 /// If another run with the same id is alive, the request is refused, unless both have the same data
 /// directory. Two processes cannot have one directory open, so in that case the older run has ended
@@ -53,7 +53,7 @@ pub fn register(
     request: &RegistrationRequest,
     now: Instant,
     at: Offset,
-) -> Result<Vec<Fact>, ApiError> {
+) -> Result<Vec<MetadataRecord>, ApiError> {
     check(view, request)?;
     let before = view.image.brokers().get(&request.broker);
     if let Some(before) = before {
@@ -71,18 +71,18 @@ pub fn register(
             return Err((ErrorCode::DUPLICATE_BROKER_REGISTRATION, why));
         }
     }
-    let mut facts = view.leave(request.broker, lost(before, request));
-    facts.push(Fact::BrokerRegistered {
+    let mut records = view.leave(request.broker, lost(before, request));
+    records.push(MetadataRecord::BrokerRegistered {
         broker: request.broker,
         incarnation: request.incarnation,
-        at: at + facts.len() as i64,
+        at: at + records.len() as i64,
         directory: request.directory,
         endpoints: request.endpoints.clone(),
         peer: request.peer.clone(),
         rack: request.rack.clone(),
     });
     liveness.touch(request.broker, request.incarnation, Offset(0), now);
-    Ok(facts)
+    Ok(records)
 }
 
 /// Returns what a broker has lost since it was last in an ISR. A node that was a single broker
@@ -167,7 +167,10 @@ fn check_controller(view: &ControllerView<'_>, node: BrokerId) -> Result<(), Str
 /// Fails if the broker is not registered, or if no other replica may lead one of its partitions:
 /// the records that only it has would be lost without need. (Kafka keeps it as the last in-sync
 /// replica, and lets it lead when it comes back, on any disk.)
-pub fn unregister(view: &ControllerView<'_>, broker: BrokerId) -> Result<Vec<Fact>, ApiError> {
+pub fn unregister(
+    view: &ControllerView<'_>,
+    broker: BrokerId,
+) -> Result<Vec<MetadataRecord>, ApiError> {
     let Some(registration) = view.image.brokers().get(&broker) else {
         let why = format!("Broker ID {broker} is not currently registered.");
         return Err((ErrorCode::BROKER_ID_NOT_REGISTERED, why));
@@ -187,9 +190,10 @@ pub fn unregister(view: &ControllerView<'_>, broker: BrokerId) -> Result<Vec<Fac
         };
         return Err((ErrorCode::INVALID_REQUEST, why));
     }
-    let mut facts = view.leave(broker, Some(Lost::All(broker)));
-    facts.push(Fact::BrokerUnregistered { broker, incarnation: registration.incarnation });
-    Ok(facts)
+    let mut records = view.leave(broker, Some(Lost::All(broker)));
+    records
+        .push(MetadataRecord::BrokerUnregistered { broker, incarnation: registration.incarnation });
+    Ok(records)
 }
 
 /// Returns a partition that no other broker may lead, if there is one.

@@ -1,4 +1,4 @@
-//! The cluster's metadata: the facts, the image that results from them, and the decisions of the
+//! The cluster's metadata: the records, the image that results from them, and the decisions of the
 //! controller.
 
 pub mod alter_partition;
@@ -9,7 +9,6 @@ pub mod controller;
 pub(crate) mod cordon;
 pub mod creation_limits;
 pub mod elections;
-pub mod facts;
 pub mod features;
 pub mod heartbeats;
 pub mod image;
@@ -23,6 +22,7 @@ pub mod partition_memory;
 pub mod placement;
 pub mod producer_ids;
 pub mod reassign;
+pub mod records;
 pub mod registration;
 mod snapshot;
 pub mod topic_names;
@@ -31,3 +31,9 @@ pub mod view;
 
 #[cfg(test)]
 mod tests;
+
+/// The former name of [`records`].
+#[deprecated(note = "renamed to `records`")]
+pub mod facts {
+    pub use super::records::*;
+}

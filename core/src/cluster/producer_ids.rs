@@ -2,8 +2,8 @@
 //! `ProducerIdsBlock`).
 
 use crate::cluster::api_error::ApiError;
-use crate::cluster::facts::Fact;
 use crate::cluster::heartbeats::check_run;
+use crate::cluster::records::MetadataRecord;
 use crate::cluster::view::ControllerView;
 use crate::ids::{BrokerId, LeaderEpoch};
 use crate::time::Timestamp;
@@ -32,7 +32,7 @@ pub fn grant(
     view: &ControllerView<'_>,
     broker: BrokerId,
     incarnation: u64,
-) -> Result<Fact, ApiError> {
+) -> Result<MetadataRecord, ApiError> {
     grant_from(view, broker, incarnation, 0)
 }
 
@@ -43,14 +43,14 @@ pub fn grant_from(
     broker: BrokerId,
     incarnation: u64,
     lowest: i64,
-) -> Result<Fact, ApiError> {
+) -> Result<MetadataRecord, ApiError> {
     check_run(view, broker, incarnation)?;
 
     let first = view.image.next_producer_id().max(lowest);
     let Some(end) = first.checked_add(BLOCK) else {
         return Err((ErrorCode::UNKNOWN_SERVER_ERROR, "All producer ids are allocated.".into()));
     };
-    Ok(Fact::ProducerIdsGranted { broker, incarnation, first, end })
+    Ok(MetadataRecord::ProducerIdsGranted { broker, incarnation, first, end })
 }
 
 #[cfg(test)]
@@ -63,19 +63,19 @@ mod tests {
     fn no_two_blocks_overlap_and_each_is_for_the_run_that_asked() {
         let mut image = MetadataImage::default();
         let config = BrokerConfig::default();
-        image.apply(&Fact::BrokerStarted { broker: BrokerId(1), incarnation: 5 });
-        image.apply(&Fact::ProducerIdsAllocated { next: 700 });
-        let fact =
+        image.apply(&MetadataRecord::BrokerStarted { broker: BrokerId(1), incarnation: 5 });
+        image.apply(&MetadataRecord::ProducerIdsAllocated { next: 700 });
+        let record =
             grant_from(&ControllerView { image: &image, config: &config }, BrokerId(1), 5, 0)
                 .unwrap();
-        let granted = |first| Fact::ProducerIdsGranted {
+        let granted = |first| MetadataRecord::ProducerIdsGranted {
             broker: BrokerId(1),
             incarnation: 5,
             first,
             end: first + BLOCK,
         };
-        assert_eq!(fact, granted(700));
-        image.apply(&fact);
+        assert_eq!(record, granted(700));
+        image.apply(&record);
         let view = ControllerView { image: &image, config: &config };
         assert_eq!(grant_from(&view, BrokerId(1), 5, 1000), Ok(granted(1700)));
         assert_eq!(grant_from(&view, BrokerId(1), 5, 9000), Ok(granted(9000)));

@@ -3,9 +3,9 @@
 //! `PartitionReassignmentRevert`).
 
 use crate::cluster::api_error::ApiError;
-use crate::cluster::facts::Fact;
 use crate::cluster::image::MetadataImage;
 use crate::cluster::partition_change::Target;
+use crate::cluster::records::MetadataRecord;
 use crate::cluster::topics::one_assignment;
 use crate::cluster::view::{ControllerView, Movement, PartitionPlace};
 use crate::ids::BrokerId;
@@ -34,7 +34,7 @@ pub fn reassign(
     asked: &Reassignment,
     factor_may_change: bool,
     silent: &[BrokerId],
-) -> Result<Option<Fact>, ApiError> {
+) -> Result<Option<MetadataRecord>, ApiError> {
     let Some(place) = view.find(&asked.topic, asked.partition) else {
         let why = format!(
             "There is no partition {} of topic '{}'.",
@@ -50,14 +50,14 @@ pub fn reassign(
     let left = |b: &BrokerId| target.replicas.contains(b);
     let mut whole = place.2.isr.iter().chain(&place.2.elr).peekable();
     let nothing_left = whole.peek().is_some() && !whole.any(left);
-    let fact = view.change(place, target.clone(), None, Movement::default());
-    let ends_leadership = matches!(&fact, Some(Fact::PartitionChanged { change, .. })
+    let record = view.change(place, target.clone(), None, Movement::default());
+    let ends_leadership = matches!(&record, Some(MetadataRecord::PartitionChanged { change, .. })
         if change.leader == Some(None) && place.2.leader.is_some());
     if nothing_left || ends_leadership {
         let why = "None of the replicas that would remain is in sync and running.";
         return Err((ErrorCode::INVALID_REPLICA_ASSIGNMENT, why.into()));
     }
-    if let Some(Fact::PartitionChanged { change, .. }) = &fact {
+    if let Some(MetadataRecord::PartitionChanged { change, .. }) = &record {
         let mut next = place.2.clone();
         next.apply(change);
         let drops = place.2.isr.iter().any(|b| !next.replicas.contains(b) && !silent.contains(b));
@@ -67,7 +67,7 @@ pub fn reassign(
             return Err((ErrorCode::INVALID_REPLICA_ASSIGNMENT, why.into()));
         }
     }
-    Ok(fact)
+    Ok(record)
 }
 
 /// Cancels a reassignment and returns to the original replicas.

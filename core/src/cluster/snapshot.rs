@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
-use crate::cluster::facts::ConfigOwner;
 use crate::cluster::features::FeatureLevel;
 use crate::cluster::image::{Configs, MetadataImage, Topic};
 use crate::cluster::partition::PartitionState;
+use crate::cluster::records::ConfigOwner;
 use crate::cluster::registration::Registration;
 use crate::ids::{BrokerId, LeaderEpoch, TopicId};
 use crate::security::state::SecurityState;
@@ -35,7 +35,7 @@ const NO_ENTRIES: &[u8] = &[0];
 const NO_RUNS: &[u8] = &[1, 0, 0, 0];
 
 impl MetadataImage {
-    /// Encodes the image as a snapshot. The same facts give the same bytes.
+    /// Encodes the image as a snapshot. The same records give the same bytes.
     pub fn encode(&self) -> Vec<u8> {
         if !self.compaction_watermarks.is_empty() {
             let parts = (self, &self.security, &self.group_configs, &self.compaction_watermarks);
@@ -165,11 +165,11 @@ impl AlonePartition {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::facts::Fact;
+    use crate::cluster::records::MetadataRecord;
     use crate::security::quotas::{Entity, QuotaType, Rate};
-    use crate::security::state::SecurityFact;
+    use crate::security::state::SecurityRecord;
 
-    /// A snapshot and the facts before it, both as written by the first version.
+    /// A snapshot and the records before it, both as written by the first version.
     const WRITTEN: &str = "0101010101010101010101010101010101010101010101010101010101010101010103612e62020102010202020201020102020202010c726574656e74696f6e2e6d7301310103612e62010101010101010101010101010101010103615f6203612e6201020601020101780137d00f";
     const FACTS: [&str; 6] = [
         "01000205",
@@ -187,7 +187,7 @@ mod tests {
     #[test]
     fn snapshot_of_first_version_is_still_readable() {
         let mut image = MetadataImage::default();
-        FACTS.iter().for_each(|hex| image.apply(&Fact::decode(&bytes(hex)).unwrap()));
+        FACTS.iter().for_each(|hex| image.apply(&MetadataRecord::decode(&bytes(hex)).unwrap()));
         assert_eq!(MetadataImage::decode(&bytes(WRITTEN)), Ok(image.clone()));
         assert_eq!(image.topic("a.b").unwrap().partitions[1].leader_epoch, LeaderEpoch(1));
         assert_eq!(image.encode()[0], FIRST_LEVEL);
@@ -197,10 +197,10 @@ mod tests {
     #[test]
     fn a_snapshot_has_the_format_of_the_feature_level() {
         let mut image = MetadataImage::default();
-        FACTS.iter().for_each(|hex| image.apply(&Fact::decode(&bytes(hex)).unwrap()));
+        FACTS.iter().for_each(|hex| image.apply(&MetadataRecord::decode(&bytes(hex)).unwrap()));
         let first = image.encode();
-        image.apply(&Fact::FeatureLevelRaised { level: FeatureLevel(2) });
-        image.apply(&Fact::VoterRemoved { broker: BrokerId(3) });
+        image.apply(&MetadataRecord::FeatureLevelRaised { level: FeatureLevel(2) });
+        image.apply(&MetadataRecord::VoterRemoved { broker: BrokerId(3) });
         let second = image.encode();
         assert_eq!((first[0], second[0]), (FIRST_LEVEL, FORMAT));
         assert_eq!(MetadataImage::decode(&second), Ok(image));
@@ -212,7 +212,7 @@ mod tests {
         let mut image = MetadataImage::decode(&bytes(WRITTEN)).unwrap();
         let entity = Entity::parse([("user", None)]).unwrap();
         for (rate, format) in [(Some(Rate(1.5)), SECURED), (None, FIRST_LEVEL)] {
-            image.apply(&Fact::Security(SecurityFact::QuotaSet(
+            image.apply(&MetadataRecord::Security(SecurityRecord::QuotaSet(
                 entity.clone(),
                 QuotaType::Request,
                 rate,
@@ -227,7 +227,7 @@ mod tests {
     #[test]
     fn snapshot_without_unclean_elections_is_readable() {
         let mut image = MetadataImage::default();
-        FACTS.iter().for_each(|hex| image.apply(&Fact::decode(&bytes(hex)).unwrap()));
+        FACTS.iter().for_each(|hex| image.apply(&MetadataRecord::decode(&bytes(hex)).unwrap()));
         let mut before = image.encode();
         assert_eq!(before.pop(), Some(0), "the map is the last field");
         before[0] = SHARED;

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use crate::cluster::api_error::ApiError;
-use crate::cluster::facts::Fact;
 use crate::cluster::image::{Configs, MetadataImage, Topic};
 use crate::cluster::placement::place;
+use crate::cluster::records::MetadataRecord;
 use crate::cluster::registration::Registration;
 use crate::cluster::topic_names;
 use crate::ids::{BrokerId, TopicId};
@@ -33,7 +33,7 @@ pub(super) fn create(
     image: &MetadataImage,
     topic: NewTopic,
     id: TopicId,
-) -> Result<Fact, ApiError> {
+) -> Result<MetadataRecord, ApiError> {
     if let Some(why) = topic_names::refuse(&topic.name) {
         return Err((ErrorCode::INVALID_TOPIC_EXCEPTION, why));
     }
@@ -53,7 +53,7 @@ pub(super) fn create(
     } else {
         given(&topic, image)?
     };
-    Ok(Fact::TopicCreated { id, name: topic.name, replicas, configs: topic.configs })
+    Ok(MetadataRecord::TopicCreated { id, name: topic.name, replicas, configs: topic.configs })
 }
 
 /// Decides to add partitions to a topic until it has `count` (Kafka:
@@ -63,7 +63,7 @@ pub(super) fn grow(
     topic: &Topic,
     count: i32,
     given: Option<&[Vec<i32>]>,
-) -> Result<Fact, ApiError> {
+) -> Result<MetadataRecord, ApiError> {
     let has = topic.partitions.len();
     let wants = usize::try_from(count).unwrap_or(0);
     let refused = |why: String| Err((ErrorCode::INVALID_PARTITIONS, why));
@@ -84,7 +84,7 @@ pub(super) fn grow(
         None => place(&image.uncordoned_brokers(), has..wants, factor, seed(topic.id))?,
         Some(given) => given_partitions(image, given, wants - has, factor)?,
     };
-    Ok(Fact::PartitionsAdded { id: topic.id, replicas })
+    Ok(MetadataRecord::PartitionsAdded { id: topic.id, replicas })
 }
 
 fn given_partitions(
@@ -204,7 +204,7 @@ mod tests {
         }
     }
 
-    fn code(result: Result<Fact, ApiError>) -> ErrorCode {
+    fn code(result: Result<MetadataRecord, ApiError>) -> ErrorCode {
         result.err().map_or(ErrorCode::NONE, |(code, _)| code)
     }
 
@@ -212,7 +212,7 @@ mod tests {
     fn image(brokers: i32) -> MetadataImage {
         let mut image = MetadataImage::default();
         for id in 1..=brokers {
-            image.apply(&Fact::BrokerStarted { broker: BrokerId(id), incarnation: 7 });
+            image.apply(&MetadataRecord::BrokerStarted { broker: BrokerId(id), incarnation: 7 });
         }
         image
     }
@@ -252,7 +252,8 @@ mod tests {
         let mut image = image(3);
         image.apply(&create(&image, wanted("t", 1, 2), TopicId([1; 16])).unwrap());
         let topic = image.topic("t").unwrap();
-        let Ok(Fact::PartitionsAdded { replicas, .. }) = grow(&image, topic, 4, None) else {
+        let Ok(MetadataRecord::PartitionsAdded { replicas, .. }) = grow(&image, topic, 4, None)
+        else {
             panic!("refused")
         };
         assert!(replicas.len() == 3 && replicas.iter().all(|r| r.len() == 2), "{replicas:?}");
@@ -265,7 +266,7 @@ mod tests {
     #[test]
     fn new_topic_needs_an_active_replica() {
         let mut image = image(2);
-        image.apply(&Fact::BrokerFenced { broker: BrokerId(1), incarnation: 7 });
+        image.apply(&MetadataRecord::BrokerFenced { broker: BrokerId(1), incarnation: 7 });
         let given = |brokers: &[i32]| NewTopic {
             assignments: vec![(0, brokers.to_vec())],
             ..wanted("t", -1, -1)

@@ -1,11 +1,11 @@
 //! The inputs of the controller's decisions: the metadata, including decisions in flight, and its
 //! configs.
 
-use crate::cluster::facts::Fact;
 use crate::cluster::features::FeatureLevel;
 use crate::cluster::image::{MetadataImage, Topic};
 use crate::cluster::partition::{PartitionChange, PartitionState};
 use crate::cluster::partition_change::{self, ChangeTerms, Election, Lost, Target};
+use crate::cluster::records::MetadataRecord;
 use crate::config::min_isr::MinIsr;
 use crate::config::{BrokerConfig, TopicConfig};
 use crate::ids::{BrokerId, LeaderEpoch, LogId, TopicId};
@@ -44,7 +44,7 @@ impl<'a> ControllerView<'a> {
         target: Target,
         election: Option<Election>,
         movement: Movement<'_>,
-    ) -> Option<Fact> {
+    ) -> Option<MetadataRecord> {
         let (min_isr, unclean) = self.rules_of(topic);
         let online = if unclean { Election::Unclean } else { Election::Online };
         let acceptable = |broker: BrokerId| {
@@ -59,7 +59,7 @@ impl<'a> ControllerView<'a> {
             compares_logs: self.image.level() >= FeatureLevel::COMPARED_LOGS,
         };
         let change = partition_change::change(state, target, &terms)?;
-        Some(Fact::PartitionChanged { topic: topic.id, partition, change })
+        Some(MetadataRecord::PartitionChanged { topic: topic.id, partition, change })
     }
 
     /// Returns `min.insync.replicas` and `unclean.leader.election.enable` of a topic.
@@ -85,13 +85,13 @@ impl<'a> ControllerView<'a> {
 
     /// Removes a broker from every ISR, and elects other leaders for its partitions where possible.
     /// If the broker has lost records, it is no longer eligible to lead either.
-    pub fn leave(&self, broker: BrokerId, lost: Option<Lost>) -> Vec<Fact> {
+    pub fn leave(&self, broker: BrokerId, lost: Option<Lost>) -> Vec<MetadataRecord> {
         self.leave_together(&[broker], lost)
     }
 
     /// Does the same for several brokers at once. If all in-sync replicas of a partition leave, all
     /// of them stay eligible to lead, not only the last one.
-    pub fn leave_together(&self, brokers: &[BrokerId], lost: Option<Lost>) -> Vec<Fact> {
+    pub fn leave_together(&self, brokers: &[BrokerId], lost: Option<Lost>) -> Vec<MetadataRecord> {
         let movement = Movement { leaves: brokers, joins: None, lost };
         let touched = |state: &PartitionState| {
             let one = |broker: &BrokerId| {
@@ -122,7 +122,7 @@ impl<'a> ControllerView<'a> {
     }
 
     /// Takes a follower out of the ISR, if the other replicas are enough to commit.
-    pub fn without_follower(&self, broker: BrokerId, log: LogId) -> Option<Fact> {
+    pub fn without_follower(&self, broker: BrokerId, log: LogId) -> Option<MetadataRecord> {
         let topic = self.image.topic_by_id(log.topic)?;
         let state = self.image.partition(log).filter(|state| state.has_in_sync_follower(broker))?;
 
@@ -135,7 +135,12 @@ impl<'a> ControllerView<'a> {
 
     /// Replaces a damaged replica: the other replicas continue without it, in a new leader epoch.
     /// Returns `None` if no other replica is in sync, or eligible to take over from a leader.
-    pub fn replace(&self, broker: BrokerId, log: LogId, epoch: LeaderEpoch) -> Option<Fact> {
+    pub fn replace(
+        &self,
+        broker: BrokerId,
+        log: LogId,
+        epoch: LeaderEpoch,
+    ) -> Option<MetadataRecord> {
         let topic = self.image.topic_by_id(log.topic)?;
         let state = topic.partitions.get(usize::try_from(log.partition).ok()?)?;
         if state.leader_epoch != epoch || !state.replicas.contains(&broker) {
@@ -154,17 +159,17 @@ impl<'a> ControllerView<'a> {
         let movement = Movement { leaves: &[broker], joins: None, lost: Some(Lost::Some(broker)) };
         let target = Target::of(state).without(broker);
         let mut change = match self.change((topic, log.partition, state), target, None, movement) {
-            Some(Fact::PartitionChanged { change, .. }) => change,
+            Some(MetadataRecord::PartitionChanged { change, .. }) => change,
             _ => PartitionChange::default(),
         };
 
         // A leader that stays must forget how far the damaged log went.
         change.leader.get_or_insert(state.leader);
-        Some(Fact::PartitionChanged { topic: topic.id, partition: log.partition, change })
+        Some(MetadataRecord::PartitionChanged { topic: topic.id, partition: log.partition, change })
     }
 
     /// Elects a broker that is unfenced now for partitions that have no leader, where it may lead.
-    pub fn join(&self, broker: BrokerId) -> Vec<Fact> {
+    pub fn join(&self, broker: BrokerId) -> Vec<MetadataRecord> {
         let movement = Movement { joins: Some(broker), ..Movement::default() };
         let leaderless = self.image.partitions().filter(|(.., state)| state.leader.is_none());
         leaderless

@@ -46,7 +46,7 @@ pub enum Unalterable {
 
 /// The largest number of unknown configs in one layer of a broker's dynamic configs. They are kept
 /// because a Kafka broker keeps them for its plugins.
-const MOST_UNKNOWN: usize = 100;
+const MAX_UNKNOWN: usize = 100;
 /// The longest name or value of an unknown config, in bytes.
 const LONGEST_UNKNOWN: usize = 4096;
 /// The longest value of a keystore or a truststore, which may be PEM text, in bytes.
@@ -142,9 +142,9 @@ fn set_unknown(
     }
 
     let longest = if split_store_config(name).is_some() { LONGEST_STORE } else { LONGEST_UNKNOWN };
-    if unknown >= MOST_UNKNOWN || name.len() > LONGEST_UNKNOWN || value.len() > longest {
+    if unknown >= MAX_UNKNOWN || name.len() > LONGEST_UNKNOWN || value.len() > longest {
         return Err(format!(
-            "{} cannot be stored; at most {MOST_UNKNOWN} unknown configs are, and this one with \
+            "{} cannot be stored; at most {MAX_UNKNOWN} unknown configs are, and this one with \
              at most {longest} bytes",
             quoted(name)
         ));
@@ -170,7 +170,7 @@ fn subtracted(current: &str, value: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{AlterOp, MOST_UNKNOWN, Unalterable, alter_broker, alter_topic};
+    use super::{AlterOp, MAX_UNKNOWN, Unalterable, alter_broker, alter_topic};
     use crate::config::{BrokerConfig, TopicConfig, TopicOverrides};
 
     fn altered(name: &str, ops: &[(AlterOp, Option<&str>)]) -> Result<Option<String>, Unalterable> {
@@ -261,7 +261,7 @@ mod tests {
     fn unknown_broker_configs_are_kept_up_to_a_limit() {
         let broker = BrokerConfig::default();
         let mut dynamic = TopicOverrides::new();
-        for i in 0..MOST_UNKNOWN {
+        for i in 0..MAX_UNKNOWN {
             alter_broker(&broker, &mut dynamic, &format!("my.{i}"), AlterOp::Set, Some("1"))
                 .unwrap();
         }

@@ -111,7 +111,7 @@ impl ConsumerConfig {
         ShareRules {
             lock_ms: number("share.record.lock.duration.ms"),
             delivery_limit: number("share.delivery.count.limit").try_into().unwrap_or(i16::MAX),
-            most_locks: number("share.partition.max.record.locks").min(MOST_LOCKS).into(),
+            most_locks: number("share.partition.max.record.locks").min(MAX_LOCKS).into(),
             reset: OffsetReset::parse(self.text(own, "share.auto.offset.reset"))
                 .unwrap_or(OffsetReset::Latest),
             reads_committed: self.text(own, "share.isolation.level") == "read_committed",
@@ -135,7 +135,7 @@ impl ConsumerConfig {
 
 /// With so many unfinished records, the state of a share group in a partition still fits into one
 /// record.
-const MOST_LOCKS: i32 = 10_000;
+const MAX_LOCKS: i32 = 10_000;
 
 /// How leaders deliver records to a share group.
 #[derive(Clone, Copy, Debug)]

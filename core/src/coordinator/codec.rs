@@ -1,4 +1,4 @@
-//! The primitive types in the facts of coordinators: big-endian integers, and strings and bytes
+//! The primitive types in the records of coordinators: big-endian integers, and strings and bytes
 //! with classic or compact lengths.
 
 use bytes::Bytes;
@@ -42,7 +42,11 @@ impl Writer {
 
     /// Writes a string. The caller must have checked its length.
     pub(crate) fn string(&mut self, value: &str) {
-        assert!(value.len() <= STRING_MAX, "a fact cannot hold a string of {} bytes", value.len());
+        assert!(
+            value.len() <= STRING_MAX,
+            "a record cannot hold a string of {} bytes",
+            value.len()
+        );
         self.0.extend_from_slice(&(value.len() as i16).to_be_bytes());
         self.0.extend_from_slice(value.as_bytes());
     }
@@ -55,7 +59,7 @@ impl Writer {
     }
 
     pub(crate) fn bytes(&mut self, value: &Bytes) {
-        assert!(i32::try_from(value.len()).is_ok(), "a fact cannot hold {} bytes", value.len());
+        assert!(i32::try_from(value.len()).is_ok(), "a record cannot hold {} bytes", value.len());
         self.i32(value.len() as i32);
         self.0.extend_from_slice(value);
     }

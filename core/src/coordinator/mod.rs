@@ -1,5 +1,5 @@
-//! What all coordinators have in common: they decide facts and responses, and change their state
-//! only by applying facts.
+//! What all coordinators have in common: they decide records and responses, and change their state
+//! only by applying records.
 
 pub(crate) mod codec;
 pub(crate) mod shards;
@@ -17,14 +17,14 @@ pub use shards::{ShardLogs, Shards};
 
 /// A record of a coordinator's partition: a decision, by key. The last record of each key counts.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Fact {
+pub struct CoordinatorRecord {
     /// The key, in Kafka's format for that topic.
     pub key: Bytes,
     /// The value; `None` is a tombstone, which deletes the key.
     pub value: Option<Bytes>,
 }
 
-impl Fact {
+impl CoordinatorRecord {
     /// Returns the size of key and value in bytes.
     pub(crate) fn bytes(&self) -> usize {
         self.key.len() + self.value.as_ref().map_or(0, Bytes::len)
@@ -39,21 +39,21 @@ pub struct Answer {
     /// The response.
     pub response: Response,
     /// Coordinator partitions that the response depends on. It is sent after their current log
-    /// ends, including the facts of the same decision, are committed: a failover must not undo the
-    /// state that it reports. Empty if the response does not depend on such state.
+    /// ends, including the records of the same decision, are committed: a failover must not undo
+    /// the state that it reports. Empty if the response does not depend on such state.
     pub after: Vec<i32>,
 }
 
-/// The result of one input to a coordinator: facts to append and apply at once, in order, and
+/// The result of one input to a coordinator: records to append and apply at once, in order, and
 /// responses to send later.
 #[derive(Debug, Default)]
 pub struct Decision {
-    /// The facts, each with its coordinator partition.
-    pub facts: Vec<(i32, Fact)>,
+    /// The records, each with its coordinator partition.
+    pub records: Vec<(i32, CoordinatorRecord)>,
     /// The responses, in the order in which they were decided.
     pub replies: Vec<Answer>,
-    /// The producer id and epoch of the transaction that all facts belong to, if they do. They take
-    /// effect when it is committed.
+    /// The producer id and epoch of the transaction that all records belong to, if they do. They
+    /// take effect when it is committed.
     pub transaction: Option<(ProducerId, i16)>,
     /// Messages for the operator, to be logged.
     pub warnings: Vec<String>,
@@ -63,7 +63,7 @@ pub struct Decision {
     pub missing_topics: Option<(String, Vec<CreatableTopic>)>,
 }
 
-/// Why a fact cannot be read.
+/// Why a record cannot be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unreadable {
     /// Its type or version is unknown to this broker: it was written by a newer broker, or for a
@@ -73,16 +73,21 @@ pub enum Unreadable {
     Malformed,
 }
 
-/// State that results from applying the facts of one coordinator partition in order.
+/// State that results from applying the records of one coordinator partition in order.
 ///
-/// New facts and facts replayed after a failover go through the same `apply`, so both lead to the
-/// same state (Kafka's `CoordinatorPlayback`).
+/// New records and records replayed after a failover go through the same `apply`, so both lead to
+/// the same state (Kafka's `CoordinatorPlayback`).
 pub trait Replicated {
-    /// Applies a fact. A fact that was written in the transaction of a producer takes effect when
-    /// that is committed. A fact that cannot be read changes nothing.
-    fn apply(&mut self, fact: &Fact, transaction: Option<ProducerId>) -> Result<(), Unreadable>;
+    /// Applies a record. A record that was written in the transaction of a producer takes effect
+    /// when that is committed. A record that cannot be read changes nothing.
+    fn apply(
+        &mut self,
+        record: &CoordinatorRecord,
+        transaction: Option<ProducerId>,
+    ) -> Result<(), Unreadable>;
 
-    /// Ends the transaction of a producer in this partition: its facts take effect, or are dropped.
+    /// Ends the transaction of a producer in this partition: its records take effect, or are
+    /// dropped.
     fn end_transaction(&mut self, producer: ProducerId, is_committed: bool);
 }
 
@@ -116,12 +121,12 @@ pub trait GroupTopics: TopicView {
 /// A coordinator that stores its state in the partitions of a topic, one shard in each (Kafka's
 /// `CoordinatorRuntime`).
 ///
-/// The broker appends the facts of each [`Decision`], and applies them at once and in order with
+/// The broker appends the records of each [`Decision`], and applies them at once and in order with
 /// [`ShardLogs::apply`]. It sends each answer when the answer's partitions are committed up to
 /// their log ends. If an append fails, the broker replaces the waiting answers by errors, resigns
 /// from the shard, and loads it again.
 pub trait Coordinator {
-    /// Returns the shards, to load them and to apply facts.
+    /// Returns the shards, to load them and to apply records.
     fn shard_logs(&mut self) -> &mut dyn ShardLogs;
 
     /// Finishes loading a shard, which then serves requests. `topics` must not be older than this
@@ -132,3 +137,7 @@ pub trait Coordinator {
     /// clients are told to find the new coordinator. Does nothing if the shard was not led here.
     fn resign(&mut self, shard: i32) -> Vec<Answer>;
 }
+
+/// The former name of [`CoordinatorRecord`].
+#[deprecated(note = "renamed to `CoordinatorRecord`")]
+pub type Fact = CoordinatorRecord;

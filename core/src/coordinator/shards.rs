@@ -1,7 +1,7 @@
 //! The shards of a coordinator. Each is one partition of the topic that stores its state, with what
 //! the broker has loaded from there.
 
-use super::{Decision, Fact, Replicated};
+use super::{CoordinatorRecord, Decision, Replicated};
 use crate::ids::ProducerId;
 use crate::wire::ErrorCode;
 
@@ -21,10 +21,10 @@ pub(crate) enum Standing {
 struct Shard<S> {
     standing: Standing,
     state: S,
-    /// The number of facts that were skipped because they could not be read.
+    /// The number of records that were skipped because they could not be read.
     skipped: u64,
-    /// The number of facts that are decided and not applied yet. The broker applies them before the
-    /// next input.
+    /// The number of records that are decided and not applied yet. The broker applies them before
+    /// the next input.
     unapplied: usize,
 }
 
@@ -33,8 +33,8 @@ impl<S: Replicated + Default> Shard<S> {
         Shard { standing, state: S::default(), skipped: 0, unapplied: 0 }
     }
 
-    fn apply(&mut self, fact: &Fact, transaction: Option<ProducerId>) {
-        if self.state.apply(fact, transaction).is_err() {
+    fn apply(&mut self, record: &CoordinatorRecord, transaction: Option<ProducerId>) {
+        if self.state.apply(record, transaction).is_err() {
             self.skipped += 1;
         }
     }
@@ -98,21 +98,21 @@ impl<S: Replicated + Default> Shards<S> {
         &self.0[shard as usize].state
     }
 
-    /// Returns the state of a shard for changes that are not stored. Facts change it through
+    /// Returns the state of a shard for changes that are not stored. Records change it through
     /// [`ShardLogs::apply`].
     pub(crate) fn state_mut(&mut self, shard: i32) -> &mut S {
         &mut self.0[shard as usize].state
     }
 
-    /// Checks that the facts of the last decision are applied, before the next input is handled.
+    /// Checks that the records of the last decision are applied, before the next input is handled.
     pub(crate) fn check_applied(&self, shard: i32) {
         let unapplied = self.0[shard as usize].unapplied;
-        assert_eq!(unapplied, 0, "facts of shard {shard} are applied before the next input");
+        assert_eq!(unapplied, 0, "records of shard {shard} are applied before the next input");
     }
 
-    /// Counts the facts of a decision. They must be applied before the next input.
+    /// Counts the records of a decision. They must be applied before the next input.
     pub(crate) fn decided(&mut self, out: Decision) -> Decision {
-        for (shard, _) in &out.facts {
+        for (shard, _) in &out.records {
             self.0[*shard as usize].unapplied += 1;
         }
         out
@@ -132,7 +132,7 @@ impl<S: Replicated + Default> Shards<S> {
 }
 
 /// The steps that are the same for the shards of every coordinator: the broker loads them from its
-/// logs, and applies the facts that it appends there.
+/// logs, and applies the records that it appends there.
 pub trait ShardLogs {
     /// Checks that this broker is the coordinator of a shard, and has loaded it.
     fn check_shard(&self, shard: i32) -> Result<(), ErrorCode>;
@@ -146,16 +146,16 @@ pub trait ShardLogs {
 
     /// Replays the next record of a shard that is loading, in log order. `transaction` is the
     /// producer whose transaction the record belongs to.
-    fn replay(&mut self, shard: i32, fact: &Fact, transaction: Option<ProducerId>);
+    fn replay(&mut self, shard: i32, record: &CoordinatorRecord, transaction: Option<ProducerId>);
 
-    /// Applies the next fact of the last decision.
-    fn apply(&mut self, shard: i32, fact: &Fact, transaction: Option<ProducerId>);
+    /// Applies the next record of the last decision.
+    fn apply(&mut self, shard: i32, record: &CoordinatorRecord, transaction: Option<ProducerId>);
 
     /// Applies the marker that ends a producer's transaction in a shard, both when it is replayed
     /// and when it is appended.
     fn end_transaction(&mut self, shard: i32, producer: ProducerId, is_committed: bool);
 
-    /// Returns how many facts of a shard were skipped because they could not be read. They were
+    /// Returns how many records of a shard were skipped because they could not be read. They were
     /// written by a newer broker or for a feature that this one does not have, or are damaged.
     fn skipped(&self, shard: i32) -> u64;
 }
@@ -178,16 +178,16 @@ impl<S: Replicated + Default> ShardLogs for Shards<S> {
         self.0[shard as usize] = Shard::new(Standing::Loading);
     }
 
-    fn replay(&mut self, shard: i32, fact: &Fact, transaction: Option<ProducerId>) {
+    fn replay(&mut self, shard: i32, record: &CoordinatorRecord, transaction: Option<ProducerId>) {
         assert!(self.is_loading(shard), "shard {shard} is not loading");
-        self.0[shard as usize].apply(fact, transaction);
+        self.0[shard as usize].apply(record, transaction);
     }
 
-    fn apply(&mut self, shard: i32, fact: &Fact, transaction: Option<ProducerId>) {
+    fn apply(&mut self, shard: i32, record: &CoordinatorRecord, transaction: Option<ProducerId>) {
         let own = &mut self.0[shard as usize];
-        assert!(own.unapplied > 0, "shard {shard} has decided no such fact");
+        assert!(own.unapplied > 0, "shard {shard} has decided no such record");
         own.unapplied -= 1;
-        own.apply(fact, transaction);
+        own.apply(record, transaction);
     }
 
     fn end_transaction(&mut self, shard: i32, producer: ProducerId, is_committed: bool) {

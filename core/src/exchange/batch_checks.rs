@@ -3,12 +3,12 @@
 
 use std::vec::IntoIter;
 
-use crate::broker::door::{Produce, ProduceTopic};
+use crate::broker::interface::{Produce, ProduceTopic};
 use crate::record::check::{self, Rules, Terms, TopicRules};
 use crate::record::compress::Demand;
 use crate::time::Timestamp;
-use crate::wire::dialect::Dialect;
 use crate::wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
+use crate::wire::version_flags::VersionFlags;
 
 /// A produce request of which some batches have been checked.
 #[derive(Debug)]
@@ -22,7 +22,11 @@ pub(super) struct Unchecked {
 }
 
 impl Unchecked {
-    pub(super) fn new(produce: ProduceRequest, frame_bytes: usize, dialect: &Dialect) -> Unchecked {
+    pub(super) fn new(
+        produce: ProduceRequest,
+        frame_bytes: usize,
+        version_flags: &VersionFlags,
+    ) -> Unchecked {
         let checked = Produce {
             transactional_id: produce.transactional_id,
             acks: produce.acks,
@@ -31,8 +35,8 @@ impl Unchecked {
             topics: Vec::with_capacity(produce.topic_data.len()),
         };
         let topics = produce.topic_data.into_iter();
-        let zstd_allowed = dialect.produce_zstd;
-        let by_id = dialect.produce_topic_ids;
+        let zstd_allowed = version_flags.produce_zstd;
+        let by_id = version_flags.produce_topic_ids;
         Unchecked { topics, partitions: Vec::new().into_iter(), checked, zstd_allowed, by_id }
     }
 

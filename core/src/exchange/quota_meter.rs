@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::broker::door::Request;
+use crate::broker::interface::Request;
 use crate::caller::Client;
 use crate::security::quotas::{QuotaType, Quotas};
 use crate::security::throttles::Throttles;

@@ -3,13 +3,13 @@
 
 use bytes::Bytes;
 
-use crate::broker::door::Request;
+use crate::broker::interface::Request;
 use crate::exchange::batch_checks::Unchecked;
 use crate::exchange::replies::Ask;
 use crate::record::check::Rules;
 use crate::record::compress::Demand;
 use crate::time::Timestamp;
-use crate::wire::dialect::Dialect;
+use crate::wire::version_flags::VersionFlags;
 use crate::wire::{self, ApiKey, Response, Unreadable, api_versions};
 
 /// If batches may together decompress to more bytes than this, they are not checked in one go. The
@@ -26,7 +26,7 @@ pub enum Entry {
         /// `client.id`, empty if the client sent none.
         client_id: String,
         /// The differences of this version of the request from the newest.
-        dialect: Dialect,
+        version_flags: VersionFlags,
         /// The request.
         request: Request,
     },
@@ -46,7 +46,7 @@ pub enum Entry {
 pub struct Decoded {
     ask: Ask,
     client_id: String,
-    dialect: Dialect,
+    version_flags: VersionFlags,
     asked: RequestKind,
 }
 
@@ -80,11 +80,11 @@ pub fn decode(frame: &Bytes, bytes: usize) -> Result<Decoded, Unreadable> {
         Ok(decoded) => decoded,
         Err(Unreadable::ApiVersions { correlation_id, .. }) => {
             let ask = Ask { version: 0, correlation: correlation_id, bytes, ..Ask::default() };
-            let dialect = Dialect::of(ApiKey::ApiVersions, 0);
+            let version_flags = VersionFlags::of(ApiKey::ApiVersions, 0);
             return Ok(Decoded {
                 ask,
                 client_id: String::new(),
-                dialect,
+                version_flags,
                 asked: RequestKind::Unsupported,
             });
         }
@@ -98,14 +98,14 @@ pub fn decode(frame: &Bytes, bytes: usize) -> Result<Decoded, Unreadable> {
         silent: matches!(&request, wire::Request::Produce(produce) if produce.acks == 0),
         arrived: None,
     };
-    let dialect = Dialect::of(header.api_key, header.version);
+    let version_flags = VersionFlags::of(header.api_key, header.version);
     let asked = match request {
         wire::Request::Produce(produce) => {
-            RequestKind::Produce(Unchecked::new(produce, frame.len(), &dialect))
+            RequestKind::Produce(Unchecked::new(produce, frame.len(), &version_flags))
         }
         other => RequestKind::Api(other),
     };
-    Ok(Decoded { ask, client_id: header.client_id.unwrap_or_default(), dialect, asked })
+    Ok(Decoded { ask, client_id: header.client_id.unwrap_or_default(), version_flags, asked })
 }
 
 impl Decoded {
@@ -138,7 +138,7 @@ impl Decoded {
     /// # Panics
     /// Panics if a batch has not been checked.
     pub fn finish(self, rules: &Rules) -> Entry {
-        let Decoded { ask, client_id, dialect, asked } = self;
+        let Decoded { ask, client_id, version_flags, asked } = self;
         let request = match asked {
             RequestKind::Unsupported => {
                 let response = Response::ApiVersions(api_versions::unsupported());
@@ -157,7 +157,7 @@ impl Decoded {
             RequestKind::Api(other) => Request::Api(other),
             RequestKind::Produce(unchecked) => Request::Produce(unchecked.finish()),
         };
-        Entry::Ask { ask, client_id, dialect, request }
+        Entry::Ask { ask, client_id, version_flags, request }
     }
 }
 

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use self::mechanisms::{Challenge, Login, Mechanism, Progress, Realm, Secrets, Verifier};
-use crate::broker::door::Request;
+use crate::broker::interface::Request;
 use crate::exchange::replies::Ask;
 use crate::exchange::request_decoding::{self, Entry};
 use crate::quoted::quoted;
@@ -27,7 +27,7 @@ use crate::wire::{self, ApiKey, ErrorCode, Response};
 pub const FRAME_BYTES: usize = 64 << 10;
 /// The most ApiVersions requests before the handshake. A client needs a second one if its version
 /// is too new.
-const MOST_VERSION_REQUESTS: u8 = 4;
+const MAX_VERSION_REQUESTS: u8 = 4;
 
 /// What a session needs of its broker.
 pub struct Context<'a> {
@@ -125,7 +125,7 @@ impl Session {
         use wire::Request::{SaslAuthenticate, SaslHandshake};
         match (state, request_decoding::read(frame, 0, context.rules, context.now.wall)) {
             (
-                State::Anonymous { version_requests: seen @ ..MOST_VERSION_REQUESTS },
+                State::Anonymous { version_requests: seen @ ..MAX_VERSION_REQUESTS },
                 Ok(Entry::Answer { ask, response, .. }),
             ) => {
                 self.state = State::Anonymous { version_requests: seen + 1 };

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::facts::Id;
+use super::records::Id;
 use super::state::Group;
 use crate::wire::ErrorCode;
 use crate::wire::messages::join_group::{JoinGroupResponse, JoinGroupResponseMember};

@@ -34,8 +34,8 @@ pub struct GroupConfig {
     /// `max.message.bytes` of `__consumer_offsets`. A group is stored as one record there. Members
     /// and assignments that would make it too large are refused.
     pub max_message_bytes: usize,
-    /// The most bytes of all facts of one OffsetCommit. Each fact repeats the group id, so a short
-    /// request could need a lot of space (Kafka: what fits into one batch).
+    /// The most bytes of all records of one OffsetCommit. Each record repeats the group id, so a
+    /// short request could need a lot of space (Kafka: what fits into one batch).
     pub max_commit_bytes: usize,
     /// The most member ids of one group that are given out and not used yet. Beyond that, joins
     /// fail with a retriable error.
@@ -50,8 +50,8 @@ pub struct GroupConfig {
 }
 
 impl GroupConfig {
-    /// Returns the most bytes of a fact's key and value.
-    pub(crate) fn max_fact_bytes(&self) -> usize {
+    /// Returns the most bytes of a record's key and value.
+    pub(crate) fn max_record_bytes(&self) -> usize {
         self.max_message_bytes.saturating_sub(BATCH_BYTES)
     }
 }

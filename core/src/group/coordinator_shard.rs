@@ -5,12 +5,12 @@ use std::ops::Bound::{Excluded, Unbounded};
 use std::time::Duration;
 
 use super::consumer::records::Record;
-use super::facts::{self, Id, Key};
 use super::offsets::{Offsets, read_committed};
+use super::records::{self, Id, Key};
 use super::state::{Group, State};
 use super::timers::{Alarm, Alarms};
 use super::turn::Turn;
-use crate::coordinator::{Fact, Replicated, Unreadable};
+use crate::coordinator::{CoordinatorRecord, Replicated, Unreadable};
 use crate::ids::ProducerId;
 use crate::time::Instant;
 
@@ -51,14 +51,18 @@ impl Shard {
 }
 
 impl Replicated for Shard {
-    fn apply(&mut self, fact: &Fact, transaction: Option<ProducerId>) -> Result<(), Unreadable> {
-        if let Some((group, record)) = Record::read(fact)? {
-            entry(&mut self.groups, &group).consumer.apply(record);
+    fn apply(
+        &mut self,
+        record: &CoordinatorRecord,
+        transaction: Option<ProducerId>,
+    ) -> Result<(), Unreadable> {
+        if let Some((group, change)) = Record::read(record)? {
+            entry(&mut self.groups, &group).consumer.apply(change);
             self.tidy(&group);
             return Ok(());
         }
-        match facts::read_key(&fact.key)? {
-            Key::Offset { group, topic, partition } => match &fact.value {
+        match records::read_key(&record.key)? {
+            Key::Offset { group, topic, partition } => match &record.value {
                 Some(value) => {
                     let committed = read_committed(value)?;
                     let id = &entry(&mut self.groups, &group).id;
@@ -79,9 +83,9 @@ impl Replicated for Shard {
                     self.tidy(&group);
                 }
             },
-            Key::Group { group } => match &fact.value {
+            Key::Group { group } => match &record.value {
                 Some(value) => {
-                    let stored = facts::read_group(value)?;
+                    let stored = records::read_group(value)?;
                     entry(&mut self.groups, &group).stored = Some(stored);
                 }
                 None => self.forget_group(&group),

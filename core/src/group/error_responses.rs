@@ -61,7 +61,7 @@ fn refused_offsets(
     m::txn_offset_commit::TxnOffsetCommitResponse { topics: topics.collect(), ..Default::default() }
 }
 
-/// Replaces an answer whose facts could not be appended or were not committed in time. Returns an
+/// Replaces an answer whose records could not be appended or were not committed in time. Returns an
 /// answer of the same type, with an error that makes the client find the coordinator and retry
 /// (Kafka maps a failed append in the same way). Returns `None` if the answer is not from the group
 /// coordinator.

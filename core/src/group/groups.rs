@@ -6,9 +6,9 @@ use std::sync::Arc;
 use super::answers::{join_refused, sync_refused};
 use super::config::GroupConfig;
 use super::coordinator_shard::{Shard, look_for_expired, on_alarm};
-use super::facts::Id;
 use super::member_ids::MemberIds;
 use super::offsets;
+use super::records::Id;
 use super::state::Group;
 use super::timers::Alarm;
 use super::turn::{Parks, Turn};
@@ -75,10 +75,16 @@ impl Groups {
         self.config.clock_is_trusted = is_trusted;
     }
 
-    /// Sets `max.message.bytes` of `__consumer_offsets`, which limits the size of a fact and can be
-    /// altered at any time.
-    pub fn limit_facts(&mut self, max_message_bytes: usize) {
+    /// Sets `max.message.bytes` of `__consumer_offsets`, which limits the size of a record and can
+    /// be altered at any time.
+    pub fn limit_records(&mut self, max_message_bytes: usize) {
         self.config.max_message_bytes = max_message_bytes;
+    }
+
+    /// The former name of [`Self::limit_records`].
+    #[deprecated(note = "renamed to `limit_records`")]
+    pub fn limit_facts(&mut self, max_message_bytes: usize) {
+        self.limit_records(max_message_bytes)
     }
 
     /// Sets the configs of single groups.
@@ -116,10 +122,10 @@ impl Groups {
                 | Alarm::Session { group, .. }
                 | Alarm::Revocation { group, .. } => Some(group.clone()),
             };
-            let before = out.facts.len();
+            let before = out.records.len();
             let (groups, cursor, mut turn) = self.split(shard, now, out);
             on_alarm(groups, cursor, alarm, &mut turn);
-            if let Some(group) = group.filter(|_| out.facts.len() == before) {
+            if let Some(group) = group.filter(|_| out.records.len() == before) {
                 self.shards.state_mut(shard).tidy(&group);
             }
         }

@@ -3,15 +3,15 @@
 use bytes::Bytes;
 
 use super::answers::{join_refused, joined};
-use super::facts::Id;
 use super::members::{Member, member_bytes};
+use super::records::Id;
 use super::state::{Group, State};
 use super::timers::Alarm;
 use super::turn::Turn;
 use crate::caller::{Caller, Client};
 use crate::wire::ErrorCode;
-use crate::wire::dialect::Dialect;
 use crate::wire::messages::join_group::JoinGroupRequest;
+use crate::wire::version_flags::VersionFlags;
 
 /// The longest client id and client host that are stored for a member.
 const CLIENT_MAX: usize = 255;
@@ -19,7 +19,7 @@ const CLIENT_MAX: usize = 255;
 /// A JoinGroup request with its context.
 pub(crate) struct Join {
     pub to: Caller,
-    pub dialect: Dialect,
+    pub version_flags: VersionFlags,
     pub client_id: String,
     pub client_host: String,
     pub session_timeout_ms: i32,
@@ -36,7 +36,7 @@ impl Join {
     pub(crate) fn new(
         to: Caller,
         from: &Client,
-        dialect: Dialect,
+        version_flags: VersionFlags,
         request: JoinGroupRequest,
     ) -> Join {
         let own = |bytes: &Bytes| Bytes::copy_from_slice(bytes);
@@ -45,7 +45,7 @@ impl Join {
         let rebalance = request.rebalance_timeout_ms;
         Join {
             to,
-            dialect,
+            version_flags,
             client_id: start_of(&from.client_id),
             client_host: start_of(&from.host),
             session_timeout_ms: session,
@@ -128,12 +128,12 @@ impl Group {
         let before = known.map_or(0, |(id, m)| member_bytes(id, m));
         // 64 bytes cover the rest of a member id after its prefix, and the group's own fields.
         let own = self.id.len() + member_bytes(&join.client_id, &join.member()) + 64;
-        let all = self.roster.fact_bytes() - before + own;
-        if all <= turn.config.max_fact_bytes() {
+        let all = self.roster.record_bytes() - before + own;
+        if all <= turn.config.max_record_bytes() {
             return Ok(());
         }
         turn.warn_too_large(&self.id, "its record with the metadata of one more member", all);
-        let is_alone = own > turn.config.max_fact_bytes();
+        let is_alone = own > turn.config.max_record_bytes();
         Err(if is_alone { ErrorCode::MESSAGE_TOO_LARGE } else { ErrorCode::GROUP_MAX_SIZE_REACHED })
     }
 
@@ -150,7 +150,7 @@ impl Group {
     /// the group with unused members.
     fn join_dynamic(&mut self, turn: &mut Turn<'_>, join: Join) {
         let id = Id::from(turn.ids.next(&join.client_id, turn.now.mono));
-        if !join.dialect.join_needs_member_id {
+        if !join.version_flags.join_needs_member_id {
             self.add_member(turn, join, id);
         } else if self.roster.pending.len() >= turn.config.max_pending_members {
             join.refuse(turn, "", ErrorCode::COORDINATOR_NOT_AVAILABLE);

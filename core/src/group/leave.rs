@@ -1,6 +1,6 @@
 //! Heartbeat and LeaveGroup.
 
-use super::facts::Id;
+use super::records::Id;
 use super::state::{Group, State};
 use super::timers::Alarm;
 use super::turn::Turn;

@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
-use super::facts::Id;
+use super::records::Id;
 use super::turn::Parked;
 use crate::wire::ErrorCode;
 
-/// The current state of a member. This is soft state; the stored part is in the group's last fact.
+/// The current state of a member. This is soft state; the stored part is in the group's last
+/// record.
 #[derive(Debug)]
 pub(crate) struct Member {
     /// `group.instance.id` of a static member (KIP-345).
@@ -169,14 +170,14 @@ impl Roster {
         self.members.values().map(|m| m.rebalance_timeout_ms).max().unwrap_or(0)
     }
 
-    /// Returns how many bytes the members need in the group's fact, without assignments. This is an
-    /// upper bound.
-    pub(crate) fn fact_bytes(&self) -> usize {
+    /// Returns how many bytes the members need in the group's record, without assignments. This is
+    /// an upper bound.
+    pub(crate) fn record_bytes(&self) -> usize {
         self.members.iter().map(|(id, m)| member_bytes(id, m)).sum()
     }
 }
 
-/// Returns how many bytes a member needs in the group's fact, with the largest of its metadata.
+/// Returns how many bytes a member needs in the group's record, with the largest of its metadata.
 pub(crate) fn member_bytes(id: &str, member: &Member) -> usize {
     let names = id.len() + member.instance.as_ref().map_or(0, |i| i.len());
     let client = member.client_id.len() + member.client_host.len();

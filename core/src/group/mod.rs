@@ -2,8 +2,8 @@
 //! without I/O. The files here have the classic protocol and what both share; `consumer/` has the
 //! protocol of KIP-848, which `streams/` and the members of share groups build on.
 //!
-//! A request handler decides facts for `__consumer_offsets`, and answers that wait until these
-//! facts are committed. Hard state changes only when a fact is applied: this is the stored
+//! A request handler decides records for `__consumer_offsets`, and answers that wait until these
+//! records are committed. Hard state changes only when a record is applied: this is the stored
 //! generation of each group and its committed offsets. Soft state is lost when the coordinator
 //! changes: waiting requests, sessions, unused member ids and a rebalance in progress. It is
 //! rebuilt as in Kafka: after loading, every group is in its last stored state, and all its members
@@ -18,7 +18,6 @@ mod consumer;
 mod coordinator_shard;
 mod describe;
 mod error_responses;
-mod facts;
 mod groups;
 mod heartbeat_requests;
 mod join;
@@ -29,6 +28,7 @@ mod metrics;
 mod offset_rules;
 mod offsets;
 mod rebalance;
+mod records;
 mod requests;
 mod share_members;
 mod state;
@@ -44,10 +44,10 @@ mod view;
 mod tests;
 
 pub use config::GroupConfig;
-pub(crate) use consumer::heartbeat::MOST_ID_BYTES;
+pub(crate) use consumer::heartbeat::MAX_ID_BYTES;
 pub(crate) use error_responses::refusal;
 pub use error_responses::taken_back;
 pub use groups::{Groups, HISTORY};
 pub use metrics::{GroupCursor, GroupOffsets};
-pub(crate) use share_members::MOST_SHARE_ID_BYTES;
+pub(crate) use share_members::MAX_SHARE_ID_BYTES;
 pub use view::{GroupView, MemberView};

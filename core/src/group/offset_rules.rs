@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 
 use super::consumer::records::{Kind, Record};
-use super::facts::group_removed;
 use super::offsets::{self, InUse, Since};
+use super::records::group_removed;
 use super::state::{Group, State};
 use super::subscription;
 use super::turn::Turn;
@@ -123,12 +123,12 @@ impl Group {
     /// Deletes an empty group.
     pub(crate) fn delete(&self, turn: &mut Turn<'_>) {
         turn.record(if self.consumer.is_active() {
-            Record::Epoch(None).fact(&self.id)
+            Record::Epoch(None).record(&self.id)
         } else {
             group_removed(&self.id)
         });
         if self.consumer.kind != Kind::Consumer {
-            turn.record(Record::Kind(Kind::Consumer).fact(&self.id));
+            turn.record(Record::Kind(Kind::Consumer).record(&self.id));
         }
     }
 }

@@ -1,8 +1,8 @@
 //! Rebalances: how long the group waits for its members, and how the next generation begins.
 
 use super::answers::{join_refused, joined, sync_refused};
-use super::facts::{Id, group_stored};
 use super::members::Member;
+use super::records::{Id, group_stored};
 use super::state::{Group, Initial, State};
 use super::timers::Alarm;
 use super::turn::Turn;

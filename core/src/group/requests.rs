@@ -5,18 +5,18 @@ use super::consumer::records::Kind;
 use super::coordinator_shard::Shard;
 use super::describe;
 use super::error_responses::refusal;
-use super::facts::Id;
 use super::groups::Groups;
 use super::heartbeat_requests::group_of;
 use super::join::Join;
 use super::offsets;
+use super::records::Id;
 use super::state::Group;
 use crate::caller::{Caller, Client};
 use crate::coordinator::{Answer, Decision, GroupTopics};
 use crate::ids::ProducerId;
 use crate::time::Now;
-use crate::wire::dialect::Dialect;
 use crate::wire::messages as m;
+use crate::wire::version_flags::VersionFlags;
 use crate::wire::{ErrorCode, Request, Response};
 
 /// The context of a request.
@@ -25,7 +25,7 @@ struct Asker<'a> {
     now: Now,
     to: Caller,
     from: &'a Client,
-    dialect: Dialect,
+    version_flags: VersionFlags,
     topics: &'a dyn GroupTopics,
 }
 
@@ -41,12 +41,12 @@ impl Groups {
         now: Now,
         to: Caller,
         from: &Client,
-        dialect: Dialect,
+        version_flags: VersionFlags,
         request: Request,
         topics: &dyn GroupTopics,
     ) -> Decision {
         let mut out = Decision::default();
-        let asker = Asker { now, to, from, dialect, topics };
+        let asker = Asker { now, to, from, version_flags, topics };
         match request {
             Request::DescribeGroups(r) => self.describe(asker, r, &mut out),
             Request::ConsumerGroupDescribe(_)
@@ -147,7 +147,7 @@ impl Groups {
             return turn.answer(asker.to, join_refused(&request.member_id, error));
         }
         let group = groups.entry(id.clone()).or_insert_with(|| Group::new(id.clone()));
-        let join = Join::new(asker.to, asker.from, asker.dialect, request);
+        let join = Join::new(asker.to, asker.from, asker.version_flags, request);
         if group.consumer.is_active()
             && !(group.is_empty() && group.downgrade(&mut turn, asker.topics))
         {
@@ -158,7 +158,7 @@ impl Groups {
             );
         }
         group.join(&mut turn, join);
-        if out.facts.is_empty() {
+        if out.records.is_empty() {
             self.shards.state_mut(shard).tidy(&id);
         }
     }
@@ -176,7 +176,7 @@ impl Groups {
                 let answer = group.classic_sync(&mut turn, &r, asker.topics);
                 turn.answer(asker.to, answer.unwrap_or_else(sync_refused));
             }
-            Some(group) => group.sync(&mut turn, asker.to, asker.dialect, r),
+            Some(group) => group.sync(&mut turn, asker.to, asker.version_flags, r),
             None => turn.answer(asker.to, sync_refused(ErrorCode::UNKNOWN_MEMBER_ID)),
         }
     }
@@ -197,7 +197,7 @@ impl Groups {
             None => request.members.into_iter().map(unknown_leaver).collect(),
         };
         turn.answer(asker.to, m::leave_group::LeaveGroupResponse { members, ..Default::default() });
-        if out.facts.is_empty() {
+        if out.records.is_empty() {
             self.shards.state_mut(shard).tidy(&request.group_id);
         }
     }
@@ -249,7 +249,9 @@ impl Groups {
                 Err(ErrorCode::COORDINATOR_NOT_AVAILABLE)
             }
             None if request.generation_id_or_member_epoch < 0 => Ok(()),
-            None if asker.dialect.commit_tells_missing_group => Err(ErrorCode::GROUP_ID_NOT_FOUND),
+            None if asker.version_flags.commit_tells_missing_group => {
+                Err(ErrorCode::GROUP_ID_NOT_FOUND)
+            }
             None => Err(ErrorCode::ILLEGAL_GENERATION),
         });
         if let (Ok(()), Some(group)) = (verdict, group) {
@@ -299,9 +301,10 @@ impl Groups {
                     }
                     (topics, ErrorCode::NONE)
                 }
-                Err(error) => {
-                    (offsets::refused(asked, asker.dialect.fetch_offsets_tells_group_error), error)
-                }
+                Err(error) => (
+                    offsets::refused(asked, asker.version_flags.fetch_offsets_tells_group_error),
+                    error,
+                ),
             };
             m::offset_fetch::OffsetFetchResponseGroup {
                 group_id: of_group.group_id,
@@ -344,9 +347,10 @@ impl Groups {
                 }
             }
             Ok(Some(group)) => describe::describe(group),
-            Ok(None) => {
-                describe::describe_missing(group_id, asker.dialect.describe_tells_missing_group)
-            }
+            Ok(None) => describe::describe_missing(
+                group_id,
+                asker.version_flags.describe_tells_missing_group,
+            ),
             Err(error_code) => {
                 m::describe_groups::DescribedGroup { error_code, group_id, ..Default::default() }
             }

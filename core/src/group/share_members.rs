@@ -22,7 +22,7 @@ use crate::wire::messages::share_group_heartbeat::{
 };
 
 /// The most bytes of a share group's id, which is stored with each change of its state.
-pub(crate) const MOST_SHARE_ID_BYTES: usize = 1_000;
+pub(crate) const MAX_SHARE_ID_BYTES: usize = 1_000;
 
 /// Returns the heartbeat of a consumer that says the same, and reports no partitions.
 fn as_consumer(
@@ -36,11 +36,11 @@ fn as_consumer(
         subscribed_topic_names,
     } = request;
     if member_id.is_empty()
-        || group_id.len() > MOST_SHARE_ID_BYTES
+        || group_id.len() > MAX_SHARE_ID_BYTES
         || member_epoch == 0 && subscribed_topic_names.is_none()
     {
         let why = format!(
-            "GroupId may have {MOST_SHARE_ID_BYTES} bytes. MemberId is needed, and a subscription \
+            "GroupId may have {MAX_SHARE_ID_BYTES} bytes. MemberId is needed, and a subscription \
              to join."
         );
         return Err((ErrorCode::INVALID_REQUEST, why));
@@ -137,7 +137,7 @@ impl Groups {
             return self.check_empty_share_group(id).map(|()| out);
         }
         let (groups, mut turn) = self.turn(shard, now, &mut out);
-        if !(1..=MOST_SHARE_ID_BYTES).contains(&id.len()) {
+        if !(1..=MAX_SHARE_ID_BYTES).contains(&id.len()) {
             return Err(ErrorCode::INVALID_GROUP_ID);
         } else if groups.len() >= turn.config.max_groups_per_shard {
             return Err(ErrorCode::COORDINATOR_NOT_AVAILABLE);

@@ -6,8 +6,8 @@ use bytes::Bytes;
 
 use super::consumer::records::Kind;
 use super::consumer::state::ConsumerGroup;
-use super::facts::{Id, StoredGroup, StoredMember};
 use super::members::{Member, Roster};
+use super::records::{Id, StoredGroup, StoredMember};
 use super::timers::Alarm;
 use super::turn::Turn;
 use crate::quoted::quoted;
@@ -57,7 +57,7 @@ pub(crate) struct Initial {
 #[derive(Debug)]
 pub(crate) struct Group {
     pub id: Id,
-    /// The last fact about the group.
+    /// The last record about the group.
     pub stored: Option<StoredGroup>,
     pub state: State,
     pub initial: Option<Initial>,

@@ -2,8 +2,8 @@
 //! id, without a rebalance if possible.
 
 use super::answers::{join_refused, joined, members, sync_refused};
-use super::facts::{Id, StoredGroup, group_stored};
 use super::join::Join;
+use super::records::{Id, StoredGroup, group_stored};
 use super::state::{Group, State};
 use super::subscription;
 use super::timers::Alarm;
@@ -87,7 +87,7 @@ impl Group {
         }
         let assigned = |id: &str| self.assignment(if *id == **new { old } else { id });
         let kept = self.to_store(stored.since.unwrap_or(turn.now.wall), assigned);
-        (group_stored(&self.id, &kept).bytes() <= turn.config.max_fact_bytes()).then_some(kept)
+        (group_stored(&self.id, &kept).bytes() <= turn.config.max_record_bytes()).then_some(kept)
     }
 
     /// Returns the response to a static member that keeps its place. Before version 9, it must not
@@ -95,7 +95,7 @@ impl Group {
     /// for. From version 9 on it may lead, and the response tells it to skip the assignment.
     fn welcome_back(&self, join: &Join, new: &Id, old_leader: Option<Id>) -> JoinGroupResponse {
         let answer = JoinGroupResponse { members: Vec::new(), ..joined(self, new) };
-        if !join.dialect.join_skips_assignment {
+        if !join.version_flags.join_skips_assignment {
             let leader = old_leader.as_deref().unwrap_or("").to_owned();
             JoinGroupResponse { leader, ..answer }
         } else if self.roster.is_leader(new) {

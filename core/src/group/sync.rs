@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::answers::{sync_refused, synced};
-use super::facts::{Id, group_stored};
+use super::records::{Id, group_stored};
 use super::state::{Group, State};
 use super::turn::Turn;
 use crate::caller::Caller;
 use crate::wire::ErrorCode;
-use crate::wire::dialect::Dialect;
 use crate::wire::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment};
+use crate::wire::version_flags::VersionFlags;
 
 impl Group {
     /// Handles a SyncGroup request (`classicGroupSyncToClassicGroup`).
@@ -19,12 +19,12 @@ impl Group {
         &mut self,
         turn: &mut Turn<'_>,
         to: Caller,
-        dialect: Dialect,
+        version_flags: VersionFlags,
         request: SyncGroupRequest,
     ) {
         let id = Id::from(request.member_id.as_str());
         // From version 5 on, the request must name the protocol (KIP-559).
-        if dialect.sync_names_protocol
+        if version_flags.sync_names_protocol
             && (request.protocol_type.is_none() || request.protocol_name.is_none())
         {
             return turn.answer(to, sync_refused(ErrorCode::INCONSISTENT_GROUP_PROTOCOL));
@@ -86,23 +86,27 @@ impl Group {
         }
     }
 
-    /// Stores the leader's assignment as a fact, and answers all waiting members once it is
+    /// Stores the leader's assignment as a record, and answers all waiting members once it is
     /// committed. A member without an assignment gets an empty one, not an error.
     fn assign(&mut self, turn: &mut Turn<'_>, assignments: Vec<SyncGroupRequestAssignment>) {
         let shares: BTreeMap<String, Bytes> =
             assignments.into_iter().map(|a| (a.member_id, a.assignment)).collect();
         let share = |id: &str| shares.get(id).cloned().unwrap_or_default();
-        let fact = group_stored(&self.id, &self.to_store(turn.now.wall, share));
-        if fact.bytes() > turn.config.max_fact_bytes() {
-            turn.warn_too_large(&self.id, "its record with the leader's assignment", fact.bytes());
+        let record = group_stored(&self.id, &self.to_store(turn.now.wall, share));
+        if record.bytes() > turn.config.max_record_bytes() {
+            turn.warn_too_large(
+                &self.id,
+                "its record with the leader's assignment",
+                record.bytes(),
+            );
             self.note(
                 turn.now,
-                format!("the assignment needs {} bytes, more than a record", fact.bytes()),
+                format!("the assignment needs {} bytes, more than a record", record.bytes()),
             );
             self.refuse_syncs(turn, ErrorCode::UNKNOWN_SERVER_ERROR);
             return self.prepare_rebalance(turn, "the assignment is too large to be stored");
         }
-        turn.record(fact);
+        turn.record(record);
         self.state = State::Stable;
         self.rebalance_ends(turn, self.roster.members.len());
         let waiting = self.roster.members.iter().filter(|(_, m)| m.syncing.is_some());

@@ -1,6 +1,6 @@
 //! The timers of consumer groups.
 
-use super::facts::Id;
+use super::records::Id;
 
 /// A timer of a shard.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -4,16 +4,16 @@
 use std::collections::BTreeMap;
 
 use crate::caller::Caller;
-use crate::coordinator::{Answer, Decision, Fact};
+use crate::coordinator::{Answer, CoordinatorRecord, Decision};
 use crate::ids::ConnId;
 use crate::quoted::quoted;
 use crate::time::Now;
 use crate::wire::Response;
 
 use super::config::{BATCH_BYTES, GroupConfig};
-use super::facts::Id;
 use super::member_ids::MemberIds;
 use super::offsets::Offsets;
+use super::records::Id;
 use super::timers::{Alarm, Alarms};
 
 /// The context for handling one input in one shard.
@@ -29,14 +29,14 @@ pub(crate) struct Turn<'a> {
 }
 
 impl Turn<'_> {
-    /// Adds an answer. It is sent once all facts decided so far in this shard are committed.
+    /// Adds an answer. It is sent once all records decided so far in this shard are committed.
     pub(crate) fn answer(&mut self, to: Caller, response: impl Into<Response>) {
         self.out.replies.push(Answer { to, response: response.into(), after: vec![self.shard] });
     }
 
-    /// Adds a fact to the decision.
-    pub(crate) fn record(&mut self, fact: Fact) {
-        self.out.facts.push((self.shard, fact));
+    /// Adds a record to the decision.
+    pub(crate) fn record(&mut self, record: CoordinatorRecord) {
+        self.out.records.push((self.shard, record));
     }
 
     /// Warns the operator that a group no longer fits into one record, and names the setting.
@@ -50,10 +50,10 @@ impl Turn<'_> {
         ));
     }
 
-    /// Returns whether this decision already contains facts of this shard. They are applied before
-    /// the next input.
+    /// Returns whether this decision already contains records of this shard. They are applied
+    /// before the next input.
     pub(crate) fn has_decided(&self) -> bool {
-        self.out.facts.iter().any(|(shard, _)| *shard == self.shard)
+        self.out.records.iter().any(|(shard, _)| *shard == self.shard)
     }
 
     /// Sets a timer that expires in `ms` milliseconds.

@@ -39,7 +39,7 @@ impl Log {
         let from = self.compacted_below();
         // The segment after the end must have begun on disk: a truncation then never restores the
         // one before it.
-        let settled = self.stable().min(Offset(self.flushed.0 - 1));
+        let settled = self.last_stable_offset().min(Offset(self.flushed.0 - 1));
         let mut clean = 0;
         let mut dirty = 0;
         let mut below = from;

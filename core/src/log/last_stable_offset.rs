@@ -12,9 +12,15 @@ impl Log {
     /// Returns the last stable offset, below which consumers with `read_committed` read: the first
     /// offset of the oldest transaction that is open or whose marker is not committed, at most the
     /// high watermark.
-    pub fn stable(&self) -> Offset {
+    pub fn last_stable_offset(&self) -> Offset {
         let first = self.transactions.first_undecided();
         self.start.max(first.map_or(self.high, |first| first.min(self.high)))
+    }
+
+    /// The former name of [`Self::last_stable_offset`].
+    #[deprecated(note = "renamed to `last_stable_offset`")]
+    pub fn stable(&self) -> Offset {
+        self.last_stable_offset()
     }
 
     /// Returns the aborted transactions with records from `from` on and below `below`, ordered by

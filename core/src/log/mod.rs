@@ -384,8 +384,14 @@ impl Log {
     }
 
     /// Returns the high watermark.
-    pub fn high(&self) -> Offset {
+    pub fn high_watermark(&self) -> Offset {
         self.high
+    }
+
+    /// The former name of [`Self::high_watermark`].
+    #[deprecated(note = "renamed to `high_watermark`")]
+    pub fn high(&self) -> Offset {
+        self.high_watermark()
     }
 
     /// Returns the offset below which this broker's disk has synced everything.
@@ -399,8 +405,14 @@ impl Log {
     }
 
     /// Returns the number of truncations and restarts.
-    pub fn cuts(&self) -> u64 {
+    pub fn truncations(&self) -> u64 {
         self.cuts
+    }
+
+    /// The former name of [`Self::truncations`].
+    #[deprecated(note = "renamed to `truncations`")]
+    pub fn cuts(&self) -> u64 {
+        self.truncations()
     }
 
     /// Returns the leader epochs.
@@ -430,7 +442,7 @@ impl Log {
 
     fn assert_marks(&self) {
         let start = self.start;
-        let stable = self.stable();
+        let stable = self.last_stable_offset();
         let high = self.high;
         let flushed = self.flushed;
         let end = self.end;

@@ -64,17 +64,17 @@ impl World {
                 self.log.flushed_to(to);
             }
             Event::Commit(part) => {
-                let to = self.boundary(self.log.high(), part);
+                let to = self.boundary(self.log.high_watermark(), part);
                 self.log.raise_high(to);
             }
             Event::Cut(part) => {
-                let to = self.boundary(self.log.high(), part);
+                let to = self.boundary(self.log.high_watermark(), part);
                 self.log.truncate(to, &mut self.space);
                 self.written.retain(|batch| batch.base_offset < to);
             }
             Event::Delete(part) => {
                 let start = self.log.start();
-                let high = self.log.high();
+                let high = self.log.high_watermark();
                 self.log.raise_start(start + (high - start) * part / 100);
             }
         }

@@ -41,7 +41,7 @@ pub struct Segments {
 
 /// The most markers of transactions in a segment, so that the list of its aborted transactions fits
 /// into memory.
-const MOST_MARKERS: u32 = 1 << 16;
+const MAX_MARKERS: u32 = 1 << 16;
 
 /// A segment, with the times at which this broker began it and last wrote to it; -1 if not known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -142,7 +142,7 @@ impl Segments {
         let aged = first != NONE && newest.0.saturating_sub(first.0) > shape.age_ms;
         let too_far = batch.last_offset() - span.base > i64::from(i32::MAX);
         let large = span.bytes + size > shape.bytes;
-        self.must_roll || aged || too_far || large || *markers >= MOST_MARKERS
+        self.must_roll || aged || too_far || large || *markers >= MAX_MARKERS
     }
 
     /// Makes the next append roll a new segment, unless the active one is empty.
@@ -415,7 +415,7 @@ mod tests {
         let marker =
             BatchHeader { producer_id: ProducerId(7), attributes: 0b11_0000, ..header(0, 1) };
         let mut s = Segments::empty();
-        let rolled: Vec<i64> = (0..3 * i64::from(MOST_MARKERS))
+        let rolled: Vec<i64> = (0..3 * i64::from(MAX_MARKERS))
             .filter(|at| {
                 s.append(
                     Offset(*at),

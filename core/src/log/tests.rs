@@ -20,11 +20,12 @@ fn a_log_that_begins_anew_has_nothing_of_before_and_follows_on_from_there() {
         }
         log.flushed_to(Offset(3));
         log.raise_high(Offset(2));
-        let cuts = log.cuts();
+        let cuts = log.truncations();
         log.restart(Offset(at), epoch, &mut space);
-        let marks = [log.start(), log.stable(), log.high(), log.end(), log.flushed()];
+        let marks =
+            [log.start(), log.last_stable_offset(), log.high_watermark(), log.end(), log.flushed()];
         assert_eq!(marks, [at, at, at, at, 0].map(Offset));
-        assert_eq!((log.cuts(), space.used(), log.producers().len()), (cuts + 1, 0, 0));
+        assert_eq!((log.truncations(), space.used(), log.producers().len()), (cuts + 1, 0, 0));
         assert_eq!(
             log.epochs().last().map(|last| (last.epoch, last.start)),
             epoch.map(|e| (e, Offset(at)))

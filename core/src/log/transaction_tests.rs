@@ -107,7 +107,7 @@ impl World {
             }
             Event::Delete(part) => {
                 let start = self.log.start();
-                let high = self.log.high();
+                let high = self.log.high_watermark();
                 self.log.raise_start(start + (high - start) * part / 100);
                 self.log.trim_tail(&mut self.space);
             }
@@ -126,7 +126,7 @@ impl World {
     /// Returns the end of a batch, `part` percent of the way from the high watermark to the log end
     /// offset.
     fn boundary(&self, part: i64) -> Offset {
-        let high = self.log.high();
+        let high = self.log.high_watermark();
         let end = self.log.end();
         let wanted = high + (end - high) * part / 100;
         let ends = self.batches.iter().map(|batch| batch.header().next_offset());
@@ -142,11 +142,14 @@ fn open(log: &Log) -> BTreeMap<i64, Offset> {
 fn check(log: &Log, batches: &[Batch]) {
     let replayed = replay(batches);
     assert_eq!(open(log), replayed.open);
-    let undecided =
-        replayed.ended.iter().filter(|(_, marker)| *marker >= log.high()).map(|(first, _)| first);
+    let undecided = replayed
+        .ended
+        .iter()
+        .filter(|(_, marker)| *marker >= log.high_watermark())
+        .map(|(first, _)| first);
     let first = undecided.chain(replayed.open.values()).min().copied();
-    let stable = first.unwrap_or(log.high()).min(log.high()).max(log.start());
-    assert_eq!(log.stable(), stable, "high watermark {}", log.high());
+    let stable = first.unwrap_or(log.high_watermark()).min(log.high_watermark()).max(log.start());
+    assert_eq!(log.last_stable_offset(), stable, "high watermark {}", log.high_watermark());
     for from in (log.tail.start().max(log.start()).0..=stable.0).map(Offset) {
         for below in [from + 1, from + 5, stable] {
             let below = below.min(stable);
@@ -180,10 +183,10 @@ proptest! {
             }
         }
         follower.flushed_to(follower.end());
-        follower.raise_high(world.log.high());
+        follower.raise_high(world.log.high_watermark());
         check(&follower, &world.batches);
         let mut recovered = Transactions::recovered(&table);
-        recovered.committed(world.log.high());
+        recovered.committed(world.log.high_watermark());
         prop_assert_eq!(recovered.first_undecided(), follower.transactions.first_undecided());
     }
 }

@@ -6,7 +6,7 @@ use bytes::{Buf, Bytes};
 use crate::peer::message::PeerMessage;
 use crate::record::Batch;
 use crate::record::batch::{BatchHeader, PREFIX_BYTES as BATCH_PREFIX};
-use crate::replica::divergence::Tip;
+use crate::replica::divergence::OffsetAndEpoch;
 use crate::replica::messages::{ReplicaAnswer, ReplicaFetch};
 
 /// The size of the length field before every frame.
@@ -58,7 +58,7 @@ fn append_window(message: &PeerMessage, head: Vec<u8>) -> postcard::Result<Vec<u
             postcard::to_extend(window, head)
         }
         PeerMessage::ReplicaAnswer(ReplicaAnswer { number: Some(number), partitions, .. }) => {
-            let ends: Vec<Tip> =
+            let ends: Vec<OffsetAndEpoch> =
                 partitions.iter().filter_map(|(_, partition)| partition.about).collect();
             postcard::to_extend(&(number, ends), head)
         }
@@ -76,7 +76,7 @@ fn read_window(message: &mut PeerMessage, rest: &[u8]) -> Option<()> {
             unread
         }
         PeerMessage::ReplicaAnswer(answer) => {
-            let ((number, ends), unread): ((u64, Vec<Tip>), _) =
+            let ((number, ends), unread): ((u64, Vec<OffsetAndEpoch>), _) =
                 postcard::take_from_bytes(rest).ok()?;
             if ends.len() != answer.partitions.len() {
                 return None;

@@ -101,7 +101,7 @@ pub enum Reception {
 
 /// The identity of the other broker, from its greeting or answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Speaker {
+pub struct PeerIdentity {
     /// Its `node.id`.
     pub id: BrokerId,
     /// The cluster id, if known.
@@ -289,17 +289,17 @@ fn one_cluster(a: Membership<'_>, b: Membership<'_>) -> Result<(), String> {
 
 impl Welcome {
     /// Returns the identity of the broker that answered a greeting of this version.
-    pub fn speaker(&self, protocol: u16) -> Speaker {
+    pub fn speaker(&self, protocol: u16) -> PeerIdentity {
         let Welcome { cluster, from, directory, incarnation, runs } = self.clone();
-        Speaker { id: from, cluster, directory, incarnation, protocol, runs }
+        PeerIdentity { id: from, cluster, directory, incarnation, protocol, runs }
     }
 }
 
 impl Hello {
     /// Returns the identity of the sender.
-    pub fn speaker(&self) -> Speaker {
+    pub fn speaker(&self) -> PeerIdentity {
         let Hello { protocol, cluster, from, directory, incarnation, runs, .. } = self.clone();
-        Speaker { id: from, cluster, directory, incarnation, protocol, runs }
+        PeerIdentity { id: from, cluster, directory, incarnation, protocol, runs }
     }
 
     /// Encodes the greeting, with the front before it.
@@ -399,3 +399,7 @@ fn parts<T: DeserializeOwned>(bytes: &[u8]) -> Result<Parts<'_, T>, String> {
 fn too_long(rest: &[u8]) -> String {
     format!("the greeting is followed by {} bytes", rest.len())
 }
+
+/// The former name of [`PeerIdentity`].
+#[deprecated(note = "renamed to `PeerIdentity`")]
+pub type Speaker = PeerIdentity;

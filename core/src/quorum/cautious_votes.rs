@@ -10,7 +10,7 @@ use crate::log::Log;
 use crate::quorum::Quorum;
 use crate::quorum::distrusted_log::DistrustedLog;
 use crate::quorum::messages::Fetch;
-use crate::replica::divergence::Tip;
+use crate::replica::divergence::OffsetAndEpoch;
 use crate::time::Instant;
 
 impl Quorum {
@@ -24,7 +24,7 @@ impl Quorum {
     /// Notes that this node's distrusted log lacks records that were committed up to this log end.
     /// For a candidate that lacks them too, it votes only after it has seen the log ends of all
     /// other voters, however long that takes.
-    pub fn lacks_committed(&mut self, committed: Tip) {
+    pub fn lacks_committed(&mut self, committed: OffsetAndEpoch) {
         if let Some(distrusted) = &mut self.distrusted {
             distrusted.lacks(committed);
         }
@@ -59,7 +59,7 @@ impl Quorum {
     /// Notes the log end in a fetch. A voter that has lost its directory has nothing that was
     /// committed with its vote.
     pub(super) fn saw_fetch(&mut self, now: Instant, fetch: &Fetch) {
-        let nothing = Tip { epoch: LeaderEpoch(-1), end: Offset(0) };
+        let nothing = OffsetAndEpoch { epoch: LeaderEpoch(-1), end: Offset(0) };
 
         self.saw_log(
             now,
@@ -69,7 +69,7 @@ impl Quorum {
     }
 
     /// Notes the log end of another voter.
-    pub(super) fn saw_log(&mut self, now: Instant, voter: BrokerId, tip: Tip) {
+    pub(super) fn saw_log(&mut self, now: Instant, voter: BrokerId, tip: OffsetAndEpoch) {
         if let Some(distrusted) = &mut self.distrusted
             && self.voters.nodes().any(|known| known == voter)
         {
@@ -78,7 +78,7 @@ impl Quorum {
     }
 
     /// Returns whether a candidate with this log end has all records that this node may have lost.
-    pub(super) fn covers_lost_records(&self, candidate: Tip) -> bool {
+    pub(super) fn covers_lost_records(&self, candidate: OffsetAndEpoch) -> bool {
         let Some(distrusted) = &self.distrusted else { return true };
 
         distrusted.is_covered(&self.voters.others(self.config.me.id), candidate)

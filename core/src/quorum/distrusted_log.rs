@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::ids::BrokerId;
-use crate::replica::divergence::Tip;
+use crate::replica::divergence::OffsetAndEpoch;
 use crate::time::Instant;
 
 /// What a node that has crashed, or has truncated its log, has learned of the other voters' logs.
 #[derive(Debug)]
 pub(super) struct DistrustedLog {
     /// The log ends of the voters that have asked for a vote or for records.
-    tips: BTreeMap<BrokerId, Tip>,
+    tips: BTreeMap<BrokerId, OffsetAndEpoch>,
     /// The voters that were gone before the crash. They are not awaited.
     gone: BTreeSet<BrokerId>,
     /// How much longer the node waits for the other voters. `None` means for ever.
@@ -19,7 +19,7 @@ pub(super) struct DistrustedLog {
     /// When another voter was last heard.
     heard: Option<Instant>,
     /// A log end that may be committed, and that the node's own log is known not to reach.
-    committed: Option<Tip>,
+    committed: Option<OffsetAndEpoch>,
 }
 
 impl DistrustedLog {
@@ -28,13 +28,19 @@ impl DistrustedLog {
     }
 
     /// Notes a committed log end that the node's own log does not reach.
-    pub(super) fn lacks(&mut self, committed: Tip) {
+    pub(super) fn lacks(&mut self, committed: OffsetAndEpoch) {
         self.committed = self.committed.max(Some(committed));
     }
 
     /// Notes the log end of another voter. A voter without a leader is heard at least once per
     /// `interval`.
-    pub(super) fn saw(&mut self, now: Instant, voter: BrokerId, tip: Tip, interval: Duration) {
+    pub(super) fn saw(
+        &mut self,
+        now: Instant,
+        voter: BrokerId,
+        tip: OffsetAndEpoch,
+        interval: Duration,
+    ) {
         self.tips.insert(voter, tip);
 
         // The time in which this node is cut off from all voters says nothing about the absent
@@ -60,7 +66,7 @@ impl DistrustedLog {
     }
 
     /// Returns the voter with the longest log that was seen, and its log end.
-    pub(super) fn longest(&self) -> Option<(BrokerId, Tip)> {
+    pub(super) fn longest(&self) -> Option<(BrokerId, OffsetAndEpoch)> {
         self.tips.iter().map(|(voter, tip)| (*voter, *tip)).max_by_key(|(_, tip)| *tip)
     }
 
@@ -71,7 +77,7 @@ impl DistrustedLog {
 
     /// Returns whether no log of these voters is longer than the candidate's, or they had enough
     /// time to show one. No time is enough for a candidate that lacks committed records.
-    pub(super) fn is_covered(&self, voters: &[BrokerId], candidate: Tip) -> bool {
+    pub(super) fn is_covered(&self, voters: &[BrokerId], candidate: OffsetAndEpoch) -> bool {
         let lacks_committed = self.committed > Some(candidate);
         if self.patience == Some(Duration::ZERO) && !lacks_committed {
             return true;

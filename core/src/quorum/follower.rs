@@ -10,7 +10,7 @@ use crate::quorum::messages::{Body, Fetch, Question, QuorumAnswer, QuorumRefusal
 use crate::quorum::outputs::Output;
 use crate::quorum::role::{FollowerState, QuorumRole};
 use crate::record::Batch;
-use crate::replica::divergence::Tip;
+use crate::replica::divergence::OffsetAndEpoch;
 use crate::time::Instant;
 
 /// A correlation number that no question has, because they start at one.
@@ -163,25 +163,27 @@ impl Quorum {
             self.log_changes = true;
         }
         let high = high.min(end);
-        if high > log.high() {
+        if high > log.high_watermark() {
             out.push(Output::Commit(high));
             self.log_changes = true;
         }
     }
 
     /// Truncates this log to the last offset where it may agree with the leader's.
-    fn diverges(&mut self, agreed: Tip, log: &Log, out: &mut Vec<Output>) {
+    fn diverges(&mut self, agreed: OffsetAndEpoch, log: &Log, out: &mut Vec<Output>) {
         let to = match log.epochs().parting(
             (agreed.epoch, agreed.end),
             self.election.epoch,
             log.end(),
         ) {
             Ok(to) => to.min(log.end()),
-            Err((epoch, end)) => return self.following(|f| f.older = Some(Tip { epoch, end })),
+            Err((epoch, end)) => {
+                return self.following(|f| f.older = Some(OffsetAndEpoch { epoch, end }));
+            }
         };
-        if to < log.high() {
+        if to < log.high_watermark() {
             let epoch = self.election.epoch;
-            let high = log.high();
+            let high = log.high_watermark();
             return out.push(Output::Fatal(Conflict::CommittedDiffers { epoch, from: to, high }));
         }
         out.push(Output::Cut(to));

@@ -3,7 +3,7 @@
 use crate::quorum::messages::{Piece, SnapshotFetch};
 use crate::quorum::voters::Voter;
 use crate::record::batch::crc32c;
-use crate::replica::divergence::Tip;
+use crate::replica::divergence::OffsetAndEpoch;
 
 /// The largest snapshot that is accepted from another node, in bytes. It is held in memory until it
 /// is complete.
@@ -12,7 +12,7 @@ pub(super) const LARGEST: u64 = 256 << 20;
 /// A snapshot that a follower is fetching.
 #[derive(Debug)]
 pub(super) struct Gathering {
-    pub(super) of: Tip,
+    pub(super) of: OffsetAndEpoch,
     /// The bytes so far. Once the snapshot is complete, they are handed over to be stored.
     pub(super) bytes: Vec<u8>,
     pub(super) whole: bool,
@@ -31,7 +31,7 @@ impl Gathering {
 
     /// Adds the next piece. Returns whether the snapshot is complete.
     pub(super) fn take(&mut self, piece: &Piece) -> Result<bool, String> {
-        let Tip { epoch, end } = self.of;
+        let OffsetAndEpoch { epoch, end } = self.of;
         let wrong =
             |why: &str| format!("the snapshot of the metadata up to {end} (epoch {epoch}) {why}");
         if piece.whole > LARGEST {

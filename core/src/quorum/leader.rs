@@ -12,7 +12,7 @@ use crate::quorum::messages::{Fetch, Question, QuorumAnswer, QuorumRefusal};
 use crate::quorum::outputs::{Output, ServingRecords};
 use crate::quorum::role::QuorumRole;
 use crate::quorum::voters::Voter;
-use crate::replica::divergence::{Tip, diverging_epoch};
+use crate::replica::divergence::{OffsetAndEpoch, diverging_epoch};
 use crate::time::Instant;
 
 /// An observer that has not fetched for this long is forgotten (Kafka:
@@ -137,14 +137,14 @@ impl Quorum {
         let majority = voters.majority(flushed).min(log.end());
         // Records of earlier epochs are committed together with the first record of this one, not
         // before.
-        if majority > leading.start && majority > leading.high.max(log.high()) {
+        if majority > leading.start && majority > leading.high.max(log.high_watermark()) {
             leading.high = majority;
             out.push(Output::Commit(majority));
         }
         if !kept {
             return;
         }
-        let high = leading.high.max(log.high());
+        let high = leading.high.max(log.high_watermark());
         for (id, progress) in &mut leading.progress {
             let Some(parked) = progress.parked else { continue };
             let has_news =
@@ -192,7 +192,7 @@ fn caught_up(
 /// Returns whether a log with this end can no longer be compared with this one, which continues
 /// after a snapshot. It ends before this log starts, or in an epoch of which this log has no
 /// records left (Kafka: `ReplicatedLog.validateOffsetAndEpoch`).
-fn has_lost_touch(tip: Tip, snapshot: Tip, log: &Log) -> bool {
+fn has_lost_touch(tip: OffsetAndEpoch, snapshot: OffsetAndEpoch, log: &Log) -> bool {
     let before_first = log.epochs().first().is_some_and(|first| tip.epoch < first.epoch);
     log.start() > Offset(0) && tip != snapshot && (tip.end < log.start() || before_first)
 }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::ids::{BrokerId, LeaderEpoch, Offset};
 use crate::quorum::voters::Voter;
 use crate::record::Batch;
-use crate::replica::divergence::Tip;
+use crate::replica::divergence::OffsetAndEpoch;
 
 /// A message, with the epoch of its sender.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -59,7 +59,7 @@ pub struct Vote {
     /// The candidate.
     pub candidate: Voter,
     /// The end of its log. The node grants its vote only if its own log is not more up to date.
-    pub tip: Tip,
+    pub tip: OffsetAndEpoch,
 }
 
 /// A request for records.
@@ -68,7 +68,7 @@ pub struct Fetch {
     /// The node that fetches.
     pub by: Voter,
     /// The end of its log. It fetches from there.
-    pub tip: Tip,
+    pub tip: OffsetAndEpoch,
     /// The offset up to which its log is flushed.
     pub flushed: Offset,
 }
@@ -80,7 +80,7 @@ pub struct SnapshotFetch {
     pub by: Voter,
     /// The snapshot, identified by its end offset and the epoch of its last record (Kafka:
     /// `SnapshotId`).
-    pub of: Tip,
+    pub of: OffsetAndEpoch,
     /// The position of the first requested byte.
     pub from: u64,
 }
@@ -89,7 +89,7 @@ pub struct SnapshotFetch {
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Piece {
     /// The snapshot.
-    pub of: Tip,
+    pub of: OffsetAndEpoch,
     /// The position of its first byte in the snapshot.
     pub from: u64,
     /// The size of the whole snapshot in bytes.
@@ -130,7 +130,7 @@ pub enum QuorumAnswer {
     },
     /// The leader's answer to a fetch if the logs diverge: the last epoch in which they may agree,
     /// and its end offset in the leader's log.
-    Diverging(Tip),
+    Diverging(OffsetAndEpoch),
     /// Refuses any question.
     Refused {
         /// The reason.
@@ -142,7 +142,7 @@ pub enum QuorumAnswer {
     Heard,
     /// The leader's answer if its log no longer has the records after the other node's, or if
     /// another snapshot was requested. The node must fetch this snapshot.
-    Snapshot(Tip),
+    Snapshot(OffsetAndEpoch),
     /// The leader's answer to a request for a piece of a snapshot.
     Piece(Piece),
 }

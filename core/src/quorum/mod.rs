@@ -47,7 +47,7 @@ use crate::quorum::outgoing::Outgoing;
 pub use crate::quorum::outputs::{Output, ServingPiece, ServingRecords};
 use crate::quorum::role::{FollowerState, QuorumRole};
 pub use crate::quorum::voters::{Voter, Voters};
-use crate::replica::divergence::Tip;
+use crate::replica::divergence::OffsetAndEpoch;
 use crate::time::Instant;
 
 /// After the leader is lost, voters stand for election in turns, which are this fraction of the
@@ -74,7 +74,7 @@ pub struct Quorum {
     attempts: u32,
     /// The newest durable snapshot, if there is one. The log continues it and reaches at least as
     /// far.
-    snapshot: Option<Tip>,
+    snapshot: Option<OffsetAndEpoch>,
     /// Whether a record that may not be committed yet removes this node from the voters, see
     /// [`Quorum::set_leaving`].
     is_leaving: bool,

@@ -7,7 +7,7 @@ use crate::quorum::conflict::Conflict;
 use crate::quorum::election_state::{ElectionState, WriteId};
 use crate::quorum::messages::Message;
 use crate::record::Batch;
-use crate::replica::divergence::Tip;
+use crate::replica::divergence::OffsetAndEpoch;
 
 /// Work for the caller, which must be done in order.
 #[derive(Debug)]
@@ -23,9 +23,9 @@ pub enum Output {
     ServePiece(ServingPiece),
     /// The leader's snapshot is complete: check that it can be read, make it durable, then call
     /// [`super::Quorum::snapshot_kept`].
-    KeepSnapshot(Tip, Vec<u8>),
+    KeepSnapshot(OffsetAndEpoch, Vec<u8>),
     /// The snapshot is durable: start an empty log at its end, and continue from its contents.
-    BeginAt(Tip),
+    BeginAt(OffsetAndEpoch),
     /// This node is the leader now: append the first record of the epoch.
     Lead {
         /// The epoch.
@@ -74,7 +74,7 @@ pub struct ServingPiece {
     /// The epoch in which this node leads.
     pub epoch: LeaderEpoch,
     /// The snapshot.
-    pub of: Tip,
+    pub of: OffsetAndEpoch,
     /// The position of the first requested byte.
     pub from: u64,
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::ids::{BrokerId, Offset};
 use crate::quorum::gathering::Gathering;
 use crate::quorum::leader_state::LeaderState;
-use crate::replica::divergence::Tip;
+use crate::replica::divergence::OffsetAndEpoch;
 use crate::time::Instant;
 
 /// The current role of a node.
@@ -55,7 +55,7 @@ pub(super) struct FollowerState {
     pub(super) told: Offset,
     /// The end of an older epoch of this log. The leader is asked about it before anything is
     /// truncated.
-    pub(super) older: Option<Tip>,
+    pub(super) older: Option<OffsetAndEpoch>,
 }
 
 impl FollowerState {

@@ -9,17 +9,17 @@ use crate::quorum::gathering::Gathering;
 use crate::quorum::messages::{Piece, QuorumAnswer, QuorumRefusal, SnapshotFetch};
 use crate::quorum::outputs::{Output, ServingPiece};
 use crate::quorum::role::QuorumRole;
-use crate::replica::divergence::Tip;
+use crate::replica::divergence::OffsetAndEpoch;
 use crate::time::Instant;
 
 impl Quorum {
     /// Sets the newest durable snapshot.
-    pub fn set_snapshot(&mut self, of: Tip) {
+    pub fn set_snapshot(&mut self, of: OffsetAndEpoch) {
         self.snapshot = Some(of);
     }
 
     /// Returns the newest durable snapshot.
-    pub fn snapshot(&self) -> Option<Tip> {
+    pub fn snapshot(&self) -> Option<OffsetAndEpoch> {
         self.snapshot
     }
 
@@ -29,7 +29,7 @@ impl Quorum {
     pub fn snapshot_kept(
         &mut self,
         now: Instant,
-        of: Tip,
+        of: OffsetAndEpoch,
         kept: bool,
         log: &Log,
         out: &mut Vec<Output>,
@@ -64,15 +64,15 @@ impl Quorum {
 
     /// Starts to fetch the leader's snapshot, because its log no longer has the records after this
     /// one.
-    fn falls_behind(&mut self, of: Tip, log: &Log, out: &mut Vec<Output>) {
+    fn falls_behind(&mut self, of: OffsetAndEpoch, log: &Log, out: &mut Vec<Output>) {
         self.following(|f| f.gathering = None);
-        if of.end < log.high() {
+        if of.end < log.high_watermark() {
             let epoch = self.election.epoch;
             let end = of.end;
-            let high = log.high();
+            let high = log.high_watermark();
             return out.push(Output::Fatal(Conflict::SnapshotTooOld { epoch, end, high }));
         }
-        if of.end == log.high() && of.end < log.end() {
+        if of.end == log.high_watermark() && of.end < log.end() {
             // This log has all records of the snapshot. The records after it were never committed.
             out.push(Output::Cut(of.end));
             self.log_changes = true;

@@ -11,15 +11,15 @@ use crate::quorum::messages::{Question, QuorumAnswer, Vote};
 use crate::quorum::outputs::Output;
 use crate::quorum::role::{CandidateState, QuorumRole};
 use crate::quorum::voters::{Voter, Voters};
-use crate::replica::divergence::Tip;
+use crate::replica::divergence::OffsetAndEpoch;
 use crate::time::Instant;
 
 impl Quorum {
     /// Returns the end of the log. If no record is left after a snapshot, the snapshot gives the
     /// epoch of the last record.
-    pub(super) fn tip(&self, log: &Log) -> Tip {
+    pub(super) fn tip(&self, log: &Log) -> OffsetAndEpoch {
         let epoch = log.epochs().last().map_or(LeaderEpoch(-1), |last| last.epoch);
-        Tip {
+        OffsetAndEpoch {
             epoch: epoch.max(self.snapshot.map_or(epoch, |snapshot| snapshot.epoch)),
             end: log.end(),
         }

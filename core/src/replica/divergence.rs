@@ -9,32 +9,40 @@ use crate::log::Log;
 /// The end of a log. Of two logs, the one with the later epoch, then with the higher offset, is
 /// more up to date.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Tip {
+pub struct OffsetAndEpoch {
     /// The epoch of its last record, or -1 if it has none (Kafka: `lastFetchedEpoch`, KIP-595).
     pub epoch: LeaderEpoch,
     /// The offset after its last record.
     pub end: Offset,
 }
 
-impl Tip {
+impl OffsetAndEpoch {
     /// Returns the end of a log. A log without records agrees with every other, whatever it once
     /// held.
-    pub fn of(log: &Log) -> Tip {
+    pub fn of(log: &Log) -> OffsetAndEpoch {
         let last = log.epochs().last().filter(|_| log.start() < log.end());
-        Tip { epoch: last.map_or(LeaderEpoch(-1), |last| last.epoch), end: log.end() }
+        OffsetAndEpoch { epoch: last.map_or(LeaderEpoch(-1), |last| last.epoch), end: log.end() }
     }
 }
 
 /// Returns the last epoch in which a follower's log with this end may agree with the leader's
 /// `log`, and the end of that epoch in `log` (Kafka: `divergingEpoch`, KIP-595). `current` is the
 /// epoch of the leader. Returns `None` if the follower's log is a prefix of `log`.
-pub fn diverging_epoch(follower: Tip, current: LeaderEpoch, log: &Log) -> Option<Tip> {
+pub fn diverging_epoch(
+    follower: OffsetAndEpoch,
+    current: LeaderEpoch,
+    log: &Log,
+) -> Option<OffsetAndEpoch> {
     if follower.epoch < LeaderEpoch(0) {
         return None;
     }
     let Some((epoch, end)) = log.epochs().end_of(follower.epoch, current, log.end()) else {
         // No replica can have records of a future epoch. If one had, they would not be in this log.
-        return Some(Tip::of(log));
+        return Some(OffsetAndEpoch::of(log));
     };
-    (epoch < follower.epoch || end < follower.end).then_some(Tip { epoch, end })
+    (epoch < follower.epoch || end < follower.end).then_some(OffsetAndEpoch { epoch, end })
 }
+
+/// The former name of [`OffsetAndEpoch`].
+#[deprecated(note = "renamed to `OffsetAndEpoch`")]
+pub type Tip = OffsetAndEpoch;

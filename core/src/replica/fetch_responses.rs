@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::ids::{BrokerId, LogId};
 use crate::record::Batch;
-use crate::replica::divergence::Tip;
+use crate::replica::divergence::OffsetAndEpoch;
 use crate::replica::fetch_session::FollowerSession;
 use crate::replica::follower_read::{FollowerRead, Room, Share};
 use crate::replica::messages::{Incarnation, News, Position, ReplicaAnswer, ReplicaFetch};
@@ -198,8 +198,10 @@ impl Serving {
                 continue;
             };
             let last = records.as_ref().last().map(Batch::header);
-            let end = last
-                .map_or(about, |last| Tip { epoch: last.leader_epoch, end: last.next_offset() });
+            let end = last.map_or(about, |last| OffsetAndEpoch {
+                epoch: last.leader_epoch,
+                end: last.next_offset(),
+            });
 
             session.sent(*log, number, about, end);
             bytes += records.as_ref().iter().map(Batch::size).sum::<usize>();

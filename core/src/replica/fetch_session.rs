@@ -5,7 +5,7 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::ids::LogId;
-use crate::replica::divergence::Tip;
+use crate::replica::divergence::OffsetAndEpoch;
 use crate::replica::follower_read::{FollowerRead, Room, Share};
 use crate::replica::messages::{Incarnation, News, Position, ReplicaFetch};
 use crate::replica::window::AnswerWindow;
@@ -62,12 +62,12 @@ struct Ahead {
     first: u64,
     last: u64,
     /// The end of the follower's log after the last.
-    end: Tip,
+    end: OffsetAndEpoch,
 }
 
 impl CachedPartition {
     /// Returns the end that the follower's log has after all answers in flight.
-    fn expected_end(&self) -> Tip {
+    fn expected_end(&self) -> OffsetAndEpoch {
         self.ahead.map_or(self.position.tip, |ahead| ahead.end)
     }
 }
@@ -143,7 +143,7 @@ impl FollowerSession {
 
     /// Compares the follower's position with the end that an acknowledged answer should have led
     /// to.
-    fn acknowledged(&mut self, log: LogId, number: u64, end: Tip) {
+    fn acknowledged(&mut self, log: LogId, number: u64, end: OffsetAndEpoch) {
         let Some(held) = self.held.get_mut(&log) else { return };
         let Some(ahead) = held.ahead.filter(|ahead| ahead.first <= number) else { return };
 
@@ -158,7 +158,13 @@ impl FollowerSession {
     }
 
     /// Notes that an answer takes the follower's log from `about` to `end`.
-    pub(super) fn sent(&mut self, log: LogId, number: u64, about: Tip, end: Tip) {
+    pub(super) fn sent(
+        &mut self,
+        log: LogId,
+        number: u64,
+        about: OffsetAndEpoch,
+        end: OffsetAndEpoch,
+    ) {
         let Some(held) = self.held.get_mut(&log) else { return };
 
         if held.expected_end() == about {

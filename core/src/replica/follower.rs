@@ -4,7 +4,7 @@
 use crate::ids::{BrokerId, LeaderEpoch, Offset};
 use crate::log::Log;
 use crate::record::Batch;
-use crate::replica::divergence::Tip;
+use crate::replica::divergence::OffsetAndEpoch;
 use crate::replica::messages::{News, OnDisk, PartitionAnswer, Position, ReplicaRefusal};
 
 /// One thing to do to the log of a follower. Steps must be done in order.
@@ -48,12 +48,12 @@ pub struct Following {
     /// True once the leader has confirmed, in this epoch, that this log is a prefix of its own.
     reconciled: bool,
     /// The end of this log when the last fetch was sent.
-    asked: Option<Tip>,
+    asked: Option<OffsetAndEpoch>,
     /// The end of an older epoch of this log. The leader is asked about it before anything is
     /// truncated ([`Epochs::parting`]).
     ///
     /// [`Epochs::parting`]: crate::log::epochs::Epochs::parting
-    older: Option<Tip>,
+    older: Option<OffsetAndEpoch>,
     /// The flushed offset and the durable log start that the leader was last sent.
     told: (Offset, Offset),
 }
@@ -74,7 +74,7 @@ impl Following {
 
     /// Returns this replica's position, for the next fetch.
     pub fn ask(&mut self, log: &Log) -> Position {
-        let tip = Tip::of(log);
+        let tip = OffsetAndEpoch::of(log);
         (self.asked, self.told) = (Some(tip), (log.flushed(), log.kept_start()));
         let tip = self.older.unwrap_or(tip);
         Position {
@@ -106,14 +106,16 @@ impl Following {
         log: &Log,
     ) -> Vec<FollowerStep> {
         match answer.about {
-            Some(about) if about != self.older.unwrap_or(Tip::of(log)) => return Vec::new(),
+            Some(about) if about != self.older.unwrap_or(OffsetAndEpoch::of(log)) => {
+                return Vec::new();
+            }
             // The answer may continue the previous one, before any fetch has named this end.
             Some(about) if self.older.is_none() => self.asked = Some(about),
             Some(_) | None => {}
         }
 
         let older = self.older.take();
-        if answer.epoch != self.epoch || self.asked.take() != Some(Tip::of(log)) {
+        if answer.epoch != self.epoch || self.asked.take() != Some(OffsetAndEpoch::of(log)) {
             return Vec::new();
         }
         match answer.news {
@@ -123,9 +125,11 @@ impl Following {
             News::Records { records, high, start } => self.take(records, high, start, log),
             News::Diverging(agreed) => self.cut(agreed, log).into_iter().collect(),
             // Nothing beyond that offset is committed here: the logs diverged before it.
-            News::Restart(start) if start >= log.high() => vec![FollowerStep::Restart(start)],
+            News::Restart(start) if start >= log.high_watermark() => {
+                vec![FollowerStep::Restart(start)]
+            }
             News::Restart(start) => {
-                vec![FollowerStep::Lost { to: start, high: log.high(), anew: start }]
+                vec![FollowerStep::Lost { to: start, high: log.high_watermark(), anew: start }]
             }
             News::Refused(why) => vec![FollowerStep::Wait(why)],
         }
@@ -141,14 +145,17 @@ impl Following {
         self.reconciled = true;
         let mut steps = Vec::new();
         let within = begins_within(&records, log);
-        let mut tip = within.map_or(Tip::of(log), |end| Tip { end, ..Tip::of(log) });
+        let mut tip = within.map_or(OffsetAndEpoch::of(log), |end| OffsetAndEpoch {
+            end,
+            ..OffsetAndEpoch::of(log)
+        });
         let good = records.into_iter().take_while(|batch| {
             let header = batch.header();
             let follows = header.follows(tip.end, tip.epoch)
                 && header.leader_epoch <= self.epoch
                 && header.count >= 0;
             tip = if follows {
-                Tip { epoch: header.leader_epoch, end: header.next_offset() }
+                OffsetAndEpoch { epoch: header.leader_epoch, end: header.next_offset() }
             } else {
                 tip
             };
@@ -162,8 +169,8 @@ impl Following {
         }
         // The leader's high watermark applies here only up to where this log agrees with the
         // leader's.
-        let high = high.min(tip.end).max(log.high());
-        if high > within.unwrap_or(log.high()) {
+        let high = high.min(tip.end).max(log.high_watermark());
+        if high > within.unwrap_or(log.high_watermark()) {
             steps.push(FollowerStep::Commit(high));
         }
         if start.min(high) > within.unwrap_or(log.start()) {
@@ -175,21 +182,21 @@ impl Following {
     /// Truncates this log to the last offset where it may agree with the leader's. If the leader
     /// has no records of this log's epochs, one step may not be enough, or the offset may not be
     /// known yet. The next fetch then continues (KIP-279).
-    fn cut(&mut self, agreed: Tip, log: &Log) -> Option<FollowerStep> {
+    fn cut(&mut self, agreed: OffsetAndEpoch, log: &Log) -> Option<FollowerStep> {
         self.reconciled = false;
         let to = match log.epochs().parting((agreed.epoch, agreed.end), self.epoch, log.end()) {
             Ok(to) => to,
             Err((epoch, end)) => {
-                self.older = Some(Tip { epoch, end });
+                self.older = Some(OffsetAndEpoch { epoch, end });
                 return None;
             }
         };
-        if to < log.high() || to >= log.end() {
+        if to < log.high_watermark() || to >= log.end() {
             // There is nothing to truncate, and the next fetch would get the same answer, again and
             // again.
             return Some(FollowerStep::Lost {
                 to: to.min(log.end()),
-                high: log.high(),
+                high: log.high_watermark(),
                 anew: log.start(),
             });
         }

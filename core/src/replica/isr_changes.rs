@@ -69,7 +69,7 @@ impl Leading {
         if !self.isr.is_free(now) {
             return None;
         }
-        let least = log.high().max(self.start);
+        let least = log.high_watermark().max(self.start);
         // The log start of this replica is no condition: retention keeps moving it.
         let least_start = self.low.max(self.found);
         let joins = |(id, progress): &(&BrokerId, &Progress)| {

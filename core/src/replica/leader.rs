@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::config::min_isr::{MinIsr, TooFew};
 use crate::ids::{BrokerId, LeaderEpoch, Offset};
 use crate::log::Log;
-use crate::replica::divergence::{Tip, diverging_epoch};
+use crate::replica::divergence::{OffsetAndEpoch, diverging_epoch};
 use crate::replica::isr::{Isr, Proposal};
 use crate::replica::messages::{Follower, Incarnation, News, OnDisk, Position, ReplicaRefusal};
 use crate::replica::progress::Progress;
@@ -154,7 +154,7 @@ impl Leading {
             return News::Restart(log.start());
         }
         let records = RecordRange { from: from_end, below: log.end() };
-        News::Records { records, high: log.high(), start: log.start() }
+        News::Records { records, high: log.high_watermark(), start: log.start() }
     }
 
     /// Notes that a follower has flushed more, or that a later log start is durable there. Returns
@@ -182,15 +182,21 @@ impl Leading {
     /// the leader among them, have flushed and reported in this epoch. Followers that keep up and
     /// are about to join the ISR count as well, or the high watermark would stay ahead of them
     /// (Kafka: `maybeIncrementLeaderHW`).
-    pub fn high(&self, now: Instant, log: &Log, terms: &LeaderTerms) -> Offset {
+    pub fn high_watermark(&self, now: Instant, log: &Log, terms: &LeaderTerms) -> Offset {
         if !self.is_shared() {
-            return log.flushed().max(log.high());
+            return log.flushed().max(log.high_watermark());
         }
         if self.check_isr(terms.min_isr).is_err() {
-            return log.high();
+            return log.high_watermark();
         }
         let others = self.least(now, log.end(), terms, |p| p.disk().at());
-        others.unwrap_or(log.flushed()).min(log.flushed()).max(log.high())
+        others.unwrap_or(log.flushed()).min(log.flushed()).max(log.high_watermark())
+    }
+
+    /// The former name of [`Self::high_watermark`].
+    #[deprecated(note = "renamed to `high_watermark`")]
+    pub fn high(&self, now: Instant, log: &Log, terms: &LeaderTerms) -> Offset {
+        self.high_watermark(now, log, terms)
     }
 
     /// Raises the low watermark and returns it.
@@ -291,7 +297,7 @@ impl Leading {
 
 /// Returns whether a log with this end has nothing in common with this one: it ends before this log
 /// starts, or ends exactly there and its last epoch can no longer be compared.
-fn lies_below(tip: Tip, log: &Log) -> bool {
+fn lies_below(tip: OffsetAndEpoch, log: &Log) -> bool {
     let unknown = || log.epochs().of(log.start()).is_none_or(|first| tip.epoch < first);
     // Its last epoch was over before this log starts. So it diverges from this log below the start,
     // even if it reaches beyond it.

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset};
-use crate::replica::divergence::Tip;
+use crate::replica::divergence::OffsetAndEpoch;
 
 /// One run of a broker, as registered by the controller (Kafka: the broker epoch, KIP-903). Compare
 /// it only for equality; the metadata says which run is the current one.
@@ -25,7 +25,7 @@ pub struct Position {
     /// The leader epoch in which it follows.
     pub epoch: LeaderEpoch,
     /// The end of its log. It fetches from there.
-    pub tip: Tip,
+    pub tip: OffsetAndEpoch,
     /// The offset up to which its log is flushed.
     pub flushed: Offset,
     /// The log start that is durable on its disk (Kafka: `logStartOffset` in a follower's fetch,
@@ -109,7 +109,7 @@ pub struct PartitionAnswer<R> {
     /// moved it beyond the position in the fetch. It follows the message in its frame, since
     /// version 7.
     #[serde(skip)]
-    pub about: Option<Tip>,
+    pub about: Option<OffsetAndEpoch>,
 }
 
 impl<R> PartitionAnswer<R> {
@@ -134,7 +134,7 @@ pub enum News<R> {
     },
     /// The logs diverge. This is the last epoch in which they may agree, and its end offset in the
     /// leader's log (KIP-320, KIP-595).
-    Diverging(Tip),
+    Diverging(OffsetAndEpoch),
     /// The leader's log no longer has the records at the follower's end. It starts at this offset.
     Restart(Offset),
     /// The leader does not serve this partition.

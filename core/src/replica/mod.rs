@@ -128,7 +128,7 @@ impl<W, F: Ord> Partition<W, F> {
     /// it may be below offsets that were acknowledged as committed.
     pub fn knows_end(&self) -> bool {
         match &self.role {
-            Role::Leads(leading) => self.log.high() >= leading.epoch_start(),
+            Role::Leads(leading) => self.log.high_watermark() >= leading.epoch_start(),
             Role::Follows(_) | Role::Idle => true,
         }
     }
@@ -137,8 +137,10 @@ impl<W, F: Ord> Partition<W, F> {
     /// whether it moved, and the offset to which the log start may be raised now, if that is
     /// higher.
     pub fn follow_marks(&mut self) -> (bool, Option<Offset>) {
-        let moved = self.log.raise_high(self.heard.0.min(self.log.flushed()).max(self.log.high()));
-        let start = self.heard.1.min(self.log.high());
+        let moved = self
+            .log
+            .raise_high(self.heard.0.min(self.log.flushed()).max(self.log.high_watermark()));
+        let start = self.heard.1.min(self.log.high_watermark());
         (moved, Some(start).filter(|start| *start > self.log.start()))
     }
 }

@@ -22,7 +22,7 @@ const PATIENCE_MS: i64 = 5_000;
 /// The most refused batches that are remembered, over all partitions: about 6 MiB. Beyond that,
 /// each new one displaces the oldest, and batches that follow a displaced one get the same answer
 /// as in Kafka.
-const MOST_REFUSED: usize = 1 << 16;
+const MAX_REFUSED: usize = 1 << 16;
 
 /// The batches refused in the last seconds, for all partitions that clients have named, whether or
 /// not they exist on this broker.
@@ -65,7 +65,7 @@ impl Gaps {
     /// its first record.
     pub fn refused(&mut self, now: Instant, sequence: Sequence, first: i32) {
         self.forget(now);
-        if self.by_time.len() == MOST_REFUSED {
+        if self.by_time.len() == MAX_REFUSED {
             self.forget_oldest();
         }
         let until = now.after_ms(PATIENCE_MS);
@@ -204,12 +204,12 @@ mod tests {
     fn new_refused_batch_evicts_the_oldest_at_the_limit() {
         let mut gaps = Gaps::default();
         let of = |producer: usize| sequence("t", 0, producer as i64, 0);
-        (0..MOST_REFUSED + 10).for_each(|producer| gaps.refused(NOW, of(producer), 1));
-        assert_eq!((gaps.refused.len(), gaps.by_time.len()), (MOST_REFUSED, MOST_REFUSED));
+        (0..MAX_REFUSED + 10).for_each(|producer| gaps.refused(NOW, of(producer), 1));
+        assert_eq!((gaps.refused.len(), gaps.by_time.len()), (MAX_REFUSED, MAX_REFUSED));
         assert!(!gaps.has_made(NOW, of(9), 1, 2) && gaps.has_made(NOW, of(10), 1, 2));
         // A batch that is refused again and again is remembered once, and the queue does not grow.
-        (0..MOST_REFUSED + 10).for_each(|_| gaps.refused(NOW, of(0), 1));
-        assert_eq!((gaps.refused.len(), gaps.by_time.len()), (1, MOST_REFUSED));
+        (0..MAX_REFUSED + 10).for_each(|_| gaps.refused(NOW, of(0), 1));
+        assert_eq!((gaps.refused.len(), gaps.by_time.len()), (1, MAX_REFUSED));
         assert!(gaps.has_made(NOW, of(0), 1, 2));
     }
 }

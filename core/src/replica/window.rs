@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use crate::ids::LogId;
-use crate::replica::divergence::Tip;
+use crate::replica::divergence::OffsetAndEpoch;
 use crate::replica::messages::Window;
 use crate::time::Instant;
 
@@ -18,7 +18,7 @@ use crate::time::Instant;
 const PAUSE: Duration = Duration::from_millis(1);
 
 /// The most answers in flight.
-const MOST_ANSWERS: usize = 256;
+const MAX_ANSWERS: usize = 256;
 
 /// Beyond one full answer, no more bytes are in flight than the follower has acknowledged in about
 /// this time. More would only queue up on a slow link, and delay the answer to a new fetch beyond
@@ -53,7 +53,7 @@ struct InFlight {
     sent_at: Instant,
     bytes: usize,
     /// The end of each of the follower's logs after this answer.
-    ends: Vec<(LogId, Tip)>,
+    ends: Vec<(LogId, OffsetAndEpoch)>,
 }
 
 impl AnswerWindow {
@@ -64,7 +64,7 @@ impl AnswerWindow {
         now: Instant,
         window: Option<Window>,
         answer_bytes: u32,
-    ) -> BTreeMap<LogId, (u64, Tip)> {
+    ) -> BTreeMap<LogId, (u64, OffsetAndEpoch)> {
         self.offered = window.map(|window| window.bytes as usize);
         self.answer_bytes = answer_bytes as usize;
 
@@ -95,7 +95,7 @@ impl AnswerWindow {
         if self.is_empty() {
             return Some(self.answer_bytes);
         }
-        if self.is_preparing || self.is_near || self.in_flight.len() >= MOST_ANSWERS {
+        if self.is_preparing || self.is_near || self.in_flight.len() >= MAX_ANSWERS {
             return None;
         }
 
@@ -146,7 +146,7 @@ impl AnswerWindow {
 
     /// Notes that the answer that was begun is sent, with so many record bytes, and where it takes
     /// the follower's logs.
-    pub(super) fn sent(&mut self, now: Instant, bytes: usize, ends: Vec<(LogId, Tip)>) {
+    pub(super) fn sent(&mut self, now: Instant, bytes: usize, ends: Vec<(LogId, OffsetAndEpoch)>) {
         let is_alone = self.in_flight.len() == 1;
         let Some(answer) = self.in_flight.back_mut() else { return };
 

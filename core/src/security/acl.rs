@@ -18,7 +18,7 @@ pub const ANY: i8 = 1;
 /// The pattern type of a filter for all ACLs that apply to a resource.
 pub const MATCH: i8 = 2;
 /// The most bytes in the resource name, principal and host of one ACL together.
-const MOST_BYTES: usize = 1_000;
+const MAX_BYTES: usize = 1_000;
 
 /// Defines enums whose values have numbers in the protocol. The metadata stores their positions:
 /// add only at the end.
@@ -89,9 +89,9 @@ impl Acl {
             operation: Operation::from_code(asked.operation)?,
             permission: Permission::from_code(asked.permission_type)?,
         };
-        if acl.name.len() + acl.principal.len() + acl.host.len() > MOST_BYTES {
+        if acl.name.len() + acl.principal.len() + acl.host.len() > MAX_BYTES {
             return Err(format!(
-                "the resource name, principal and host of an ACL may have {MOST_BYTES} bytes \
+                "the resource name, principal and host of an ACL may have {MAX_BYTES} bytes \
                  together"
             ));
         }

@@ -11,7 +11,7 @@ use crate::quoted::quoted;
 /// The types of entities, in the order of [`Entity`].
 pub const ENTITY_TYPES: [&str; 3] = ["user", "client-id", "ip"];
 /// The most bytes of a name in an entity.
-const MOST_BYTES: usize = 500;
+const MAX_BYTES: usize = 500;
 
 /// What a quota limits, for each second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -105,9 +105,9 @@ impl Entity {
                         name.parse().map_err(|_| format!("'{}' is no IP address", quoted(name)))?;
                     Name::Exact(address.to_canonical().to_string())
                 }
-                Some(name) if name.len() <= MOST_BYTES => Name::Exact(name.to_owned()),
+                Some(name) if name.len() <= MAX_BYTES => Name::Exact(name.to_owned()),
                 Some(_) => {
-                    return Err(format!("the name of an entity may have {MOST_BYTES} bytes"));
+                    return Err(format!("the name of an entity may have {MAX_BYTES} bytes"));
                 }
             };
         }
@@ -157,7 +157,7 @@ pub type Quotas = BTreeMap<QuotaType, BTreeMap<Entity, Rate>>;
 pub(super) fn find(quotas: &Quotas, kind: QuotaType, names: [&str; 3]) -> Option<(Entity, Rate)> {
     let set = quotas.get(&kind)?;
     // The rest of a longer name cannot match, and would only take memory.
-    let exact = |at: usize| Name::Exact(names[at].chars().take(MOST_BYTES + 1).collect());
+    let exact = |at: usize| Name::Exact(names[at].chars().take(MAX_BYTES + 1).collect());
     let choices = |at| [exact(at), Name::Default, Name::Absent].into_iter();
     let get = |names| set.get_key_value(&Entity(names));
     let (entity, rate) = match kind {

@@ -13,7 +13,7 @@ use subtle::ConstantTimeEq;
 /// The numbers of iterations that Kafka accepts. The lowest is the default.
 pub const ITERATIONS: RangeInclusive<i32> = 4096..=16384;
 /// The most bytes of a user's name, and of a salt.
-const MOST_BYTES: usize = 500;
+const MAX_BYTES: usize = 500;
 
 /// A variant of SCRAM, with its number in the protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -135,9 +135,9 @@ pub fn check(user: &str, salt: &[u8], iterations: i32) -> Result<(), String> {
             ITERATIONS.end()
         ));
     }
-    match [user.len(), salt.len()].iter().all(|bytes| (1..=MOST_BYTES).contains(bytes)) {
+    match [user.len(), salt.len()].iter().all(|bytes| (1..=MAX_BYTES).contains(bytes)) {
         true => Ok(()),
-        false => Err(format!("a user's name and salt must each have 1 to {MOST_BYTES} bytes")),
+        false => Err(format!("a user's name and salt must each have 1 to {MAX_BYTES} bytes")),
     }
 }
 

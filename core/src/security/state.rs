@@ -1,4 +1,4 @@
-//! The part of the metadata that is about security, and the facts that change it.
+//! The part of the metadata that is about security, and the records that change it.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -18,13 +18,13 @@ use crate::time::Timestamp;
 use crate::wire::ErrorCode;
 
 /// The most ACLs, credentials or quotas that one request changes.
-const MOST_CHANGED: usize = 10_000;
+const MAX_CHANGED: usize = 10_000;
 /// The most of each that a cluster has.
-const MOST_STORED: usize = 100_000;
+const MAX_STORED: usize = 100_000;
 
 /// One change. `None` removes a value.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum SecurityFact {
+pub enum SecurityRecord {
     /// An ACL was created.
     AclCreated(Acl),
     /// An ACL was deleted.
@@ -37,7 +37,7 @@ pub enum SecurityFact {
     TokenSet(String, Option<Token>),
 }
 
-/// The result of all such facts.
+/// The result of all such records.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SecurityState {
     /// The ACLs.
@@ -72,21 +72,21 @@ pub enum ScramSecret {
 }
 
 impl SecurityState {
-    /// Applies a fact.
-    pub fn apply(&mut self, fact: &SecurityFact) {
-        match fact.clone() {
-            SecurityFact::AclCreated(acl) => self.acls.insert(acl),
-            SecurityFact::AclDeleted(acl) => self.acls.remove(&acl),
-            SecurityFact::CredentialSet(user, scram, credential) => {
+    /// Applies a record.
+    pub fn apply(&mut self, record: &SecurityRecord) {
+        match record.clone() {
+            SecurityRecord::AclCreated(acl) => self.acls.insert(acl),
+            SecurityRecord::AclDeleted(acl) => self.acls.remove(&acl),
+            SecurityRecord::CredentialSet(user, scram, credential) => {
                 self.had_users = true;
                 set(&mut self.credentials, (user, scram), credential);
             }
-            SecurityFact::QuotaSet(entity, kind, rate) => {
+            SecurityRecord::QuotaSet(entity, kind, rate) => {
                 let quotas = Arc::make_mut(&mut self.quotas);
                 set(quotas.entry(kind).or_default(), entity, rate);
                 quotas.retain(|_, set| !set.is_empty());
             }
-            SecurityFact::TokenSet(id, token) => set(&mut self.tokens, id, token),
+            SecurityRecord::TokenSet(id, token) => set(&mut self.tokens, id, token),
         }
     }
 
@@ -109,12 +109,12 @@ impl SecurityState {
 
 /// Checks how many ACLs, credentials or quotas a request changes, and how many there are after it.
 pub fn check_size(what: &str, changed: usize, stored: usize) -> Result<(), (ErrorCode, String)> {
-    if changed <= MOST_CHANGED && stored <= MOST_STORED {
+    if changed <= MAX_CHANGED && stored <= MAX_STORED {
         return Ok(());
     }
     Err((
         ErrorCode::POLICY_VIOLATION,
-        format!("a request may change {MOST_CHANGED} {what}, and a cluster may have {MOST_STORED}"),
+        format!("a request may change {MAX_CHANGED} {what}, and a cluster may have {MAX_STORED}"),
     ))
 }
 
@@ -126,7 +126,7 @@ fn set<K: Ord, V>(map: &mut BTreeMap<K, V>, key: K, value: Option<V>) {
 }
 
 /// The words of the audit log.
-impl fmt::Display for SecurityFact {
+impl fmt::Display for SecurityRecord {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::AclCreated(acl) => write!(f, "ACL [{acl}] created"),
@@ -146,3 +146,7 @@ impl fmt::Display for SecurityFact {
         }
     }
 }
+
+/// The former name of [`SecurityRecord`].
+#[deprecated(note = "renamed to `SecurityRecord`")]
+pub type SecurityFact = SecurityRecord;

@@ -11,9 +11,9 @@ use crate::time::Instant;
 
 /// The most buckets. Clients choose their ids, so further ids of a user, and further addresses,
 /// share one.
-const MOST_BUCKETS: usize = 20_000;
+const MAX_BUCKETS: usize = 20_000;
 /// The most time that an entity can owe.
-const MOST_OWED: Duration = Duration::from_secs(600);
+const MAX_OWED: Duration = Duration::from_secs(600);
 /// How often full buckets are forgotten.
 const SWEEP: Duration = Duration::from_secs(10);
 
@@ -50,13 +50,13 @@ impl Throttles {
             self.swept = now;
         }
         let mut bucket = (kind, rate.to_bits(), entity);
-        if self.full_at.len() >= MOST_BUCKETS && !self.full_at.contains_key(&bucket) {
+        if self.full_at.len() >= MAX_BUCKETS && !self.full_at.contains_key(&bucket) {
             bucket.2.0[1..].fill(Name::Absent);
         }
         let full_at = self.full_at.entry(bucket).or_insert(now);
         let costs_us = (amount / rate * 1e6).round() as u64;
-        *full_at = Instant(now.max(*full_at).0.saturating_add(costs_us))
-            .min(now + self.window + MOST_OWED);
+        *full_at =
+            Instant(now.max(*full_at).0.saturating_add(costs_us)).min(now + self.window + MAX_OWED);
         let owed = full_at.since(now + self.window);
         owed.as_millis().try_into().unwrap_or(i32::MAX)
     }
@@ -152,7 +152,7 @@ mod tests {
         let charge = |id: usize| {
             throttles.charge(Instant(0), QuotaType::Fetch, &client("u", &id.to_string()), 100.0)
         };
-        assert_eq!((0..MOST_BUCKETS + 9).map(charge).filter(|ms| *ms > 0).count(), 8);
-        assert_eq!(throttles.full_at.len(), MOST_BUCKETS + 1);
+        assert_eq!((0..MAX_BUCKETS + 9).map(charge).filter(|ms| *ms > 0).count(), 8);
+        assert_eq!(throttles.full_at.len(), MAX_BUCKETS + 1);
     }
 }

@@ -9,13 +9,14 @@ use serde::{Deserialize, Serialize};
 
 use super::snapshot::{self, Progress, Snapshot};
 use crate::coordinator::{
-    Answer, Coordinator, Decision, Fact, Replicated, ShardLogs, Shards, TopicView, Unreadable,
+    Answer, Coordinator, CoordinatorRecord, Decision, Replicated, ShardLogs, Shards, TopicView,
+    Unreadable,
 };
 use crate::ids::{LogId, ProducerId, TopicId};
 use crate::time::{Now, Timestamp};
 
 /// The most pairs of a group and a partition in one shard.
-const MOST_SNAPSHOTS: usize = 100_000;
+const MAX_SNAPSHOTS: usize = 100_000;
 
 /// What a broker asks the share coordinator about a group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -80,8 +81,12 @@ struct Shard {
 }
 
 impl Replicated for Shard {
-    fn apply(&mut self, fact: &Fact, _: Option<ProducerId>) -> Result<(), Unreadable> {
-        let (group, log, snapshot) = snapshot::read(fact)?;
+    fn apply(
+        &mut self,
+        record: &CoordinatorRecord,
+        _: Option<ProducerId>,
+    ) -> Result<(), Unreadable> {
+        let (group, log, snapshot) = snapshot::read(record)?;
         let mut own = self.groups.remove(&group).unwrap_or_default();
         self.snapshots -= usize::from(own.remove(&log).is_some());
         self.snapshots += usize::from(snapshot.is_some());
@@ -123,20 +128,20 @@ impl ShareCoordinator {
             return (out, Verdict::Unavailable);
         };
         let more = changes.keys().filter(|log| !own.contains_key(log)).count();
-        if more > 0 && self.0.state(shard).snapshots + more > MOST_SNAPSHOTS {
+        if more > 0 && self.0.state(shard).snapshots + more > MAX_SNAPSHOTS {
             out.warnings.push(format!(
-                "__share_group_state-{shard} has room for {MOST_SNAPSHOTS} partitions of share \
+                "__share_group_state-{shard} has room for {MAX_SNAPSHOTS} partitions of share \
                  groups; delete some groups"
             ));
             return (out, Verdict::Unavailable);
         }
-        // A failover may keep only the first facts. With the last partition among them, no other
+        // A failover may keep only the first records. With the last partition among them, no other
         // counts as added later.
-        let facts = changes
+        let records = changes
             .iter()
             .rev()
-            .map(|(log, new)| snapshot::fact(group, *log, new.as_ref().zip(Some(context.now))));
-        out.facts.extend(facts.map(|fact| (shard, fact)));
+            .map(|(log, new)| snapshot::record(group, *log, new.as_ref().zip(Some(context.now))));
+        out.records.extend(records.map(|record| (shard, record)));
         (self.0.decided(out), verdict)
     }
 
@@ -150,7 +155,7 @@ impl ShareCoordinator {
         for shard in self.0.led().filter(|shard| only.is_none_or(|only| only == *shard)) {
             for (group, own) in &self.0.state(shard).groups {
                 let gone = own.keys().filter(|log| is_deleted(log.topic));
-                out.facts.extend(gone.map(|log| (shard, snapshot::fact(group, *log, None))));
+                out.records.extend(gone.map(|log| (shard, snapshot::record(group, *log, None))));
             }
         }
         self.0.decided(out)

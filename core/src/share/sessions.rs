@@ -11,7 +11,7 @@ use crate::wire::ErrorCode;
 pub(crate) const OPENS: i32 = 0;
 pub(crate) const CLOSES: i32 = -1;
 /// The most partitions in all sessions together.
-const MOST_PARTITIONS: usize = 200_000;
+const MAX_PARTITIONS: usize = 200_000;
 
 /// The id of a session in this run of the broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -107,7 +107,7 @@ impl Sessions {
         let own =
             &mut self.by_id.get_mut(&id).ok_or(ErrorCode::SHARE_SESSION_NOT_FOUND)?.partitions;
         let new: BTreeSet<LogId> = named.filter(|log| !own.contains_key(log)).collect();
-        if self.partitions + new.len() > MOST_PARTITIONS {
+        if self.partitions + new.len() > MAX_PARTITIONS {
             return Err(ErrorCode::SHARE_SESSION_LIMIT_REACHED);
         }
         own.extend(new.iter().map(|log| (*log, ErrorCode::NONE)));

@@ -4,7 +4,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::coordinator::codec::{Reader, Writer};
-use crate::coordinator::{Fact, Unreadable};
+use crate::coordinator::{CoordinatorRecord, Unreadable};
 use crate::ids::LogId;
 use crate::time::Timestamp;
 
@@ -64,13 +64,20 @@ pub struct Snapshot {
     pub progress: Progress,
 }
 
-/// Returns the fact that stores a snapshot, or the tombstone.
-pub(super) fn fact(group: &str, log: LogId, snapshot: Option<(&Snapshot, Timestamp)>) -> Fact {
+/// Returns the record that stores a snapshot, or the tombstone.
+pub(super) fn record(
+    group: &str,
+    log: LogId,
+    snapshot: Option<(&Snapshot, Timestamp)>,
+) -> CoordinatorRecord {
     let mut key = Writer::new(0);
     key.string(group);
     key.raw(&log.topic.0);
     key.i32(log.partition);
-    Fact { key: key.done(), value: snapshot.map(|(snapshot, now)| write(snapshot, now).done()) }
+    CoordinatorRecord {
+        key: key.done(),
+        value: snapshot.map(|(snapshot, now)| write(snapshot, now).done()),
+    }
 }
 
 fn write(
@@ -97,12 +104,14 @@ fn write(
     w
 }
 
-/// Returns the group, the partition and the snapshot of a fact.
-pub(super) fn read(fact: &Fact) -> Result<(String, LogId, Option<Snapshot>), Unreadable> {
-    let (mut key, _) = Reader::value(&fact.key, 0, i16::MAX)?;
+/// Returns the group, the partition and the snapshot of a record.
+pub(super) fn read(
+    record: &CoordinatorRecord,
+) -> Result<(String, LogId, Option<Snapshot>), Unreadable> {
+    let (mut key, _) = Reader::value(&record.key, 0, i16::MAX)?;
     let group = key.string()?;
     let log = LogId { topic: key.topic_id()?, partition: key.i32()? };
-    let Some(value) = &fact.value else { return Ok((group, log, None)) };
+    let Some(value) = &record.value else { return Ok((group, log, None)) };
     let (mut r, _) = Reader::value(value, 0, 0)?;
     let version = r.i32()?;
     let state_epoch = r.i32()?;

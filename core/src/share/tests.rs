@@ -89,7 +89,7 @@ proptest! {
             assert!(stored.progress == before.1 || all.version > before.0, "a change is stored");
             assert_eq!(stored.progress.start() as usize, model.iter().take_while(|r| r.is_none()).count());
             assert_eq!(stored.progress.finished() as usize, model.iter().filter(|r| r.is_none()).count());
-            assert_eq!(snapshot::read(&snapshot::fact("g", LOG, Some((&stored, Timestamp(5))))), Ok(("g".into(), LOG, Some(stored))));
+            assert_eq!(snapshot::read(&snapshot::record("g", LOG, Some((&stored, Timestamp(5))))), Ok(("g".into(), LOG, Some(stored))));
         }
     }
 }
@@ -164,9 +164,9 @@ impl Desk {
         };
         let (decision, verdict) = self.0.ask(&context, "g", question);
         decision
-            .facts
+            .records
             .iter()
-            .for_each(|(shard, fact)| self.0.shard_logs().apply(*shard, fact, None));
+            .for_each(|(shard, record)| self.0.shard_logs().apply(*shard, record, None));
         verdict
     }
 
@@ -215,7 +215,7 @@ fn claims_resets_and_deletions_fence_earlier_writers() {
         (-1, Verdict::Fenced)
     );
     assert_eq!(
-        [false, true].map(|is_deleted| desk.0.prune(None, |_| is_deleted).facts.len()),
+        [false, true].map(|is_deleted| desk.0.prune(None, |_| is_deleted).records.len()),
         [0, 3]
     );
 }

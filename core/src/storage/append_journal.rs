@@ -25,7 +25,7 @@ use super::names;
 use super::ops::StoreOp;
 use super::store::{Store, Trouble};
 use crate::disk::Disk;
-use crate::ids::{LogId, Mark};
+use crate::ids::{LogId, WriteSequence};
 use crate::record::Batch;
 
 /// The most journaled bytes for each segment on the slowest disk. A sync of the segment writes a
@@ -43,7 +43,7 @@ impl<D: Disk> Store<D> {
 
     /// Returns whether these operations are small appends to many logs. [`Store::run`] may then
     /// sync them through the journal, which [`Store::write`] never does.
-    pub fn suits_journal(&self, round: &[(Mark, StoreOp)]) -> bool {
+    pub fn suits_journal(&self, round: &[(WriteSequence, StoreOp)]) -> bool {
         let mut logs = BTreeSet::new();
         let mut bytes = 0;
 

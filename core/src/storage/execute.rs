@@ -10,10 +10,13 @@ use super::shared_state::{read, write};
 use super::store::{Store, Trouble};
 use super::{crash_file, election, high_watermark_file, identity, round_order};
 use crate::disk::{Disk, DiskResult};
-use crate::ids::{LogId, Mark};
+use crate::ids::{LogId, WriteSequence};
 
 impl<D: Disk> Store<D> {
-    pub(crate) fn run_ops(&mut self, round: &mut Vec<(Mark, StoreOp)>) -> Result<(), String> {
+    pub(crate) fn run_ops(
+        &mut self,
+        round: &mut Vec<(WriteSequence, StoreOp)>,
+    ) -> Result<(), String> {
         self.clear_synced_ends(round).map_err(|error| error.message)?;
 
         round_order::group_by_kind(round);
@@ -37,7 +40,7 @@ impl<D: Disk> Store<D> {
 
     /// Clears the synced ends that these operations make wrong or unnecessary. The end of the round
     /// writes the new ones.
-    fn clear_synced_ends(&mut self, round: &[(Mark, StoreOp)]) -> DiskResult<()> {
+    fn clear_synced_ends(&mut self, round: &[(WriteSequence, StoreOp)]) -> DiskResult<()> {
         let mut logs = BTreeSet::new();
 
         for (_, op) in round {
@@ -65,7 +68,7 @@ impl<D: Disk> Store<D> {
     fn execute(
         &mut self,
         op: StoreOp,
-        later: &mut Peekable<Drain<'_, (Mark, StoreOp)>>,
+        later: &mut Peekable<Drain<'_, (WriteSequence, StoreOp)>>,
     ) -> Result<(), Trouble> {
         match op {
             StoreOp::Create { log, name, index_interval_bytes, known_at } => {
@@ -141,7 +144,7 @@ impl<D: Disk> Store<D> {
 /// argument for each log.
 fn together<T>(
     first: &StoreOp,
-    later: &mut Peekable<Drain<'_, (Mark, StoreOp)>>,
+    later: &mut Peekable<Drain<'_, (WriteSequence, StoreOp)>>,
     argument: impl Fn(&StoreOp) -> Option<T>,
 ) -> BTreeMap<LogId, T> {
     let entry = |op: &StoreOp| op.log().zip(argument(op));

@@ -19,7 +19,7 @@ pub(super) const BYTES_A_SEGMENT: usize = 16 << 10;
 /// The version of the journal's frames.
 const VERSION: u32 = 1;
 /// The most frames that are checked after an invalid one.
-const MOST_SEARCHED: usize = 16;
+const MAX_SEARCHED: usize = 16;
 
 /// The journal of a log directory: two files, which are written in turns. One is emptied once all
 /// segments that its appends belong to are synced.
@@ -182,7 +182,7 @@ pub(crate) fn replay<D: Disk>(
 /// replayed: it may be the value of a record.
 fn has_later_frame(rest: &Bytes, generation: Option<u64>) -> bool {
     let starts = (1..rest.len()).filter(|at| checksummed_file::length(&rest[*at..]).is_some());
-    let mut frames = starts.take(MOST_SEARCHED).filter_map(|at| decode(&rest.slice(at..)));
+    let mut frames = starts.take(MAX_SEARCHED).filter_map(|at| decode(&rest.slice(at..)));
 
     frames.any(|(head, ..)| generation.is_none_or(|generation| generation == head.generation))
 }

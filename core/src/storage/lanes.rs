@@ -2,7 +2,7 @@
 //! operations.
 
 use super::ops::StoreOp;
-use crate::ids::{LaneId, LogId, Mark};
+use crate::ids::{LaneId, LogId, WriteSequence};
 
 /// The assignment of logs and operations to lanes. The machine and its storage must have the same.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -55,7 +55,7 @@ impl LaneLayout {
 /// Returns how many of the queued operations make up a round of about so many bytes. A round ends
 /// early only after an append: other operations rely on sharing the round with those that follow
 /// them.
-pub fn round_length(queue: &[(Mark, StoreOp)], round_bytes: usize) -> usize {
+pub fn round_length(queue: &[(WriteSequence, StoreOp)], round_bytes: usize) -> usize {
     let mut bytes = 0;
     let last = queue.iter().position(|(_, op)| {
         bytes += op.weight();
@@ -73,8 +73,8 @@ mod tests {
     #[test]
     fn full_round_ends_after_an_append() {
         let log = LogId::METADATA;
-        let append = (Mark(0), StoreOp::Append { log, batches: Vec::new(), roll: false });
-        let trim = (Mark(0), StoreOp::Trim { log, start: Offset(0) });
+        let append = (WriteSequence(0), StoreOp::Append { log, batches: Vec::new(), roll: false });
+        let trim = (WriteSequence(0), StoreOp::Trim { log, start: Offset(0) });
         let queue = [trim.clone(), trim, append.clone(), append];
 
         assert_eq!(round_length(&queue, 1), 3);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use crate::ids::{LeaderEpoch, LogId, Mark, Offset};
+use crate::ids::{LeaderEpoch, LogId, Offset, WriteSequence};
 use crate::producer_state::ProducerTable;
 use crate::record::Batch;
 use crate::time::Timestamp;
@@ -231,7 +231,7 @@ impl StoreOp {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Stored {
     /// The last operation of the round.
-    pub done: Mark,
+    pub done: WriteSequence,
     /// The logs for which an operation of this round failed or was refused. None of their
     /// operations in this round count.
     pub failed: Vec<LogFailure>,

@@ -249,7 +249,7 @@ fn look_inside<D: Disk>(
     for (name, bytes) in own {
         match (names::parse(&name), bytes) {
             (Some(Named::File(base, FileKind::Log)), Some(bytes)) => {
-                drop(files.segments.insert(base, bytes))
+                files.segments.insert(base, bytes);
             }
             (Some(Named::File(base, FileKind::DeletedLog)), _) => {
                 files.trimmed.insert(base);
@@ -262,7 +262,7 @@ fn look_inside<D: Disk>(
             (Some(Named::Snapshot(at, epoch)), _) => files.snapshots.push((at, epoch)),
             (Some(Named::Compacted), _) => files.compacted = true,
             (Some(Named::Cleaned(base, n)), Some(bytes)) => {
-                drop(files.cleaned.insert((base, n), bytes))
+                files.cleaned.insert((base, n), bytes);
             }
             (Some(Named::Tmp), _) => leftovers.push(format!("{dir}/{name}")),
             (Some(Named::Tail(from, to, kind)), _) => {

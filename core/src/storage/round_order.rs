@@ -4,13 +4,13 @@
 use std::collections::BTreeMap;
 
 use super::ops::StoreOp;
-use crate::ids::{LogId, Mark};
+use crate::ids::{LogId, WriteSequence};
 
 /// The number of kinds of operations that [`kind`] distinguishes.
 const KINDS: usize = 4;
 
 /// Sorts a round into stages that each have operations of one kind.
-pub(crate) fn group_by_kind(round: &mut Vec<(Mark, StoreOp)>) {
+pub(crate) fn group_by_kind(round: &mut Vec<(WriteSequence, StoreOp)>) {
     if round.iter().filter(|(_, op)| kind(op) > Some(0)).count() < 2 {
         return;
     }
@@ -64,7 +64,7 @@ mod tests {
         let checkpoint = StoreOp::Checkpoint { clean: false };
 
         let ops = [truncate(0), append(0), append(1), truncate(1), checkpoint, truncate(2)];
-        let mut round: Vec<_> = (0..).map(Mark).zip(ops).collect();
+        let mut round: Vec<_> = (0..).map(WriteSequence).zip(ops).collect();
         group_by_kind(&mut round);
 
         assert_eq!(round.iter().map(|(mark, _)| mark.0).collect::<Vec<_>>(), [2, 0, 3, 1, 4, 5]);

@@ -21,7 +21,7 @@ use super::recovery_point::{ProducersKept, RecoveryPoint, Witness};
 use super::shared_state::{LogState, Shelf, View, read};
 use super::synced_ends::{self, SyncedEnds};
 use crate::disk::{Disk, DiskError, DiskErrorKind};
-use crate::ids::{LaneId, LeaderEpoch, LogId, Mark, Offset};
+use crate::ids::{LaneId, LeaderEpoch, LogId, Offset, WriteSequence};
 use crate::time::Timestamp;
 
 /// The options of a log directory.
@@ -296,9 +296,9 @@ impl<D: Disk> Store<D> {
     /// # Errors
     /// The disk failed, now or in an earlier call. The log directory is not used any more, and none
     /// of this round's operations count.
-    pub fn run(&mut self, round: &mut Vec<(Mark, StoreOp)>) -> Result<Stored, String> {
+    pub fn run(&mut self, round: &mut Vec<(WriteSequence, StoreOp)>) -> Result<Stored, String> {
         let Some(done) = round.last().map(|(mark, _)| *mark) else {
-            return Ok(self.stored(Mark(0)));
+            return Ok(self.stored(WriteSequence(0)));
         };
         self.attempt(round, |store, round| {
             store.run_ops(round)?;
@@ -311,8 +311,8 @@ impl<D: Disk> Store<D> {
     /// Does some work, unless the disk has failed before. If it fails now, remembers that.
     pub(crate) fn attempt(
         &mut self,
-        round: &mut Vec<(Mark, StoreOp)>,
-        work: impl FnOnce(&mut Self, &mut Vec<(Mark, StoreOp)>) -> Result<(), String>,
+        round: &mut Vec<(WriteSequence, StoreOp)>,
+        work: impl FnOnce(&mut Self, &mut Vec<(WriteSequence, StoreOp)>) -> Result<(), String>,
     ) -> Result<(), String> {
         let result = match self.dead.get() {
             Some(why) => Err(why.clone()),
@@ -357,7 +357,7 @@ impl<D: Disk> Store<D> {
         Ok(crash_file::keep(&self.shelf.disk, &mut self.unsaved_crash)?)
     }
 
-    pub(crate) fn stored(&mut self, done: Mark) -> Stored {
+    pub(crate) fn stored(&mut self, done: WriteSequence) -> Stored {
         let round = std::mem::take(&mut self.round);
         let failed = round.failed.into_values().collect();
         let kept = !round.unkept;

@@ -13,7 +13,7 @@ use crate::record::Batch;
 use crate::record::batch::HEADER_BYTES;
 
 /// The most files of one kind that a log keeps although it has grown. The oldest go first.
-const MOST_OF_A_KIND: usize = 4;
+const MAX_OF_A_KIND: usize = 4;
 /// The number of bytes read at once.
 const CHUNK: usize = 256 << 10;
 /// The number of bytes that a disk writes whole or not at all.
@@ -108,7 +108,7 @@ pub(crate) fn at_end(
     // Each kind has its own limit: what ordinary crashes leave must not displace the bytes of a
     // damaged log.
     for kind in [TailKind::Damaged, TailKind::Holed, TailKind::Diverged, TailKind::Torn] {
-        let kept = if kind == TailKind::Torn { 0 } else { MOST_OF_A_KIND };
+        let kept = if kind == TailKind::Torn { 0 } else { MAX_OF_A_KIND };
         let newest_first = earlier.iter().rev().filter(|tail| tail.kind == kind);
 
         leftovers.extend(newest_first.skip(kept).filter_map(|tail| tail.file.clone()));

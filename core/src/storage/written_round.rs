@@ -13,7 +13,7 @@ use super::ops::{StoreOp, Stored};
 use super::store::{Round, Store};
 use super::synced_ends::{self, SlotWrite};
 use crate::disk::Disk;
-use crate::ids::Mark;
+use crate::ids::WriteSequence;
 
 /// Appends that are written and not synced, with their result.
 pub struct WrittenRound<D: Disk> {
@@ -42,7 +42,7 @@ pub fn joined<D: Disk>(waiting: Option<Written<D>>, next: Written<D>) -> Written
 impl<D: Disk> Store<D> {
     /// Returns how many of these operations, from the first one on, can be written while earlier
     /// ones are synced.
-    pub fn overlapping(&self, round: &[(Mark, StoreOp)]) -> usize {
+    pub fn overlapping(&self, round: &[(WriteSequence, StoreOp)]) -> usize {
         // Without syncs there is nothing to overlap with.
         let appends =
             round.iter().take_while(|(_, op)| matches!(op, StoreOp::Append { .. })).count();
@@ -54,7 +54,7 @@ impl<D: Disk> Store<D> {
     ///
     /// # Errors
     /// The disk failed, now or in an earlier call. The log directory is not used any more.
-    pub fn write(&mut self, round: &mut Vec<(Mark, StoreOp)>) -> Written<D> {
+    pub fn write(&mut self, round: &mut Vec<(WriteSequence, StoreOp)>) -> Written<D> {
         assert_eq!(self.overlapping(round), round.len(), "only appends overlap with a sync");
         let done = round.last().expect("a round has an operation").0;
         let mut ends = Vec::new();

@@ -1,18 +1,18 @@
 //! AddPartitionsToTxn and AddOffsetsToTxn: a transaction begins with its first partition. Until a
 //! partition is stored here, no record of the transaction may be written to it.
 
-use super::facts::{Id, stored};
+use super::records::{Id, stored};
 use super::state::{Partitions, Producer, Status};
 use super::turn::Turn;
 use crate::coordinator::TopicView;
 use crate::ids::ProducerId;
 use crate::quoted::quoted;
 use crate::wire::ErrorCode;
-use crate::wire::dialect::Dialect;
 use crate::wire::messages::add_partitions_to_txn::{
     AddPartitionsToTxnPartitionResult, AddPartitionsToTxnTopic, AddPartitionsToTxnTopicResult,
     AddPartitionsToTxnTransaction,
 };
+use crate::wire::version_flags::VersionFlags;
 
 /// The partitions that one request adds to a transaction.
 pub(crate) struct Addition<'a> {
@@ -43,7 +43,7 @@ impl Turn<'_> {
         }
         let next = known.with_partitions(&addition.partitions, self.now.wall, addition.version);
         let bytes = stored(id, &next).bytes();
-        if bytes > self.config.max_fact_bytes() {
+        if bytes > self.config.max_record_bytes() {
             return Err(self.too_large(id, bytes));
         }
         self.store(id, &next);
@@ -76,7 +76,7 @@ impl Turn<'_> {
 /// Adds the partitions of a request to its transaction, or checks that they are in it.
 pub(crate) fn add_or_verify(
     turn: &mut Turn<'_>,
-    dialect: Dialect,
+    version_flags: VersionFlags,
     asked: &AddPartitionsToTxnTransaction,
     known: &dyn TopicView,
 ) -> Vec<AddPartitionsToTxnTopicResult> {
@@ -89,10 +89,10 @@ pub(crate) fn add_or_verify(
             Ok(present) => results(&asked.topics, |topic, index| {
                 match present.get(topic).is_some_and(|indexes| indexes.contains(&index)) {
                     true => ErrorCode::NONE,
-                    false => dialect.txn_error(ErrorCode::TRANSACTION_ABORTABLE),
+                    false => version_flags.txn_error(ErrorCode::TRANSACTION_ABORTABLE),
                 }
             }),
-            Err(error) => same_for_all(&asked.topics, dialect, error),
+            Err(error) => same_for_all(&asked.topics, version_flags, error),
         };
     }
     let addition = Addition {
@@ -101,10 +101,10 @@ pub(crate) fn add_or_verify(
         partitions: by_topic(&asked.topics),
         // Brokers add partitions for producers that do not do it themselves, which is transaction
         // version 2.
-        version: if dialect.txn_from_broker { 2 } else { 0 },
+        version: if version_flags.txn_from_broker { 2 } else { 0 },
     };
     let result = if addition.partitions.is_empty() { Ok(()) } else { turn.add(&addition) };
-    same_for_all(&asked.topics, dialect, result.err().unwrap_or(ErrorCode::NONE))
+    same_for_all(&asked.topics, version_flags, result.err().unwrap_or(ErrorCode::NONE))
 }
 
 /// Returns the partitions of a request by topic, without repetitions.
@@ -120,10 +120,10 @@ fn by_topic(topics: &[AddPartitionsToTxnTopic]) -> Partitions {
 /// Returns the same error for all partitions of a request.
 pub(crate) fn same_for_all(
     topics: &[AddPartitionsToTxnTopic],
-    dialect: Dialect,
+    version_flags: VersionFlags,
     error: ErrorCode,
 ) -> Vec<AddPartitionsToTxnTopicResult> {
-    results(topics, |_, _| dialect.txn_error(error))
+    results(topics, |_, _| version_flags.txn_error(error))
 }
 
 /// Returns an error for each partition of a request if some do not exist. Then none is added.

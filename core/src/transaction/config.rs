@@ -36,8 +36,8 @@ pub struct TransactionConfig {
 }
 
 impl TransactionConfig {
-    /// Returns the most bytes of a fact's key and value.
-    pub(crate) fn max_fact_bytes(&self) -> usize {
+    /// Returns the most bytes of a record's key and value.
+    pub(crate) fn max_record_bytes(&self) -> usize {
         self.max_message_bytes.saturating_sub(BATCH_BYTES)
     }
 }

@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 
 use super::config::TransactionConfig;
-use super::facts::Id;
+use super::records::Id;
 use super::shard::{Alarm, Markers, Shard};
 use super::state::{Partitions, Status};
 use super::timers::resume;
@@ -68,10 +68,16 @@ impl Transactions {
         self.config.clock_is_trusted = is_trusted;
     }
 
-    /// Sets `max.message.bytes` of `__transaction_state`, which limits the size of a fact and can
+    /// Sets `max.message.bytes` of `__transaction_state`, which limits the size of a record and can
     /// be altered at any time.
-    pub fn limit_facts(&mut self, max_message_bytes: usize) {
+    pub fn limit_records(&mut self, max_message_bytes: usize) {
         self.config.max_message_bytes = max_message_bytes;
+    }
+
+    /// The former name of [`Self::limit_records`].
+    #[deprecated(note = "renamed to `limit_records`")]
+    pub fn limit_facts(&mut self, max_message_bytes: usize) {
+        self.limit_records(max_message_bytes)
     }
 
     /// Returns whether the last transaction of an id is decided, and has not all its markers yet.
@@ -164,7 +170,7 @@ impl Transactions {
         Turn::new(now, (config, shard), shards.state_mut(shard), ended, out)
     }
 
-    /// Counts the facts of an outcome. They must be applied before the next input.
+    /// Counts the records of an outcome. They must be applied before the next input.
     pub(super) fn decided(&mut self, out: Outcome) -> Outcome {
         Outcome { decision: self.shards.decided(out.decision), ..out }
     }

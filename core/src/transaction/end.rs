@@ -2,13 +2,13 @@
 //! stored.
 
 use super::error_responses::end_failed;
-use super::facts::Id;
+use super::records::Id;
 use super::state::{EndedBy, Producer, Status, Transaction, Verdict};
 use super::turn::Turn;
 use crate::ids::ProducerId;
 use crate::wire::ErrorCode;
-use crate::wire::dialect::Dialect;
 use crate::wire::messages::end_txn::{EndTxnRequest, EndTxnResponse};
+use crate::wire::version_flags::VersionFlags;
 
 /// What EndTxn does with a transaction.
 enum Step {
@@ -26,7 +26,7 @@ impl Turn<'_> {
     pub(crate) fn end_txn(
         &mut self,
         request: &EndTxnRequest,
-        dialect: Dialect,
+        version_flags: VersionFlags,
         given: Option<ProducerId>,
     ) -> Option<EndTxnResponse> {
         let id = Id::from(request.transactional_id.as_str());
@@ -36,11 +36,11 @@ impl Turn<'_> {
         let sender =
             Producer { id: ProducerId(request.producer_id), epoch: request.producer_epoch };
         let verdict = if request.committed { Verdict::Commit } else { Verdict::Abort };
-        let owner = match step(known, sender, verdict, (dialect.txn_bumps_epoch, given)) {
+        let owner = match step(known, sender, verdict, (version_flags.txn_bumps_epoch, given)) {
             Ok(Step::End(by, next_id)) => self.end(&id, verdict, by, next_id).owner(),
             Ok(Step::Repeat) => known.owner(),
             Ok(Step::NeedsProducerId) => return None,
-            Err(error) => return Some(end_failed(dialect.txn_error(error))),
+            Err(error) => return Some(end_failed(version_flags.txn_error(error))),
         };
         Some(EndTxnResponse {
             producer_id: owner.id.0,

@@ -17,7 +17,7 @@ pub(crate) fn end_failed(error_code: ErrorCode) -> m::end_txn::EndTxnResponse {
     m::end_txn::EndTxnResponse { error_code, ..Default::default() }
 }
 
-/// Replaces an answer whose facts could not be appended or were not committed in time. Returns an
+/// Replaces an answer whose records could not be appended or were not committed in time. Returns an
 /// answer of the same type, with an error that makes the client find the coordinator and retry.
 /// Returns `None` if the answer is not from the transaction coordinator.
 pub fn taken_back(mut answer: Response, error: ErrorCode) -> Option<Response> {

@@ -2,15 +2,15 @@
 //! transactional id.
 
 use super::error_responses::init_failed;
-use super::facts::Id;
+use super::records::Id;
 use super::state::{EndedBy, Producer, Status, Transaction, Verdict};
 use super::turn::Turn;
 use crate::coordinator::codec::STRING_MAX;
 use crate::ids::ProducerId;
 use crate::time::Timestamp;
 use crate::wire::ErrorCode;
-use crate::wire::dialect::Dialect;
 use crate::wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
+use crate::wire::version_flags::VersionFlags;
 
 /// What InitProducerId does with an id.
 enum Step {
@@ -46,7 +46,7 @@ impl Turn<'_> {
     pub(crate) fn init(
         &mut self,
         request: &InitProducerIdRequest,
-        dialect: Dialect,
+        version_flags: VersionFlags,
         given: Option<ProducerId>,
     ) -> Option<InitProducerIdResponse> {
         let id = Id::from(request.transactional_id.as_deref().unwrap_or(""));
@@ -73,7 +73,7 @@ impl Turn<'_> {
                 Some(init_failed(ErrorCode::CONCURRENT_TRANSACTIONS))
             }
             Ok(Step::NeedsProducerId) => None,
-            Err(error) => Some(init_failed(dialect.txn_error(error))),
+            Err(error) => Some(init_failed(version_flags.txn_error(error))),
         }
     }
 }

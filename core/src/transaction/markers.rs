@@ -1,7 +1,7 @@
 //! Markers: each partition of a transaction is told how it has ended. The transaction is complete
 //! when all have written their marker.
 
-use super::facts::Id;
+use super::records::Id;
 use super::shard::{Alarm, Ending, Markers};
 use super::state::{Partitions, Status, Transaction};
 use super::turn::Turn;

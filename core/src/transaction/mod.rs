@@ -1,16 +1,16 @@
 //! The transaction coordinator: it decides whether the transactions of each transactional id are
 //! committed or aborted, as a state machine without I/O (KIP-98, KIP-360, KIP-890).
 //!
-//! A request handler decides facts for `__transaction_state`, answers that wait until these facts
-//! are committed, and markers for the partitions of a transaction that ends. State changes only
-//! when a fact is applied. Soft state is lost when the coordinator changes: timers, and which
-//! markers are confirmed. A new coordinator sends the markers of every transaction again that was
-//! ending.
+//! A request handler decides records for `__transaction_state`, answers that wait until these
+//! records are committed, and markers for the partitions of a transaction that ends. State changes
+//! only when a record is applied. Soft state is lost when the coordinator changes: timers, and
+//! which markers are confirmed. A new coordinator sends the markers of every transaction again that
+//! was ending.
 //!
 //! What the caller of [`Transactions`] must do:
 //!
 //! - Load, lead and resign from shards as [`crate::coordinator::Coordinator`] says. Append and
-//!   apply the facts of each [`Outcome`] before the next input.
+//!   apply the records of each [`Outcome`] before the next input.
 //! - Write the markers of an outcome only when the log of their shard is committed up to its end at
 //!   that time: until then, a failover could undo the decision. Split them by the leaders of the
 //!   partitions. Report each part once with [`Transactions::markers_done`], also if a connection
@@ -29,11 +29,11 @@ mod config;
 mod coordinator;
 mod end;
 mod error_responses;
-mod facts;
 mod id_pattern;
 mod init;
 mod list;
 mod markers;
+mod records;
 mod requests;
 mod shard;
 mod state;
@@ -48,7 +48,7 @@ mod tests;
 pub use config::TransactionConfig;
 pub use coordinator::Transactions;
 pub use error_responses::taken_back;
-pub(crate) use facts::Id;
+pub(crate) use records::Id;
 pub use shard::Markers;
 pub use state::{Partitions, Producer, Verdict};
 pub use turn::Outcome;

@@ -14,7 +14,6 @@ use crate::caller::Caller;
 use crate::coordinator::TopicView;
 use crate::ids::ProducerId;
 use crate::time::Now;
-use crate::wire::dialect::Dialect;
 use crate::wire::messages::add_offsets_to_txn::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
 use crate::wire::messages::add_partitions_to_txn as ap;
 use crate::wire::messages::describe_transactions::{
@@ -23,6 +22,7 @@ use crate::wire::messages::describe_transactions::{
 use crate::wire::messages::end_txn::EndTxnRequest;
 use crate::wire::messages::init_producer_id::InitProducerIdRequest;
 use crate::wire::messages::list_transactions::{ListTransactionsRequest, ListTransactionsResponse};
+use crate::wire::version_flags::VersionFlags;
 use crate::wire::{ErrorCode, Response};
 
 impl Transactions {
@@ -31,11 +31,16 @@ impl Transactions {
         &mut self,
         now: Now,
         to: Caller,
-        dialect: Dialect,
+        version_flags: VersionFlags,
         request: InitProducerIdRequest,
     ) -> Outcome {
         let mut out = Outcome::default();
-        self.decide(now, Waiting { to, dialect, request: Request::Init(request) }, None, &mut out);
+        self.decide(
+            now,
+            Waiting { to, version_flags, request: Request::Init(request) },
+            None,
+            &mut out,
+        );
         self.decided(out)
     }
 
@@ -44,11 +49,16 @@ impl Transactions {
         &mut self,
         now: Now,
         to: Caller,
-        dialect: Dialect,
+        version_flags: VersionFlags,
         request: EndTxnRequest,
     ) -> Outcome {
         let mut out = Outcome::default();
-        self.decide(now, Waiting { to, dialect, request: Request::End(request) }, None, &mut out);
+        self.decide(
+            now,
+            Waiting { to, version_flags, request: Request::End(request) },
+            None,
+            &mut out,
+        );
         self.decided(out)
     }
 
@@ -66,9 +76,11 @@ impl Transactions {
         };
         let mut turn = self.turn(shard, now, out);
         let response: Option<Response> = match &asked.request {
-            Request::Init(request) => turn.init(request, asked.dialect, given).map(Response::from),
+            Request::Init(request) => {
+                turn.init(request, asked.version_flags, given).map(Response::from)
+            }
             Request::End(request) => {
-                turn.end_txn(request, asked.dialect, given).map(Response::from)
+                turn.end_txn(request, asked.version_flags, given).map(Response::from)
             }
         };
         if let Some(response) = response {
@@ -93,15 +105,18 @@ impl Transactions {
         &mut self,
         now: Now,
         to: Caller,
-        dialect: Dialect,
+        version_flags: VersionFlags,
         request: ap::AddPartitionsToTxnRequest,
         topics: &dyn TopicView,
     ) -> Outcome {
         let mut out = Outcome::default();
         let mut after = BTreeSet::new();
         let mut seen = BTreeSet::new();
-        let transactions =
-            if dialect.txn_from_broker { request.transactions } else { vec![single(request)] };
+        let transactions = if version_flags.txn_from_broker {
+            request.transactions
+        } else {
+            vec![single(request)]
+        };
         let mut results = Vec::new();
         for asked in transactions {
             // A second entry for an id would not see the partitions that the first one adds.
@@ -116,18 +131,18 @@ impl Transactions {
                     after.insert(shard);
                     add::add_or_verify(
                         &mut self.turn(shard, now, &mut out),
-                        dialect,
+                        version_flags,
                         &asked,
                         topics,
                     )
                 }
-                Err(error) => add::same_for_all(&asked.topics, dialect, error),
+                Err(error) => add::same_for_all(&asked.topics, version_flags, error),
             };
             let transactional_id = asked.transactional_id;
             results.push(ap::AddPartitionsToTxnResult { transactional_id, topic_results });
         }
         let mut response = ap::AddPartitionsToTxnResponse::default();
-        if dialect.txn_from_broker {
+        if version_flags.txn_from_broker {
             response.results_by_transaction = results;
         } else {
             response.results_by_topic_v3_and_below =
@@ -143,7 +158,7 @@ impl Transactions {
         &mut self,
         now: Now,
         to: Caller,
-        dialect: Dialect,
+        version_flags: VersionFlags,
         request: &AddOffsetsToTxnRequest,
         stored_in: (&str, i32),
     ) -> Outcome {
@@ -159,7 +174,8 @@ impl Transactions {
             after = Some(shard);
             self.turn(shard, now, &mut out).add(&addition)
         });
-        let error_code = result.map_or_else(|error| dialect.txn_error(error), |()| ErrorCode::NONE);
+        let error_code =
+            result.map_or_else(|error| version_flags.txn_error(error), |()| ErrorCode::NONE);
         out.answer(to, AddOffsetsToTxnResponse { error_code, ..Default::default() }, after);
         self.decided(out)
     }

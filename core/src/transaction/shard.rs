@@ -3,10 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use super::facts::{self, Id};
+use super::records::{self, Id};
 use super::state::{Partitions, Producer, Transaction, Verdict};
 use crate::coordinator::timers::Alarms;
-use crate::coordinator::{Fact, Replicated, Unreadable};
+use crate::coordinator::{CoordinatorRecord, Replicated, Unreadable};
 use crate::ids::ProducerId;
 
 /// A timer of a shard.
@@ -53,7 +53,7 @@ pub(crate) struct Ending {
     pub failed: Partitions,
 }
 
-/// The state of one shard. `transactions` is hard state: only facts change it.
+/// The state of one shard. `transactions` is hard state: only records change it.
 #[derive(Debug, Default)]
 pub(crate) struct Shard {
     pub transactions: BTreeMap<Id, Transaction>,
@@ -65,11 +65,15 @@ pub(crate) struct Shard {
 }
 
 impl Replicated for Shard {
-    fn apply(&mut self, fact: &Fact, _transaction: Option<ProducerId>) -> Result<(), Unreadable> {
-        let id = Id::from(facts::read_key(&fact.key)?);
-        match &fact.value {
+    fn apply(
+        &mut self,
+        record: &CoordinatorRecord,
+        _transaction: Option<ProducerId>,
+    ) -> Result<(), Unreadable> {
+        let id = Id::from(records::read_key(&record.key)?);
+        match &record.value {
             Some(value) => {
-                let next = facts::read(value)?;
+                let next = records::read(value)?;
                 self.transactions.insert(id, next);
             }
             None => {

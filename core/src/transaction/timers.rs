@@ -4,7 +4,7 @@
 use std::ops::Bound::{Excluded, Unbounded};
 use std::time::Duration;
 
-use super::facts::{Id, removed};
+use super::records::{Id, removed};
 use super::shard::Alarm;
 use super::state::{EndedBy, Status, Transaction, Verdict};
 use super::turn::Turn;
@@ -48,7 +48,7 @@ impl Turn<'_> {
     fn expire(&mut self, id: &Id, known: &Transaction) {
         let idle_ms = self.now.wall.0.saturating_sub(known.updated.0);
         if self.config.clock_is_trusted && idle_ms >= self.config.id_expiration_ms {
-            self.out.decision.facts.push((self.shard, removed(id)));
+            self.out.decision.records.push((self.shard, removed(id)));
         } else {
             let again = self.now.mono.after_ms(self.config.expiry_interval_ms.max(1));
             self.alarms.set(Alarm::Id(id.clone()), again);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::config::TransactionConfig;
-use super::facts::{Id, stored};
+use super::records::{Id, stored};
 use super::shard::{Alarm, Ending, Markers, Shard};
 use super::state::{EndedBy, Transaction, Verdict};
 use crate::caller::Caller;
@@ -16,15 +16,15 @@ use crate::wire::Response;
 /// The result of one input to the transaction coordinator.
 #[derive(Debug, Default)]
 pub struct Outcome {
-    /// The facts to append and apply at once, and the answers to send once they are committed.
+    /// The records to append and apply at once, and the answers to send once they are committed.
     pub decision: Decision,
     /// The markers to write once the log of their shard is committed up to its current end,
-    /// including the facts of this decision.
+    /// including the records of this decision.
     pub markers: Vec<Markers>,
 }
 
 impl Outcome {
-    /// Adds an answer. It is sent once the facts of these shards are committed.
+    /// Adds an answer. It is sent once the records of these shards are committed.
     pub(crate) fn answer(
         &mut self,
         to: Caller,
@@ -64,7 +64,7 @@ impl<'a> Turn<'a> {
 
     /// Stores the next state of an id, sets its timer, and sends its markers if it has just ended.
     pub(crate) fn store(&mut self, id: &Id, next: &Transaction) {
-        self.out.decision.facts.push((self.shard, stored(id, next)));
+        self.out.decision.records.push((self.shard, stored(id, next)));
         self.endings.remove(id);
         self.follow_up(id, next);
     }

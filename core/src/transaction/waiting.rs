@@ -4,15 +4,15 @@ use super::error_responses::{end_failed, init_failed};
 use crate::caller::Caller;
 use crate::coordinator::Answer;
 use crate::wire::ErrorCode;
-use crate::wire::dialect::Dialect;
 use crate::wire::messages::end_txn::EndTxnRequest;
 use crate::wire::messages::init_producer_id::InitProducerIdRequest;
+use crate::wire::version_flags::VersionFlags;
 
 /// A request that may have to wait for a producer id.
 #[derive(Debug)]
 pub(crate) struct Waiting {
     pub to: Caller,
-    pub dialect: Dialect,
+    pub version_flags: VersionFlags,
     pub request: Request,
 }
 
@@ -35,8 +35,8 @@ impl Waiting {
     /// Returns the answer that refuses the request.
     pub(crate) fn refused(self, error: ErrorCode) -> Answer {
         let response = match self.request {
-            Request::Init(_) => init_failed(self.dialect.txn_error(error)).into(),
-            Request::End(_) => end_failed(self.dialect.txn_error(error)).into(),
+            Request::Init(_) => init_failed(self.version_flags.txn_error(error)).into(),
+            Request::End(_) => end_failed(self.version_flags.txn_error(error)).into(),
         };
         Answer { to: self.to, response, after: Vec::new() }
     }

@@ -18,7 +18,7 @@ use quipu_core::quorum::messages::{
 };
 use quipu_core::quorum::voters::Voter;
 use quipu_core::record::{BatchBuilder, Codec};
-use quipu_core::replica::divergence::Tip;
+use quipu_core::replica::divergence::OffsetAndEpoch;
 use quipu_core::replica::messages::Incarnation;
 use quipu_core::time::Timestamp;
 use quipu_core::wire::{ApiKey, decode_response};
@@ -147,7 +147,7 @@ fn batches() {
 
 fn peers() {
     let voter = Voter { id: BrokerId(3), directory: [7; 16] };
-    let tip = Tip { epoch: LeaderEpoch(4), end: Offset(1000) };
+    let tip = OffsetAndEpoch { epoch: LeaderEpoch(4), end: Offset(1000) };
     let mut batch = BatchBuilder::new();
     batch.push(Timestamp(5), Some(b"k"), Some(b"v"));
     let batch = batch.build();

@@ -26,7 +26,7 @@ use std::time::Duration;
 use quipu_core::ids::BrokerId;
 use quipu_core::peer::backoff::Backoff;
 use quipu_core::peer::frame;
-use quipu_core::peer::handshake::{Me, Speaker};
+use quipu_core::peer::handshake::{Me, PeerIdentity};
 use quipu_core::peer::message::PeerMessage;
 
 pub use counts::PeerCounts;
@@ -120,7 +120,7 @@ impl PeerLimits {
 #[derive(Debug)]
 pub enum Heard {
     /// It has greeted, or answered a greeting. This is always the first event of a connection.
-    Greeted(Speaker),
+    Greeted(PeerIdentity),
     /// It sent these messages: all that one read returned, in order, at least one.
     Said(Vec<PeerMessage>),
     /// Its host refuses connections at its address, so the broker does not run.

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, Weak};
 
 use bytes::Bytes;
 use quipu_core::ids::BrokerId;
-use quipu_core::peer::handshake::{self, Hello, Me, Speaker};
+use quipu_core::peer::handshake::{self, Hello, Me, PeerIdentity};
 use quipu_core::peer::message::Channel;
 
 use crate::client_warnings::Complaints;
@@ -68,7 +68,7 @@ pub(super) struct Ear {
     pub(super) from: BrokerId,
     channel: Channel,
     /// The other broker's identity, from its greeting.
-    pub(super) speaker: Speaker,
+    pub(super) speaker: PeerIdentity,
     pub(super) end: Arc<Notify>,
     /// True if this incarnation of the broker had been replaced by another one and is back: two
     /// processes have the same `node.id`.
@@ -143,7 +143,7 @@ impl Shared {
     }
 
     /// Reports that a broker has answered a greeting.
-    pub(super) fn is_greeted(&self, by: Speaker) {
+    pub(super) fn is_greeted(&self, by: PeerIdentity) {
         self.found(by.id, Heard::Greeted(by));
     }
 

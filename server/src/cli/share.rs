@@ -19,7 +19,7 @@ use super::table::printable;
 use super::unread::unread;
 
 /// The most records that a worker holds.
-const MOST_RECORDS: u64 = 500;
+const MAX_RECORDS: u64 = 500;
 /// How long a request may take, so that a silent broker does not hold up the others.
 const PATIENCE: Duration = Duration::from_secs(10);
 
@@ -83,7 +83,7 @@ impl Worker {
         while written < self.count && !stop.is_finished() {
             let now = Instant::default() + began.elapsed();
             let Some(request) =
-                member.next_request(now, (self.count - written).min(MOST_RECORDS) as i32)
+                member.next_request(now, (self.count - written).min(MAX_RECORDS) as i32)
             else {
                 tokio::time::sleep(Duration::from_millis(50)).await;
                 continue;

@@ -10,7 +10,7 @@ use std::thread;
 /// Smaller files are not worth another thread.
 const LARGE: u64 = 1 << 20;
 /// The most files that wait. Beyond that, the caller gives the space back itself.
-const MOST_WAITING: usize = 64;
+const MAX_WAITING: usize = 64;
 
 /// The files that have no name any more, and are closed by the thread. Clones share it.
 #[derive(Clone, Default)]
@@ -34,7 +34,7 @@ impl ReplacedFiles {
 }
 
 fn start() -> SyncSender<File> {
-    let (sender, files) = sync_channel(MOST_WAITING);
+    let (sender, files) = sync_channel(MAX_WAITING);
     let closer = thread::Builder::new().name("quipu-space".into());
     let _ = closer.spawn(move || files.into_iter().for_each(drop));
     sender

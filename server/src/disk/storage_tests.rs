@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
-use quipu_core::ids::{LeaderEpoch, LogId, LogRange, Mark, Offset};
+use quipu_core::ids::{LeaderEpoch, LogId, LogRange, Offset, WriteSequence};
 use quipu_core::record::{Batch, BatchBuilder};
 use quipu_core::storage::ops::{Recovered, StoreOp};
 use quipu_core::storage::{FreshIdentity, Store, StoreOptions};
@@ -41,9 +41,9 @@ fn create_and_append(store: &mut Store<RealDisk>, batches: Vec<Batch>) {
         known_at: (Offset(0), LeaderEpoch(0)),
     };
     let append = StoreOp::Append { log: LogId::METADATA, batches, roll: false };
-    let mut round = vec![(Mark(1), create), (Mark(2), append)];
+    let mut round = vec![(WriteSequence(1), create), (WriteSequence(2), append)];
     let stored = store.run(&mut round).unwrap();
-    assert_eq!((stored.done, stored.failed), (Mark(2), vec![]));
+    assert_eq!((stored.done, stored.failed), (WriteSequence(2), vec![]));
 }
 
 #[test]
@@ -73,7 +73,7 @@ fn clean_shutdown_is_recognised() {
     let scratch = Scratch::new("storage");
     let (mut store, _) = open(&scratch);
     create_and_append(&mut store, vec![batch(0, "first")]);
-    store.run(&mut vec![(Mark(3), StoreOp::Checkpoint { clean: true })]).unwrap();
+    store.run(&mut vec![(WriteSequence(3), StoreOp::Checkpoint { clean: true })]).unwrap();
     drop(store);
     let (_, found) = open(&scratch);
     assert!(found.clean);
@@ -86,7 +86,7 @@ const SEGMENT: &str = "00000000000000000000.log";
 fn run_and_settle(store: &mut Store<RealDisk>, op: StoreOp) {
     let checkpoint = || StoreOp::Checkpoint { clean: false };
     for (mark, op) in (10..).zip([op, checkpoint(), checkpoint()]) {
-        assert_eq!(store.run(&mut vec![(Mark(mark), op)]).unwrap().failed, []);
+        assert_eq!(store.run(&mut vec![(WriteSequence(mark), op)]).unwrap().failed, []);
     }
 }
 

@@ -19,7 +19,7 @@ use super::settings::SecuritySettings;
 use super::{jwt_signatures, tls};
 
 const URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
-const MOST_BYTES: usize = 1 << 20;
+const MAX_BYTES: usize = 1 << 20;
 /// The time limit of a request, and the least time between two that failures or unknown keys cause.
 const PATIENCE: Duration = Duration::from_secs(5);
 /// How often a file is read.
@@ -202,7 +202,7 @@ async fn get(
     if !response.status().is_success() {
         return Err(format!("the answer is {}", response.status()).into());
     }
-    Ok(Limited::new(response.into_body(), MOST_BYTES).collect().await?.to_bytes())
+    Ok(Limited::new(response.into_body(), MAX_BYTES).collect().await?.to_bytes())
 }
 
 #[test]

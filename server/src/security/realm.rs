@@ -15,7 +15,7 @@ use super::{jaas, random};
 
 /// The most credentials of delegation tokens that are kept: one for each mechanism and each token
 /// that can exist.
-const MOST_TOKENS: usize = 20_000;
+const MAX_TOKENS: usize = 20_000;
 
 /// The realm of one listener.
 #[derive(Debug)]
@@ -109,7 +109,7 @@ impl Realm for ListenerRealm {
         let salt = scram.hmac(password.as_bytes(), b"salt")[..24].to_vec();
         let iterations = *ITERATIONS.start();
         let mut tokens = self.tokens.lock().expect("no panic under this lock");
-        if tokens.len() > MOST_TOKENS {
+        if tokens.len() > MAX_TOKENS {
             tokens.clear();
         }
         let derive =

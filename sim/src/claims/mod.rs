@@ -10,7 +10,7 @@ pub mod state;
 use std::collections::BTreeSet;
 
 use quipu_core::broker::Broker;
-use quipu_core::broker::door::{Effect, Input};
+use quipu_core::broker::interface::{Effect, Input};
 use quipu_core::ids::LogId;
 use quipu_core::storage::ops::Recovered;
 use quipu_core::wire::Response;

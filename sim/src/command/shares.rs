@@ -11,7 +11,7 @@ use crate::coverage::Counts;
 const FLOORS: [(&str, u64); 2] = [(shares::DURABILITY, 95), (shares::DELETED_KEYS, 20)];
 
 /// The largest share of seeds that may prove nothing, in percent.
-const MOST_DISCARDED: u64 = 2;
+const MAX_DISCARDED: u64 = 2;
 
 /// The probes that are too rare for a few hundred seeds of three brokers. All others must be hit.
 pub(super) const RARE_PROBES: [&str; 2] =
@@ -84,10 +84,10 @@ impl Shares {
                 ));
             }
         }
-        if self.discarded * 100 > MOST_DISCARDED * self.seeds {
+        if self.discarded * 100 > MAX_DISCARDED * self.seeds {
             let share = self.percent(self.discarded);
             missed.push(format!(
-                "{share:.1} % of the seeds prove nothing, at most {MOST_DISCARDED} % may"
+                "{share:.1} % of the seeds prove nothing, at most {MAX_DISCARDED} % may"
             ));
         }
 

@@ -8,7 +8,7 @@ use crate::plan::{Deeds, Plan};
 use crate::run;
 
 /// How many runs it may take to shrink a plan.
-const MOST_RUNS: usize = 400;
+const MAX_RUNS: usize = 400;
 
 /// `quipu-sim shrink`. Returns true if all claims of the plan hold, so that there is nothing to
 /// shrink.
@@ -46,7 +46,7 @@ pub(super) fn shrink(plan: Plan, claim: &str) -> Plan {
         best = search.fewer_faults(best);
         best = search.fewer_users(best);
         best = search.less_time(best);
-        if before == (best.faults.len(), best.users.len(), best.load_ms) || search.runs >= MOST_RUNS
+        if before == (best.faults.len(), best.users.len(), best.load_ms) || search.runs >= MAX_RUNS
         {
             return best;
         }
@@ -61,7 +61,7 @@ struct Search<'a> {
 impl Search<'_> {
     fn breaks(&mut self, plan: &Plan) -> bool {
         self.runs += 1;
-        self.runs <= MOST_RUNS
+        self.runs <= MAX_RUNS
             && run::run(plan.clone(), false).broken.is_some_and(|b| b.claim == self.claim)
     }
 

@@ -45,7 +45,7 @@ impl Stage {
             "room" => self
                 .disk
                 .set_room(arguments.words[1].parse().ok().map(|more: u64| self.disk.used() + more)),
-            "stop" => self.step(quipu_core::broker::door::Input::Stop),
+            "stop" => self.step(quipu_core::broker::interface::Input::Stop),
             "create" => self.call(requests::create(&arguments)),
             "producer-id" => {
                 self.call(InitProducerIdRequest { transactional_id: None, ..Default::default() })

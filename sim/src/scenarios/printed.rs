@@ -1,7 +1,7 @@
 //! How transcripts print what one broker does.
 
 use quipu_core::broker::Broker;
-use quipu_core::broker::door::Note;
+use quipu_core::broker::interface::Note;
 use quipu_core::ids::LogId;
 use quipu_core::record::{Batch, Records as BatchRecords};
 use quipu_core::storage::ops::{RecoveredLog, StoreOp, Stored};

@@ -1,6 +1,6 @@
 //! The requests that clients of scenarios send.
 
-use quipu_core::broker::door::{Produce, ProduceTopic, Request};
+use quipu_core::broker::interface::{Produce, ProduceTopic, Request};
 use quipu_core::ids::ProducerId;
 use quipu_core::record::BatchBuilder;
 use quipu_core::security::acl::{Operation, PatternType, Permission, ResourceType};

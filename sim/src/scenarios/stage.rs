@@ -6,15 +6,15 @@ use std::sync::Arc;
 
 use crate::disk::SimDisk;
 use quipu_core::broker::Broker;
-use quipu_core::broker::door::{Caller, Client, Effect, Input, Request};
+use quipu_core::broker::interface::{Caller, Client, Effect, Input, Request};
 use quipu_core::config::{BrokerConfig, Settings};
 use quipu_core::exchange::records;
-use quipu_core::ids::{ConnId, LaneId, Mark};
+use quipu_core::ids::{ConnId, LaneId, WriteSequence};
 use quipu_core::storage::compaction::cleaner::Cleaner;
 use quipu_core::storage::ops::StoreOp;
 use quipu_core::storage::{FreshIdentity, Store, StoreOptions};
 use quipu_core::time::{Instant, Now, Timestamp};
-use quipu_core::wire::dialect::Dialect;
+use quipu_core::wire::version_flags::VersionFlags;
 use quipu_core::wire::{self, ApiKey, Response};
 
 use crate::scenarios::{newer_groups, printed};
@@ -42,7 +42,7 @@ pub(super) struct Process {
     pub(super) broker: Broker,
     store: Store<SimDisk>,
     cleaner: Cleaner<SimDisk>,
-    queue: Vec<(Mark, StoreOp)>,
+    queue: Vec<(WriteSequence, StoreOp)>,
     inputs: VecDeque<Input>,
 }
 
@@ -111,8 +111,8 @@ impl Stage {
             advertised: ("broker-1".into(), 9092),
             ..Client::default()
         };
-        let dialect = Dialect::of(key, version);
-        self.step(Input::Request { to, from: Arc::new(from), dialect, request });
+        let version_flags = VersionFlags::of(key, version);
+        self.step(Input::Request { to, from: Arc::new(from), version_flags, request });
     }
 
     /// Sends a request that is no produce request, in its newest version.

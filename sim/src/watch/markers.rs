@@ -2,7 +2,7 @@
 //! removes the evidence.
 
 use quipu_client::TopicPartition;
-use quipu_core::broker::door::Effect;
+use quipu_core::broker::interface::Effect;
 use quipu_core::storage::ops::StoreOp;
 
 use super::{Scene, Watch};

@@ -24,7 +24,7 @@ use crate::plan::tide::between;
 use crate::rng::Rng;
 
 /// The most requests without a response.
-const MOST_PENDING: usize = 10;
+const MAX_PENDING: usize = 10;
 /// The approximate time between two searches for quotas after the load, in milliseconds.
 const CLEANUP_MS: u64 = 1_000;
 
@@ -56,7 +56,7 @@ impl SecurityOperator {
     }
 
     fn ask(&mut self, env: &mut Env<'_>, request: Request) {
-        if self.asked.open().len() < MOST_PENDING {
+        if self.asked.open().len() < MAX_PENDING {
             let broker = BrokerId(1 + env.rng.below(self.plan.brokers) as i32);
             self.asked.ask(env, (), Target::Broker(broker), request);
         }

@@ -9,7 +9,7 @@ use super::server::{Around, Started};
 use super::{Phase, World};
 
 /// How often a damaged disk may fail its broker before the broker is given up.
-const MOST_DEATHS: u32 = 10;
+const MAX_DEATHS: u32 = 10;
 
 impl World {
     /// Ends a broker's process if its machine has crashed, its disk has failed, or it has stopped
@@ -27,7 +27,7 @@ impl World {
             if self.crashes[id].is_none() && !server.disk.is_full() {
                 self.deaths[id] += 1;
             }
-            if self.watch.damaged[id] && self.deaths[id] > MOST_DEATHS {
+            if self.watch.damaged[id] && self.deaths[id] > MAX_DEATHS {
                 return self.give_up(id);
             }
             let down_ms = self.crashes[id].take().map_or(500, |(_, down_ms)| down_ms);

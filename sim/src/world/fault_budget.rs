@@ -85,7 +85,7 @@ impl World {
 
             let mut position = 0;
             for batch in batch::read_all(&disk.contents(path).unwrap_or_default()) {
-                if batch.base >= from && batch.next <= log.high().0 {
+                if batch.base >= from && batch.next <= log.high_watermark().0 {
                     batches.push((path.clone(), position..position + batch.size));
                 }
                 position += batch.size;
@@ -209,7 +209,10 @@ impl World {
     fn committed(&self, server: usize) -> Vec<(TopicPartition, i64)> {
         let Some(broker) = self.servers[server].broker() else { return Vec::new() };
         let all = broker.logs().map(|(log, topic, _)| {
-            (TopicPartition::new(topic, log.id().partition), log.flushed().0.min(log.high().0))
+            (
+                TopicPartition::new(topic, log.id().partition),
+                log.flushed().0.min(log.high_watermark().0),
+            )
         });
         all.collect()
     }

@@ -30,8 +30,8 @@ impl World {
         let log = self
             .active_controller()?
             .log(LogId::METADATA)
-            .filter(|log| log.high() < log.flushed())?;
-        let now = Uncommitted { from: log.high(), since: self.queue.now() };
+            .filter(|log| log.high_watermark() < log.flushed())?;
+        let now = Uncommitted { from: log.high_watermark(), since: self.queue.now() };
 
         Some(before.filter(|before| before.from == now.from).unwrap_or(now))
     }

@@ -1,6 +1,6 @@
 //! One lane of a broker's disk: its store, and the operations on their way through it.
 
-use quipu_core::ids::Mark;
+use quipu_core::ids::WriteSequence;
 use quipu_core::storage::Store;
 use quipu_core::storage::early_sync::EarlySync;
 use quipu_core::storage::ops::{StoreOp, Stored};
@@ -10,9 +10,9 @@ use crate::disk::SimDisk;
 
 pub(super) struct Lane {
     pub(super) store: Store<SimDisk>,
-    pub(super) queue: Vec<(Mark, StoreOp)>,
+    pub(super) queue: Vec<(WriteSequence, StoreOp)>,
     /// The round of writes in progress.
-    pub(super) round: Option<Vec<(Mark, StoreOp)>>,
+    pub(super) round: Option<Vec<(WriteSequence, StoreOp)>>,
     /// The result of a round that is executed, and whose costs have not passed yet.
     pub(super) finished: Option<Result<Stored, String>>,
     /// The appends that are being synced.

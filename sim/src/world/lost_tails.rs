@@ -43,7 +43,7 @@ impl World {
 
             for (log, ..) in broker.logs().filter(|(log, ..)| broker.leads(log.id())) {
                 let Some(state) = broker.image().partition(log.id()) else { continue };
-                let offset = log.high().0 - 1;
+                let offset = log.high_watermark().0 - 1;
                 let is_recent =
                     model.logs.get(&log.id()).is_some_and(|model| offset >= model.vouched);
 

@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use quipu_core::ids::ConnId;
-use quipu_core::peer::handshake::Speaker;
+use quipu_core::peer::handshake::PeerIdentity;
 
 use super::event::Event;
 use super::event_queue::{EventQueue, Moment};
@@ -53,7 +53,7 @@ pub enum Packet {
     /// Down: the connection is open.
     Opened,
     /// The first message of a broker on a stream to another one, and the answer to it.
-    Greeting(Speaker),
+    Greeting(PeerIdentity),
     /// A frame without its length.
     Frame(Bytes),
     /// The other side has closed the connection, or does not exist.

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 use quipu_core::ids::{BrokerId, ConnId};
 use quipu_core::peer::backoff::Backoff;
-use quipu_core::peer::handshake::Speaker;
+use quipu_core::peer::handshake::PeerIdentity;
 use quipu_core::peer::message::Channel;
 
 use super::event::Event;
@@ -94,7 +94,7 @@ impl PeerStreams {
     }
 
     /// Records that a stream to another broker is open, and sends the greeting on it.
-    pub(super) fn opened(&mut self, road: &mut Road<'_>, link: LinkId, greeting: &Speaker) {
+    pub(super) fn opened(&mut self, road: &mut Road<'_>, link: LinkId, greeting: &PeerIdentity) {
         let ours = |s: &&mut Stream| s.link.is_some_and(|(own, _)| own == link);
         if let Some(stream) = self.own.values_mut().find(ours) {
             (stream.open, stream.failed) = (true, 0);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quipu_core::broker::Broker;
-use quipu_core::broker::door::{Backpressure, Client, Effect, Request};
+use quipu_core::broker::interface::{Backpressure, Client, Effect, Request};
 use quipu_core::cluster::features::FeatureLevel;
 use quipu_core::config::BrokerConfig;
 use quipu_core::exchange::producer_queue::ProducerQueue;
@@ -14,7 +14,7 @@ use quipu_core::exchange::quota_meter::QuotaMeter;
 use quipu_core::exchange::replies::{Ask, Replies};
 use quipu_core::exchange::sasl;
 use quipu_core::ids::{BrokerId, ConnId};
-use quipu_core::peer::handshake::{Me, Speaker};
+use quipu_core::peer::handshake::{Me, PeerIdentity};
 use quipu_core::record::check::Rules;
 use quipu_core::storage::Store;
 use quipu_core::storage::compaction::cleaner::Cleaner;
@@ -24,7 +24,7 @@ use quipu_core::storage::ops::Recovered;
 use quipu_core::storage::reader::Reader;
 use quipu_core::time::Instant;
 use quipu_core::wire;
-use quipu_core::wire::dialect::Dialect;
+use quipu_core::wire::version_flags::VersionFlags;
 
 use super::event_queue::Moment;
 use super::lane::Lane;
@@ -39,7 +39,7 @@ use crate::watch::Watch;
 pub(super) struct Process {
     pub(super) broker: Broker,
     /// Its greeting for other brokers.
-    pub(super) greeting: Speaker,
+    pub(super) greeting: PeerIdentity,
     /// The lanes of its disk, by id.
     pub(super) lanes: Vec<Lane>,
     pub(super) reader: Reader<SimDisk>,
@@ -98,7 +98,7 @@ pub(super) struct Delayed {
 /// A request that was read, and has not reached the machine.
 pub(super) struct ReadRequest {
     pub(super) ask: Ask,
-    pub(super) dialect: Dialect,
+    pub(super) version_flags: VersionFlags,
     pub(super) request: Request,
 }
 
@@ -116,7 +116,7 @@ impl Process {
         let protocol = supports.oldest_protocol();
         Process {
             addresses,
-            greeting: Speaker { id, cluster, directory, incarnation, protocol, runs },
+            greeting: PeerIdentity { id, cluster, directory, incarnation, protocol, runs },
             broker,
             reader: store.reader(),
             cleaner: store.cleaner(),

@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_client::TopicPartition;
 use quipu_core::broker::Broker;
-use quipu_core::cluster::facts::Fact;
 use quipu_core::cluster::partition::PartitionState;
+use quipu_core::cluster::records::MetadataRecord;
 use quipu_core::cluster::registration::DirectoryId;
 use quipu_core::cluster::topic_names::GROUP_OFFSETS;
 use quipu_core::ids::{BrokerId, LogId};
@@ -317,7 +317,7 @@ impl World {
 
         facts
             .filter_map(|(_, fact)| match fact {
-                Fact::QuorumFormed { voters, .. } => Some(voters.clone()),
+                MetadataRecord::QuorumFormed { voters, .. } => Some(voters.clone()),
                 _ => None,
             })
             .collect()

@@ -109,7 +109,7 @@ impl World {
         let (leader, epoch) = self.led()?;
         let marks = |server: usize| {
             let log = self.servers[server].broker()?.log(LogId::METADATA)?;
-            Some((log.end(), log.high(), log.flushed()))
+            Some((log.end(), log.high_watermark(), log.flushed()))
         };
         let (end, high, flushed) = marks(leader)?;
         let same = self.staying().all(|server| marks(server.id) == marks(leader));
@@ -124,7 +124,7 @@ impl World {
         let of = |server: &super::Server| {
             let Some(broker) = server.broker() else { return format!("{} is down", server.id + 1) };
             let log = broker.log(LogId::METADATA);
-            let marks = log.map(|log| (log.end().0, log.high().0, log.flushed().0));
+            let marks = log.map(|log| (log.end().0, log.high_watermark().0, log.flushed().0));
             format!(
                 "{} sees {:?}, with end, high watermark and flushed {marks:?}",
                 server.id + 1,

@@ -15,10 +15,10 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 use quipu_core::broker::Broker;
-use quipu_core::broker::door::{Effect, Input, Note};
+use quipu_core::broker::interface::{Effect, Input, Note};
 use quipu_core::exchange::sasl;
 use quipu_core::ids::ConnId;
-use quipu_core::peer::handshake::Speaker;
+use quipu_core::peer::handshake::PeerIdentity;
 
 use self::cleaner::CleanerDelays;
 use self::crash_in_load::CrashInLoad;
@@ -417,7 +417,7 @@ impl Server {
             Effect::Cluster(cluster) => process.greeting.cluster = Some(cluster),
             Effect::Identity { directory, incarnation, runs } => {
                 process.greeting =
-                    Speaker { directory, incarnation, runs, ..process.greeting.clone() };
+                    PeerIdentity { directory, incarnation, runs, ..process.greeting.clone() };
                 process.streams.own_links().for_each(|link| {
                     around.network.reset(around.queue, link, (true, true));
                 });

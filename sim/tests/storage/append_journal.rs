@@ -209,7 +209,9 @@ fn only_small_appends_to_many_logs_suit_the_journal() {
             batches: vec![batch(0, &[0], bytes)],
             roll: false,
         };
-        store.suits_journal(&logs.iter().map(|log| (Mark(1), append(log))).collect::<Vec<_>>())
+        store.suits_journal(
+            &logs.iter().map(|log| (WriteSequence(1), append(log))).collect::<Vec<_>>(),
+        )
     };
 
     assert!(suits(&LOGS, 16_000));

@@ -40,7 +40,7 @@ impl History {
     }
 
     /// Returns the last stable offset.
-    fn stable(&self) -> i64 {
+    fn last_stable_offset(&self) -> i64 {
         let open = self.producers.transactions().open();
         open.map(|(_, began)| began.first_offset.0).min().unwrap_or(self.end())
     }
@@ -48,7 +48,12 @@ impl History {
     /// Returns the first offset that must not be compacted: where the last segment below the stable
     /// offset ends.
     fn cleanable(&self) -> i64 {
-        self.rolls.iter().copied().filter(|roll| *roll <= self.stable()).max().unwrap_or(0)
+        self.rolls
+            .iter()
+            .copied()
+            .filter(|roll| *roll <= self.last_stable_offset())
+            .max()
+            .unwrap_or(0)
     }
 
     fn next(&mut self, rng: &mut Rng) -> StoreOp {
@@ -129,7 +134,7 @@ impl History {
 
     /// Returns the records that a consumer with `read_committed` sees below the last stable offset.
     fn committed(&self) -> Vec<Record> {
-        committed(&self.batches, self.stable())
+        committed(&self.batches, self.last_stable_offset())
     }
 }
 
@@ -161,7 +166,7 @@ fn live(records: &[Record]) -> Live {
 /// Checks a log against its history. Returns how many records are gone.
 fn check(store: &Store<SimDisk>, history: &History, what: &str) -> usize {
     let found = store.reader().batches(all(0, history.end())).expect("readable");
-    let (was, is) = (history.committed(), committed(&found, history.stable()));
+    let (was, is) = (history.committed(), committed(&found, history.last_stable_offset()));
     assert_eq!(live(&is), live(&was), "{what}: the newest values");
     let by_offset = |records: &[Record]| -> BTreeMap<Offset, Record> {
         records.iter().map(|record| (record.offset, record.clone())).collect()
@@ -227,7 +232,8 @@ impl Broker {
 
     /// Runs a round of operations. Returns false if the machine has stopped.
     fn run(&mut self, ops: Vec<StoreOp>) -> bool {
-        let stored = self.store.run(&mut ops.into_iter().map(|op| (Mark(1), op)).collect());
+        let stored =
+            self.store.run(&mut ops.into_iter().map(|op| (WriteSequence(1), op)).collect());
         stored.is_ok_and(|stored| {
             assert!(stored.failed.is_empty());
             true

@@ -33,7 +33,7 @@ fn election_state_survives_a_power_loss() {
             );
             answered = last;
             for _ in 0..rng.below(5) {
-                if store.run(&mut vec![(Mark(1), keep(answered + 1))]).is_err() {
+                if store.run(&mut vec![(WriteSequence(1), keep(answered + 1))]).is_err() {
                     break;
                 }
                 answered += 1;
@@ -54,7 +54,7 @@ fn recovered_election_state_is_synced() {
         let mut store = filled(&disk, 1);
         run(&mut store, vec![keep(1)]);
         disk.crash_after(seed % 2);
-        assert!(store.run(&mut vec![(Mark(9), keep(2))]).is_err());
+        assert!(store.run(&mut vec![(WriteSequence(9), keep(2))]).is_err());
         drop(store);
         disk.restart();
         let told = found(&open(&disk).1).expect("a kill is no damage");
@@ -76,7 +76,7 @@ fn power_loss_during_recovery_keeps_unsynced_election_state() {
         run(&mut store, vec![keep(1)]);
         run(&mut store, vec![keep(2)]);
         disk.crash_after(1);
-        assert!(store.run(&mut vec![(Mark(9), keep(3))]).is_err());
+        assert!(store.run(&mut vec![(WriteSequence(9), keep(3))]).is_err());
         drop(store);
         disk.restart();
         // The start syncs once, and then stops in the middle of a write or a sync.

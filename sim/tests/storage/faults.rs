@@ -11,10 +11,11 @@ fn failed_sync_stops_the_directory_for_good() {
     let disk = SimDisk::new(1);
     let mut store = filled(&disk, 3);
     disk.fail_next_sync();
-    let why =
-        store.run(&mut vec![(Mark(2), append(3, 100))]).expect_err("nothing may be acknowledged");
+    let why = store
+        .run(&mut vec![(WriteSequence(2), append(3, 100))])
+        .expect_err("nothing may be acknowledged");
     for _ in 0..3 {
-        let again = store.run(&mut vec![(Mark(3), StoreOp::Checkpoint { clean: true })]);
+        let again = store.run(&mut vec![(WriteSequence(3), StoreOp::Checkpoint { clean: true })]);
         assert_eq!(again, Err(why.clone()), "though the disk would say Ok now");
     }
     drop(store);
@@ -29,10 +30,12 @@ fn io_error_stops_the_directory() {
         let disk = SimDisk::new(n);
         let mut store = filled(&disk, 3);
         disk.fail_after(n);
-        let mut round =
-            vec![(Mark(1), append(3, 100)), (Mark(2), StoreOp::Checkpoint { clean: false })];
+        let mut round = vec![
+            (WriteSequence(1), append(3, 100)),
+            (WriteSequence(2), StoreOp::Checkpoint { clean: false }),
+        ];
         assert!(store.run(&mut round).is_err(), "operation {n}");
-        assert!(store.run(&mut vec![(Mark(3), append(3, 100))]).is_err());
+        assert!(store.run(&mut vec![(WriteSequence(3), append(3, 100))]).is_err());
     }
 }
 
@@ -207,13 +210,13 @@ fn removed_log_is_recreated_empty() {
         run(&mut store, vec![StoreOp::Checkpoint { clean: false }]);
         let reader = store.reader();
         disk.crash_after(seed % 12);
-        let mut round = vec![(Mark(1), StoreOp::Remove { log: LOG })];
+        let mut round = vec![(WriteSequence(1), StoreOp::Remove { log: LOG })];
         let removed = store.run(&mut round).is_ok();
-        let again = removed && store.run(&mut vec![(Mark(2), create(LOG))]).is_ok();
+        let again = removed && store.run(&mut vec![(WriteSequence(2), create(LOG))]).is_ok();
         if again {
             assert!(reader.batches(all(0, 1)).expect("an empty log").is_empty());
         }
-        let grown = again && store.run(&mut vec![(Mark(3), append(0, 7))]).is_ok();
+        let grown = again && store.run(&mut vec![(WriteSequence(3), append(0, 7))]).is_ok();
         drop(store);
         disk.lose_power();
         let (store, found) = open(&disk);
@@ -284,7 +287,7 @@ fn recovery_rewrites_what_a_failed_sync_left_in_the_cache() {
         let disk = SimDisk::new(seed);
         let mut store = filled(&disk, 3);
         disk.fail_next_sync();
-        assert!(store.run(&mut vec![(Mark(9), append(3, 300))]).is_err());
+        assert!(store.run(&mut vec![(WriteSequence(9), append(3, 300))]).is_err());
         drop(store);
         // The process is killed and starts again. It finds the record, because the operating system
         // still has its pages.

@@ -69,8 +69,10 @@ fn late_sync_of_records_does_not_restore_the_synced_end_of_the_metadata() {
     let disk = SimDisk::new(0);
     let [mut records, mut metadata] = two_lanes(&disk);
 
-    let written =
-        records.write(&mut vec![(Mark(1), append_to(LOG, 1)), (Mark(2), append_to(OTHER, 1))]);
+    let written = records.write(&mut vec![
+        (WriteSequence(1), append_to(LOG, 1)),
+        (WriteSequence(2), append_to(OTHER, 1)),
+    ]);
     run(&mut metadata, vec![StoreOp::Truncate { log: METADATA, to: Offset(0) }]);
     written.expect("the disk works").sync().expect("the disk works");
     drop((records, metadata));

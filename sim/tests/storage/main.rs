@@ -25,7 +25,7 @@ mod written_rounds;
 
 use bytes::Bytes;
 use quipu_core::ids::LogRange;
-use quipu_core::ids::{LeaderEpoch, LogId, Mark, Offset, TopicId};
+use quipu_core::ids::{LeaderEpoch, LogId, Offset, TopicId, WriteSequence};
 use quipu_core::record::{Batch, BatchBuilder};
 use quipu_core::storage::ops::{Found, Lookup, Recovered, StoreOp, Stored};
 use quipu_core::storage::{FreshIdentity, ReadError, Store, StoreOptions};
@@ -62,7 +62,9 @@ fn open(disk: &SimDisk) -> (Store<SimDisk>, Recovered) {
 }
 
 fn run(store: &mut Store<SimDisk>, ops: Vec<StoreOp>) -> Stored {
-    store.run(&mut ops.into_iter().map(|op| (Mark(1), op)).collect()).expect("the disk works")
+    store
+        .run(&mut ops.into_iter().map(|op| (WriteSequence(1), op)).collect())
+        .expect("the disk works")
 }
 
 fn create(log: LogId) -> StoreOp {

@@ -23,7 +23,7 @@ fn one_record_each(disk: &SimDisk) -> Store<SimDisk> {
 fn roll_and_trim(store: &mut Store<SimDisk>) -> bool {
     let ops = |log| {
         let append = StoreOp::Append { log, batches: vec![batch(1, &[1], 100)], roll: true };
-        [(Mark(2), append), (Mark(2), StoreOp::Trim { log, start: Offset(1) })]
+        [(WriteSequence(2), append), (WriteSequence(2), StoreOp::Trim { log, start: Offset(1) })]
     };
 
     store.run(&mut logs().flat_map(ops).collect()).is_ok()
@@ -80,7 +80,7 @@ fn start_after_a_crash_syncs_all_logs_together() {
 
 /// Restarts all logs at offset 9, in one round. Returns whether that was completed.
 fn restart_all(store: &mut Store<SimDisk>) -> bool {
-    let restart = |log| (Mark(2), StoreOp::Restart { log, at: Offset(9), epoch: None });
+    let restart = |log| (WriteSequence(2), StoreOp::Restart { log, at: Offset(9), epoch: None });
 
     store.run(&mut logs().map(restart).collect()).is_ok_and(|stored| stored.failed.is_empty())
 }
@@ -132,7 +132,7 @@ fn diverge_all(store: &mut Store<SimDisk>) -> bool {
     };
 
     store
-        .run(&mut logs().flat_map(ops).map(|op| (Mark(2), op)).collect())
+        .run(&mut logs().flat_map(ops).map(|op| (WriteSequence(2), op)).collect())
         .is_ok_and(|stored| stored.failed.is_empty())
 }
 

@@ -44,7 +44,7 @@ fn with_power_losses(ops: &[StoreOp]) -> Vec<(usize, bool)> {
         disk.crash_after(changes);
         let done = ops
             .iter()
-            .take_while(|op| store.run(&mut vec![(Mark(1), (*op).clone())]).is_ok())
+            .take_while(|op| store.run(&mut vec![(WriteSequence(1), (*op).clone())]).is_ok())
             .count();
         drop(store);
         disk.lose_power();
@@ -137,7 +137,8 @@ fn truncated_tail_outlives_its_log_whenever_the_power_is_lost() {
         run(&mut store, [vec![keep.clone()], copying()].concat());
 
         disk.crash_after(changes);
-        let is_finished = store.run(&mut vec![(Mark(1), StoreOp::FinishCopy { log: LOG })]).is_ok();
+        let is_finished =
+            store.run(&mut vec![(WriteSequence(1), StoreOp::FinishCopy { log: LOG })]).is_ok();
         let aside: Vec<String> =
             disk.paths().into_keys().filter(|path| path.contains(".aside/")).collect();
         drop(store);

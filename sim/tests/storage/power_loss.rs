@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use quipu_core::ids::LogRange;
-use quipu_core::ids::{LeaderEpoch, LogId, Mark, Offset, ProducerId, TopicId};
+use quipu_core::ids::{LeaderEpoch, LogId, Offset, ProducerId, TopicId, WriteSequence};
 use quipu_core::producer_state::ProducerTable;
 use quipu_core::record::{Batch, BatchBuilder};
 use quipu_core::storage::early_sync::EarlySync;
@@ -206,7 +206,7 @@ fn create(store: &mut Store<SimDisk>, n: usize) {
         index_interval_bytes: 300,
         known_at: (Offset(0), LeaderEpoch(0)),
     };
-    assert!(store.run(&mut vec![(Mark(1), create)]).expect("created").failed.is_empty());
+    assert!(store.run(&mut vec![(WriteSequence(1), create)]).expect("created").failed.is_empty());
 }
 
 fn contents(store: &Store<SimDisk>, found: &RecoveredLog) -> Vec<Bytes> {
@@ -322,7 +322,7 @@ fn history(seed: u64, step: Step, restarts: &mut usize) -> usize {
             let mut round = Vec::new();
             for _ in 0..1 + rng.below(5) {
                 let n = rng.below(2) as usize;
-                round.push((Mark(1), step(&mut models[n], n, &mut rng)));
+                round.push((WriteSequence(1), step(&mut models[n], n, &mut rng)));
                 *restarts +=
                     usize::from(matches!(round.last(), Some((_, StoreOp::Restart { .. }))));
                 states[n].push(models[n].clone());
@@ -338,8 +338,8 @@ fn history(seed: u64, step: Step, restarts: &mut usize) -> usize {
                 }
                 Err(why) => {
                     assert!(disk.is_down(), "{why}");
-                    let again =
-                        store.run(&mut vec![(Mark(9), StoreOp::Checkpoint { clean: true })]);
+                    let again = store
+                        .run(&mut vec![(WriteSequence(9), StoreOp::Checkpoint { clean: true })]);
                     assert_eq!(again, Err(why), "once dead, for ever dead");
                     let (next, found) = recover(&disk, &mut rng);
                     store = next;
@@ -416,11 +416,16 @@ fn start_after_a_clean_shutdown_opens_no_segment() {
         create(&mut store, 0);
         let mut model = Model::default();
         for _ in 0..20 {
-            store.run(&mut vec![(Mark(1), step(&mut model, 0, &mut rng))]).expect("stored");
+            store
+                .run(&mut vec![(WriteSequence(1), step(&mut model, 0, &mut rng))])
+                .expect("stored");
         }
         let producers =
             StoreOp::Producers { log: log(0), at: Offset(model.end()), table: model.producers() };
-        let stop = vec![(Mark(2), producers), (Mark(3), StoreOp::Checkpoint { clean: true })];
+        let stop = vec![
+            (WriteSequence(2), producers),
+            (WriteSequence(3), StoreOp::Checkpoint { clean: true }),
+        ];
         store.run(&mut stop.clone()).expect("stopped");
         drop(store);
         disk.lose_power();
@@ -448,7 +453,9 @@ fn metadata_log_is_synced_without_synced_durability() {
             index_interval_bytes: 200,
             known_at: (Offset(0), LeaderEpoch(0)),
         };
-        store.run(&mut logs.iter().map(|log| (Mark(1), create(*log))).collect()).expect("stored");
+        store
+            .run(&mut logs.iter().map(|log| (WriteSequence(1), create(*log))).collect())
+            .expect("stored");
         for at in 0..10 {
             let append = |log| StoreOp::Append {
                 log,
@@ -456,7 +463,7 @@ fn metadata_log_is_synced_without_synced_durability() {
                 roll: at == 5,
             };
             store
-                .run(&mut logs.iter().map(|log| (Mark(1), append(*log))).collect())
+                .run(&mut logs.iter().map(|log| (WriteSequence(1), append(*log))).collect())
                 .expect("stored");
         }
         drop(store);
@@ -488,7 +495,7 @@ fn unsynced_run_is_reported_after_a_kill() {
     disk.set_room(None);
     let (mut store, found) = open(&disk, true).expect("starts");
     assert!(found.lost_tail);
-    store.run(&mut vec![(Mark(1), StoreOp::Checkpoint { clean: true })]).expect("stopped");
+    store.run(&mut vec![(WriteSequence(1), StoreOp::Checkpoint { clean: true })]).expect("stopped");
     drop(store);
     assert!(!lost_tail(true));
 }

@@ -117,7 +117,7 @@ fn reader_does_not_keep_a_removed_log_open() {
     let store = Arc::new(Mutex::new(store));
     let remover = Arc::clone(&store);
     *disk.meanwhile.lock().unwrap() = Some(Box::new(move || {
-        let mut round = vec![(Mark(1), StoreOp::Remove { log: LOG })];
+        let mut round = vec![(WriteSequence(1), StoreOp::Remove { log: LOG })];
         remover.lock().unwrap().run(&mut round).expect("the disk works");
     }));
     let _ = reader.batches(all(0, 3));

@@ -130,7 +130,10 @@ fn cut_short_anywhere(at: i64, seed: u64) -> [usize; 3] {
         let disk = SimDisk::new(seed * 1_000 + step);
         let mut store = old_log(&disk);
         disk.crash_after(step);
-        let done = store.run(&mut vec![(Mark(1), restart_at(at)), (Mark(2), then_append(at))]);
+        let done = store.run(&mut vec![
+            (WriteSequence(1), restart_at(at)),
+            (WriteSequence(2), then_append(at)),
+        ]);
         drop(store);
         disk.calm();
         disk.lose_power();
@@ -167,7 +170,10 @@ fn log_without_files_starts_at_the_given_offset() {
         let (mut store, _) = open(&disk);
         run(&mut store, vec![create(LOG)]);
         disk.crash_after(step);
-        let done = store.run(&mut vec![(Mark(1), restart_at(20)), (Mark(2), then_append(20))]);
+        let done = store.run(&mut vec![
+            (WriteSequence(1), restart_at(20)),
+            (WriteSequence(2), then_append(20)),
+        ]);
         drop(store);
         disk.calm();
         disk.lose_power();
@@ -236,7 +242,7 @@ fn recovery_without_room_keeps_the_restarted_log() {
         let disk = SimDisk::new(step);
         let mut store = old_log(&disk);
         disk.crash_after(step);
-        let _ = store.run(&mut vec![(Mark(1), restart_at(20))]);
+        let _ = store.run(&mut vec![(WriteSequence(1), restart_at(20))]);
         drop(store);
         disk.calm();
         disk.lose_power();

@@ -19,7 +19,7 @@ fn killed_as_it_wrote_and_rolled(seed: u64, step: u64, more: i64) -> SimDisk {
     let roll = StoreOp::Append { log: LOG, batches: vec![batch(end, &[end], 100)], roll: true };
     disk.crash_after(step);
     let round = (3..end).map(|at| append(at, 100)).chain([roll]);
-    let _ = store.run(&mut round.map(|op| (Mark(1), op)).collect());
+    let _ = store.run(&mut round.map(|op| (WriteSequence(1), op)).collect());
     disk
 }
 
@@ -101,7 +101,7 @@ fn truncation_with_a_failed_sync_loses_no_other_records() {
         run(&mut store, vec![StoreOp::Checkpoint { clean: false }]);
         let roll = StoreOp::Append { log: LOG, batches: vec![batch(3, &[3], 100)], roll: true };
         disk.fail_next_sync();
-        assert!(store.run(&mut vec![(Mark(1), roll)]).is_err());
+        assert!(store.run(&mut vec![(WriteSequence(1), roll)]).is_err());
         // The process ends. The next one finds everything in the cache, where it counts as clean.
         drop(store);
         found_it += u32::from(stays_without_room(&disk, seed) == Offset(4));

@@ -47,8 +47,9 @@ fn log_without_files_is_missed() {
 fn large_appends_count_only_after_their_sync() {
     for (is_synced, lost) in [(false, None), (true, Some(3))] {
         let disk = SimDisk::new(1);
-        let written =
-            filled(&disk, 2).write(&mut vec![(Mark(2), append(2, 100))]).expect("the disk works");
+        let written = filled(&disk, 2)
+            .write(&mut vec![(WriteSequence(2), append(2, 100))])
+            .expect("the disk works");
         if is_synced {
             written.sync().expect("the disk works");
         }
@@ -95,7 +96,7 @@ fn shortening_a_log_on_purpose_is_no_loss() {
             disk.write_back(SYNCED_ENDS);
 
             disk.crash_after(seed % 40);
-            drop(store.run(&mut vec![(Mark(2), shortening.clone())]));
+            drop(store.run(&mut vec![(WriteSequence(2), shortening.clone())]));
             disk.calm();
             disk.lose_power();
 

@@ -32,7 +32,7 @@ impl Writer {
                 vec![batch(at, &vec![at; 1 + rng.below(3) as usize], rng.below(400) as usize)];
             self.ends[n] = batches[0].header().next_offset().0;
             round.push((
-                Mark(1),
+                WriteSequence(1),
                 StoreOp::Append { log: LOGS[n], batches, roll: at > 0 && rng.percent(20) },
             ));
         }
@@ -70,11 +70,11 @@ impl Writer {
                 // Everything is synced, so other operations may follow.
                 5..7 => self
                     .store
-                    .run(&mut vec![(Mark(1), StoreOp::Checkpoint { clean: false })])
+                    .run(&mut vec![(WriteSequence(1), StoreOp::Checkpoint { clean: false })])
                     .is_ok(),
                 _ => self
                     .store
-                    .run(&mut vec![(Mark(1), StoreOp::Tidy { logs: LOGS.to_vec() })])
+                    .run(&mut vec![(WriteSequence(1), StoreOp::Tidy { logs: LOGS.to_vec() })])
                     .is_ok(),
             };
             if !works {
@@ -101,7 +101,9 @@ fn synced_appends_survive_a_power_loss_while_later_ones_are_written() {
         for life in 0..4 {
             disk.crash_after(10 + rng.below(100));
             writer.run(&mut rng);
-            let again = writer.store.run(&mut vec![(Mark(9), StoreOp::Checkpoint { clean: true })]);
+            let again = writer
+                .store
+                .run(&mut vec![(WriteSequence(9), StoreOp::Checkpoint { clean: true })]);
             assert!(disk.is_down() && again.is_err(), "once dead, for ever dead");
             disk.lose_power();
             let (store, found) = open(&disk);
@@ -134,11 +136,14 @@ fn synced_appends_survive_a_power_loss_while_later_ones_are_written() {
 fn failed_sync_fails_all_later_rounds() {
     let disk = SimDisk::new(1);
     let mut store = filled(&disk, 3);
-    let first = store.write(&mut vec![(Mark(1), append(3, 100))]).expect("written");
-    let second = store.write(&mut vec![(Mark(2), append(4, 100))]).expect("written");
+    let first = store.write(&mut vec![(WriteSequence(1), append(3, 100))]).expect("written");
+    let second = store.write(&mut vec![(WriteSequence(2), append(4, 100))]).expect("written");
     disk.fail_next_sync();
     let why = first.sync().expect_err("the sync failed");
-    assert_eq!(store.write(&mut vec![(Mark(3), append(5, 100))]).map(drop), Err(why.clone()));
+    assert_eq!(
+        store.write(&mut vec![(WriteSequence(3), append(5, 100))]).map(drop),
+        Err(why.clone())
+    );
     assert_eq!(
         second.sync().map(drop),
         Err(why),

@@ -15,7 +15,7 @@ use crate::aborted::Aborted;
 use crate::address::Address;
 use crate::cluster::Cluster;
 use crate::connections::Net;
-use crate::door::{Event, Failure, Fetched, TopicPartition};
+use crate::interface::{Event, Failure, Fetched, TopicPartition};
 use crate::requests::AskId;
 
 /// The size limit of a decompressed batch. Brokers accept nothing near it by default.

@@ -15,7 +15,7 @@ use quipu_protocol::wire::{ErrorCode, Response};
 
 use super::cluster::{Cluster, Known};
 use super::connections::Net;
-use super::door::{Event, Failure, Start, TopicPartition};
+use super::interface::{Event, Failure, Start, TopicPartition};
 use super::requests::{Ask, AskId, Done, Line, Lost, Owner, Peer};
 use super::settings::{ConsumerSettings, Isolation};
 use partition_state::{Place, Spot};
@@ -78,7 +78,7 @@ impl Consumer {
     }
 
     /// Returns what to do if a position does not exist.
-    pub(crate) fn reset_policy(&self) -> super::door::Reset {
+    pub(crate) fn reset_policy(&self) -> super::interface::Reset {
         self.settings.reset
     }
 

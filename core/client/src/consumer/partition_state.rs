@@ -3,7 +3,7 @@
 use quipu_protocol::ids::{BrokerId, Offset};
 use quipu_protocol::time::{Instant, Timestamp};
 
-use crate::door::{Failure, Reset, Start};
+use crate::interface::{Failure, Reset, Start};
 use crate::requests::AskId;
 
 /// The timestamp in ListOffsets for the end of the log.

@@ -13,7 +13,7 @@ use super::partition_state::Place;
 use super::{Consumer, Question};
 use crate::cluster::Cluster;
 use crate::connections::Net;
-use crate::door::{Event, Start, TopicPartition};
+use crate::interface::{Event, Start, TopicPartition};
 use crate::requests::{Ask, AskId, Line, Owner, Peer};
 use crate::settings::Isolation;
 

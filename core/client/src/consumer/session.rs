@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::door::TopicPartition;
+use crate::interface::TopicPartition;
 use quipu_protocol::ids::{Offset, TopicId};
 use quipu_protocol::wire::ErrorCode;
 use quipu_protocol::wire::messages::fetch::{

@@ -13,7 +13,7 @@ use quipu_protocol::wire::{ErrorCode, Response};
 
 use super::{Member, World};
 use crate::connections::Net;
-use crate::door::{Event, Failure, Outcome, TopicPartition};
+use crate::interface::{Event, Failure, Outcome, TopicPartition};
 use crate::requests::{AskId, Done, Line, Lost};
 
 /// The commits of a member.

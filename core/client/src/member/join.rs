@@ -26,7 +26,7 @@ use super::assign::{Share, Strategy, Subscriber, assign};
 use super::{Member, Stage, World};
 use crate::cluster::Known;
 use crate::connections::Net;
-use crate::door::{Assigned, Event, Failure, Reset, Start, TopicPartition};
+use crate::interface::{Assigned, Event, Failure, Reset, Start, TopicPartition};
 use crate::requests::Line;
 
 /// The protocol type of consumer groups.

@@ -17,7 +17,7 @@ use super::cluster::Cluster;
 use super::connections::Net;
 use super::consumer::Consumer;
 use super::coordinators::{Coordinated, Coordinators};
-use super::door::{Event, Failure, TopicPartition};
+use super::interface::{Event, Failure, TopicPartition};
 use super::requests::{Ask, AskId, Done, Line, Lost, Owner, Peer};
 use super::settings::MemberSettings;
 use assign::{Strategy, Subscriber};

@@ -11,7 +11,7 @@ use super::{Carried, Producer};
 use crate::address::Address;
 use crate::cluster::Cluster;
 use crate::connections::Net;
-use crate::door::{Failure, TopicPartition};
+use crate::interface::{Failure, TopicPartition};
 use crate::requests::{AskId, Done, Lost};
 use crate::settings::Acks;
 

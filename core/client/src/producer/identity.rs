@@ -7,7 +7,7 @@ use quipu_protocol::wire::messages::init_producer_id::InitProducerIdRequest;
 
 use super::partition_queue::Identity;
 use crate::connections::Net;
-use crate::door::Failure;
+use crate::interface::Failure;
 use crate::requests::{AskId, Done, Lost, Owner};
 
 /// The producer id, or the state of the request for it.

@@ -20,7 +20,7 @@ use quipu_protocol::wire::messages::produce::{
 
 use super::cluster::{Cluster, Known};
 use super::connections::Net;
-use super::door::{Event, Failure, NewRecord, Outcome, Placed, TopicPartition};
+use super::interface::{Event, Failure, NewRecord, Outcome, Placed, TopicPartition};
 use super::partitioner::Placement;
 use super::requests::{Ask, AskId, Line, Owner, Peer};
 use super::settings::{Acks, ProducerSettings};

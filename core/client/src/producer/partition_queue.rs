@@ -16,7 +16,7 @@ use quipu_protocol::producer_state::BATCHES_KEPT;
 use quipu_protocol::record::{BatchBuilder, Codec};
 use quipu_protocol::time::{Instant, Timestamp};
 
-use crate::door::{Failure, NewRecord};
+use crate::interface::{Failure, NewRecord};
 use crate::requests::AskId;
 
 /// A record that has not been acknowledged yet.

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 
-use crate::door::{CallError, ClientInput, Command, Event, Target};
+use crate::interface::{CallError, ClientInput, Command, Event, Target};
 use crate::testing::{Bench, address, versions};
 use quipu_protocol::ids::BrokerId;
 use quipu_protocol::wire::messages::create_topics::{

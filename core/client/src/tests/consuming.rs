@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 
-use crate::door::{Command, Event, Reset, Start, TopicPartition};
+use crate::interface::{Command, Event, Reset, Start, TopicPartition};
 use crate::testing::{Bench, Heard, address};
 use crate::{ConsumerSettings, Isolation};
 use quipu_protocol::ids::{LeaderEpoch, Offset, TopicId};

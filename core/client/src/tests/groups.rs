@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use crate::MemberSettings;
-use crate::door::{Command, Event, Outcome, TopicPartition};
+use crate::interface::{Command, Event, Outcome, TopicPartition};
 use crate::testing::{Bench, Heard};
 use quipu_protocol::ids::Offset;
 use quipu_protocol::wire::consumer_protocol::{decode_assignment, encode_assignment};

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 
-use crate::door::{Command, Event, NewRecord, Outcome, Placed};
+use crate::interface::{Command, Event, NewRecord, Outcome, Placed};
 use crate::testing::{Bench, Heard, address};
 use crate::{Acks, ProducerSettings};
 use quipu_protocol::ids::TopicId;

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 
 use crate::ProducerSettings;
-use crate::door::{Command, Event, NewRecord, Outcome};
+use crate::interface::{Command, Event, NewRecord, Outcome};
 use crate::random::draw;
 use crate::testing::{Bench, Heard};
 use quipu_protocol::ids::{ConnId, LeaderEpoch, Offset, TopicId};

@@ -5,7 +5,6 @@ pub mod api;
 pub mod api_versions;
 pub mod by_id;
 pub mod consumer_protocol;
-pub mod dialect;
 pub mod error;
 pub mod fault;
 mod field;
@@ -22,6 +21,7 @@ pub mod resource_type;
 mod schema;
 mod table;
 mod throttle_time;
+pub mod version_flags;
 
 pub use api::{ApiKey, Request, Response};
 pub use error::ErrorCode;
@@ -33,3 +33,9 @@ pub use frame::{
 pub use out::Out;
 pub use records::Records;
 pub use schema::schema_lines;
+
+/// The former name of [`version_flags`].
+#[deprecated(note = "renamed to `version_flags`")]
+pub mod dialect {
+    pub use super::version_flags::*;
+}

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::cluster::api_error::ApiError;
 use crate::security::acl::{Acl, check_filter};
 use crate::security::acl_index::Acls;
-use crate::security::state::{SecurityFact, check_size};
+use crate::security::state::{SecurityRecord, check_size};
 use crate::wire::ErrorCode;
 use crate::wire::messages::create_acls::{
     AclCreationResult, CreateAclsRequest, CreateAclsResponse,
@@ -19,7 +19,7 @@ use crate::wire::messages::describe_acls::{
 };
 
 /// The most comparisons of a filter with an ACL for one request.
-const MOST_COMPARISONS: usize = 10_000_000;
+const MAX_COMPARISONS: usize = 10_000_000;
 
 pub(super) fn describe(
     acls: &Acls,
@@ -57,12 +57,12 @@ pub(super) fn describe(
 pub(super) fn create(
     acls: &Acls,
     request: &CreateAclsRequest,
-    facts: &mut Vec<SecurityFact>,
+    records: &mut Vec<SecurityRecord>,
 ) -> Result<CreateAclsResponse, ApiError> {
     check_size("ACLs", request.creations.len(), acls.count() + request.creations.len())?;
     let results = request.creations.iter().map(|asked| match Acl::parse(asked.clone()) {
         Ok(acl) => {
-            facts.push(SecurityFact::AclCreated(acl));
+            records.push(SecurityRecord::AclCreated(acl));
             AclCreationResult::default()
         }
         Err(why) => {
@@ -75,9 +75,9 @@ pub(super) fn create(
 pub(super) fn delete(
     acls: &Acls,
     request: &DeleteAclsRequest,
-    facts: &mut Vec<SecurityFact>,
+    records: &mut Vec<SecurityRecord>,
 ) -> Result<DeleteAclsResponse, ApiError> {
-    let most = MOST_COMPARISONS / acls.count().max(1);
+    let most = MAX_COMPARISONS / acls.count().max(1);
     if request.filters.len() > most {
         return Err((
             ErrorCode::POLICY_VIOLATION,
@@ -103,7 +103,7 @@ pub(super) fn delete(
         }
         response.filter_results.push(result);
     }
-    facts.extend(deleted.into_iter().map(|acl| SecurityFact::AclDeleted(acl.into_owned())));
+    records.extend(deleted.into_iter().map(|acl| SecurityRecord::AclDeleted(acl.into_owned())));
     Ok(response)
 }
 

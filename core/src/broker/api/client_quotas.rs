@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::broker::api::repeated_names::repeated;
 use crate::cluster::api_error::ApiError;
 use crate::security::quotas::{ENTITY_TYPES, Entity, Name, Quotas};
-use crate::security::state::{SecurityFact, check_size};
+use crate::security::state::{SecurityRecord, check_size};
 use crate::wire::ErrorCode;
 use crate::wire::messages::alter_client_quotas::{
     AlterClientQuotasRequest, AlterClientQuotasResponse, QuotaChange, QuotaOp, QuotaResult,
@@ -80,14 +80,14 @@ fn filter(components: &[ComponentData]) -> Result<Entity, ApiError> {
 pub(super) fn alter(
     quotas: &Quotas,
     request: &AlterClientQuotasRequest,
-    facts: &mut Vec<SecurityFact>,
+    records: &mut Vec<SecurityRecord>,
 ) -> Result<AlterClientQuotasResponse, ApiError> {
     let ops = || request.entries.iter().flat_map(|entry| &entry.ops);
     let stored: usize = quotas.values().map(BTreeMap::len).sum();
     check_size("quotas", ops().count(), stored + ops().filter(|op| !op.remove).count())?;
     let results = request.entries.iter().map(|entry| {
         let error_message = changes(entry)
-            .map(|changes| facts.extend(changes.into_iter().filter(|_| !request.validate_only)))
+            .map(|changes| records.extend(changes.into_iter().filter(|_| !request.validate_only)))
             .err();
         let error_code =
             if error_message.is_some() { ErrorCode::INVALID_REQUEST } else { ErrorCode::NONE };
@@ -96,7 +96,7 @@ pub(super) fn alter(
     Ok(AlterClientQuotasResponse { entries: results.collect(), ..Default::default() })
 }
 
-fn changes(entry: &QuotaChange) -> Result<Vec<SecurityFact>, String> {
+fn changes(entry: &QuotaChange) -> Result<Vec<SecurityRecord>, String> {
     let entity = Entity::parse(
         entry.entity.iter().map(|part| (part.entity_type.as_str(), part.entity_name.as_deref())),
     )?;
@@ -108,7 +108,7 @@ fn changes(entry: &QuotaChange) -> Result<Vec<SecurityFact>, String> {
     }
     let change = |op: &QuotaOp| {
         let kind = entity.quota_type(&op.key)?;
-        Ok(SecurityFact::QuotaSet(
+        Ok(SecurityRecord::QuotaSet(
             entity.clone(),
             kind,
             (!op.remove).then(|| kind.rate(op.value)).transpose()?,

@@ -3,14 +3,14 @@
 
 use crate::broker::api::repeated_names::{keep_first, repeated};
 use crate::broker::cluster::Cluster;
-use crate::broker::door::Caller;
+use crate::broker::interface::Caller;
 use crate::broker::logs::Logs;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::cluster::api_error::ApiError;
 use crate::cluster::creation_limits::MAX_PARTITIONS;
 use crate::cluster::elections::{elect_leaderless, settle_eligible};
-use crate::cluster::facts::{ConfigOwner, Fact};
 use crate::cluster::image::{Configs, MetadataImage};
+use crate::cluster::records::{ConfigOwner, MetadataRecord};
 use crate::cluster::topic_names;
 use crate::cluster::view::ControllerView;
 use crate::config::broker_table::broker_def;
@@ -128,24 +128,23 @@ impl Cluster {
     /// `min.insync.replicas`, leaders commit without the eligible leader replicas, so those must
     /// not be elected any more. Where unclean elections are now allowed, a leaderless partition may
     /// get a leader.
-    fn with_what_follows(&self, mut facts: Vec<Fact>) -> Vec<Fact> {
-        let of_leaders =
-            |fact: &Fact| matches!(fact, Fact::ConfigSet { name, .. } if matters_to_leaders(name));
-        if self.is_alone() || !facts.iter().any(of_leaders) {
-            return facts;
+    fn with_what_follows(&self, mut records: Vec<MetadataRecord>) -> Vec<MetadataRecord> {
+        let of_leaders = |record: &MetadataRecord| matches!(record, MetadataRecord::ConfigSet { name, .. } if matters_to_leaders(name));
+        if self.is_alone() || !records.iter().any(of_leaders) {
+            return records;
         }
         let mut after = self.controller.draft().clone();
-        facts.iter().for_each(|fact| after.apply(fact));
+        records.iter().for_each(|record| after.apply(record));
         let common = after.broker_configs(ConfigOwner::Cluster).cloned().unwrap_or_default();
         let config = self.config.altered(&common, &Configs::new()).0;
         let settled = settle_eligible(&ControllerView { image: &after, config: &config });
-        settled.iter().for_each(|fact| after.apply(fact));
-        facts.extend(settled);
-        facts.extend(elect_leaderless(
+        settled.iter().for_each(|record| after.apply(record));
+        records.extend(settled);
+        records.extend(elect_leaderless(
             &ControllerView { image: &after, config: &config },
             MAX_PARTITIONS,
         ));
-        facts
+        records
     }
 
     /// Decides the alterations of each resource separately. A resource that is named twice is
@@ -154,10 +153,10 @@ impl Cluster {
         &self,
         mut asked: Vec<(Resource, Result<Vec<Alteration>, ApiError>)>,
         replace: bool,
-    ) -> (Vec<Outcome>, Vec<Fact>) {
+    ) -> (Vec<Outcome>, Vec<MetadataRecord>) {
         let twice = repeated(asked.iter().map(|(resource, _)| resource.clone()));
         keep_first(&mut asked, |(resource, _)| resource.clone());
-        let mut facts = Vec::new();
+        let mut records = Vec::new();
         let decided = asked.into_iter().map(|(resource, alterations)| {
             let decided = if twice.contains(&resource) {
                 Err((ErrorCode::INVALID_REQUEST, "Each resource must appear at most once.".into()))
@@ -166,13 +165,13 @@ impl Cluster {
             };
             match decided {
                 Ok(more) => {
-                    facts.extend(more);
+                    records.extend(more);
                     (resource, ErrorCode::NONE, None)
                 }
                 Err((code, why)) => (resource, code, Some(why)),
             }
         });
-        (decided.collect(), facts)
+        (decided.collect(), records)
     }
 
     /// Decides the alterations of one resource: all of them or none.
@@ -181,7 +180,7 @@ impl Cluster {
         Resource(kind, name): &Resource,
         alterations: Result<Vec<Alteration>, ApiError>,
         replace: bool,
-    ) -> Result<Vec<Fact>, ApiError> {
+    ) -> Result<Vec<MetadataRecord>, ApiError> {
         if (*kind, name.as_str()) == (TOPIC, "") {
             return Err((
                 ErrorCode::INVALID_REQUEST,
@@ -254,14 +253,14 @@ impl Cluster {
     pub(crate) fn describe_configs(
         &mut self,
         parts: (&Logs, &Groups),
-        turn: &mut Turn,
+        step: &mut StepContext,
         to: Caller,
         request: DescribeConfigsRequest,
     ) {
         let show = (request.include_synonyms, request.include_documentation);
         let results =
             request.resources.into_iter().map(|r| self.describe_resource(parts, r, show)).collect();
-        turn.reply(to, DescribeConfigsResponse { throttle_time_ms: 0, results }.into());
+        step.reply(to, DescribeConfigsResponse { throttle_time_ms: 0, results }.into());
     }
 
     fn describe_resource(
@@ -338,7 +337,7 @@ impl Cluster {
     pub(crate) fn incremental_alter_configs(
         &mut self,
         logs: &mut Logs,
-        turn: &mut Turn,
+        step: &mut StepContext,
         to: Caller,
         request: incremental::IncrementalAlterConfigsRequest,
     ) {
@@ -349,7 +348,7 @@ impl Cluster {
                 .map(|c| Ok((c.name, operation(c.config_operation)?, c.value)));
             (Resource(r.resource_type, r.resource_name), asked.collect())
         });
-        let (decided, facts) = self.decide_resources(resources.collect(), false);
+        let (decided, records) = self.decide_resources(resources.collect(), false);
         let responses = decided
             .into_iter()
             .map(|(Resource(resource_type, resource_name), error_code, error_message)| {
@@ -363,16 +362,17 @@ impl Cluster {
             .collect();
         let response =
             incremental::IncrementalAlterConfigsResponse { responses, ..Default::default() };
-        let facts = if request.validate_only { Vec::new() } else { self.with_what_follows(facts) };
-        self.decide_and_answer(logs, turn, facts.clone(), to, response.into());
-        self.extend_after_cordon(logs, turn, &facts);
+        let records =
+            if request.validate_only { Vec::new() } else { self.with_what_follows(records) };
+        self.decide_and_answer(logs, step, records.clone(), to, response.into());
+        self.extend_after_cordon(logs, step, &records);
     }
 
     /// Handles AlterConfigs: configs that are not named return to their defaults.
     pub(crate) fn alter_configs(
         &mut self,
         logs: &mut Logs,
-        turn: &mut Turn,
+        step: &mut StepContext,
         to: Caller,
         request: AlterConfigsRequest,
     ) {
@@ -380,7 +380,7 @@ impl Cluster {
             let asked = r.configs.into_iter().map(|c| Ok((c.name, AlterOp::Set, c.value)));
             (Resource(r.resource_type, r.resource_name), asked.collect())
         });
-        let (decided, facts) = self.decide_resources(resources.collect(), true);
+        let (decided, records) = self.decide_resources(resources.collect(), true);
         let responses = decided
             .into_iter()
             .map(|(Resource(resource_type, resource_name), error_code, error_message)| {
@@ -393,9 +393,10 @@ impl Cluster {
             })
             .collect();
         let response = AlterConfigsResponse { responses, ..Default::default() };
-        let facts = if request.validate_only { Vec::new() } else { self.with_what_follows(facts) };
-        self.decide_and_answer(logs, turn, facts.clone(), to, response.into());
-        self.extend_after_cordon(logs, turn, &facts);
+        let records =
+            if request.validate_only { Vec::new() } else { self.with_what_follows(records) };
+        self.decide_and_answer(logs, step, records.clone(), to, response.into());
+        self.extend_after_cordon(logs, step, &records);
     }
 }
 
@@ -403,15 +404,15 @@ fn matters_to_leaders(config: &str) -> bool {
     matches!(config, MIN_ISR | "unclean.leader.election.enable")
 }
 
-fn difference(of: ConfigOwner, before: &Configs, after: &Configs) -> Vec<Fact> {
+fn difference(of: ConfigOwner, before: &Configs, after: &Configs) -> Vec<MetadataRecord> {
     let set = after.iter().filter(|(name, value)| before.get(*name) != Some(value));
-    let set = set.map(|(name, value)| Fact::ConfigSet {
+    let set = set.map(|(name, value)| MetadataRecord::ConfigSet {
         of,
         name: name.clone(),
         value: Some(value.clone()),
     });
     let unset = before.keys().filter(|name| !after.contains_key(*name));
-    let unset = unset.map(|name| Fact::ConfigSet { of, name: name.clone(), value: None });
+    let unset = unset.map(|name| MetadataRecord::ConfigSet { of, name: name.clone(), value: None });
     set.chain(unset).collect()
 }
 

@@ -10,7 +10,7 @@ use crate::security::acl::{Operation, ResourceType};
 use crate::security::authorizer::Access;
 use crate::security::quotas::Entity;
 use crate::security::scram::Scram;
-use crate::security::state::{SecurityFact, SecurityState};
+use crate::security::state::{SecurityRecord, SecurityState};
 use crate::security::tokens::{Token, hmac};
 use crate::time::Timestamp;
 use crate::wire::ErrorCode;
@@ -33,7 +33,7 @@ const USER: &str = "User";
 /// The most valid tokens, and the most that one user has requested. A user needs no ACL for them.
 const MOST: (usize, usize) = (10_000, 1_000);
 /// The most bytes in the principals of a token.
-const MOST_BYTES: usize = 1_000;
+const MAX_BYTES: usize = 1_000;
 
 /// The tokens, as one user may use them.
 pub(super) struct Tokens<'a> {
@@ -82,15 +82,16 @@ impl<'a> Tokens<'a> {
         &self,
         id: String,
         request: &CreateDelegationTokenRequest,
-        facts: &mut Vec<SecurityFact>,
+        records: &mut Vec<SecurityRecord>,
     ) -> Result<CreateDelegationTokenResponse, ApiError> {
         let (expired, valid): (Vec<_>, Vec<_>) =
             self.state.tokens.iter().partition(|(_, token)| token.expires < self.now);
         let own = valid.iter().filter(|(_, token)| self.client.is_user(&token.requester)).count();
         require(valid.len() < MOST.0 && own < MOST.1, ErrorCode::POLICY_VIOLATION)?;
         let token = self.new_token(&id, request)?;
-        facts.extend(expired.into_iter().map(|(id, _)| SecurityFact::TokenSet(id.clone(), None)));
-        facts.push(SecurityFact::TokenSet(id.clone(), Some(token.clone())));
+        records
+            .extend(expired.into_iter().map(|(id, _)| SecurityRecord::TokenSet(id.clone(), None)));
+        records.push(SecurityRecord::TokenSet(id.clone(), Some(token.clone())));
         Ok(CreateDelegationTokenResponse {
             principal_type: USER.into(),
             principal_name: token.owner,
@@ -118,7 +119,7 @@ impl<'a> Tokens<'a> {
         )?;
         let names = request.renewers.iter().map(|renewer| renewer.principal_name.as_str());
         let bytes: usize = names.clone().chain(owner).map(|name| USER.len() + name.len()).sum();
-        require(bytes <= MOST_BYTES, ErrorCode::POLICY_VIOLATION)?;
+        require(bytes <= MAX_BYTES, ErrorCode::POLICY_VIOLATION)?;
 
         let owner = match owner.filter(|owner| !self.client.is_user(owner)) {
             Some(other) => other,
@@ -164,21 +165,21 @@ impl<'a> Tokens<'a> {
     pub(super) fn renew(
         &self,
         request: &RenewDelegationTokenRequest,
-        facts: &mut Vec<SecurityFact>,
+        records: &mut Vec<SecurityRecord>,
     ) -> Result<RenewDelegationTokenResponse, ApiError> {
         let end = self.end(request.renew_period_ms, self.config.token_expiry_ms);
-        let expiry_timestamp_ms = self.set_expiry(&request.hmac, Some(end), facts)?.0;
+        let expiry_timestamp_ms = self.set_expiry(&request.hmac, Some(end), records)?.0;
         Ok(RenewDelegationTokenResponse { expiry_timestamp_ms, ..Default::default() })
     }
 
     pub(super) fn expire(
         &self,
         request: &ExpireDelegationTokenRequest,
-        facts: &mut Vec<SecurityFact>,
+        records: &mut Vec<SecurityRecord>,
     ) -> Result<ExpireDelegationTokenResponse, ApiError> {
         let end =
             Some(request.expiry_time_period_ms).filter(|ms| *ms >= 0).map(|ms| self.end(0, ms));
-        let expiry_timestamp_ms = self.set_expiry(&request.hmac, end, facts)?.0;
+        let expiry_timestamp_ms = self.set_expiry(&request.hmac, end, records)?.0;
         Ok(ExpireDelegationTokenResponse { expiry_timestamp_ms, ..Default::default() })
     }
 
@@ -187,7 +188,7 @@ impl<'a> Tokens<'a> {
         &self,
         hmac: &[u8],
         end: Option<Timestamp>,
-        facts: &mut Vec<SecurityFact>,
+        records: &mut Vec<SecurityRecord>,
     ) -> Result<Timestamp, ApiError> {
         let digest = Scram::Sha256.hash(hmac);
         let found = self.state.tokens.iter().find(|(_, token)| token.digest == digest);
@@ -199,7 +200,7 @@ impl<'a> Tokens<'a> {
         )?;
         require(end.is_none() || token.expires >= self.now, ErrorCode::DELEGATION_TOKEN_EXPIRED)?;
         let end = end.map(|end| end.min(token.latest));
-        facts.push(SecurityFact::TokenSet(
+        records.push(SecurityRecord::TokenSet(
             id.clone(),
             end.map(|expires| Token { expires, ..token.clone() }),
         ));

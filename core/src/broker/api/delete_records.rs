@@ -1,11 +1,11 @@
 //! DeleteRecords: an operator advances the start offset of a log.
 
 use crate::broker::cluster::Cluster;
-use crate::broker::door::Caller;
+use crate::broker::interface::Caller;
 use crate::broker::logs::Logs;
 use crate::broker::partitions::lane::Waiting;
 use crate::broker::start::Phase;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::broker::waiting::DelayedRequests;
 use crate::broker::waiting::delayed_answers::{AnswerId, Part, Pending};
 use crate::ids::{LogId, Offset};
@@ -23,7 +23,7 @@ const HIGH_WATERMARK: i64 = -1;
 impl DelayedRequests {
     /// Answers a deletion with errors, since the disk of this broker could not store the new log
     /// start offsets.
-    pub(crate) fn deletion_failed(&mut self, turn: &mut Turn, answer: AnswerId) {
+    pub(crate) fn deletion_failed(&mut self, step: &mut StepContext, answer: AnswerId) {
         let Some(Pending { to, mut response, .. }) = self.answers.take(answer) else { return };
         if let Response::DeleteRecords(response) = &mut response {
             for slot in response.topics.iter_mut().flat_map(|t| &mut t.partitions) {
@@ -32,7 +32,7 @@ impl DelayedRequests {
                 }
             }
         }
-        turn.reply(to, response);
+        step.reply(to, response);
     }
 
     /// Handles DeleteRecords. The answer waits until the new log start offsets are durable on this
@@ -42,7 +42,7 @@ impl DelayedRequests {
         &mut self,
         cluster: &Cluster,
         logs: &mut Logs,
-        turn: &mut Turn,
+        step: &mut StepContext,
         to: Caller,
         request: DeleteRecordsRequest,
     ) {
@@ -55,7 +55,7 @@ impl DelayedRequests {
             for (p, asked) in topic.partitions.iter().enumerate() {
                 let done = logs.delete_before(
                     cluster,
-                    turn,
+                    step,
                     &topic.name,
                     asked.partition_index,
                     asked.offset,
@@ -76,23 +76,29 @@ impl DelayedRequests {
             response.topics.push(DeleteRecordsTopicResult { name: topic.name, partitions });
         }
         if !trimmed {
-            return turn.reply(to, response.into());
+            return step.reply(to, response.into());
         }
-        logs.move_recovery_point(turn, Waiting::Answer(answer));
-        let deadline = (others > 0).then(|| turn.now.mono.after_ms(i64::from(request.timeout_ms)));
+        logs.move_recovery_point(step, Waiting::Answer(answer));
+        let deadline = (others > 0).then(|| step.now.mono.after_ms(i64::from(request.timeout_ms)));
         self.answers.wait(answer, to, response.into(), 1 + others, deadline);
     }
 
     /// Completes the answers that wait for the low watermark `low` of a partition that this broker
     /// leads.
-    pub(crate) fn deleted(&mut self, logs: &mut Logs, turn: &mut Turn, log: LogId, low: Offset) {
+    pub(crate) fn deleted(
+        &mut self,
+        logs: &mut Logs,
+        step: &mut StepContext,
+        log: LogId,
+        low: Offset,
+    ) {
         while let Some(part) = logs.partitions.get_mut(&log).and_then(|p| p.deleting.pop(low)) {
             if let Some(Pending { response: Response::DeleteRecords(response), .. }) =
                 self.answers.get_mut(part.answer)
             {
                 response.topics[part.topic].partitions[part.partition].low_watermark = low.0;
             }
-            self.part_is_done(turn, part);
+            self.part_is_done(step, part);
         }
     }
 }
@@ -139,13 +145,13 @@ impl Logs {
     fn delete_before(
         &mut self,
         cluster: &Cluster,
-        turn: &mut Turn,
+        step: &mut StepContext,
         topic: &str,
         partition: i32,
         offset: i64,
     ) -> Result<(LogId, Offset), ErrorCode> {
         let log = cluster.log_of(topic, partition)?;
-        let high = self.usable(cluster, log).map_err(|(code, _)| code)?.log.high();
+        let high = self.usable(cluster, log).map_err(|(code, _)| code)?.log.high_watermark();
         if !cluster.topic_config(log.topic).deletes {
             return Err(ErrorCode::POLICY_VIOLATION);
         }
@@ -153,7 +159,7 @@ impl Logs {
         if to < Offset(0) || to > high {
             return Err(ErrorCode::OFFSET_OUT_OF_RANGE);
         }
-        self.trim(turn, log, to);
+        self.trim(step, log, to);
         Ok((log, self.partitions[&log].log.start()))
     }
 }

@@ -2,9 +2,9 @@
 //! (KIP-664).
 
 use crate::broker::cluster::Cluster;
-use crate::broker::door::Caller;
+use crate::broker::interface::Caller;
 use crate::broker::logs::Logs;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::cluster::topic_names;
 use crate::wire::error::ErrorCode;
 use crate::wire::messages::describe_producers::{
@@ -17,7 +17,7 @@ impl Logs {
     pub(crate) fn describe_producers(
         &mut self,
         cluster: &Cluster,
-        turn: &mut Turn,
+        step: &mut StepContext,
         to: Caller,
         request: DescribeProducersRequest,
     ) {
@@ -30,7 +30,7 @@ impl Logs {
                 .collect();
             response.topics.push(TopicResponse { name: topic.name, partitions });
         }
-        turn.reply(to, response.into());
+        step.reply(to, response.into());
     }
 
     /// Returns the producers that a replica knows, whether it leads or follows (Kafka:

@@ -2,9 +2,9 @@
 //! only the leader knows.
 
 use crate::broker::cluster::Cluster;
-use crate::broker::door::{Caller, Request};
+use crate::broker::interface::{Caller, Request};
 use crate::broker::logs::Logs;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::broker::waiting::HeldRequest;
 use crate::cluster::registration::Endpoint;
 use crate::cluster::topic_names::CLUSTER_METADATA;
@@ -43,13 +43,13 @@ impl Cluster {
     /// answer.
     pub(crate) fn explain_lost_votes(
         &self,
-        turn: &mut Turn,
+        step: &mut StepContext,
         held: HeldRequest,
     ) -> Option<HeldRequest> {
         // The records were checked without the configs of their topics, so they must not wait to be
         // appended.
         if self.lost_votes.was_reported && matches!(held.request, Request::Produce(_)) {
-            turn.close(held.to.conn, "the broker is starting");
+            step.close(held.to.conn, "the broker is starting");
             return None;
         }
 
@@ -64,7 +64,7 @@ impl Cluster {
             error_message: Some(report.to_string()),
             ..Default::default()
         };
-        turn.reply(held.to, response.into());
+        step.reply(held.to, response.into());
         None
     }
 
@@ -87,7 +87,7 @@ impl Cluster {
     pub(crate) fn describe_quorum(
         &self,
         logs: &Logs,
-        turn: &mut Turn,
+        step: &mut StepContext,
         to: Caller,
         request: &DescribeQuorumRequest,
     ) {
@@ -96,7 +96,7 @@ impl Cluster {
                 topics: request
                     .topics
                     .iter()
-                    .map(|t| self.quorums_of(logs, turn.now, quorum, t))
+                    .map(|t| self.quorums_of(logs, step.now, quorum, t))
                     .collect(),
                 nodes: quorum.voters().ids().into_iter().map(|id| self.quorum_node(id)).collect(),
                 error_message: None,
@@ -108,7 +108,7 @@ impl Cluster {
                 ..Default::default()
             },
         };
-        turn.reply(to, response.into());
+        step.reply(to, response.into());
     }
 
     fn quorums_of(
@@ -167,7 +167,7 @@ impl Cluster {
             error_message: None,
             leader_id: self.me.0,
             leader_epoch: quorum.epoch().0,
-            high_watermark: log.high().0,
+            high_watermark: log.high_watermark().0,
             observers: observers.map(|(id, p)| replica(now, id, p)).collect(),
             current_voters: quorum.voters().ids().into_iter().map(voter).collect(),
             ..Default::default()

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use crate::broker::api::metadata::TOPIC_OPERATIONS;
 use crate::broker::cluster::Cluster;
-use crate::broker::door::{Caller, Client};
+use crate::broker::interface::{Caller, Client};
 use crate::broker::logs::Logs;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::cluster::image::Topic;
 use crate::cluster::topic_names;
 use crate::ids::BrokerId;
@@ -23,12 +23,12 @@ impl Logs {
     pub(crate) fn describe_topic_partitions(
         &mut self,
         cluster: &Cluster,
-        turn: &mut Turn,
+        step: &mut StepContext,
         (to, from): (Caller, &Client),
         request: DescribeTopicPartitionsRequest,
     ) {
         if let Some(response) = refused(&request) {
-            return turn.reply(to, response.into());
+            return step.reply(to, response.into());
         }
         let limit = request
             .response_partition_limit
@@ -54,7 +54,7 @@ impl Logs {
                 break;
             }
         }
-        turn.reply(to, response.into());
+        step.reply(to, response.into());
     }
 
     /// Returns up to `limit` partitions of a topic from `skip` on, and the index of the first

@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 
 use crate::broker::cluster::Cluster;
-use crate::broker::door::Caller;
+use crate::broker::interface::Caller;
 use crate::broker::logs::Logs;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::cluster::api_error::ApiError;
 use crate::cluster::creation_limits::MAX_PARTITIONS;
 use crate::cluster::elections::{elect, elect_leaderless, rebalance};
-use crate::cluster::facts::Fact;
 use crate::cluster::partition_change::Election;
+use crate::cluster::records::MetadataRecord;
 use crate::ids::LogId;
 use crate::wire::error::ErrorCode;
 use crate::wire::messages::elect_leaders::{
@@ -18,10 +18,10 @@ use crate::wire::messages::elect_leaders::{
     TopicPartitions,
 };
 
-/// The elections of one request: the decided facts, and the results for each topic.
+/// The elections of one request: the decided records, and the results for each topic.
 #[derive(Debug, Default)]
 struct Elections {
-    facts: Vec<Fact>,
+    records: Vec<MetadataRecord>,
     told: Vec<ReplicaElectionResult>,
 }
 
@@ -50,7 +50,7 @@ impl Cluster {
         topic: &str,
         partition: i32,
         election: Election,
-    ) -> Result<Vec<Fact>, ApiError> {
+    ) -> Result<Vec<MetadataRecord>, ApiError> {
         let view = self.view();
         let log =
             view.find(topic, partition).map(|(topic, ..)| LogId { topic: topic.id, partition });
@@ -59,8 +59,8 @@ impl Cluster {
             .filter(|_| election == Election::Unclean)
             .and_then(|log| self.elect_with_least_loss(log))
         {
-            Some(facts) => Ok(facts),
-            None => elect(&view, topic, partition, election).map(|fact| vec![fact]),
+            Some(records) => Ok(records),
+            None => elect(&view, topic, partition, election).map(|record| vec![record]),
         }
     }
 
@@ -72,8 +72,8 @@ impl Cluster {
             elections.begin(topic);
             for partition in partitions.iter().filter(|p| seen.insert((topic.as_str(), **p))) {
                 let told = match self.elect_one(topic, *partition, election) {
-                    Ok(facts) => {
-                        elections.facts.extend(facts);
+                    Ok(records) => {
+                        elections.records.extend(records);
                         (ErrorCode::NONE, None)
                     }
                     Err((code, why)) => (code, Some(why)),
@@ -91,12 +91,12 @@ impl Cluster {
         let mut elections = Elections::default();
         for (topic, partition, _) in view.image.partitions() {
             let told = match self.elect_one(&topic.name, partition, election) {
-                Ok(_) if elections.facts.len() >= MAX_PARTITIONS => (
+                Ok(_) if elections.records.len() >= MAX_PARTITIONS => (
                     ErrorCode::POLICY_VIOLATION,
                     Some("Too many elections at once; try again.".into()),
                 ),
-                Ok(facts) => {
-                    elections.facts.extend(facts);
+                Ok(records) => {
+                    elections.records.extend(records);
                     (ErrorCode::NONE, None)
                 }
                 Err((ErrorCode::ELECTION_NOT_NEEDED, _)) => continue,
@@ -114,7 +114,7 @@ impl Cluster {
     pub(crate) fn elect_leaders(
         &mut self,
         logs: &mut Logs,
-        turn: &mut Turn,
+        step: &mut StepContext,
         to: Caller,
         request: ElectLeadersRequest,
     ) {
@@ -122,51 +122,51 @@ impl Cluster {
         let election = match request.election_type {
             0 => Election::Preferred,
             1 => Election::Unclean,
-            _ => return turn.reply(to, refused(ErrorCode::INVALID_REQUEST)),
+            _ => return step.reply(to, refused(ErrorCode::INVALID_REQUEST)),
         };
         let named =
             request.topic_partitions.iter().flatten().map(|t| t.partitions.len()).sum::<usize>();
         if named > MAX_PARTITIONS {
-            return turn.reply(to, refused(ErrorCode::POLICY_VIOLATION));
+            return step.reply(to, refused(ErrorCode::POLICY_VIOLATION));
         }
-        let Elections { facts, told } = match &request.topic_partitions {
+        let Elections { records, told } = match &request.topic_partitions {
             Some(topics) => self.elect_named(topics, election),
             None => self.elect_everywhere(election),
         };
         let response =
             ElectLeadersResponse { replica_election_results: told, ..Default::default() };
-        self.decide_and_answer(logs, turn, facts, to, response.into());
+        self.decide_and_answer(logs, step, records, to, response.into());
     }
 
     /// Elects leaders for leaderless partitions where that has become possible, and returns
     /// partitions to their preferred leaders (Kafka: `maybeElectUncleanLeaders`,
     /// `maybeBalancePartitionLeaders`). Only the active controller does so. Returns whether there
     /// may be more to do.
-    pub(crate) fn look_at_leaders(&mut self, logs: &mut Logs, turn: &mut Turn) -> bool {
+    pub(crate) fn look_at_leaders(&mut self, logs: &mut Logs, step: &mut StepContext) -> bool {
         if self.active.is_none() {
             return false;
         }
         let view = self.view();
         let at_once = self.bounds.elections_at_once;
-        let mut facts = elect_leaderless(&view, at_once);
-        let found = facts.len();
+        let mut records = elect_leaderless(&view, at_once);
+        let found = records.len();
         if view.config.cluster.balance {
             let percent = view.config.cluster.imbalance_percent;
             // A leaderless partition is never one whose leader is replaced.
             let fit = |broker| {
-                !self.has_wrong_clock(broker) && !self.has_disk_trouble(broker, turn.now.mono)
+                !self.has_wrong_clock(broker) && !self.has_disk_trouble(broker, step.now.mono)
             };
-            facts.extend(rebalance(&view, Some(percent), at_once, fit));
+            records.extend(rebalance(&view, Some(percent), at_once, fit));
         }
-        if facts.is_empty() {
+        if records.is_empty() {
             return false;
         }
-        let back = facts.len() - found;
-        turn.info(format!(
+        let back = records.len() - found;
+        step.info(format!(
             "elected the preferred leaders of {back} partitions, and new leaders for {found} \
              partitions without one"
         ));
-        self.decide(logs, turn, facts);
+        self.decide(logs, step, records);
         found.max(back) == at_once
     }
 }

@@ -7,9 +7,9 @@ use crate::broker::Replica;
 use crate::broker::api::fetch_sessions::{Room, SessionId, Told};
 use crate::broker::api::fetch_topics::FetchTopics;
 use crate::broker::cluster::Cluster;
-use crate::broker::door::Caller;
+use crate::broker::interface::Caller;
 use crate::broker::logs::Logs;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::broker::waiting::DelayedRequests;
 use crate::broker::waiting::delayed_fetches::{FetchId, Parked};
 use crate::caller::Client;
@@ -18,13 +18,13 @@ use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset, TopicId};
 use crate::log::Slice;
 use crate::record::check::CompressionType;
 use crate::replica::Role;
-use crate::wire::dialect::Dialect;
 use crate::wire::error::ErrorCode;
 use crate::wire::messages::fetch::{
     AbortedTransaction, EpochEndOffset, FetchPartition, FetchRequest, FetchResponse,
     FetchableTopicResponse, LeaderIdAndEpoch, PartitionData,
 };
 use crate::wire::records::Records;
+use crate::wire::version_flags::VersionFlags;
 
 /// The value of `isolation_level` for read_committed.
 const READ_COMMITTED: i8 = 1;
@@ -53,11 +53,17 @@ pub(super) struct Asked<'a> {
 }
 
 impl DelayedRequests {
-    fn reply_fetch(&mut self, turn: &mut Turn, to: Caller, session: Option<SessionId>, plan: Plan) {
+    fn reply_fetch(
+        &mut self,
+        step: &mut StepContext,
+        to: Caller,
+        session: Option<SessionId>,
+        plan: Plan,
+    ) {
         let mut response = plan.response;
         response.session_id =
             session.map_or(0, |session| self.fetches.sessions.told(session, &response));
-        turn.reply(to, response.into());
+        step.reply(to, response.into());
     }
 
     /// Returns the partitions of a fetch: those that it names, or those of its session.
@@ -89,41 +95,50 @@ impl DelayedRequests {
         &mut self,
         cluster: &Cluster,
         logs: &mut Logs,
-        turn: &mut Turn,
+        step: &mut StepContext,
         to: Caller,
-        (from, dialect): (&Arc<Client>, Dialect),
+        (from, version_flags): (&Arc<Client>, VersionFlags),
         mut request: FetchRequest,
     ) {
         if let Some(waiting) = self.fetches.sessions.waiting(to.conn, request.session_id) {
             // The client no longer waits for the parked fetch of this session. The new request
             // follows after it.
-            self.answer_fetch_now(cluster, logs, turn, waiting);
+            self.answer_fetch_now(cluster, logs, step, waiting);
         }
         let room = Room {
             slots: cluster.config.fetch_session_slots,
             partitions: cluster.bounds.session_partitions,
         };
-        let by_id = dialect.fetch_topic_ids;
+        let by_id = version_flags.fetch_topic_ids;
         let session = refuse(&request).map_or(Ok(()), Err).and_then(|()| {
-            self.fetches.sessions.take_up(turn.now.mono, to.conn, (&mut request, by_id), room)
+            self.fetches.sessions.take_up(step.now.mono, to.conn, (&mut request, by_id), room)
         });
-        self.refuse_evicted_fetch(logs, turn);
+        self.refuse_evicted_fetch(logs, step);
 
         let session = match session {
             Ok(session) => session,
             Err(error_code) => {
-                return turn.reply(to, FetchResponse { error_code, ..Default::default() }.into());
+                return step.reply(to, FetchResponse { error_code, ..Default::default() }.into());
             }
         };
-        let plan =
-            self.plan(&FetchTopics::of(cluster, turn, from, dialect), logs, &request, session);
+        let plan = self.plan(
+            &FetchTopics::of(cluster, step, from, version_flags),
+            logs,
+            &request,
+            session,
+        );
         let wait_ms = i64::from(request.max_wait_ms).min(MAX_WAIT_MS);
         if plan.is_enough(&request) || wait_ms <= 0 || plan.logs.is_empty() {
-            return self.reply_fetch(turn, to, session, plan);
+            return self.reply_fetch(step, to, session, plan);
         }
         let asker = (to, Arc::clone(from));
-        let deadline = turn.now.mono.after_ms(wait_ms);
-        let id = self.fetches.park(asker, (request, session, dialect), plan.logs.clone(), deadline);
+        let deadline = step.now.mono.after_ms(wait_ms);
+        let id = self.fetches.park(
+            asker,
+            (request, session, version_flags),
+            plan.logs.clone(),
+            deadline,
+        );
         if let Some(session) = session {
             self.fetches.sessions.parks(session, Some(id));
         }
@@ -136,14 +151,14 @@ impl DelayedRequests {
 
     /// Answers a parked fetch that has lost its session, so that its client names all partitions
     /// again. No record would wake it.
-    fn refuse_evicted_fetch(&mut self, logs: &mut Logs, turn: &mut Turn) {
+    fn refuse_evicted_fetch(&mut self, logs: &mut Logs, step: &mut StepContext) {
         let Some(to) = self.fetches.sessions.take_evicted().and_then(|id| self.unpark(logs, id))
         else {
             return;
         };
 
         let error_code = ErrorCode::FETCH_SESSION_ID_NOT_FOUND;
-        turn.reply(to, FetchResponse { error_code, ..Default::default() }.into());
+        step.reply(to, FetchResponse { error_code, ..Default::default() }.into());
     }
 
     /// Answers a fetch with the records that are available, because it has timed out or its
@@ -152,25 +167,25 @@ impl DelayedRequests {
         &mut self,
         cluster: &Cluster,
         logs: &mut Logs,
-        turn: &mut Turn,
+        step: &mut StepContext,
         id: FetchId,
     ) {
         let Some(parked) = self.fetches.get(id) else { return };
-        let topics = FetchTopics::of(cluster, turn, &parked.from, parked.dialect);
+        let topics = FetchTopics::of(cluster, step, &parked.from, parked.version_flags);
         let plan = self.plan(&topics, logs, &parked.request, parked.session);
-        self.answer_fetch(logs, turn, id, plan);
+        self.answer_fetch(logs, step, id, plan);
     }
 
     pub(super) fn answer_fetch(
         &mut self,
         logs: &mut Logs,
-        turn: &mut Turn,
+        step: &mut StepContext,
         id: FetchId,
         plan: Plan,
     ) {
         let session = self.fetches.get(id).and_then(|parked| parked.session);
         if let Some(to) = self.unpark(logs, id) {
-            self.reply_fetch(turn, to, session, plan);
+            self.reply_fetch(step, to, session, plan);
         }
     }
 
@@ -196,10 +211,10 @@ impl DelayedRequests {
         request: &FetchRequest,
         session: Option<SessionId>,
     ) -> Plan {
-        let FetchTopics { cluster, dialect, .. } = *topics;
+        let FetchTopics { cluster, version_flags, .. } = *topics;
         let most = request.max_bytes.min(cluster.config.fetch_max_bytes).max(0) as usize;
         let mut plan = Plan::default();
-        let reader = Reader::of(request, dialect);
+        let reader = Reader::of(request, version_flags);
         let mut topic = None;
         for asked in self.asked(request, session) {
             let named = (asked.topic, asked.topic_id);
@@ -264,13 +279,14 @@ impl Logs {
         // A log that was just restarted is committed up to its start offset, but nothing of it is
         // on disk yet.
         let start = partition.log.start();
-        let end = partition.log.high().min(partition.log.flushed());
+        let end = partition.log.high_watermark().min(partition.log.flushed());
         // An offset between the high watermark and the log end offset is valid: its records are not
         // committed yet.
         if from < start || from > partition.log.end() {
             return Err(ErrorCode::OFFSET_OUT_OF_RANGE);
         }
-        let below = if reader.committed { partition.log.stable().min(end) } else { end };
+        let below =
+            if reader.committed { partition.log.last_stable_offset().min(end) } else { end };
         let (left, nothing_yet) = room;
         let max_bytes = left.min(asked.partition_max_bytes.max(0) as usize);
         let slice = if left == 0 && !nothing_yet {
@@ -327,11 +343,11 @@ pub(super) struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    pub(super) fn of(request: &FetchRequest, dialect: Dialect) -> Reader<'_> {
+    pub(super) fn of(request: &FetchRequest, version_flags: VersionFlags) -> Reader<'_> {
         Reader {
             committed: request.isolation_level == READ_COMMITTED,
-            knows_zstd: dialect.fetch_zstd,
-            rack: dialect.fetch_followers.then_some(request.rack_id.as_str()),
+            knows_zstd: version_flags.fetch_zstd,
+            rack: version_flags.fetch_followers.then_some(request.rack_id.as_str()),
         }
     }
 }
@@ -353,7 +369,7 @@ impl Read {
     fn of(partition: &Replica, slice: Slice, diverging: Option<(LeaderEpoch, Offset)>) -> Read {
         let log = &partition.log;
         // A consumer would take a high watermark that is too low for the end of the log.
-        let marks = partition.knows_end().then(|| (log.high(), log.stable()));
+        let marks = partition.knows_end().then(|| (log.high_watermark(), log.last_stable_offset()));
         Read { marks, start: log.start(), slice, aborted: Vec::new(), diverging, preferred: None }
     }
 }

@@ -2,18 +2,18 @@
 //! outlives ACLs.
 
 use crate::broker::cluster::Cluster;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::caller::Client;
 use crate::ids::TopicId;
 use crate::security::acl::{Operation, ResourceType};
 use crate::security::authorizer::Access;
 use crate::wire::ErrorCode;
-use crate::wire::dialect::Dialect;
+use crate::wire::version_flags::VersionFlags;
 
 /// The topics, as one client may read them now.
 pub(crate) struct FetchTopics<'a> {
     pub(crate) cluster: &'a Cluster,
-    pub(crate) dialect: Dialect,
+    pub(crate) version_flags: VersionFlags,
     access: Access<'a>,
     is_stale: bool,
 }
@@ -21,15 +21,15 @@ pub(crate) struct FetchTopics<'a> {
 impl<'a> FetchTopics<'a> {
     pub(crate) fn of(
         cluster: &'a Cluster,
-        turn: &Turn,
+        step: &StepContext,
         from: &'a Client,
-        dialect: Dialect,
+        version_flags: VersionFlags,
     ) -> FetchTopics<'a> {
         let access = cluster.access(from);
         FetchTopics {
             cluster,
-            dialect,
-            is_stale: access.is_restricted() && cluster.has_stale_acls(turn.now.mono),
+            version_flags,
+            is_stale: access.is_restricted() && cluster.has_stale_acls(step.now.mono),
             access,
         }
     }
@@ -38,7 +38,7 @@ impl<'a> FetchTopics<'a> {
     /// error code if it cannot be read.
     pub(crate) fn find(&self, (name, id): (&str, TopicId)) -> (TopicId, Option<ErrorCode>) {
         let image = self.cluster.image();
-        let by_id = self.dialect.fetch_topic_ids;
+        let by_id = self.version_flags.fetch_topic_ids;
         let found = if by_id { image.topic_by_id(id) } else { image.topic(name) };
         let name = found.map_or(name, |topic| &topic.name);
         let code = match found {

@@ -8,7 +8,7 @@ use crate::broker::api::fetch::Reader;
 use crate::broker::api::fetch_topics::FetchTopics;
 use crate::broker::cluster::Cluster;
 use crate::broker::logs::Logs;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::broker::waiting::DelayedRequests;
 use crate::broker::waiting::delayed_fetches::{Available, FetchId};
 use crate::ids::LogId;
@@ -19,7 +19,7 @@ impl DelayedRequests {
         &mut self,
         cluster: &Cluster,
         logs: &mut Logs,
-        turn: &mut Turn,
+        step: &mut StepContext,
         log: LogId,
     ) {
         let Some(partition) = logs.partitions.get(&log) else { return };
@@ -31,11 +31,11 @@ impl DelayedRequests {
             }
 
             let Some(parked) = self.fetches.get(id) else { continue };
-            let topics = FetchTopics::of(cluster, turn, &parked.from, parked.dialect);
+            let topics = FetchTopics::of(cluster, step, &parked.from, parked.version_flags);
             let plan = self.plan(&topics, logs, &parked.request, parked.session);
 
             if plan.is_enough(&parked.request) {
-                self.answer_fetch(logs, turn, id, plan);
+                self.answer_fetch(logs, step, id, plan);
             } else if parked.available.is_none() {
                 self.count_available(cluster, logs, id);
             }
@@ -47,7 +47,7 @@ impl DelayedRequests {
     fn may_have_enough(&mut self, cluster: &Cluster, logs: &Logs, id: FetchId, log: LogId) -> bool {
         let Some(parked) = self.fetches.get_mut(id) else { return false };
         let Some(available) = &mut parked.available else { return true };
-        let reader = Reader::of(&parked.request, parked.dialect);
+        let reader = Reader::of(&parked.request, parked.version_flags);
 
         available.count(log, |asked| logs.available_bytes(cluster, asked, log, reader));
         available.bytes() >= parked.request.min_bytes.max(0) as u64
@@ -55,7 +55,7 @@ impl DelayedRequests {
 
     fn count_available(&mut self, cluster: &Cluster, logs: &Logs, id: FetchId) {
         let Some(parked) = self.fetches.get(id) else { return };
-        let reader = Reader::of(&parked.request, parked.dialect);
+        let reader = Reader::of(&parked.request, parked.version_flags);
         let mut available = Available::default();
 
         // A fetch is parked only if all of its partitions were found, so both lists have the same

@@ -3,8 +3,8 @@
 
 use crate::broker::Broker;
 use crate::broker::coordinators::state_topics::StateTopic;
-use crate::broker::door::{Caller, Client};
-use crate::broker::turn::Turn;
+use crate::broker::interface::{Caller, Client};
+use crate::broker::step_context::StepContext;
 use crate::cluster::api_error::ApiError;
 use crate::cluster::creation_limits::Additions;
 use crate::ids::BrokerId;
@@ -21,7 +21,7 @@ impl Broker {
     /// Handles FindCoordinator. The first request creates the topic of the coordinators.
     pub(crate) fn find_coordinator(
         &mut self,
-        turn: &mut Turn,
+        step: &mut StepContext,
         to: Caller,
         from: &Client,
         request: FindCoordinatorRequest,
@@ -43,11 +43,11 @@ impl Broker {
             .map(|key| self.coordinator(key, from, &topic))
             .collect();
         let response = FindCoordinatorResponse { coordinators, ..Default::default() };
-        self.cluster.ask_for_topics(turn);
+        self.cluster.ask_for_topics(step);
         self.cluster.decide_and_answer(
             &mut self.logs,
-            turn,
-            additions.into_facts(),
+            step,
+            additions.into_records(),
             to,
             response.into(),
         );

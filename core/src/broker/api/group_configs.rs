@@ -3,8 +3,8 @@
 
 use crate::broker::cluster::Cluster;
 use crate::cluster::api_error::ApiError;
-use crate::cluster::facts::Fact;
 use crate::cluster::image::Configs;
+use crate::cluster::records::MetadataRecord;
 use crate::config::{AlterOp, Kind, Source};
 use crate::group::{Groups, HISTORY};
 use crate::wire::ErrorCode;
@@ -13,8 +13,8 @@ use crate::wire::messages::describe_configs::{
 };
 
 /// The most groups with configs, and the longest id of one. Configs outlive their group.
-const MOST_GROUPS: usize = 100_000;
-const MOST_ID_BYTES: usize = 1_000;
+const MAX_GROUPS: usize = 100_000;
+const MAX_ID_BYTES: usize = 1_000;
 
 impl Cluster {
     pub(super) fn describe_group_configs(
@@ -62,16 +62,16 @@ impl Cluster {
         group: &str,
         alterations: Vec<(String, AlterOp, Option<String>)>,
         replace: bool,
-    ) -> Result<Vec<Fact>, ApiError> {
+    ) -> Result<Vec<MetadataRecord>, ApiError> {
         self.check_consumer_groups()?;
         let all = self.controller.draft().group_configs();
-        if !(1..=MOST_ID_BYTES).contains(&group.len())
-            || all.len() >= MOST_GROUPS && !all.contains_key(group)
+        if !(1..=MAX_ID_BYTES).contains(&group.len())
+            || all.len() >= MAX_GROUPS && !all.contains_key(group)
         {
             return Err((
                 ErrorCode::INVALID_REQUEST,
                 format!(
-                    "{MOST_GROUPS} groups can have configs, with ids of 1 to {MOST_ID_BYTES} bytes."
+                    "{MAX_GROUPS} groups can have configs, with ids of 1 to {MAX_ID_BYTES} bytes."
                 ),
             ));
         }
@@ -96,6 +96,6 @@ impl Cluster {
                 }
             };
         }
-        Ok(vec![Fact::GroupConfigured { group: group.into(), configs }])
+        Ok(vec![MetadataRecord::GroupConfigured { group: group.into(), configs }])
     }
 }

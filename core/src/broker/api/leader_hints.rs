@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use crate::broker::Broker;
 use crate::broker::cluster::Cluster;
-use crate::broker::door::{Client, Effect};
+use crate::broker::interface::{Client, Effect};
 use crate::broker::membership::endpoints::Reached;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::ids::{BrokerId, ConnId, LogId, TopicId};
 use crate::wire::Response;
 use crate::wire::error::ErrorCode;
@@ -112,11 +112,11 @@ impl Cluster {
 impl Broker {
     /// Adds the current leaders to this step's replies, for partitions that this broker does not
     /// lead. `first` is the index of the step's first effect.
-    pub(crate) fn hint_leaders(&self, turn: &mut Turn, first: usize) {
+    pub(crate) fn hint_leaders(&self, step: &mut StepContext, first: usize) {
         if self.cluster.is_alone() {
             return;
         }
-        for effect in &mut turn.out[first..] {
+        for effect in &mut step.out[first..] {
             let Effect::Reply { to, response } = effect else { continue };
             let Some(from) = self.leader_hints.clients.get(&to.conn) else { continue };
             match response {

@@ -1,14 +1,14 @@
 //! ListConfigResources: the resources whose configs DescribeConfigs can show (KIP-1142).
 
 use crate::broker::cluster::Cluster;
-use crate::broker::door::{Caller, Client};
-use crate::broker::turn::Turn;
-use crate::wire::dialect::Dialect;
+use crate::broker::interface::{Caller, Client};
+use crate::broker::step_context::StepContext;
 use crate::wire::error::ErrorCode;
 use crate::wire::messages::list_config_resources::{
     ConfigResource, ListConfigResourcesRequest, ListConfigResourcesResponse,
 };
 use crate::wire::resource_type::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC};
+use crate::wire::version_flags::VersionFlags;
 
 /// The resource types that a request may name. Only topics, brokers and groups have configs here.
 const TYPES: [i8; 5] = [TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP];
@@ -17,19 +17,19 @@ impl Cluster {
     /// Handles ListConfigResources.
     pub(crate) fn list_config_resources(
         &self,
-        turn: &mut Turn,
+        step: &mut StepContext,
         to: Caller,
-        (from, dialect): (&Client, Dialect),
+        (from, version_flags): (&Client, VersionFlags),
         request: &ListConfigResourcesRequest,
     ) {
         let asked = request.resource_types.as_slice();
         let mut response = ListConfigResourcesResponse::default();
         if asked.iter().any(|kind| !TYPES.contains(kind)) {
             response.error_code = ErrorCode::UNSUPPORTED_VERSION;
-            return turn.reply(to, response.into());
+            return step.reply(to, response.into());
         }
         let wanted =
-            |kind| dialect.list_all_resources && (asked.is_empty() || asked.contains(&kind));
+            |kind| version_flags.list_all_resources && (asked.is_empty() || asked.contains(&kind));
         if wanted(BROKER) {
             let mut brokers = self.reached_by(from);
             brokers.extend(self.fenced(from));
@@ -49,7 +49,7 @@ impl Cluster {
                 self.controller.image().topics().map(|topic| resource(TOPIC, topic.name.clone()));
             response.config_resources.extend(topics);
         }
-        turn.reply(to, response.into());
+        step.reply(to, response.into());
     }
 }
 

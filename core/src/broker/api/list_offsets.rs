@@ -6,9 +6,9 @@ use crate::broker::Replica;
 use crate::broker::api::fetch::check_epoch;
 use crate::broker::api::repeated_names::repeated;
 use crate::broker::cluster::Cluster;
-use crate::broker::door::{Caller, Effect};
+use crate::broker::interface::{Caller, Effect};
 use crate::broker::logs::Logs;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::broker::waiting::DelayedRequests;
 use crate::broker::waiting::delayed_answers::{AnswerId, Part};
 use crate::broker::waiting::offset_lookups::AskedOffset;
@@ -17,7 +17,6 @@ use crate::storage::error::ReadError;
 use crate::storage::ops::{Found, Lookup};
 use crate::time::Timestamp;
 use crate::wire::Response;
-use crate::wire::dialect::Dialect;
 use crate::wire::error::ErrorCode;
 use crate::wire::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsRequest, ListOffsetsResponse,
@@ -27,6 +26,7 @@ use crate::wire::messages::offset_for_leader_epoch::{
     EpochEndOffset, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse,
     OffsetForLeaderPartition, OffsetForLeaderTopicResult,
 };
+use crate::wire::version_flags::VersionFlags;
 
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
@@ -65,9 +65,9 @@ impl Cluster {
 }
 
 impl DelayedRequests {
-    fn answer_part(&mut self, turn: &mut Turn, to: Caller, answer: AnswerId) {
+    fn answer_part(&mut self, step: &mut StepContext, to: Caller, answer: AnswerId) {
         if let Some(pending) = self.answers.part_is_done(answer) {
-            turn.reply(to, pending.response);
+            step.reply(to, pending.response);
         }
     }
 
@@ -76,9 +76,9 @@ impl DelayedRequests {
         &mut self,
         cluster: &Cluster,
         logs: &mut Logs,
-        turn: &mut Turn,
+        step: &mut StepContext,
         to: Caller,
-        dialect: Dialect,
+        version_flags: VersionFlags,
         request: ListOffsetsRequest,
     ) {
         let answer = self.answers.reserve();
@@ -94,12 +94,12 @@ impl DelayedRequests {
                 let result = if again {
                     Err(ErrorCode::INVALID_REQUEST)
                 } else {
-                    logs.list_one(cluster, &topic.name, asked, dialect, committed)
+                    logs.list_one(cluster, &topic.name, asked, version_flags, committed)
                 };
                 if let Ok((log, Answer::Look(what, below, epoch))) = result {
                     let part = Part { answer, topic: t, partition: p };
                     let lookup = self.lookups.begin(AskedOffset { to, part, log, epoch });
-                    turn.out.push(Effect::Look { lookup, log, what, below });
+                    step.out.push(Effect::Look { lookup, log, what, below });
                     looks += 1;
                 }
                 partitions.push(listed(asked.partition_index, result.map(|(_, a)| a)));
@@ -107,7 +107,7 @@ impl DelayedRequests {
             response.topics.push(ListOffsetsTopicResponse { name: topic.name, partitions });
         }
         match looks {
-            0 => turn.reply(to, response.into()),
+            0 => step.reply(to, response.into()),
             parts => self.answers.wait(answer, to, response.into(), parts, None),
         }
     }
@@ -117,14 +117,14 @@ impl DelayedRequests {
         &mut self,
         cluster: &mut Cluster,
         logs: &mut Logs,
-        turn: &mut Turn,
+        step: &mut StepContext,
         lookup: LookupId,
         result: Result<Option<Found>, ReadError>,
     ) {
         let Some(asked) = self.lookups.end(lookup) else { return };
         let AskedOffset { to, part, log, .. } = asked;
         if let Err(ReadError::Damaged(why)) = &result {
-            logs.log_damaged(cluster, turn, log, why);
+            logs.log_damaged(cluster, step, log, why);
         }
         let leads = logs.still_leads(cluster, &asked);
         if let Some(pending) = self.answers.get_mut(part.answer)
@@ -139,12 +139,12 @@ impl DelayedRequests {
                 }
                 Ok(Ok(None)) => {}
                 Ok(Err(why)) => {
-                    turn.warn(format!("a time index cannot be read: {why}"));
+                    step.warn(format!("a time index cannot be read: {why}"));
                     slot.error_code = ErrorCode::KAFKA_STORAGE_ERROR;
                 }
             }
         }
-        self.answer_part(turn, to, part.answer);
+        self.answer_part(step, to, part.answer);
     }
 }
 
@@ -154,17 +154,21 @@ impl Logs {
         cluster: &Cluster,
         topic: &str,
         asked: &ListOffsetsPartition,
-        dialect: Dialect,
+        version_flags: VersionFlags,
         committed: bool,
     ) -> Result<(LogId, Answer), ErrorCode> {
         let log = cluster.log_of(topic, asked.partition_index)?;
         let partition = self.usable(cluster, log).map_err(|(code, _)| code)?;
         check_epoch(partition, asked.current_leader_epoch)?;
-        let end = if committed { partition.log.stable() } else { partition.log.high() };
+        let end = if committed {
+            partition.log.last_stable_offset()
+        } else {
+            partition.log.high_watermark()
+        };
         if !partition.knows_end() && !BEHIND_THE_END.contains(&asked.timestamp) {
             // A new leader may not know the high watermark yet. Offsets that clients have seen must
             // not seem to go back (KIP-207).
-            return Err(if dialect.list_offsets_knows_new_leaders {
+            return Err(if version_flags.list_offsets_knows_new_leaders {
                 ErrorCode::OFFSET_NOT_AVAILABLE
             } else {
                 ErrorCode::LEADER_NOT_AVAILABLE
@@ -176,7 +180,7 @@ impl Logs {
         let answer = match asked.timestamp {
             LATEST => at(end),
             EARLIEST => at(partition.log.start()),
-            special if special < 0 && special < dialect.list_offsets_lowest => {
+            special if special < 0 && special < version_flags.list_offsets_lowest => {
                 return Err(ErrorCode::UNSUPPORTED_VERSION);
             }
             MAX_TIMESTAMP => Answer::Look(Lookup::MaxTimestamp, end, partition.epoch),
@@ -204,7 +208,7 @@ impl Logs {
     pub(crate) fn offset_for_leader_epoch(
         &mut self,
         cluster: &Cluster,
-        turn: &mut Turn,
+        step: &mut StepContext,
         to: Caller,
         request: OffsetForLeaderEpochRequest,
     ) {
@@ -217,7 +221,7 @@ impl Logs {
                 .collect();
             response.topics.push(OffsetForLeaderTopicResult { topic: topic.topic, partitions });
         }
-        turn.reply(to, response.into());
+        step.reply(to, response.into());
     }
 
     fn epoch_end(

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::broker::Replica;
 use crate::broker::cluster::Cluster;
-use crate::broker::door::Caller;
+use crate::broker::interface::Caller;
 use crate::broker::logs::Logs;
 use crate::broker::start::Phase;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::ids::LogId;
 use crate::wire::error::ErrorCode;
 use crate::wire::messages::alter_replica_log_dirs::{
@@ -25,7 +25,7 @@ impl Logs {
     pub(crate) fn describe_log_dirs(
         &mut self,
         cluster: &Cluster,
-        turn: &mut Turn,
+        step: &mut StepContext,
         to: Caller,
         request: DescribeLogDirsRequest,
     ) {
@@ -56,7 +56,7 @@ impl Logs {
             usable_bytes: i64::try_from(self.space.free).unwrap_or(i64::MAX),
             is_cordoned: cluster.image().is_cordoned(cluster.me),
         };
-        turn.reply(
+        step.reply(
             to,
             DescribeLogDirsResponse { results: vec![result], ..Default::default() }.into(),
         );
@@ -68,7 +68,7 @@ impl Logs {
     pub(crate) fn alter_replica_log_dirs(
         &self,
         cluster: &Cluster,
-        turn: &mut Turn,
+        step: &mut StepContext,
         to: Caller,
         request: AlterReplicaLogDirsRequest,
     ) {
@@ -97,7 +97,7 @@ impl Logs {
                 topic_name: topic.name,
             }));
         }
-        turn.reply(to, AlterReplicaLogDirsResponse { results, ..Default::default() }.into());
+        step.reply(to, AlterReplicaLogDirsResponse { results, ..Default::default() }.into());
     }
 }
 

@@ -2,15 +2,14 @@
 
 use crate::broker::Broker;
 use crate::broker::cluster::Cluster;
-use crate::broker::door::{Caller, Client};
+use crate::broker::interface::{Caller, Client};
 use crate::broker::logs::Logs;
 use crate::broker::membership::endpoints::Reached;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::cluster::creation_limits::Additions;
 use crate::cluster::image::Topic;
 use crate::cluster::topic_names;
 use crate::ids::{BrokerId, LogId, TopicId};
-use crate::wire::dialect::Dialect;
 use crate::wire::error::ErrorCode;
 use crate::wire::messages::describe_cluster::{
     DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse,
@@ -19,6 +18,7 @@ use crate::wire::messages::metadata::{
     MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseBroker,
     MetadataResponsePartition, MetadataResponseTopic,
 };
+use crate::wire::version_flags::VersionFlags;
 
 /// DescribeCluster's endpoint type for brokers.
 const BROKERS: i8 = 1;
@@ -43,7 +43,7 @@ impl Cluster {
     /// Handles DescribeCluster.
     pub(crate) fn describe_cluster(
         &mut self,
-        turn: &mut Turn,
+        step: &mut StepContext,
         to: Caller,
         from: &Client,
         request: DescribeClusterRequest,
@@ -73,7 +73,7 @@ impl Cluster {
                     .into(),
             );
         }
-        turn.reply(to, response.into());
+        step.reply(to, response.into());
     }
 
     fn topic_entry(&self, logs: &Logs, topic: &Topic, operations: bool) -> MetadataResponseTopic {
@@ -140,18 +140,18 @@ impl Broker {
     /// Handles a metadata request; may create topics.
     pub(crate) fn metadata(
         &mut self,
-        turn: &mut Turn,
+        step: &mut StepContext,
         to: Caller,
-        (from, dialect): (&Client, Dialect),
+        (from, version_flags): (&Client, VersionFlags),
         request: MetadataRequest,
     ) {
         let creates = request.allow_auto_topic_creation && self.cluster.config.auto_create_topics;
         let operations = request.include_topic_authorized_operations;
         let mut additions = self.cluster.additions(&self.logs);
-        let topics = if asks_for_all(&request, dialect) {
+        let topics = if asks_for_all(&request, version_flags) {
             let topics = self.cluster.image().topics();
             topics.map(|t| self.cluster.topic_entry(&self.logs, t, operations)).collect()
-        } else if let Some(refused) = refuse_ids(&request, dialect) {
+        } else if let Some(refused) = refuse_ids(&request, version_flags) {
             refused
         } else {
             let asked = request.topics.unwrap_or_default();
@@ -165,7 +165,7 @@ impl Broker {
             MetadataResponseBroker { node_id, host, port, rack }
         };
         let response = MetadataResponse {
-            brokers: self.listed(turn.now.mono, from).into_iter().map(broker).collect(),
+            brokers: self.listed(step.now.mono, from).into_iter().map(broker).collect(),
             cluster_id: Some(self.cluster.identity.cluster_id.clone()),
             controller_id: self.cluster.controller_told(),
             topics,
@@ -176,16 +176,16 @@ impl Broker {
             ..Default::default()
         };
         if let Some(why) = additions.memory_refusal() {
-            turn.warn(format!("a topic is not created on first use: {why}"));
+            step.warn(format!("a topic is not created on first use: {why}"));
         }
 
-        self.cluster.ask_for_topics(turn);
+        self.cluster.ask_for_topics(step);
         // Topics that are being created are answered with LEADER_NOT_AVAILABLE, once they exist:
         // the next request finds them.
         self.cluster.decide_and_answer(
             &mut self.logs,
-            turn,
-            additions.into_facts(),
+            step,
+            additions.into_records(),
             to,
             response.into(),
         );
@@ -227,18 +227,22 @@ fn described((id, host, port, rack): Reached, is_fenced: bool) -> DescribeCluste
     DescribeClusterBroker { broker_id: id.0, host, port: i32::from(port), rack, is_fenced }
 }
 
-fn asks_for_all(request: &MetadataRequest, dialect: Dialect) -> bool {
+fn asks_for_all(request: &MetadataRequest, version_flags: VersionFlags) -> bool {
     request
         .topics
         .as_ref()
-        .is_none_or(|topics| topics.is_empty() && dialect.metadata_empty_means_all)
+        .is_none_or(|topics| topics.is_empty() && version_flags.metadata_empty_means_all)
 }
 
 /// Refuses the whole request if it names a topic by id in a version without ids, as Kafka does. A
 /// name that cannot be null in the response is empty.
-fn refuse_ids(request: &MetadataRequest, dialect: Dialect) -> Option<Vec<MetadataResponseTopic>> {
+fn refuse_ids(
+    request: &MetadataRequest,
+    version_flags: VersionFlags,
+) -> Option<Vec<MetadataResponseTopic>> {
     let asked = request.topics.iter().flatten();
-    if dialect.metadata_topic_ids || asked.clone().all(|t| t.topic_id.is_zero() && t.name.is_some())
+    if version_flags.metadata_topic_ids
+        || asked.clone().all(|t| t.topic_id.is_zero() && t.name.is_some())
     {
         return None;
     }

@@ -20,7 +20,7 @@ impl Cluster {
         let asked = rack.filter(|rack| !rack.is_empty() && self.config.cluster.reads_in_rack)?;
         let Role::Leads(leading) = &partition.role else { return None };
         let stands_here = self.config.cluster.rack.as_deref() == Some(asked);
-        if stands_here || from < partition.log.start() || from > partition.log.high() {
+        if stands_here || from < partition.log.start() || from > partition.log.high_watermark() {
             return None;
         }
         let image = self.controller.image();

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 
 use crate::broker::api::topic_ids::told_by_id;
 use crate::broker::cluster::Cluster;
-use crate::broker::door::{Caller, Client, Produce};
+use crate::broker::interface::{Caller, Client, Produce};
 use crate::broker::logs::Logs;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::broker::waiting::DelayedRequests;
 use crate::broker::waiting::delayed_answers::{AnswerId, Part};
 use crate::broker::waiting::unverified_writes::Place;
@@ -135,13 +135,13 @@ impl Logs {
     fn judge_checked(
         &mut self,
         cluster: &Cluster,
-        turn: &mut Turn,
+        step: &mut StepContext,
         place: (&Client, &str, i32),
         terms: Terms<'_>,
         batch: Result<Batch, Refused>,
     ) -> Result<Verdict, Refused> {
         let judged = match (batch, terms.refusal) {
-            (Ok(batch), _) => Ok(self.judge(cluster, turn, place, terms, batch)),
+            (Ok(batch), _) => Ok(self.judge(cluster, step, place, terms, batch)),
             (Err(refused), _)
                 if matches!(refused.kind, RefusedKind::Denied | RefusedKind::Transactional) =>
             {
@@ -164,7 +164,7 @@ impl Logs {
     fn judge(
         &mut self,
         cluster: &Cluster,
-        turn: &mut Turn,
+        step: &mut StepContext,
         (from, topic, index): (&Client, &str, i32),
         terms: Terms<'_>,
         batch: Batch,
@@ -174,12 +174,12 @@ impl Logs {
         let sequence = Sequence::of(topic, index, batch.header());
         let verdict = match terms.refusal {
             Some(refusal) => Err(refusal.clone()),
-            None => self.produce_one(cluster, turn, (from, topic, index), terms, batch),
+            None => self.produce_one(cluster, step, (from, topic, index), terms, batch),
         };
         match (sequence, &verdict) {
             (Some(sequence), Ok(_)) => self.gaps.appended(sequence, last),
             (Some(sequence), Err((code, _))) if code.retriable() => {
-                self.gaps.refused(turn.now.mono, sequence, first);
+                self.gaps.refused(step.now.mono, sequence, first);
             }
             _ => {}
         }
@@ -213,7 +213,7 @@ impl Logs {
     fn produce_one(
         &mut self,
         cluster: &Cluster,
-        turn: &mut Turn,
+        step: &mut StepContext,
         (from, topic, index): (&Client, &str, i32),
         terms: Terms<'_>,
         batch: Batch,
@@ -231,7 +231,7 @@ impl Logs {
                        this partition";
             return Err((ErrorCode::INVALID_TXN_STATE, why.into()));
         }
-        if let Some(placed) = self.known_already(turn.now.mono, log, batch.header())? {
+        if let Some(placed) = self.known_already(step.now.mono, log, batch.header())? {
             return Ok((log, placed));
         }
         let appended_at = appended_at(batch.header(), batch.header().max_timestamp);
@@ -239,7 +239,7 @@ impl Logs {
         counted.batches += 1;
         counted.records += batch.header().count as u64;
         counted.bytes += batch.size() as u64;
-        let appended = self.append(cluster, turn, log, batch);
+        let appended = self.append(cluster, step, log, batch);
         Ok((log, Placed { base: appended.base, end: appended.end, appended_at }))
     }
 
@@ -288,7 +288,7 @@ impl DelayedRequests {
         &mut self,
         cluster: &Cluster,
         logs: &mut Logs,
-        turn: &mut Turn,
+        step: &mut StepContext,
         (to, from): (Caller, &Client),
         request: Produce,
         refused: &Refusals,
@@ -307,7 +307,7 @@ impl DelayedRequests {
             for (p, (index, batch)) in topic.partitions.into_iter().enumerate() {
                 let place = (from, &*topic.name, index);
                 let terms = terms.of(refused, &topic.name, index);
-                let verdict = logs.judge_checked(cluster, turn, place, terms, batch);
+                let verdict = logs.judge_checked(cluster, step, place, terms, batch);
                 if let Ok(Ok((log, placed))) = &verdict {
                     waits.push((*log, placed.end, Part { answer, topic: t, partition: p }));
                 }
@@ -330,14 +330,14 @@ impl DelayedRequests {
         // Only a late answer slows a producer down. Otherwise the followers would fall behind until
         // they leave the ISR.
         let is_overloaded =
-            |(log, ..): &(LogId, _, _)| logs.is_overloaded(cluster, turn.now.mono, *log);
+            |(log, ..): &(LogId, _, _)| logs.is_overloaded(cluster, step.now.mono, *log);
         let acks = if acks == 1 && waits.iter().any(is_overloaded) { ALL } else { acks };
 
         match acks {
-            0 => close_on_error(turn, to, &response),
+            0 => close_on_error(step, to, &response),
             _ => self.answer_when_durable(
                 logs,
-                turn,
+                step,
                 (to, answer, acks),
                 response,
                 waits,
@@ -351,19 +351,19 @@ impl DelayedRequests {
     fn answer_when_durable(
         &mut self,
         logs: &mut Logs,
-        turn: &mut Turn,
+        step: &mut StepContext,
         (to, answer, acks): (Caller, AnswerId, i16),
         response: ProduceResponse,
         waits: Vec<(LogId, Offset, Part)>,
         timeout_ms: i64,
     ) {
-        let far = |log: &Log| if acks == ALL { log.high() } else { log.flushed() };
+        let far = |log: &Log| if acks == ALL { log.high_watermark() } else { log.flushed() };
         let missing: Vec<_> = waits
             .into_iter()
             .filter(|(log, end, _)| far(&logs.partitions[log].log) < *end)
             .collect();
         if missing.is_empty() {
-            return turn.reply(to, response.into());
+            return step.reply(to, response.into());
         }
         let parts = missing.len();
         for (log, _, part) in missing {
@@ -377,7 +377,7 @@ impl DelayedRequests {
                 partition.local.push(end, part)
             }
         }
-        let deadline = turn.now.mono.after_ms(timeout_ms);
+        let deadline = step.now.mono.after_ms(timeout_ms);
         self.answers.wait(answer, to, response.into(), parts, Some(deadline));
     }
 }
@@ -416,7 +416,7 @@ fn refused_batch(index: i32, refused: Refused) -> PartitionProduceResponse {
 
 /// Closes the connection if a partition failed: a produce request with acks=0 has no response that
 /// could contain the error.
-fn close_on_error(turn: &mut Turn, to: Caller, response: &ProduceResponse) {
+fn close_on_error(step: &mut StepContext, to: Caller, response: &ProduceResponse) {
     let results = response
         .responses
         .iter()
@@ -425,7 +425,7 @@ fn close_on_error(turn: &mut Turn, to: Caller, response: &ProduceResponse) {
         results.into_iter().find(|(_, p)| p.error_code != ErrorCode::NONE)
     {
         let why = failed.error_message.as_deref().unwrap_or(failed.error_code.message());
-        turn.close(
+        step.close(
             to.conn,
             format!("a produce with acks=0 to {}-{} failed: {why}", quoted(topic), failed.index),
         );

@@ -8,12 +8,12 @@ use std::collections::BTreeMap;
 
 use crate::broker::Broker;
 use crate::broker::cluster::Cluster;
-use crate::broker::door::Caller;
+use crate::broker::interface::Caller;
 use crate::broker::logs::Logs;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::cluster::api_error::ApiError;
-use crate::cluster::facts::Fact;
 use crate::cluster::features::FeatureLevel;
+use crate::cluster::records::MetadataRecord;
 use crate::cluster::registration::DirectoryId;
 use crate::ids::BrokerId;
 use crate::quoted::quoted;
@@ -41,7 +41,11 @@ impl Cluster {
         }
     }
 
-    fn add_voter(&self, broker: BrokerId, directory: DirectoryId) -> Result<Vec<Fact>, ApiError> {
+    fn add_voter(
+        &self,
+        broker: BrokerId,
+        directory: DirectoryId,
+    ) -> Result<Vec<MetadataRecord>, ApiError> {
         let image = self.controller.draft();
         let registered = image.brokers().get(&broker).filter(|r| r.is_active());
         let Some(now) =
@@ -73,7 +77,8 @@ impl Cluster {
         }
         let mut voters = image.voters().clone();
         voters.insert(broker, now);
-        let allowed = image.is_removed_voter(broker).then_some(Fact::VoterAllowed { broker });
+        let allowed =
+            image.is_removed_voter(broker).then_some(MetadataRecord::VoterAllowed { broker });
         Ok(allowed.into_iter().chain([self.voters_are(voters)]).collect())
     }
 
@@ -81,7 +86,7 @@ impl Cluster {
         &self,
         broker: BrokerId,
         directory: DirectoryId,
-    ) -> Result<Vec<Fact>, ApiError> {
+    ) -> Result<Vec<MetadataRecord>, ApiError> {
         let image = self.controller.draft();
         let mut voters = image.voters().clone();
         if voters.remove(&broker).filter(|now| is_meant(directory, *now)).is_none() {
@@ -108,7 +113,7 @@ impl Cluster {
             return Err((ErrorCode::UNSUPPORTED_VERSION, why));
         }
         self.check_voters_may_change()?;
-        Ok(vec![Fact::VoterRemoved { broker }, self.voters_are(voters)])
+        Ok(vec![MetadataRecord::VoterRemoved { broker }, self.voters_are(voters)])
     }
 
     /// Allows only one voter change at a time: any majority before it and any majority after it
@@ -122,22 +127,22 @@ impl Cluster {
         Err((ErrorCode::REQUEST_TIMED_OUT, why.into()))
     }
 
-    fn voters_are(&self, voters: BTreeMap<BrokerId, DirectoryId>) -> Fact {
+    fn voters_are(&self, voters: BTreeMap<BrokerId, DirectoryId>) -> MetadataRecord {
         let cluster_id = self.controller.draft().cluster_id().unwrap_or_default().to_owned();
-        Fact::QuorumFormed { cluster_id, voters }
+        MetadataRecord::QuorumFormed { cluster_id, voters }
     }
 
     /// Handles AddRaftVoter and RemoveRaftVoter.
     pub(crate) fn change_voters(
         &mut self,
         logs: &mut Logs,
-        turn: &mut Turn,
+        step: &mut StepContext,
         to: Caller,
         request: &Api,
     ) {
         match request {
-            Api::AddRaftVoter(request) => self.add_raft_voter(logs, turn, to, request),
-            Api::RemoveRaftVoter(request) => self.remove_raft_voter(logs, turn, to, request),
+            Api::AddRaftVoter(request) => self.add_raft_voter(logs, step, to, request),
+            Api::RemoveRaftVoter(request) => self.remove_raft_voter(logs, step, to, request),
             _ => {}
         }
     }
@@ -146,47 +151,47 @@ impl Cluster {
     fn add_raft_voter(
         &mut self,
         logs: &mut Logs,
-        turn: &mut Turn,
+        step: &mut StepContext,
         to: Caller,
         request: &AddRaftVoterRequest,
     ) {
         let broker = BrokerId(request.voter_id);
         let checked = self.check_cluster(request.cluster_id.as_deref());
         let decided = checked.and_then(|()| self.add_voter(broker, request.voter_directory_id));
-        let (facts, error_code, error_message) = told(decided);
+        let (records, error_code, error_message) = told(decided);
         let response = AddRaftVoterResponse { error_code, error_message, ..Default::default() };
-        self.decide_and_answer(logs, turn, facts, to, response.into());
+        self.decide_and_answer(logs, step, records, to, response.into());
     }
 
     /// Handles RemoveRaftVoter.
     fn remove_raft_voter(
         &mut self,
         logs: &mut Logs,
-        turn: &mut Turn,
+        step: &mut StepContext,
         to: Caller,
         request: &RemoveRaftVoterRequest,
     ) {
         let broker = BrokerId(request.voter_id);
         let checked = self.check_cluster(request.cluster_id.as_deref());
         let decided = checked.and_then(|()| self.remove_voter(broker, request.voter_directory_id));
-        let (facts, error_code, error_message) = told(decided);
+        let (records, error_code, error_message) = told(decided);
         let response = RemoveRaftVoterResponse { error_code, error_message, ..Default::default() };
-        self.decide_and_answer(logs, turn, facts, to, response.into());
+        self.decide_and_answer(logs, step, records, to, response.into());
     }
 }
 
 impl Broker {
     /// Resigns as the active controller once the removal of this broker's vote is committed: it
     /// counts for no majority.
-    pub(crate) fn resign_without_vote(&mut self, turn: &mut Turn) {
+    pub(crate) fn resign_without_vote(&mut self, step: &mut StepContext) {
         let image = self.cluster.image();
         let has_none = !image.voters().is_empty() && !image.voters().contains_key(&self.cluster.me);
         let leads = self.cluster.quorum.as_ref().is_some_and(|quorum| quorum.is_leader());
         if leads && has_none && self.cluster.controller.draft().voters() == image.voters() {
-            turn.info(
+            step.info(
                 "this broker is no voter any more: another broker becomes the active controller",
             );
-            self.drive_quorum(turn, |quorum, now, _, out| quorum.resign(now, out));
+            self.drive_quorum(step, |quorum, now, _, out| quorum.resign(now, out));
         }
     }
 }
@@ -195,9 +200,11 @@ fn is_meant(asked: DirectoryId, now: DirectoryId) -> bool {
     asked == ANY_DIRECTORY || asked == now
 }
 
-fn told(decided: Result<Vec<Fact>, ApiError>) -> (Vec<Fact>, ErrorCode, Option<String>) {
+fn told(
+    decided: Result<Vec<MetadataRecord>, ApiError>,
+) -> (Vec<MetadataRecord>, ErrorCode, Option<String>) {
     match decided {
-        Ok(facts) => (facts, ErrorCode::NONE, None),
+        Ok(records) => (records, ErrorCode::NONE, None),
         Err((code, why)) => (Vec::new(), code, Some(why)),
     }
 }

@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 
 use crate::broker::api::repeated_names::repeated;
 use crate::broker::cluster::Cluster;
-use crate::broker::door::Caller;
+use crate::broker::interface::Caller;
 use crate::broker::logs::Logs;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::cluster::api_error::ApiError;
 use crate::cluster::creation_limits::MAX_PARTITIONS;
-use crate::cluster::facts::Fact;
 use crate::cluster::reassign::{Reassignment, reassign, under_way};
+use crate::cluster::records::MetadataRecord;
 use crate::ids::BrokerId;
 use crate::time::Instant;
 use crate::wire::error::ErrorCode;
@@ -34,7 +34,7 @@ impl Cluster {
         topic: &'a ReassignableTopic,
         factor_may_change: bool,
         (twice, seen): (&Named<'a>, &mut Named<'a>),
-        facts: &mut Vec<Fact>,
+        records: &mut Vec<MetadataRecord>,
     ) -> ReassignableTopicResponse {
         let mut told =
             ReassignableTopicResponse { name: topic.name.clone(), partitions: Vec::new() };
@@ -53,7 +53,7 @@ impl Cluster {
                 Err((ErrorCode::INVALID_REQUEST, "The partition is named more than once.".into()))
             } else {
                 reassign(&self.view(), &reassignment, factor_may_change, &silent)
-                    .map(|fact| facts.extend(fact))
+                    .map(|record| records.extend(record))
             };
             let (error_code, error_message) = told_of(decided);
             told.partitions.push(ReassignablePartitionResponse {
@@ -69,7 +69,7 @@ impl Cluster {
     /// progress. Skips partitions that do not exist.
     pub(crate) fn list_partition_reassignments(
         &mut self,
-        turn: &mut Turn,
+        step: &mut StepContext,
         to: Caller,
         request: &ListPartitionReassignmentsRequest,
     ) {
@@ -102,7 +102,7 @@ impl Cluster {
                 removing_replicas: ids(&state.removing),
             });
         }
-        turn.reply(to, ListPartitionReassignmentsResponse { topics, ..Default::default() }.into());
+        step.reply(to, ListPartitionReassignmentsResponse { topics, ..Default::default() }.into());
     }
 
     /// Handles AlterPartitionReassignments (KIP-455; Kafka:
@@ -112,7 +112,7 @@ impl Cluster {
     pub(crate) fn alter_partition_reassignments(
         &mut self,
         logs: &mut Logs,
-        turn: &mut Turn,
+        step: &mut StepContext,
         to: Caller,
         request: AlterPartitionReassignmentsRequest,
     ) {
@@ -125,25 +125,25 @@ impl Cluster {
             let why = format!("A request moves {MAX_PARTITIONS} partitions at most.");
             (response.error_code, response.error_message) =
                 (ErrorCode::POLICY_VIOLATION, Some(why));
-            return turn.reply(to, response.into());
+            return step.reply(to, response.into());
         }
         let named = request.topics.iter();
         let named =
             named.flat_map(|t| t.partitions.iter().map(|p| (t.name.as_str(), p.partition_index)));
         let twice = repeated(named);
         let mut seen = Named::new();
-        let mut facts = Vec::new();
+        let mut records = Vec::new();
         for topic in &request.topics {
             let told = self.reassign_topic(
-                turn.now.mono,
+                step.now.mono,
                 topic,
                 factor_may_change,
                 (&twice, &mut seen),
-                &mut facts,
+                &mut records,
             );
             response.responses.push(told);
         }
-        self.decide_and_answer(logs, turn, facts, to, response.into());
+        self.decide_and_answer(logs, step, records, to, response.into());
     }
 }
 

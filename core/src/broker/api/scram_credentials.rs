@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::broker::api::repeated_names::repeated;
 use crate::cluster::api_error::ApiError;
 use crate::security::scram::{self, Scram};
-use crate::security::state::{SecurityFact, SecurityState, check_size};
+use crate::security::state::{SecurityRecord, SecurityState, check_size};
 use crate::wire::ErrorCode;
 use crate::wire::messages::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest as Alter, AlterUserScramCredentialsResponse as Altered,
@@ -54,7 +54,7 @@ pub(super) fn describe(state: &SecurityState, request: &Describe) -> Described {
 pub(super) fn alter(
     state: &SecurityState,
     request: &Alter,
-    facts: &mut Vec<SecurityFact>,
+    records: &mut Vec<SecurityRecord>,
 ) -> Result<Altered, ApiError> {
     let Alter { deletions, upsertions } = request;
     check_size(
@@ -73,7 +73,7 @@ pub(super) fn alter(
             .or_insert(decided);
     }
     let results = by_user.into_iter().map(|(user, decided)| {
-        let (code, error_message) = decided.map(|fact| facts.push(fact)).err().unzip();
+        let (code, error_message) = decided.map(|record| records.push(record)).err().unzip();
         AlterUserScramCredentialsResult {
             user: user.clone(),
             error_code: code.unwrap_or(ErrorCode::NONE),
@@ -93,10 +93,10 @@ fn mechanism(code: i8) -> Result<Scram, ApiError> {
 fn delete(
     state: &SecurityState,
     asked: &ScramCredentialDeletion,
-) -> Result<SecurityFact, ApiError> {
+) -> Result<SecurityRecord, ApiError> {
     let key = (asked.name.clone(), mechanism(asked.mechanism)?);
     match state.credentials.contains_key(&key) {
-        true => Ok(SecurityFact::CredentialSet(key.0, key.1, None)),
+        true => Ok(SecurityRecord::CredentialSet(key.0, key.1, None)),
         false if key.0.is_empty() => {
             Err((ErrorCode::UNACCEPTABLE_CREDENTIAL, "The user's name is empty.".into()))
         }
@@ -107,7 +107,7 @@ fn delete(
     }
 }
 
-fn upsert(asked: &ScramCredentialUpsertion) -> Result<SecurityFact, ApiError> {
+fn upsert(asked: &ScramCredentialUpsertion) -> Result<SecurityRecord, ApiError> {
     let scram = mechanism(asked.mechanism)?;
     scram::check(&asked.name, &asked.salt, asked.iterations)
         .map_err(|why| (ErrorCode::UNACCEPTABLE_CREDENTIAL, why))?;
@@ -115,5 +115,5 @@ fn upsert(asked: &ScramCredentialUpsertion) -> Result<SecurityFact, ApiError> {
         return Err((ErrorCode::UNACCEPTABLE_CREDENTIAL, "The salted password is empty.".into()));
     }
     let credential = scram.credential(&asked.salted_password, &asked.salt, asked.iterations);
-    Ok(SecurityFact::CredentialSet(asked.name.clone(), scram, Some(credential)))
+    Ok(SecurityRecord::CredentialSet(asked.name.clone(), scram, Some(credential)))
 }

@@ -5,16 +5,16 @@ use crate::broker::api::{acls, client_quotas, delegation_tokens, scram_credentia
 use crate::broker::audit_log::by;
 use crate::broker::authorization::refusals::refusal;
 use crate::broker::cluster::Cluster;
-use crate::broker::door::{Caller, Client, Effect, Note};
+use crate::broker::interface::{Caller, Client, Effect, Note};
 use crate::broker::logs::Logs;
 use crate::broker::membership::forwarding::is_controllers;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::cluster::api_error::ApiError;
-use crate::cluster::facts::Fact;
 use crate::cluster::features::FeatureLevel;
+use crate::cluster::records::MetadataRecord;
 use crate::ids::base64;
 use crate::security::initial_users;
-use crate::security::state::SecurityFact;
+use crate::security::state::SecurityRecord;
 use crate::wire::{ErrorCode, Request as Api, Response};
 
 impl Cluster {
@@ -22,27 +22,29 @@ impl Cluster {
     pub(crate) fn security_request(
         &mut self,
         logs: &mut Logs,
-        turn: &mut Turn,
+        step: &mut StepContext,
         (to, from): (Caller, &Client),
         api: &Api,
     ) {
-        let mut facts = Vec::new();
+        let mut records = Vec::new();
         let decided = self
             .check_available(api)
-            .and_then(|()| self.decide_security(turn, from, api, &mut facts));
+            .and_then(|()| self.decide_security(step, from, api, &mut records));
         let response = match decided {
             Ok(response) if is_controllers(api) => response,
-            Ok(response) => return turn.reply(to, response),
-            Err((code, why)) => return turn.reply(to, refusal(api, code, &why)),
+            Ok(response) => return step.reply(to, response),
+            Err((code, why)) => return step.reply(to, refusal(api, code, &why)),
         };
         // These lines have no limit, so that no flood of others can hide them.
-        turn.out.extend(
-            facts.iter().map(|fact| Effect::Note(Note::Audit(format!("{fact} {}", by(from))))),
+        step.out.extend(
+            records
+                .iter()
+                .map(|record| Effect::Note(Note::Audit(format!("{record} {}", by(from))))),
         );
         self.decide_and_answer(
             logs,
-            turn,
-            facts.into_iter().map(Fact::Security).collect(),
+            step,
+            records.into_iter().map(MetadataRecord::Security).collect(),
             to,
             response,
         );
@@ -78,30 +80,32 @@ impl Cluster {
 
     fn decide_security(
         &mut self,
-        turn: &Turn,
+        step: &StepContext,
         from: &Client,
         api: &Api,
-        facts: &mut Vec<SecurityFact>,
+        records: &mut Vec<SecurityRecord>,
     ) -> Result<Response, ApiError> {
         let new_id = matches!(api, Api::CreateDelegationToken(_))
             .then(|| base64::encode16(&self.draw_bytes()));
         let state =
             if is_controllers(api) { self.controller.draft() } else { self.image() }.security();
         let tokens =
-            || delegation_tokens::Tokens::open(state, &self.config.security, from, turn.now.wall);
+            || delegation_tokens::Tokens::open(state, &self.config.security, from, step.now.wall);
         Ok(match api {
             Api::DescribeAcls(r) => acls::describe(&state.acls, r)?.into(),
-            Api::CreateAcls(r) => acls::create(&state.acls, r, facts)?.into(),
-            Api::DeleteAcls(r) => acls::delete(&state.acls, r, facts)?.into(),
+            Api::CreateAcls(r) => acls::create(&state.acls, r, records)?.into(),
+            Api::DeleteAcls(r) => acls::delete(&state.acls, r, records)?.into(),
             Api::DescribeClientQuotas(r) => client_quotas::describe(&state.quotas, r)?.into(),
-            Api::AlterClientQuotas(r) => client_quotas::alter(&state.quotas, r, facts)?.into(),
+            Api::AlterClientQuotas(r) => client_quotas::alter(&state.quotas, r, records)?.into(),
             Api::DescribeUserScramCredentials(r) => scram_credentials::describe(state, r).into(),
-            Api::AlterUserScramCredentials(r) => scram_credentials::alter(state, r, facts)?.into(),
-            Api::CreateDelegationToken(r) => {
-                tokens()?.create(new_id.unwrap_or_default(), r, facts)?.into()
+            Api::AlterUserScramCredentials(r) => {
+                scram_credentials::alter(state, r, records)?.into()
             }
-            Api::RenewDelegationToken(r) => tokens()?.renew(r, facts)?.into(),
-            Api::ExpireDelegationToken(r) => tokens()?.expire(r, facts)?.into(),
+            Api::CreateDelegationToken(r) => {
+                tokens()?.create(new_id.unwrap_or_default(), r, records)?.into()
+            }
+            Api::RenewDelegationToken(r) => tokens()?.renew(r, records)?.into(),
+            Api::ExpireDelegationToken(r) => tokens()?.expire(r, records)?.into(),
             Api::DescribeDelegationToken(r) => tokens()?.describe(r, &self.access(from)).into(),
             other => unreachable!("{} is not about security", other.key()),
         })
@@ -113,23 +117,23 @@ impl Cluster {
 
     /// Creates `quipu.scram.initial.users`, as the active controller of a cluster that has never
     /// had a SCRAM user.
-    pub(crate) fn create_initial_users(&mut self, logs: &mut Logs, turn: &mut Turn) {
+    pub(crate) fn create_initial_users(&mut self, logs: &mut Logs, step: &mut StepContext) {
         let is_due = self.can_store_security() && !self.controller.draft().security().had_users;
         let Some(list) = self.config.security.initial_users.clone().filter(|_| is_due) else {
             return;
         };
         let users = match initial_users::parse(&list.0, &self.draw_bytes()) {
             Ok(users) => users,
-            Err(why) => return turn.warn(format!("quipu.scram.initial.users: {why}")),
+            Err(why) => return step.warn(format!("quipu.scram.initial.users: {why}")),
         };
-        let facts = users.into_iter().map(|user| {
+        let records = users.into_iter().map(|user| {
             let credential = user.scram.credential(&user.salted, &user.salt, user.iterations);
-            let fact = SecurityFact::CredentialSet(user.name, user.scram, Some(credential));
-            turn.out
-                .push(Effect::Note(Note::Audit(format!("{fact} by quipu.scram.initial.users"))));
-            Fact::Security(fact)
+            let record = SecurityRecord::CredentialSet(user.name, user.scram, Some(credential));
+            step.out
+                .push(Effect::Note(Note::Audit(format!("{record} by quipu.scram.initial.users"))));
+            MetadataRecord::Security(record)
         });
-        let facts = facts.collect();
-        self.decide(logs, turn, facts);
+        let records = records.collect();
+        self.decide(logs, step, records);
     }
 }

@@ -2,7 +2,7 @@
 //! for ids, and responses get ids for names.
 
 use crate::broker::cluster::Cluster;
-use crate::broker::door::Produce;
+use crate::broker::interface::Produce;
 use crate::coordinator::Decision;
 use crate::ids::TopicId;
 use crate::wire::error::ErrorCode;

@@ -3,16 +3,16 @@
 use crate::broker::api::repeated_names::{keep_first, repeated};
 use crate::broker::cluster::Cluster;
 use crate::broker::coordinators::state_topics::StateTopic;
-use crate::broker::door::Caller;
+use crate::broker::interface::Caller;
 use crate::broker::logs::Logs;
 use crate::broker::membership::active_controller::TOPICS_AT_ONCE;
 use crate::broker::metadata::replication_factor::DEFAULT_FACTOR;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::cluster::api_error::ApiError;
 use crate::cluster::creation_limits::Additions;
-use crate::cluster::facts::Fact;
 use crate::cluster::image::Configs;
 use crate::cluster::partition_memory::PartitionMemory;
+use crate::cluster::records::MetadataRecord;
 use crate::cluster::topic_names;
 use crate::cluster::topics::NewTopic;
 use crate::config::{describe_topic, validate_overrides};
@@ -37,7 +37,7 @@ impl Cluster {
         &mut self,
         asked: &CreatableTopic,
         additions: &'a mut Additions,
-    ) -> Result<&'a Fact, ApiError> {
+    ) -> Result<&'a MetadataRecord, ApiError> {
         let mut configs = Configs::new();
         for config in &asked.configs {
             let Some(value) = &config.value else {
@@ -76,7 +76,7 @@ impl Cluster {
         &mut self,
         topic: NewTopic,
         additions: &'a mut Additions,
-    ) -> Result<&'a Fact, ApiError> {
+    ) -> Result<&'a MetadataRecord, ApiError> {
         let id = self.draw_topic_id();
         additions.create(self.controller.draft(), topic, id)
     }
@@ -102,7 +102,7 @@ impl Cluster {
     fn created(
         &self,
         name: &str,
-        decided: Result<&Fact, ApiError>,
+        decided: Result<&MetadataRecord, ApiError>,
         validate_only: bool,
     ) -> CreatableTopicResult {
         let name = name.to_string();
@@ -114,15 +114,17 @@ impl Cluster {
                 configs: Some(Vec::new()),
                 ..Default::default()
             },
-            Ok(Fact::TopicCreated { id, replicas, configs, .. }) => CreatableTopicResult {
-                name,
-                topic_id: if validate_only { TopicId::ZERO } else { *id },
-                error_message: None,
-                num_partitions: replicas.len() as i32,
-                replication_factor: replicas.first().map_or(-1, |r| r.len() as i16),
-                configs: Some(self.created_configs(configs)),
-                ..Default::default()
-            },
+            Ok(MetadataRecord::TopicCreated { id, replicas, configs, .. }) => {
+                CreatableTopicResult {
+                    name,
+                    topic_id: if validate_only { TopicId::ZERO } else { *id },
+                    error_message: None,
+                    num_partitions: replicas.len() as i32,
+                    replication_factor: replicas.first().map_or(-1, |r| r.len() as i16),
+                    configs: Some(self.created_configs(configs)),
+                    ..Default::default()
+                }
+            }
             Ok(other) => panic!("a topic was decided as {other:?}"),
         }
     }
@@ -262,7 +264,7 @@ impl Cluster {
     pub(crate) fn create_topics(
         &mut self,
         logs: &mut Logs,
-        turn: &mut Turn,
+        step: &mut StepContext,
         to: Caller,
         mut request: CreateTopicsRequest,
     ) {
@@ -278,12 +280,12 @@ impl Cluster {
             };
             response.topics.push(self.created(&topic.name, decided, request.validate_only));
         }
-        let facts = if request.validate_only { Vec::new() } else { additions.into_facts() };
-        self.decide_and_answer(logs, turn, facts, to, response.into());
+        let records = if request.validate_only { Vec::new() } else { additions.into_records() };
+        self.decide_and_answer(logs, step, records, to, response.into());
     }
 
     /// Asks the active controller to create the topics that were noted.
-    pub(crate) fn ask_for_topics(&mut self, turn: &mut Turn) {
+    pub(crate) fn ask_for_topics(&mut self, step: &mut StepContext) {
         if !self.topics_wanted.is_empty() {
             let wanted = std::mem::take(&mut self.topics_wanted);
             // Clients ask again for the topics beyond the limit.
@@ -294,7 +296,7 @@ impl Cluster {
                 }
                 _ => ToController::Topics(names),
             };
-            self.tell_controller(turn, message);
+            self.tell_controller(step, message);
         }
     }
 
@@ -302,14 +304,14 @@ impl Cluster {
     pub(crate) fn delete_topics(
         &mut self,
         logs: &mut Logs,
-        turn: &mut Turn,
+        step: &mut StepContext,
         to: Caller,
         request: DeleteTopicsRequest,
     ) {
         let found: Vec<_> =
             request.topics.iter().map(|asked| self.decide_deletion(asked)).collect();
         let twice = repeated(found.iter().flatten().map(|(_, id)| *id));
-        let mut facts = Vec::new();
+        let mut records = Vec::new();
         let mut response = DeleteTopicsResponse::default();
         for (asked, found) in request.topics.into_iter().zip(found) {
             response.responses.push(
@@ -317,7 +319,7 @@ impl Cluster {
                     .and_then(|f| if twice.contains(&f.1) { Err(named_twice()) } else { Ok(f) })
                 {
                     Ok((name, topic_id)) => {
-                        facts.push(Fact::TopicDeleted { id: topic_id });
+                        records.push(MetadataRecord::TopicDeleted { id: topic_id });
                         DeletableTopicResult { name: Some(name), topic_id, ..Default::default() }
                     }
                     Err((error_code, why)) => DeletableTopicResult {
@@ -329,14 +331,14 @@ impl Cluster {
                 },
             );
         }
-        self.decide_and_answer(logs, turn, facts, to, response.into());
+        self.decide_and_answer(logs, step, records, to, response.into());
     }
 
     /// Handles CreatePartitions.
     pub(crate) fn create_partitions(
         &mut self,
         logs: &mut Logs,
-        turn: &mut Turn,
+        step: &mut StepContext,
         to: Caller,
         mut request: CreatePartitionsRequest,
     ) {
@@ -360,8 +362,8 @@ impl Cluster {
                 error_message,
             });
         }
-        let facts = if request.validate_only { Vec::new() } else { additions.into_facts() };
-        self.decide_and_answer(logs, turn, facts, to, response.into());
+        let records = if request.validate_only { Vec::new() } else { additions.into_records() };
+        self.decide_and_answer(logs, step, records, to, response.into());
     }
 }
 

@@ -2,8 +2,8 @@
 
 use crate::broker::Broker;
 use crate::broker::api::reassignments::told_of;
-use crate::broker::door::Caller;
-use crate::broker::turn::Turn;
+use crate::broker::interface::Caller;
+use crate::broker::step_context::StepContext;
 use crate::cluster::membership::unregister;
 use crate::ids::BrokerId;
 use crate::wire::error::ErrorCode;
@@ -13,7 +13,7 @@ impl Broker {
     /// Handles UnregisterBroker (KIP-631).
     pub(crate) fn unregister_broker(
         &mut self,
-        turn: &mut Turn,
+        step: &mut StepContext,
         to: Caller,
         request: &UnregisterBrokerRequest,
     ) {
@@ -34,16 +34,16 @@ impl Broker {
             )
         });
         if let Some(why) = remaining_vote.as_ref().filter(|_| decided.is_ok()) {
-            turn.warn(why.clone());
+            step.warn(why.clone());
         }
-        let (facts, (error_code, error_message)) = match decided {
-            Ok(facts) => (facts, (ErrorCode::NONE, remaining_vote)),
+        let (records, (error_code, error_message)) = match decided {
+            Ok(records) => (records, (ErrorCode::NONE, remaining_vote)),
             Err(refusal) => (Vec::new(), told_of(Err(refusal))),
         };
         let response = UnregisterBrokerResponse { error_code, error_message, ..Default::default() };
-        self.cluster.decide_and_answer(&mut self.logs, turn, facts, to, response.into());
+        self.cluster.decide_and_answer(&mut self.logs, step, records, to, response.into());
         // The removed broker may have been the only one that does not support the next feature
         // level.
-        self.cluster.raise_feature_level(&mut self.logs, turn);
+        self.cluster.raise_feature_level(&mut self.logs, step);
     }
 }

@@ -9,21 +9,21 @@ use crate::broker::Broker;
 use crate::broker::api::produce::Refusals;
 use crate::broker::cluster::Cluster;
 use crate::broker::coordinators::state_topics::StateTopic;
-use crate::broker::door::{Caller, Client, Produce};
+use crate::broker::interface::{Caller, Client, Produce};
 use crate::broker::logs::Logs;
 use crate::broker::membership::pending_requests::Purpose;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::broker::waiting::unverified_writes::{Place, Question, TxnWrite, Verification};
 use crate::cluster::api_error::ApiError;
 use crate::ids::{Offset, ProducerId};
 use crate::producer_state::Admission;
 use crate::record::BatchHeader;
-use crate::wire::dialect::Dialect;
 use crate::wire::messages::add_partitions_to_txn::{
     AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, AddPartitionsToTxnTopic,
     AddPartitionsToTxnTransaction,
 };
 use crate::wire::messages::txn_offset_commit::TxnOffsetCommitRequest;
+use crate::wire::version_flags::VersionFlags;
 use crate::wire::{ErrorCode, Request as Api, Response};
 
 /// The longest time to wait before the coordinator is asked again while it ends the producer's
@@ -31,7 +31,7 @@ use crate::wire::{ErrorCode, Request as Api, Response};
 /// shorter: the markers need little more than a write to disk.
 const LONGEST_WAIT_MS: i64 = 20;
 /// How often it is asked again. Then the client has to retry.
-const MOST_RETRIES: u32 = 12;
+const MAX_RETRIES: u32 = 12;
 
 impl Logs {
     /// Returns whether a batch would begin a transaction in its partition, and with it the offset
@@ -60,65 +60,67 @@ impl Broker {
     /// Handles a produce request.
     pub(crate) fn produce(
         &mut self,
-        turn: &mut Turn,
-        (to, dialect): (Caller, Dialect),
+        step: &mut StepContext,
+        (to, version_flags): (Caller, VersionFlags),
         from: Arc<Client>,
         produce: Produce,
     ) {
         if produce.transactional_id.is_some() && self.cluster.check_transactions().is_ok() {
-            return self
-                .write_in_transaction(turn, TxnWrite::Produce { to, from, dialect, produce });
+            return self.write_in_transaction(
+                step,
+                TxnWrite::Produce { to, from, version_flags, produce },
+            );
         }
         let cluster = &self.cluster;
         let logs = &mut self.logs;
-        self.waiting.produce(cluster, logs, turn, (to, &from), produce, &Refusals::new());
+        self.waiting.produce(cluster, logs, step, (to, &from), produce, &Refusals::new());
     }
 
     /// Handles TxnOffsetCommit.
     pub(crate) fn txn_offset_commit(
         &mut self,
-        turn: &mut Turn,
+        step: &mut StepContext,
         to: Caller,
-        (from, dialect): (&Arc<Client>, Dialect),
+        (from, version_flags): (&Arc<Client>, VersionFlags),
         request: TxnOffsetCommitRequest,
     ) {
         let shard = self.coordinators.groups.shard_of(&request.group_id);
         if let Err(error) = self.coordinators.check_shard(StateTopic::GroupOffsets, shard) {
-            return turn.reply(to, crate::group::refusal(&Api::TxnOffsetCommit(request), error));
+            return step.reply(to, crate::group::refusal(&Api::TxnOffsetCommit(request), error));
         }
         let from = Arc::clone(from);
-        self.write_in_transaction(turn, TxnWrite::Offsets { to, from, dialect, request });
+        self.write_in_transaction(step, TxnWrite::Offsets { to, from, version_flags, request });
     }
 
     /// Handles a write in a transaction: at once, or after the transaction's coordinator has
     /// confirmed it.
-    fn write_in_transaction(&mut self, turn: &mut Turn, write: TxnWrite) {
+    fn write_in_transaction(&mut self, step: &mut StepContext, write: TxnWrite) {
         if let Some(write) = self.waiting.unverified.queue(write) {
-            self.ask_coordinator(turn, write, 0);
+            self.ask_coordinator(step, write, 0);
         }
     }
 
     /// Asks the coordinator about a write, if necessary. `attempts` is how often it was asked
     /// before.
-    fn ask_coordinator(&mut self, turn: &mut Turn, write: TxnWrite, attempts: u32) {
+    fn ask_coordinator(&mut self, step: &mut StepContext, write: TxnWrite, attempts: u32) {
         let question = match &write {
             TxnWrite::Produce { produce, .. } => self.question_about_records(produce),
             TxnWrite::Offsets { request, .. } => self.question_about_offsets(request),
         };
         let Some(question) = question else {
-            return self.finish_write(turn, write, &Refusals::new());
+            return self.finish_write(step, write, &Refusals::new());
         };
         let id = write.transactional_id().to_owned();
-        let request = request(id.clone(), &question, !write.dialect().txn_adds_partitions);
+        let request = request(id.clone(), &question, !write.version_flags().txn_adds_partitions);
         self.waiting.unverified.wait(write, question, attempts);
         let coordinator = self.coordinator_of(StateTopic::Transactions, &id);
         let is_sent = coordinator.is_some_and(|coordinator| {
             self.cluster
-                .ask_broker(turn, coordinator, &request, Purpose::Verify(id.clone()))
+                .ask_broker(step, coordinator, &request, Purpose::Verify(id.clone()))
                 .is_ok()
         });
         if !is_sent {
-            self.write_verified(turn, &id, None);
+            self.write_verified(step, &id, None);
         }
     }
 
@@ -157,38 +159,45 @@ impl Broker {
 
     /// Continues a write after the response of the transaction's coordinator, or without one. Then
     /// the writes behind it follow.
-    pub(crate) fn write_verified(&mut self, turn: &mut Turn, id: &str, response: Option<Response>) {
+    pub(crate) fn write_verified(
+        &mut self,
+        step: &mut StepContext,
+        id: &str,
+        response: Option<Response>,
+    ) {
         let Some(verification) = self.waiting.unverified.take(id) else { return };
         let answers = match response {
             Some(Response::AddPartitionsToTxn(response)) => codes(response),
             _ => BTreeMap::new(),
         };
-        let adds =
-            verification.write.as_ref().is_some_and(|write| write.dialect().txn_adds_partitions);
+        let adds = verification
+            .write
+            .as_ref()
+            .is_some_and(|write| write.version_flags().txn_adds_partitions);
         let ends = answers.values().any(|code| *code == ErrorCode::CONCURRENT_TRANSACTIONS);
-        if adds && ends && verification.attempts < MOST_RETRIES {
+        if adds && ends && verification.attempts < MAX_RETRIES {
             // The producer's previous transaction gets its markers now.
             let wait_ms = LONGEST_WAIT_MS.min(1 << verification.attempts);
-            let until = turn.now.mono.after_ms(wait_ms);
+            let until = step.now.mono.after_ms(wait_ms);
             return self.waiting.unverified.postpone(id, verification, until);
         }
         let Verification { question, write, behind, .. } = verification;
         if let Some(write) = write {
             let refused = self.judge_write(&write, &question, &answers);
-            self.finish_write(turn, write, &refused);
+            self.finish_write(step, write, &refused);
         }
-        behind.into_iter().for_each(|next| self.write_in_transaction(turn, next));
+        behind.into_iter().for_each(|next| self.write_in_transaction(step, next));
     }
 
     /// Asks the coordinators again that were ending a transaction.
-    pub(crate) fn wake_unverified_writes(&mut self, turn: &mut Turn) {
+    pub(crate) fn wake_unverified_writes(&mut self, step: &mut StepContext) {
         while let Some(Verification { write, behind, attempts, .. }) =
-            self.waiting.unverified.next_due(turn.now.mono)
+            self.waiting.unverified.next_due(step.now.mono)
         {
             if let Some(write) = write {
-                self.ask_coordinator(turn, write, attempts + 1);
+                self.ask_coordinator(step, write, attempts + 1);
             }
-            behind.into_iter().for_each(|next| self.write_in_transaction(turn, next));
+            behind.into_iter().for_each(|next| self.write_in_transaction(step, next));
         }
     }
 
@@ -230,32 +239,36 @@ impl Broker {
         }
         let judged = question.partitions.keys().chain(&unasked).filter_map(|place| {
             let (code, why) = judge(answers.get(place).copied(), stale.contains(place))?;
-            Some((place.clone(), (write.dialect().txn_error(code), why)))
+            Some((place.clone(), (write.version_flags().txn_error(code), why)))
         });
         judged.collect()
     }
 
-    fn finish_write(&mut self, turn: &mut Turn, write: TxnWrite, refused: &Refusals) {
+    fn finish_write(&mut self, step: &mut StepContext, write: TxnWrite, refused: &Refusals) {
         match write {
             TxnWrite::Produce { to, from, produce, .. } => {
                 self.waiting.produce(
                     &self.cluster,
                     &mut self.logs,
-                    turn,
+                    step,
                     (to, &from),
                     produce,
                     refused,
                 );
             }
-            TxnWrite::Offsets { to, from, dialect, request } => match refused.values().next() {
+            TxnWrite::Offsets { to, from, version_flags, request } => match refused.values().next()
+            {
                 Some((code, _)) => {
                     let response =
                         crate::group::refusal(&Api::TxnOffsetCommit(request), offsets_error(*code));
-                    turn.reply(to, response);
+                    step.reply(to, response);
                 }
-                None => {
-                    self.group_request(turn, to, (&from, dialect), Api::TxnOffsetCommit(request))
-                }
+                None => self.group_request(
+                    step,
+                    to,
+                    (&from, version_flags),
+                    Api::TxnOffsetCommit(request),
+                ),
             },
         }
     }

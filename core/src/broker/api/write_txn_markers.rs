@@ -3,9 +3,9 @@
 
 use crate::broker::Broker;
 use crate::broker::coordinators::state_topics::StateTopic;
-use crate::broker::door::Caller;
+use crate::broker::interface::Caller;
 use crate::broker::membership::pending_requests::PATIENCE_MS;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::broker::waiting::delayed_answers::Part;
 use crate::ids::{LogId, Offset, ProducerId};
 use crate::producer_state::transactions::MarkerCheck;
@@ -21,7 +21,7 @@ impl Broker {
     /// Handles WriteTxnMarkers. The response waits until the markers are committed.
     pub(crate) fn write_txn_markers(
         &mut self,
-        turn: &mut Turn,
+        step: &mut StepContext,
         to: Caller,
         request: WriteTxnMarkersRequest,
     ) {
@@ -35,7 +35,7 @@ impl Broker {
             for topic in marker.topics {
                 let write = |index: i32| {
                     let written =
-                        self.write_marker(turn, (&topic.name, index), parsed, raises_epoch);
+                        self.write_marker(step, (&topic.name, index), parsed, raises_epoch);
                     waits.extend(written.ok());
                     let error_code = written.err().unwrap_or(ErrorCode::NONE);
                     WritableTxnMarkerPartitionResult { partition_index: index, error_code }
@@ -47,11 +47,11 @@ impl Broker {
                 .markers
                 .push(WritableTxnMarkerResult { producer_id: marker.producer_id, topics });
         }
-        waits.retain(|(log, end)| self.logs.partitions[log].log.high() < *end);
+        waits.retain(|(log, end)| self.logs.partitions[log].log.high_watermark() < *end);
         if waits.is_empty() {
-            return turn.reply(to, response.into());
+            return step.reply(to, response.into());
         }
-        let deadline = turn.now.mono.after_ms(PATIENCE_MS);
+        let deadline = step.now.mono.after_ms(PATIENCE_MS);
         self.waiting.answers.wait(answer, to, response.into(), waits.len(), Some(deadline));
         for (log, end) in waits {
             self.logs.wait_at(log, end, Part { answer, topic: 0, partition: 0 });
@@ -62,7 +62,7 @@ impl Broker {
     /// committed.
     fn write_marker(
         &mut self,
-        turn: &mut Turn,
+        step: &mut StepContext,
         (topic, index): (&str, i32),
         marker: Marker,
         raises_epoch: bool,
@@ -89,8 +89,8 @@ impl Broker {
                 return Err(ErrorCode::TRANSACTION_COORDINATOR_FENCED);
             }
         }
-        let batch = partition.log.marker(marker, turn.now.wall);
-        let end = self.logs.append(&self.cluster, turn, log, batch).end;
+        let batch = partition.log.marker(marker, step.now.wall);
+        let end = self.logs.append(&self.cluster, step, log, batch).end;
         if let Some(topic) = shards {
             self.coordinators.transaction_ended(topic, index, &marker);
         }

@@ -4,18 +4,18 @@ use crate::broker::authorization::parts::{self, Part, Taken};
 use crate::broker::authorization::refusals::refusal;
 use crate::broker::authorization::table::Need;
 use crate::broker::cluster::Cluster;
-use crate::broker::door::{Client, Produce};
+use crate::broker::interface::{Client, Produce};
 use crate::cluster::image::Topic;
 use crate::ids::TopicId;
 use crate::quoted::quoted;
 use crate::record::check::{Refused, RefusedKind};
 use crate::security::acl::{Operation, ResourceType};
 use crate::security::authorizer::Access;
-use crate::wire::dialect::Dialect;
+use crate::wire::version_flags::VersionFlags;
 use crate::wire::{ErrorCode, Request as Api, Response};
 
 /// The most denials of one request that the audit log names.
-const MOST_DENIALS: usize = 100;
+const MAX_DENIALS: usize = 100;
 
 /// Why the remaining conditions are not checked.
 pub(super) enum Stop {
@@ -33,7 +33,7 @@ pub(super) struct Check<'a> {
     cluster: &'a Cluster,
     client: &'a Client,
     access: Access<'a>,
-    pub(super) dialect: Dialect,
+    pub(super) version_flags: VersionFlags,
     /// What was denied, for the audit log.
     pub(super) denials: Vec<String>,
     /// The results of the parts that were taken out.
@@ -43,13 +43,17 @@ pub(super) struct Check<'a> {
 }
 
 impl<'a> Check<'a> {
-    pub(super) fn new(cluster: &'a Cluster, client: &'a Client, dialect: Dialect) -> Check<'a> {
+    pub(super) fn new(
+        cluster: &'a Cluster,
+        client: &'a Client,
+        version_flags: VersionFlags,
+    ) -> Check<'a> {
         let access = cluster.access(client);
         Check {
             cluster,
             client,
             access,
-            dialect,
+            version_flags,
             denials: Vec::new(),
             refused: Vec::new(),
             is_reduced: false,
@@ -99,7 +103,7 @@ impl<'a> Check<'a> {
             {
                 self.each(api, Operation::Create, ResourceType::Topic)?;
             }
-            (Need::BrokersVersions, _) if self.dialect.txn_from_broker => {
+            (Need::BrokersVersions, _) if self.version_flags.txn_from_broker => {
                 return self
                     .whole(api, Operation::ClusterAction, ResourceType::Cluster)
                     .and(Err(Stop::Waived));
@@ -165,14 +169,14 @@ impl<'a> Check<'a> {
             // The handler refuses ids in old versions, and creates only topics that are missing.
             let is_harmless = match operation {
                 Operation::Create => !id.is_zero() || image.topic(name).is_some(),
-                _ => !self.dialect.metadata_topic_ids && (!id.is_zero() || name.is_empty()),
+                _ => !self.version_flags.metadata_topic_ids && (!id.is_zero() || name.is_empty()),
             };
             kind == resource && !(is_metadata && is_harmless) && self.denies_part(operation, part)
         };
         let Taken { parts, is_all } = parts::take(api, &mut is_denied).ok_or(Stop::Unlisted)?;
         self.refused.extend(parts.map(|parts| self.refusal(&parts, operation, resource)));
         let has_refused = !self.refused.is_empty();
-        self.dialect.metadata_empty_means_all &= !has_refused;
+        self.version_flags.metadata_empty_means_all &= !has_refused;
         let is_answered = match api {
             Api::AddPartitionsToTxn(_) => has_refused,
             // A request without topics asks for all of them, or about its group.
@@ -225,7 +229,7 @@ impl<'a> Check<'a> {
 
     fn denies(&mut self, operation: Operation, resource: ResourceType, name: &str) -> bool {
         let is_denied = !self.access.allows(operation, resource, name);
-        if is_denied && self.denials.len() < MOST_DENIALS {
+        if is_denied && self.denials.len() < MAX_DENIALS {
             self.denials.push(denial(operation, resource, name));
         }
         is_denied
@@ -244,7 +248,7 @@ impl<'a> Check<'a> {
         let mut response = refusal(api, code, &advice(operation, resource));
         if let Response::OffsetFetch(r) = &mut response
             && resource == ResourceType::Group
-            && self.dialect.fetch_offsets_tells_group_error
+            && self.version_flags.fetch_offsets_tells_group_error
         {
             r.groups.iter_mut().for_each(|group| group.topics.clear());
         }

@@ -5,11 +5,11 @@
 //! change that was committed before that time.
 
 use crate::broker::cluster::Cluster;
-use crate::broker::door::Client;
+use crate::broker::interface::Client;
 use crate::broker::logs::Logs;
-use crate::broker::turn::Turn;
-use crate::cluster::facts::Fact;
+use crate::broker::step_context::StepContext;
 use crate::cluster::features::FeatureLevel;
+use crate::cluster::records::MetadataRecord;
 use crate::ids::BrokerId;
 use crate::peer::message::ToController;
 use crate::replica::messages::Incarnation;
@@ -35,12 +35,12 @@ impl Cluster {
 
     /// Asks for a new lease after a quarter of its time. The first one begins before the broker
     /// registers, since it serves only once it has applied its registration.
-    pub(crate) fn renew_lease(&mut self, turn: &mut Turn) {
-        self.member.lease.get_or_insert(turn.now.mono);
-        if self.is_lease_older(turn.now.mono, self.config.security.staleness_ms / 4)
+    pub(crate) fn renew_lease(&mut self, step: &mut StepContext) {
+        self.member.lease.get_or_insert(step.now.mono);
+        if self.is_lease_older(step.now.mono, self.config.security.staleness_ms / 4)
             && self.is_registered()
         {
-            self.tell_controller(turn, ToController::Lease(self.member.run, turn.now.mono));
+            self.tell_controller(step, ToController::Lease(self.member.run, step.now.mono));
         }
     }
 
@@ -48,10 +48,14 @@ impl Cluster {
     pub(crate) fn grant_lease(
         &mut self,
         logs: &mut Logs,
-        turn: &mut Turn,
+        step: &mut StepContext,
         (broker, run): (BrokerId, Incarnation),
         since: Instant,
     ) {
-        self.decide(logs, turn, vec![Fact::LeaseGranted { broker, incarnation: run.0, since }]);
+        self.decide(
+            logs,
+            step,
+            vec![MetadataRecord::LeaseGranted { broker, incarnation: run.0, since }],
+        );
     }
 }

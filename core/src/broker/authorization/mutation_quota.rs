@@ -7,11 +7,11 @@ use crate::broker::Broker;
 use crate::broker::authorization::parts;
 use crate::broker::authorization::refusals::refusal;
 use crate::broker::cluster::Cluster;
-use crate::broker::door::{Caller, Client};
-use crate::broker::turn::Turn;
+use crate::broker::interface::{Caller, Client};
+use crate::broker::step_context::StepContext;
 use crate::cluster::creation_limits::MAX_PARTITIONS;
 use crate::security::quotas::QuotaType;
-use crate::wire::dialect::Dialect;
+use crate::wire::version_flags::VersionFlags;
 use crate::wire::{ErrorCode, Request as Api};
 
 const EXCEEDED: &str = "controller_mutation_rate is used up; try again after the throttle time.";
@@ -21,8 +21,8 @@ impl Broker {
     /// of it. Old clients do not know that error, and are only throttled.
     pub(crate) fn limit_mutations(
         &mut self,
-        turn: &Turn,
-        (to, from, dialect): (Caller, &Client, Dialect),
+        step: &StepContext,
+        (to, from, version_flags): (Caller, &Client, VersionFlags),
         api: &mut Api,
     ) {
         let quotas = &self.cluster.image().security().quotas;
@@ -30,7 +30,7 @@ impl Broker {
         let Some(mut counts) = counts.flatten().map(Vec::into_iter) else { return };
         self.mutations.set(Arc::clone(quotas), self.cluster.config.security.mutation_window);
         let mut charge = |count: i64| {
-            self.mutations.charge(turn.now.mono, QuotaType::Mutation, from, count as f64)
+            self.mutations.charge(step.now.mono, QuotaType::Mutation, from, count as f64)
         };
         let mut throttle_ms = charge(0);
         let taken = parts::take(api, &mut |_| {
@@ -39,14 +39,14 @@ impl Broker {
                 .next()
                 .filter(|count| (0..=MAX_PARTITIONS as i64).contains(count))
                 .unwrap_or(0);
-            let is_refused = throttle_ms > 0 && count > 0 && dialect.refuses_mutations;
+            let is_refused = throttle_ms > 0 && count > 0 && version_flags.refuses_mutations;
             throttle_ms = charge(if is_refused { 0 } else { count });
             is_refused
         });
         let amendment = self.amendments.entry(to).or_default();
         let parts = taken.and_then(|taken| taken.parts);
         amendment.throttle_ms =
-            if parts.is_some() || !dialect.refuses_mutations { throttle_ms } else { 0 };
+            if parts.is_some() || !version_flags.refuses_mutations { throttle_ms } else { 0 };
         amendment.refused.extend(
             parts.map(|parts| refusal(&parts, ErrorCode::THROTTLING_QUOTA_EXCEEDED, EXCEEDED)),
         );

@@ -7,13 +7,13 @@
 use std::collections::BTreeMap;
 
 use crate::broker::Broker;
-use crate::broker::door::Caller;
-use crate::broker::turn::Turn;
+use crate::broker::interface::Caller;
+use crate::broker::step_context::StepContext;
 use crate::coordinator::timers::Alarms;
 use crate::ids::ConnId;
 use crate::time::Instant;
 use crate::transaction::{Id, Outcome};
-use crate::wire::dialect::Dialect;
+use crate::wire::version_flags::VersionFlags;
 use crate::wire::{ErrorCode, Request, Response};
 
 /// The longest time that a request waits.
@@ -25,7 +25,7 @@ const EXPIRED_PER_WAKE: usize = 256;
 #[derive(Debug)]
 pub(crate) struct Asked {
     pub(crate) to: Caller,
-    pub(crate) dialect: Dialect,
+    pub(crate) version_flags: VersionFlags,
     pub(crate) request: Request,
 }
 
@@ -82,48 +82,49 @@ impl Broker {
     /// still ending, it waits.
     pub(crate) fn transaction_request(
         &mut self,
-        turn: &mut Turn,
+        step: &mut StepContext,
         to: Caller,
-        dialect: Dialect,
+        version_flags: VersionFlags,
         request: Request,
     ) {
         let Some(id) = transactional_id(&request).map(Id::from) else {
-            return self.answer_transaction_request(turn, Asked { to, dialect, request });
+            return self.answer_transaction_request(step, Asked { to, version_flags, request });
         };
-        let again = Asked { to, dialect, request: request.clone() };
-        let mut outcome = self.decide_transaction_request(turn, Asked { to, dialect, request });
-        let until = turn.now.mono.after_ms(LONGEST_WAIT_MS);
+        let again = Asked { to, version_flags, request: request.clone() };
+        let mut outcome =
+            self.decide_transaction_request(step, Asked { to, version_flags, request });
+        let until = step.now.mono.after_ms(LONGEST_WAIT_MS);
         let concurrent = &mut self.coordinators.concurrent_transactions;
         if concurrent.waiting.len() < self.cluster.bounds.transaction_requests {
             concurrent.hold(again, &id, until, &mut outcome);
         }
-        self.carry_out_transactions(turn, outcome);
-        self.give_producer_ids(turn);
-        self.answer_after_transaction(turn, &id);
+        self.carry_out_transactions(step, outcome);
+        self.give_producer_ids(step);
+        self.answer_after_transaction(step, &id);
     }
 
-    fn answer_transaction_request(&mut self, turn: &mut Turn, asked: Asked) {
-        let outcome = self.decide_transaction_request(turn, asked);
-        self.carry_out_transactions(turn, outcome);
-        self.give_producer_ids(turn);
+    fn answer_transaction_request(&mut self, step: &mut StepContext, asked: Asked) {
+        let outcome = self.decide_transaction_request(step, asked);
+        self.carry_out_transactions(step, outcome);
+        self.give_producer_ids(step);
     }
 
     /// Answers the request that waits for the end of a transaction, if that has ended.
-    pub(crate) fn answer_after_transaction(&mut self, turn: &mut Turn, id: &Id) {
+    pub(crate) fn answer_after_transaction(&mut self, step: &mut StepContext, id: &Id) {
         if !self.coordinators.transactions.is_ending(id)
             && let Some(asked) = self.coordinators.concurrent_transactions.take(id)
         {
-            self.answer_transaction_request(turn, asked);
+            self.answer_transaction_request(step, asked);
         }
     }
 
     /// Answers the requests that have waited long enough.
-    pub(crate) fn wake_concurrent_transactions(&mut self, turn: &mut Turn) {
+    pub(crate) fn wake_concurrent_transactions(&mut self, step: &mut StepContext) {
         let mut budget = EXPIRED_PER_WAKE;
         while let Some(asked) =
-            self.coordinators.concurrent_transactions.next_expired(turn.now.mono, &mut budget)
+            self.coordinators.concurrent_transactions.next_expired(step.now.mono, &mut budget)
         {
-            self.answer_transaction_request(turn, asked);
+            self.answer_transaction_request(step, asked);
         }
     }
 }

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use crate::broker::bounds::Bounds;
-use crate::broker::door::Effect;
-use crate::broker::turn::Turn;
+use crate::broker::interface::Effect;
+use crate::broker::step_context::StepContext;
 use crate::ids::{LoadId, LogId, LogRange, Offset};
 use crate::quorum::ServingRecords;
 use crate::time::Instant;
@@ -45,7 +45,7 @@ impl Loads {
     /// Reads the first piece of these offsets, to replay them.
     pub(crate) fn begin(
         &mut self,
-        turn: &mut Turn,
+        step: &mut StepContext,
         bounds: &Bounds,
         log: LogId,
         offsets: Range<Offset>,
@@ -54,15 +54,15 @@ impl Loads {
         let range =
             LogRange { log, from, below: upto, max_bytes: bounds.replay_bytes, at_least_one: true };
 
-        self.read(turn, range, Purpose::Replay(upto));
+        self.read(step, range, Purpose::Replay(upto));
     }
 
     /// Reads a range of a log.
-    pub(crate) fn read(&mut self, turn: &mut Turn, range: LogRange, purpose: Purpose) {
+    pub(crate) fn read(&mut self, step: &mut StepContext, range: LogRange, purpose: Purpose) {
         self.next += 1;
         let load = LoadId(self.next);
-        self.under_way.insert(load, Load { log: range.log, purpose, began: turn.now.mono });
-        turn.out.push(Effect::Load { load, range });
+        self.under_way.insert(load, Load { log: range.log, purpose, began: step.now.mono });
+        step.out.push(Effect::Load { load, range });
     }
 
     /// Ends a read, and returns it. Returns `None` if it was cancelled.

@@ -6,7 +6,7 @@ use crate::broker::Broker;
 use crate::broker::cluster::Cluster;
 use crate::broker::coordinators::state_topics::StateTopic;
 use crate::broker::membership::pending_requests::Purpose;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::ids::{BrokerId, LogId, Offset};
 use crate::transaction::{Markers, Partitions, Verdict};
 use crate::wire::messages::write_txn_markers::{
@@ -59,30 +59,30 @@ impl Cluster {
 impl Broker {
     /// Sends markers once the decision about their transaction, which has just been appended, is
     /// committed.
-    pub(crate) fn send_markers_once_committed(&mut self, turn: &mut Turn, markers: Markers) {
+    pub(crate) fn send_markers_once_committed(&mut self, step: &mut StepContext, markers: Markers) {
         let Some(log) = self.cluster.shard_log(StateTopic::Transactions, markers.shard) else {
             return;
         };
         let Some(partition) = self.logs.partitions.get(&log) else { return };
         let end = partition.log.end();
-        if partition.log.high() >= end {
-            self.send_markers(turn, log, &markers);
+        if partition.log.high_watermark() >= end {
+            self.send_markers(step, log, &markers);
         } else {
             self.coordinators.undecided_markers.0.entry(log).or_default().push_back((end, markers));
         }
     }
 
     /// Sends the markers whose decisions are committed now.
-    pub(crate) fn decisions_committed(&mut self, turn: &mut Turn, log: LogId, high: Offset) {
+    pub(crate) fn decisions_committed(&mut self, step: &mut StepContext, log: LogId, high: Offset) {
         // A broker that is stopping leaves the markers to the next coordinator.
         while self.logs.is_ready()
             && let Some(markers) = self.coordinators.undecided_markers.next_committed(log, high)
         {
-            self.send_markers(turn, log, &markers);
+            self.send_markers(step, log, &markers);
         }
     }
 
-    fn send_markers(&mut self, turn: &mut Turn, log: LogId, markers: &Markers) {
+    fn send_markers(&mut self, step: &mut StepContext, log: LogId, markers: &Markers) {
         let coordinator_epoch = self.logs.partitions.get(&log).map_or(-1, |shard| shard.epoch.0);
         let parts = self.cluster.by_leader(markers);
         let mut existing = Partitions::new();
@@ -92,18 +92,18 @@ impl Broker {
         let deleted = without(&markers.partitions, &existing);
         if !deleted.is_empty() || markers.partitions.is_empty() {
             let part = Markers { partitions: deleted, ..markers.clone() };
-            self.markers_written(turn, &part, &Partitions::new());
+            self.markers_written(step, &part, &Partitions::new());
         }
         for (leader, partitions) in parts {
             let part = Markers { partitions, ..markers.clone() };
             let request = request(&part, coordinator_epoch).into();
             let is_sent = leader.is_some_and(|leader| {
                 self.cluster
-                    .ask_broker(turn, leader, &request, Purpose::Markers(part.clone()))
+                    .ask_broker(step, leader, &request, Purpose::Markers(part.clone()))
                     .is_ok()
             });
             if !is_sent {
-                self.markers_written(turn, &part, &part.partitions);
+                self.markers_written(step, &part, &part.partitions);
             }
         }
     }
@@ -111,12 +111,12 @@ impl Broker {
     /// Handles a leader's response to markers. Without one, they are sent again.
     pub(crate) fn markers_answered(
         &mut self,
-        turn: &mut Turn,
+        step: &mut StepContext,
         sent: &Markers,
         response: Option<Response>,
     ) {
         let Some(Response::WriteTxnMarkers(response)) = response else {
-            return self.markers_written(turn, sent, &sent.partitions);
+            return self.markers_written(step, sent, &sent.partitions);
         };
         let mut written = Partitions::new();
         for topic in response.markers.into_iter().flat_map(|marker| marker.topics) {
@@ -126,13 +126,13 @@ impl Broker {
             let done = topic.partitions.iter().filter(|part| is_done(part.error_code));
             written.entry(topic.name).or_default().extend(done.map(|part| part.partition_index));
         }
-        self.markers_written(turn, sent, &without(&sent.partitions, &written));
+        self.markers_written(step, sent, &without(&sent.partitions, &written));
     }
 
-    fn markers_written(&mut self, turn: &mut Turn, sent: &Markers, failed: &Partitions) {
-        let outcome = self.coordinators.transactions.markers_done(turn.now, sent, failed);
-        self.carry_out_transactions(turn, outcome);
-        self.answer_after_transaction(turn, &sent.transactional_id);
+    fn markers_written(&mut self, step: &mut StepContext, sent: &Markers, failed: &Partitions) {
+        let outcome = self.coordinators.transactions.markers_done(step.now, sent, failed);
+        self.carry_out_transactions(step, outcome);
+        self.answer_after_transaction(step, &sent.transactional_id);
     }
 }
 

@@ -19,7 +19,7 @@ use crate::broker::coordinators::loads::Loads;
 use crate::broker::coordinators::markers::UndecidedMarkers;
 use crate::broker::coordinators::producer_ids::ProducerIds;
 use crate::broker::membership::pending_requests::Served;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::config::BrokerConfig;
 use crate::group::Groups;
 use crate::ids::{LogId, Offset};
@@ -71,10 +71,10 @@ impl Coordinators {
     }
 
     /// Refuses the requests that wait for producer ids, since the requested block will not arrive.
-    pub(crate) fn give_up_producer_ids(&mut self, turn: &mut Turn) {
-        self.producer_ids.give_up(turn);
+    pub(crate) fn give_up_producer_ids(&mut self, step: &mut StepContext) {
+        self.producer_ids.give_up(step);
         let refused = self.transactions.no_producer_ids();
-        refused.into_iter().for_each(|answer| turn.reply(answer.to, answer.response));
+        refused.into_iter().for_each(|answer| step.reply(answer.to, answer.response));
     }
 }
 

@@ -4,15 +4,15 @@ use std::collections::VecDeque;
 
 use crate::broker::Broker;
 use crate::broker::cluster::Cluster;
-use crate::broker::door::Caller;
-use crate::broker::turn::Turn;
-use crate::cluster::facts::Fact;
+use crate::broker::interface::Caller;
+use crate::broker::step_context::StepContext;
 use crate::cluster::producer_ids::{BLOCK, lowest_id};
+use crate::cluster::records::MetadataRecord;
 use crate::ids::ConnId;
 use crate::peer::message::ToController;
-use crate::wire::dialect::Dialect;
 use crate::wire::error::ErrorCode;
 use crate::wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
+use crate::wire::version_flags::VersionFlags;
 
 /// The current block of producer ids, and the requests that wait for the next one.
 #[derive(Debug, Default)]
@@ -42,18 +42,18 @@ impl ProducerIds {
     }
 
     /// Refuses the requests that wait for ids, since the requested block will not arrive.
-    pub(crate) fn give_up(&mut self, turn: &mut Turn) {
+    pub(crate) fn give_up(&mut self, step: &mut StepContext) {
         self.asked = false;
         for to in self.waiting.drain(..) {
-            turn.reply(to, failed(ErrorCode::COORDINATOR_NOT_AVAILABLE).into());
+            step.reply(to, failed(ErrorCode::COORDINATOR_NOT_AVAILABLE).into());
         }
     }
 }
 
 impl Cluster {
     /// Returns the lowest producer id that this controller may allocate now.
-    pub(crate) fn lowest_producer_id(&self, turn: &Turn) -> i64 {
-        self.quorum.as_ref().map_or(0, |quorum| lowest_id(quorum.epoch(), turn.now.wall))
+    pub(crate) fn lowest_producer_id(&self, step: &StepContext) -> i64 {
+        self.quorum.as_ref().map_or(0, |quorum| lowest_id(quorum.epoch(), step.now.wall))
     }
 }
 
@@ -62,63 +62,67 @@ impl Broker {
     /// id.
     pub(crate) fn init_producer_id(
         &mut self,
-        turn: &mut Turn,
-        (to, dialect): (Caller, Dialect),
+        step: &mut StepContext,
+        (to, version_flags): (Caller, VersionFlags),
         request: InitProducerIdRequest,
     ) {
         if request.transactional_id.as_ref().is_some_and(|id| !id.is_empty()) {
             return match self.cluster.check_transactions() {
-                Ok(()) => self.transaction_request(turn, to, dialect, request.into()),
+                Ok(()) => self.transaction_request(step, to, version_flags, request.into()),
                 Err((code, why)) => {
-                    turn.warn(format!("InitProducerId with a transactional id refused: {why}"));
-                    turn.reply(to, failed(code).into());
+                    step.warn(format!("InitProducerId with a transactional id refused: {why}"));
+                    step.reply(to, failed(code).into());
                 }
             };
         }
         if request.transactional_id.is_some() {
-            return turn.reply(to, failed(ErrorCode::INVALID_REQUEST).into());
+            return step.reply(to, failed(ErrorCode::INVALID_REQUEST).into());
         }
         // A producer that continues sends both its id and its epoch.
         if (request.producer_id < 0) != (request.producer_epoch < 0) {
-            return turn.reply(to, failed(ErrorCode::INVALID_REQUEST).into());
+            return step.reply(to, failed(ErrorCode::INVALID_REQUEST).into());
         }
         match self.coordinators.producer_ids.take() {
-            Some(id) => turn.reply(to, granted(id).into()),
+            Some(id) => step.reply(to, granted(id).into()),
             None => {
                 self.coordinators.producer_ids.waiting.push_back(to);
-                self.ask_for_producer_ids(turn);
+                self.ask_for_producer_ids(step);
             }
         }
     }
 
     /// Requests the next block, unless that has happened already.
-    pub(crate) fn ask_for_producer_ids(&mut self, turn: &mut Turn) {
+    pub(crate) fn ask_for_producer_ids(&mut self, step: &mut StepContext) {
         if !std::mem::replace(&mut self.coordinators.producer_ids.asked, true) {
             if !self.cluster.is_alone() {
                 return self
                     .cluster
-                    .tell_controller(turn, ToController::ProducerIds(self.cluster.member.run));
+                    .tell_controller(step, ToController::ProducerIds(self.cluster.member.run));
             }
-            let lowest = self.cluster.lowest_producer_id(turn);
+            let lowest = self.cluster.lowest_producer_id(step);
             let next = self.cluster.controller.draft().next_producer_id().max(lowest) + BLOCK;
-            self.cluster.decide(&mut self.logs, turn, vec![Fact::ProducerIdsAllocated { next }]);
+            self.cluster.decide(
+                &mut self.logs,
+                step,
+                vec![MetadataRecord::ProducerIdsAllocated { next }],
+            );
         }
     }
 
     /// Takes the committed block that this broker requested, and answers the waiting requests.
-    pub(crate) fn producer_ids_granted(&mut self, turn: &mut Turn, first: i64, end: i64) {
+    pub(crate) fn producer_ids_granted(&mut self, step: &mut StepContext, first: i64, end: i64) {
         self.coordinators.producer_ids.asked = false;
         (self.coordinators.producer_ids.next, self.coordinators.producer_ids.end) = (first, end);
         while let Some(to) = self.coordinators.producer_ids.waiting.pop_front() {
             match self.coordinators.producer_ids.take() {
-                Some(id) => turn.reply(to, granted(id).into()),
+                Some(id) => step.reply(to, granted(id).into()),
                 None => {
                     self.coordinators.producer_ids.waiting.push_front(to);
-                    return self.ask_for_producer_ids(turn);
+                    return self.ask_for_producer_ids(step);
                 }
             }
         }
-        self.give_producer_ids(turn);
+        self.give_producer_ids(step);
     }
 }
 

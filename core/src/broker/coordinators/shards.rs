@@ -1,6 +1,6 @@
 //! The shards of all coordinators: this broker loads those whose partitions it leads, and appends
-//! their facts there. Answers wait until the facts are committed, for `offsets.commit.timeout.ms`
-//! at most.
+//! their records there. Answers wait until the records are committed, for
+//! `offsets.commit.timeout.ms` at most.
 
 use std::time::Duration;
 
@@ -8,10 +8,10 @@ use crate::broker::Broker;
 use crate::broker::coordinators::state_topics::{StateTopic, Topics};
 use crate::broker::coordinators::{Coordinators, groups};
 use crate::broker::partitions::failing_logs::Access;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::broker::waiting::delayed_answers::Part;
 use crate::cluster::image::MetadataImage;
-use crate::coordinator::{Answer, Coordinator, Decision, Fact};
+use crate::coordinator::{Answer, Coordinator, CoordinatorRecord, Decision};
 use crate::group::Groups;
 use crate::ids::{LogId, Offset, ProducerId};
 use crate::record::Batch;
@@ -54,7 +54,7 @@ impl Coordinators {
     }
 
     /// Resigns as the coordinator of the shard in a log, and answers the requests that wait for it.
-    pub(crate) fn resign_shard(&mut self, turn: &mut Turn, topic: StateTopic, log: LogId) {
+    pub(crate) fn resign_shard(&mut self, step: &mut StepContext, topic: StateTopic, log: LogId) {
         self.loads.cancel(log);
         self.shards_behind.remove(&log);
         self.undecided_markers.forget(log);
@@ -62,7 +62,7 @@ impl Coordinators {
             self.share_verdicts.remove(&log).into_iter().flatten().map(|(_, asker, _)| asker),
         );
         let answers = self.of(topic).resign(log.partition);
-        answers.into_iter().for_each(|answer| turn.reply(answer.to, answer.response));
+        answers.into_iter().for_each(|answer| step.reply(answer.to, answer.response));
     }
 }
 
@@ -105,7 +105,7 @@ impl Broker {
 
     /// Becomes the coordinator of the shard in a log, if the log has one. The shard answers
     /// requests once its log is replayed.
-    pub(crate) fn lead_shard(&mut self, turn: &mut Turn, log: LogId) {
+    pub(crate) fn lead_shard(&mut self, step: &mut StepContext, log: LogId) {
         let Some(topic) = self.state_topic(log) else { return };
         let Ok(partition) = self.logs.usable(&self.cluster, log) else { return };
         let start = partition.log.start();
@@ -123,17 +123,17 @@ impl Broker {
             return;
         }
         if start < end {
-            self.coordinators.loads.begin(turn, &self.cluster.bounds, log, start..end)
+            self.coordinators.loads.begin(step, &self.cluster.bounds, log, start..end)
         } else {
-            self.shard_loaded(turn, log)
+            self.shard_loaded(step, log)
         }
     }
 
     /// Continues to load a shard that waited until its log is on disk. `flushed` is how far it is.
-    pub(crate) fn shard_flushed(&mut self, turn: &mut Turn, log: LogId, flushed: Offset) {
+    pub(crate) fn shard_flushed(&mut self, step: &mut StepContext, log: LogId, flushed: Offset) {
         if self.coordinators.shards_behind.get(&log).is_some_and(|end| *end <= flushed) {
             self.coordinators.shards_behind.remove(&log);
-            self.lead_shard(turn, log);
+            self.lead_shard(step, log);
         }
     }
 
@@ -150,122 +150,136 @@ impl Broker {
             );
         } else if let Some(key) = record.key {
             let transaction = header.is_transactional().then_some(header.producer_id);
-            shards.replay(log.partition, &Fact { key, value: record.value }, transaction);
+            shards.replay(
+                log.partition,
+                &CoordinatorRecord { key, value: record.value },
+                transaction,
+            );
         }
     }
 
     /// Starts to answer requests for a shard whose log is replayed.
-    pub(crate) fn shard_loaded(&mut self, turn: &mut Turn, log: LogId) {
+    pub(crate) fn shard_loaded(&mut self, step: &mut StepContext, log: LogId) {
         let Some(topic) = self.state_topic(log) else { return };
         self.logs.failing.end(log, Access::Load);
         self.coordinators.groups.configure(self.cluster.image().group_configs());
         let coordinator = self.coordinators.of(topic);
-        let decision = coordinator.loaded(turn.now, log.partition, &Topics(self.cluster.image()));
+        let decision = coordinator.loaded(step.now, log.partition, &Topics(self.cluster.image()));
         let skipped = coordinator.shard_logs().skipped(log.partition);
         if skipped > 0 {
-            turn.warn(format!(
+            step.warn(format!(
                 "{}-{}: {skipped} records were skipped, because they are damaged or of a type \
                  that this version of Quipu does not support; what they store is not in effect",
                 topic.name(),
                 log.partition
             ));
         }
-        self.carry_out(turn, topic, decision);
+        self.carry_out(step, topic, decision);
         if topic == StateTopic::ShareState {
-            self.prune_share_state(turn, Some(log.partition));
+            self.prune_share_state(step, Some(log.partition));
         }
     }
 
     /// Drops what was loaded of a shard whose log cannot be read, and schedules another try.
-    pub(crate) fn shard_unreadable(&mut self, turn: &mut Turn, log: LogId, why: String) {
+    pub(crate) fn shard_unreadable(&mut self, step: &mut StepContext, log: LogId, why: String) {
         let Some(topic) = self.state_topic(log) else { return };
-        turn.warn(format!(
+        step.warn(format!(
             "{}-{} cannot be read, its {} are not available until a retry succeeds: {why}",
             topic.name(),
             log.partition,
             topic.contents()
         ));
-        self.coordinators.resign_shard(turn, topic, log);
+        self.coordinators.resign_shard(step, topic, log);
 
-        let failing_for = self.logs.access_failed(&self.cluster, turn, log, Access::Load, &why);
+        let failing_for = self.logs.access_failed(&self.cluster, step, log, Access::Load, &why);
         let pause = failing_for.clamp(FIRST_RETRY, LONGEST_RETRY);
-        self.coordinators.loads.retry_at(log, turn.now.mono + pause);
+        self.coordinators.loads.retry_at(log, step.now.mono + pause);
     }
 
     /// Loads the shards again whose pause after a failed load is over.
-    pub(crate) fn retry_shard_loads(&mut self, turn: &mut Turn) {
-        for log in self.coordinators.loads.take_due_retries(turn.now.mono) {
+    pub(crate) fn retry_shard_loads(&mut self, step: &mut StepContext) {
+        for log in self.coordinators.loads.take_due_retries(step.now.mono) {
             if self.logs.is_ready() {
-                self.lead_shard(turn, log);
+                self.lead_shard(step, log);
             }
         }
     }
 
     /// Reloads a shard whose log was truncated, since its state may come from truncated records.
-    pub(crate) fn reload_shard(&mut self, turn: &mut Turn, log: LogId) {
+    pub(crate) fn reload_shard(&mut self, step: &mut StepContext, log: LogId) {
         if let Some(topic) = self.state_topic(log) {
-            self.coordinators.resign_shard(turn, topic, log);
-            self.lead_shard(turn, log);
+            self.coordinators.resign_shard(step, topic, log);
+            self.lead_shard(step, log);
         }
     }
 
-    /// Appends and applies the facts of a decision. Its answers wait until the facts are committed.
-    pub(crate) fn carry_out(&mut self, turn: &mut Turn, topic: StateTopic, decision: Decision) {
-        decision.warnings.into_iter().for_each(|warning| turn.warn(warning));
-        decision.rebalances.into_iter().for_each(|line| self.audit_log.rebalanced(turn, line));
-        let mut facts = decision.facts.into_iter().peekable();
-        while let Some((shard, first)) = facts.next() {
+    /// Appends and applies the records of a decision. Its answers wait until the records are
+    /// committed.
+    pub(crate) fn carry_out(
+        &mut self,
+        step: &mut StepContext,
+        topic: StateTopic,
+        decision: Decision,
+    ) {
+        decision.warnings.into_iter().for_each(|warning| step.warn(warning));
+        decision.rebalances.into_iter().for_each(|line| self.audit_log.rebalanced(step, line));
+        let mut records = decision.records.into_iter().peekable();
+        while let Some((shard, first)) = records.next() {
             let mut bytes = first.bytes();
             let mut batch = vec![first];
-            while batch.len() < self.cluster.bounds.facts_in_a_batch
+            while batch.len() < self.cluster.bounds.records_in_a_batch
                 && bytes < FULL_BATCH_BYTES
-                && let Some((_, fact)) = facts.next_if(|(next, _)| *next == shard)
+                && let Some((_, record)) = records.next_if(|(next, _)| *next == shard)
             {
-                bytes += fact.bytes();
-                batch.push(fact);
+                bytes += record.bytes();
+                batch.push(record);
             }
-            self.append_facts(turn, (topic, shard), decision.transaction, batch);
+            self.append_records(step, (topic, shard), decision.transaction, batch);
         }
-        decision.replies.into_iter().for_each(|answer| self.answer_after(turn, topic, answer));
+        decision.replies.into_iter().for_each(|answer| self.answer_after(step, topic, answer));
     }
 
-    fn append_facts(
+    fn append_records(
         &mut self,
-        turn: &mut Turn,
+        step: &mut StepContext,
         (topic, shard): (StateTopic, i32),
         transaction: Option<(ProducerId, i16)>,
-        facts: Vec<Fact>,
+        records: Vec<CoordinatorRecord>,
     ) {
-        let log = self.cluster.shard_log(topic, shard).expect("facts of a shard that is led here");
+        let log =
+            self.cluster.shard_log(topic, shard).expect("records of a shard that is led here");
         let mut batch = match transaction {
             Some((id, epoch)) => {
                 BatchBuilder::new().producer(id, epoch, NO_SEQUENCE).transactional()
             }
             None => BatchBuilder::new(),
         };
-        facts
-            .iter()
-            .for_each(|fact| batch.push(turn.now.wall, Some(&fact.key), fact.value.as_deref()));
-        self.logs.append(&self.cluster, turn, log, batch.build());
+        records.iter().for_each(|record| {
+            batch.push(step.now.wall, Some(&record.key), record.value.as_deref())
+        });
+        self.logs.append(&self.cluster, step, log, batch.build());
         let shards = self.coordinators.of(topic).shard_logs();
-        facts.iter().for_each(|fact| shards.apply(shard, fact, transaction.map(|(id, _)| id)));
+        records
+            .iter()
+            .for_each(|record| shards.apply(shard, record, transaction.map(|(id, _)| id)));
     }
 
     fn answer_after(
         &mut self,
-        turn: &mut Turn,
+        step: &mut StepContext,
         topic: StateTopic,
         Answer { to, response, after }: Answer,
     ) {
-        let behind =
-            |log: &LogId| self.logs.partitions.get(log).is_some_and(|p| p.log.high() < p.log.end());
+        let behind = |log: &LogId| {
+            self.logs.partitions.get(log).is_some_and(|p| p.log.high_watermark() < p.log.end())
+        };
         let logs: Vec<LogId> = after
             .into_iter()
             .filter_map(|shard| self.cluster.shard_log(topic, shard))
             .filter(behind)
             .collect();
         if logs.is_empty() {
-            return turn.reply(to, response);
+            return step.reply(to, response);
         }
         let answer = self.waiting.answers.reserve();
         let parts = logs.len();
@@ -274,7 +288,7 @@ impl Broker {
             self.logs.wait_at(log, end, Part { answer, topic: 0, partition: 0 });
         }
         let deadline =
-            turn.now.mono.after_ms(i64::from(self.cluster.config.groups.offsets_commit_timeout_ms));
+            step.now.mono.after_ms(i64::from(self.cluster.config.groups.offsets_commit_timeout_ms));
         self.waiting.answers.wait(answer, to, response, parts, Some(deadline));
     }
 }

@@ -9,14 +9,14 @@ use crate::broker::logs::Logs;
 use crate::broker::membership::fence_requests::FenceRequests;
 use crate::broker::membership::hand_over::Relieved;
 use crate::broker::membership::log_comparisons::LogComparisons;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::cluster::alter_partition::{AlterPartition, IsrMember, alter_partition};
 use crate::cluster::clock_check::Clocks;
 use crate::cluster::compaction_watermarks::CompactionReports;
 use crate::cluster::elections::settle_eligible;
-use crate::cluster::facts::{ConfigOwner, Fact};
 use crate::cluster::image::Configs;
 use crate::cluster::liveness::Liveness;
+use crate::cluster::records::{ConfigOwner, MetadataRecord};
 use crate::cluster::{heartbeats, membership, producer_ids, view::ControllerView};
 use crate::config::BrokerConfig;
 use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset};
@@ -123,9 +123,9 @@ impl Cluster {
     }
 
     /// Takes over as the active controller.
-    pub(crate) fn become_active(&mut self, logs: &mut Logs, turn: &mut Turn) {
+    pub(crate) fn become_active(&mut self, logs: &mut Logs, step: &mut StepContext) {
         let session = self.config.cluster.session_ms;
-        let mut liveness = Liveness::new(self.me, self.controller.draft(), session, turn.now.mono)
+        let mut liveness = Liveness::new(self.me, self.controller.draft(), session, step.now.mono)
             .with_heartbeat_interval(self.config.cluster.heartbeat_ms);
         self.member.absent.iter().for_each(|absent| liveness.lost(*absent));
         if let Some((before, at)) = self.member.led_by {
@@ -138,7 +138,7 @@ impl Cluster {
             clocks: Clocks::default(),
             returning: BTreeMap::new(),
             extends_later: false,
-            awaits_voters_until: Some(turn.now.mono.after_ms(session)),
+            awaits_voters_until: Some(step.now.mono.after_ms(session)),
             comparisons: LogComparisons::default(),
             fence_requests: FenceRequests::default(),
             relieved: Relieved::new(),
@@ -146,7 +146,7 @@ impl Cluster {
         });
         // The previous controller may have had another `min.insync.replicas` in its file.
         let settled = settle_eligible(&self.view());
-        self.decide_some(logs, turn, settled);
+        self.decide_some(logs, step, settled);
     }
 
     pub(super) fn deciding<T>(
@@ -161,9 +161,14 @@ impl Cluster {
         Some(decide(&view, liveness, (now, end)))
     }
 
-    pub(super) fn decide_some(&mut self, logs: &mut Logs, turn: &mut Turn, facts: Vec<Fact>) {
-        if !facts.is_empty() {
-            self.decide(logs, turn, facts);
+    pub(super) fn decide_some(
+        &mut self,
+        logs: &mut Logs,
+        step: &mut StepContext,
+        records: Vec<MetadataRecord>,
+    ) {
+        if !records.is_empty() {
+            self.decide(logs, step, records);
         }
     }
 
@@ -172,11 +177,11 @@ impl Cluster {
     fn decide_isr(
         &mut self,
         logs: &mut Logs,
-        turn: &mut Turn,
+        step: &mut StepContext,
         (from, run): (BrokerId, Incarnation),
         proposals: Vec<(LogId, Proposal)>,
     ) {
-        let mut facts = Vec::new();
+        let mut records = Vec::new();
         let mut refused = Vec::new();
         let mut seen = BTreeSet::new();
         for (log, proposal) in proposals {
@@ -186,28 +191,28 @@ impl Cluster {
             }
             let asked = self.asked_isr((from, run), log, &proposal);
             let decided =
-                self.deciding(logs, turn.now.mono, |view, _, _| alter_partition(view, &asked));
+                self.deciding(logs, step.now.mono, |view, _, _| alter_partition(view, &asked));
             match decided {
-                Some(Ok((fact, _))) => facts.extend(fact),
+                Some(Ok((record, _))) => records.extend(record),
                 Some(Err((code, _))) => {
                     refused.push((log, proposal.partition_epoch, not_changed(code)))
                 }
                 None => {}
             }
         }
-        self.decide_some(logs, turn, facts);
+        self.decide_some(logs, step, records);
         if self.active.as_ref().is_some_and(|active| active.extends_later) {
-            self.extend_internal_topics(logs, turn);
+            self.extend_internal_topics(logs, step);
         }
         if !refused.is_empty() {
-            self.tell_as_controller(turn, from, FromController::NotChanged(run, refused));
+            self.tell_as_controller(step, from, FromController::NotChanged(run, refused));
         }
     }
 
     fn replace_damaged(
         &mut self,
         logs: &mut Logs,
-        turn: &mut Turn,
+        step: &mut StepContext,
         (from, run): (BrokerId, Incarnation),
         damaged: Vec<(LogId, LeaderEpoch)>,
     ) {
@@ -218,14 +223,14 @@ impl Cluster {
         // Each partition only once: all decisions use the same state.
         let damaged: BTreeMap<LogId, LeaderEpoch> = damaged.into_iter().collect();
         let replaced = |(log, epoch)| self.view().replace(from, log, epoch);
-        let facts: Vec<Fact> = damaged.into_iter().filter_map(replaced).collect();
-        self.decide_some(logs, turn, facts);
+        let records: Vec<MetadataRecord> = damaged.into_iter().filter_map(replaced).collect();
+        self.decide_some(logs, step, records);
     }
 
     fn make_topics(
         &mut self,
         logs: &mut Logs,
-        turn: &mut Turn,
+        step: &mut StepContext,
         names: &[String],
         shape: TopicShape,
     ) {
@@ -234,18 +239,18 @@ impl Cluster {
             self.auto_create(name, shape, &mut additions);
         }
         if let Some(why) = additions.memory_refusal() {
-            turn.warn(format!("a topic is not created on first use: {why}"));
+            step.warn(format!("a topic is not created on first use: {why}"));
         }
 
-        self.decide_some(logs, turn, additions.into_facts());
+        self.decide_some(logs, step, additions.into_records());
     }
 
     /// Fences the brokers that were silent for too long, in one decision. If only silent replicas
     /// would remain in an ISR, it waits until one of them is heard from or has been silent for too
     /// long as well. Otherwise a controller that is cut off would leave each partition to the
     /// replica that it heard from last, which may have lost its disk meanwhile.
-    pub(crate) fn wake_active(&mut self, logs: &mut Logs, turn: &mut Turn) {
-        let now = turn.now.mono;
+    pub(crate) fn wake_active(&mut self, logs: &mut Logs, step: &mut StepContext) {
+        let now = step.now.mono;
         if self.after_grace(now) > now {
             return;
         }
@@ -278,16 +283,16 @@ impl Cluster {
                     format!("it sent no heartbeat for {session} ms (broker.session.timeout.ms)")
                 }
             };
-            turn.warn(format!(
+            step.warn(format!(
                 "broker {broker} is fenced: {why}; other replicas become leaders of its partitions"
             ));
         }
-        let facts = self.deciding(logs, now, |view, liveness, (_, end)| {
+        let records = self.deciding(logs, now, |view, liveness, (_, end)| {
             expired.iter().for_each(|(broker, _)| liveness.fenced(*broker, end));
             heartbeats::fence_together(view, &ended)
         });
-        self.decide_some(logs, turn, facts.unwrap_or_default());
-        self.let_return(logs, turn);
+        self.decide_some(logs, step, records.unwrap_or_default());
+        self.let_return(logs, step);
     }
 }
 
@@ -296,7 +301,7 @@ impl Broker {
     /// sender finds the right one.
     pub(crate) fn controller_asked(
         &mut self,
-        turn: &mut Turn,
+        step: &mut StepContext,
         from: BrokerId,
         message: ToController,
     ) {
@@ -305,82 +310,84 @@ impl Broker {
         }
         match message {
             ToController::Register(request) => {
-                self.cluster.register(&mut self.logs, turn, from, &request)
+                self.cluster.register(&mut self.logs, step, from, &request)
             }
-            ToController::Heartbeat(beat) => self.heartbeat(turn, from, beat),
-            ToController::Report(beat, report) => self.reported(turn, from, beat, report),
+            ToController::Heartbeat(beat) => self.heartbeat(step, from, beat),
+            ToController::Report(beat, report) => self.reported(step, from, beat, report),
             ToController::ProducerIds(run) => {
-                let lowest = self.cluster.lowest_producer_id(turn);
-                let decided = self.cluster.deciding(&self.logs, turn.now.mono, |view, _, _| {
+                let lowest = self.cluster.lowest_producer_id(step);
+                let decided = self.cluster.deciding(&self.logs, step.now.mono, |view, _, _| {
                     producer_ids::grant_from(view, from, run.0, lowest)
                 });
-                if let Some(Ok(fact)) = decided {
-                    self.cluster.decide(&mut self.logs, turn, vec![fact]);
+                if let Some(Ok(record)) = decided {
+                    self.cluster.decide(&mut self.logs, step, vec![record]);
                 }
             }
             ToController::Isr(run, proposals) => {
-                self.cluster.decide_isr(&mut self.logs, turn, (from, run), proposals)
+                self.cluster.decide_isr(&mut self.logs, step, (from, run), proposals)
             }
             ToController::Topics(names) => {
-                self.cluster.make_topics(&mut self.logs, turn, &names, self.cluster.topic_shape())
+                self.cluster.make_topics(&mut self.logs, step, &names, self.cluster.topic_shape())
             }
             ToController::ShapedTopics(names, shape) => {
-                self.cluster.make_topics(&mut self.logs, turn, &names, shape)
+                self.cluster.make_topics(&mut self.logs, step, &names, shape)
             }
             ToController::Lease(run, since) => {
-                self.cluster.grant_lease(&mut self.logs, turn, (from, run), since)
+                self.cluster.grant_lease(&mut self.logs, step, (from, run), since)
             }
             ToController::Logs(run, reports) => {
-                self.cluster.compare_logs(&mut self.logs, turn, from, run, reports)
+                self.cluster.compare_logs(&mut self.logs, step, from, run, reports)
             }
             ToController::HandOver(run, request) => {
-                self.cluster.hand_over(&mut self.logs, turn, from, run, request)
+                self.cluster.hand_over(&mut self.logs, step, from, run, request)
             }
             ToController::NoRoom(run, full) => {
-                self.cluster.remove_full_follower(&mut self.logs, turn, from, run, full)
+                self.cluster.remove_full_follower(&mut self.logs, step, from, run, full)
             }
             ToController::Compacted(run, reports) => {
-                self.cluster.compactions_reported(&mut self.logs, turn, from, run, reports)
+                self.cluster.compactions_reported(&mut self.logs, step, from, run, reports)
             }
             ToController::Damaged(run, logs) => {
-                self.cluster.replace_damaged(&mut self.logs, turn, (from, run), logs)
+                self.cluster.replace_damaged(&mut self.logs, step, (from, run), logs)
             }
         }
     }
 
-    fn heartbeat(&mut self, turn: &mut Turn, from: BrokerId, beat: heartbeats::Heartbeat) {
+    fn heartbeat(&mut self, step: &mut StepContext, from: BrokerId, beat: heartbeats::Heartbeat) {
         if beat.broker != from {
             return;
         }
-        let Some(beat) = self.weigh_fence_request(turn, beat) else { return };
-        let now = turn.now.mono;
+        let Some(beat) = self.weigh_fence_request(step, beat) else { return };
+        let now = step.now.mono;
         let decided = self.cluster.deciding(&self.logs, now, |view, liveness, (now, end)| {
             heartbeats::heartbeat(view, liveness, beat, now, end)
         });
         let standing = match decided {
-            Some(Ok((standing, facts))) => {
-                if !facts.is_empty() {
-                    turn.cluster_changed(format!("broker {from} is {standing:?} now"));
+            Some(Ok((standing, records))) => {
+                if !records.is_empty() {
+                    step.cluster_changed(format!("broker {from} is {standing:?} now"));
                 }
-                let joins = facts.iter().any(|fact| matches!(fact, Fact::BrokerUnfenced { .. }));
-                self.cluster.decide_some(&mut self.logs, turn, facts);
+                let joins = records
+                    .iter()
+                    .any(|record| matches!(record, MetadataRecord::BrokerUnfenced { .. }));
+                self.cluster.decide_some(&mut self.logs, step, records);
                 if joins {
-                    self.cluster.extend_internal_topics(&mut self.logs, turn);
+                    self.cluster.extend_internal_topics(&mut self.logs, step);
                 }
-                self.cluster.give_back_vote(&mut self.logs, turn, from);
-                self.resign_without_vote(turn);
+                self.cluster.give_back_vote(&mut self.logs, step, from);
+                self.resign_without_vote(step);
                 Some(standing)
             }
             _ => None,
         };
         let run = Incarnation(beat.incarnation);
-        self.cluster.tell_as_controller(turn, from, FromController::Standing(run, standing));
+        self.cluster.tell_as_controller(step, from, FromController::Standing(run, standing));
     }
 
     /// Handles a heartbeat with a report.
     fn reported(
         &mut self,
-        turn: &mut Turn,
+        step: &mut StepContext,
         from: BrokerId,
         beat: heartbeats::Heartbeat,
         report: Report,
@@ -390,7 +397,7 @@ impl Broker {
         if let Some(active) =
             self.cluster.active.as_mut().filter(|_| registered == Some(beat.incarnation))
         {
-            active.clocks.reported(from, report.clock, turn.now.mono);
+            active.clocks.reported(from, report.clock, step.now.mono);
             let mark = report.mark;
             let clock = report.clock;
             let said =
@@ -399,28 +406,28 @@ impl Broker {
             let is_news = active.reports.get(&from).map(said) != Some(said(&now));
             active.reports.insert(from, now);
             if is_news {
-                self.cluster.compare_voter_lists(turn, from);
-                self.cluster.raise_feature_level(&mut self.logs, turn);
-                self.cluster.create_initial_users(&mut self.logs, turn);
+                self.cluster.compare_voter_lists(step, from);
+                self.cluster.raise_feature_level(&mut self.logs, step);
+                self.cluster.create_initial_users(&mut self.logs, step);
             }
             if self.cluster.controller.draft().is_new_mark(from, mark) {
                 let incarnation = beat.incarnation;
                 self.cluster.decide(
                     &mut self.logs,
-                    turn,
-                    vec![Fact::DirectoryMarked { broker: from, incarnation, mark }],
+                    step,
+                    vec![MetadataRecord::DirectoryMarked { broker: from, incarnation, mark }],
                 );
             }
-            if let Some(verdict) = self.cluster.judge_clock(&mut self.logs, turn, from) {
+            if let Some(verdict) = self.cluster.judge_clock(&mut self.logs, step, from) {
                 let run = Incarnation(beat.incarnation);
                 self.cluster.tell_as_controller(
-                    turn,
+                    step,
                     from,
                     FromController::Clock(run, verdict, clock),
                 );
             }
         }
-        self.heartbeat(turn, from, beat);
+        self.heartbeat(step, from, beat);
     }
 }
 

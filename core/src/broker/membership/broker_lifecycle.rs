@@ -7,7 +7,7 @@ use crate::broker::Broker;
 use crate::broker::cluster::Cluster;
 use crate::broker::membership::clock_check::Judged;
 use crate::broker::membership::incarnations::Marks;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::cluster::features::FeatureLevel;
 use crate::cluster::heartbeats::{BrokerControlState, Heartbeat};
 use crate::cluster::membership::RegistrationRequest;
@@ -173,8 +173,8 @@ impl Cluster {
     /// Handles the removal of this run from the cluster. It does not register again: an operator
     /// who unregisters a running broker does not want it back before somebody restarts it (Kafka:
     /// `BrokerLifecycleManager` registers once).
-    pub(crate) fn was_unregistered(&mut self, turn: &mut Turn) {
-        turn.warn("this broker was unregistered: it leaves the cluster until it is started again");
+    pub(crate) fn was_unregistered(&mut self, step: &mut StepContext) {
+        step.warn("this broker was unregistered: it leaves the cluster until it is started again");
         self.member.taken_out = Some(self.member.run);
     }
 
@@ -216,74 +216,74 @@ impl Broker {
     }
 
     /// Handles the member's deadlines: the next heartbeat and the end of the hand-over.
-    pub(crate) fn wake_member(&mut self, turn: &mut Turn) {
-        let now = turn.now.mono;
+    pub(crate) fn wake_member(&mut self, step: &mut StepContext) {
+        let now = step.now.mono;
         if self.cluster.member.leaves_by.is_some_and(|at| at <= now) {
-            turn.warn(
+            step.warn(
                 "the other brokers have not taken over all partitions that this broker leads; it \
                  stops nevertheless",
             );
-            return self.stop_at_once(turn);
+            return self.stop_at_once(step);
         }
         if self.cluster.member.is_leaving() && self.cluster.is_left_alone() {
-            turn.info(
+            step.info(
                 "too few other brokers run to take over the partitions of this broker: it stops \
                  at once",
             );
-            return self.stop_at_once(turn);
+            return self.stop_at_once(step);
         }
         if self.cluster.member.next_beat.is_some_and(|at| at <= now) {
-            self.beat(turn);
+            self.beat(step);
         }
     }
 
-    fn beat(&mut self, turn: &mut Turn) {
+    fn beat(&mut self, step: &mut StepContext) {
         self.cluster.member.next_beat =
-            Some(turn.now.mono.after_ms(self.cluster.config.cluster.heartbeat_ms));
-        self.cluster.end_wait_for_voters(turn.now.mono);
+            Some(step.now.mono.after_ms(self.cluster.config.cluster.heartbeat_ms));
+        self.cluster.end_wait_for_voters(step.now.mono);
         if self.cluster.member.taken_out == Some(self.cluster.member.run) {
             return;
         }
 
-        self.cluster.check_votes(&self.logs, turn);
+        self.cluster.check_votes(&self.logs, step);
         if self.cluster.cluster_id().is_none() {
             // The metadata does not name the cluster yet.
             return;
         }
-        self.cluster.renew_lease(turn);
-        self.mark_directory(turn);
+        self.cluster.renew_lease(step);
+        self.mark_directory(step);
         if self.logs.cannot_write() {
-            let heartbeat = self.cluster.heartbeat_with_report(turn.now.wall, true);
-            return self.cluster.tell_voters(turn, &heartbeat);
+            let heartbeat = self.cluster.heartbeat_with_report(step.now.wall, true);
+            return self.cluster.tell_voters(step, &heartbeat);
         }
         let message = if self.cluster.is_registered() {
-            self.cluster.report_static_cordon(turn);
-            self.cluster.heartbeat_with_report(turn.now.wall, self.cluster.is_deaf(turn.now.mono))
-        } else if self.may_register(turn) {
+            self.cluster.report_static_cordon(step);
+            self.cluster.heartbeat_with_report(step.now.wall, self.cluster.is_deaf(step.now.mono))
+        } else if self.may_register(step) {
             ToController::Register(self.cluster.registration())
         } else {
             return;
         };
-        self.cluster.tell_controller(turn, message);
+        self.cluster.tell_controller(step, message);
         if !self.cluster.is_registered() {
-            self.cluster.report_static_cordon(turn);
+            self.cluster.report_static_cordon(step);
         }
-        self.cluster.ask_to_be_replaced(&self.logs, turn);
-        self.cluster.report_logs(&self.logs, turn);
-        self.cluster.ask_for_hand_over(&self.logs, turn);
-        self.cluster.report_no_room(&self.logs, turn);
+        self.cluster.ask_to_be_replaced(&self.logs, step);
+        self.cluster.report_logs(&self.logs, step);
+        self.cluster.ask_for_hand_over(&self.logs, step);
+        self.cluster.report_no_room(&self.logs, step);
         if self.coordinators.producer_ids.is_asked() {
-            self.cluster.tell_controller(turn, ToController::ProducerIds(self.cluster.member.run));
+            self.cluster.tell_controller(step, ToController::ProducerIds(self.cluster.member.run));
         }
-        self.cluster.send_forwards(turn);
+        self.cluster.send_forwards(step);
     }
 
     /// Handles an answer of the active controller.
-    pub(crate) fn controller_answered(&mut self, turn: &mut Turn, message: FromController) {
+    pub(crate) fn controller_answered(&mut self, step: &mut StepContext, message: FromController) {
         match message {
             FromController::NotRegistered(why) => {
                 if self.cluster.member.refused != why {
-                    turn.warn(format!(
+                    step.warn(format!(
                         "the cluster has refused to register this broker; it tries again: {why}"
                     ));
                     self.cluster.member.refused = why;
@@ -292,18 +292,18 @@ impl Broker {
             FromController::Standing(run, Some(BrokerControlState::MayStop))
                 if run == self.cluster.member.run && self.cluster.member.is_leaving() =>
             {
-                self.stop_at_once(turn);
+                self.stop_at_once(step);
             }
             FromController::Standing(run, standing) if run == self.cluster.member.run => {
-                self.standing_told(turn, standing);
+                self.standing_told(step, standing);
             }
             FromController::Standing(..) => {}
             FromController::NotChanged(run, refused) if run == self.cluster.member.run => {
-                self.logs.isr_refused(&self.cluster, turn, &refused);
+                self.logs.isr_refused(&self.cluster, step, &refused);
             }
             FromController::NotChanged(..) => {}
             FromController::Clock(run, verdict, clock) if run == self.cluster.member.run => {
-                self.cluster.clock_judged(turn, verdict, clock)
+                self.cluster.clock_judged(step, verdict, clock)
             }
             FromController::Clock(..) => {}
         }
@@ -311,7 +311,7 @@ impl Broker {
 
     /// Asks other brokers to take over before this one stops. Returns whether that is needed and
     /// was not requested before.
-    pub(crate) fn hands_over(&mut self, turn: &mut Turn) -> bool {
+    pub(crate) fn hands_over(&mut self, step: &mut StepContext) -> bool {
         let first = !self.cluster.member.is_leaving();
         if self.cluster.is_alone()
             || !self.logs.is_ready()
@@ -320,24 +320,24 @@ impl Broker {
         {
             return false;
         }
-        self.cluster.member.leaves_by = Some(turn.now.mono.after_ms(HANDOVER_MS));
-        self.beat(turn);
+        self.cluster.member.leaves_by = Some(step.now.mono.after_ms(HANDOVER_MS));
+        self.beat(step);
         true
     }
 
     /// Starts a new run after this broker has lost records that followers may have, in an epoch in
     /// which it still leads. The active controller gives the new run new leader epochs, so that an
     /// offset never holds two different records in one epoch.
-    pub(crate) fn begin_new_run(&mut self, turn: &mut Turn) {
+    pub(crate) fn begin_new_run(&mut self, step: &mut StepContext) {
         if self.cluster.controller.draft().level() >= FeatureLevel::RUNS {
             // Writing the election state again gives the new run a number of its own.
-            self.drive_quorum(turn, |quorum, _, _, out| quorum.keep_again(out));
+            self.drive_quorum(step, |quorum, _, _, out| quorum.keep_again(out));
         }
         self.cluster.member.run =
             Incarnation(incarnation(self.cluster.member.writes, self.cluster.draw()));
         self.cluster.member.marks = Marks::new(self.cluster.member.run.0);
-        self.cluster.tell_identity(turn);
+        self.cluster.tell_identity(step);
         self.replication.new_run(self.cluster.member.run);
-        self.beat(turn);
+        self.beat(step);
     }
 }

@@ -5,17 +5,17 @@ use bytes::Bytes;
 
 use crate::broker::Broker;
 use crate::broker::cluster::Cluster;
-use crate::broker::door::{Caller, Effect};
+use crate::broker::interface::{Caller, Effect};
 use crate::broker::membership::forwarding::joined;
 use crate::broker::membership::pending_requests::{PATIENCE_MS, Purpose, Served, Waiting};
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::ids::{BrokerId, ConnId};
 use crate::peer::message::{PeerMessage, RequestId};
 use crate::replica::messages::Incarnation;
-use crate::wire::dialect::Dialect;
 use crate::wire::frame::{
     RequestHeader, decode_request, decode_response, encode_request, encode_response,
 };
+use crate::wire::version_flags::VersionFlags;
 use crate::wire::{ApiKey, Out, Request as Api};
 
 /// The versions of the requests. They belong to version 3 of the brokers' protocol, whatever
@@ -34,7 +34,7 @@ impl Cluster {
     /// Sends a request to a broker, which may be this one. Fails if too many requests wait.
     pub(crate) fn ask_broker(
         &mut self,
-        turn: &mut Turn,
+        step: &mut StepContext,
         to: BrokerId,
         api: &Api,
         purpose: Purpose,
@@ -50,15 +50,15 @@ impl Cluster {
         if encode_request(&mut out, &header, api).is_err() {
             return Err(purpose);
         }
-        let id = self.await_response(turn, to, purpose)?;
-        self.tell(turn, to, PeerMessage::Request { id, frame: joined(out) });
+        let id = self.await_response(step, to, purpose)?;
+        self.tell(step, to, PeerMessage::Request { id, frame: joined(out) });
         Ok(())
     }
 
     /// Returns the id for a request that is about to be sent. Fails if too many requests wait.
     pub(crate) fn await_response(
         &mut self,
-        turn: &Turn,
+        step: &StepContext,
         to: BrokerId,
         purpose: Purpose,
     ) -> Result<RequestId, Purpose> {
@@ -67,7 +67,7 @@ impl Cluster {
             return Err(purpose);
         }
         let number = requests.next_number();
-        let deadline = turn.now.mono.after_ms(PATIENCE_MS);
+        let deadline = step.now.mono.after_ms(PATIENCE_MS);
         requests.waiting.insert(number, Waiting { to, deadline, purpose });
         let settled = requests.waiting.keys().next().copied().unwrap_or(number);
         Ok(RequestId { run: self.member.run, number, settled })
@@ -80,8 +80,13 @@ impl Cluster {
     }
 
     /// Sends the response to a request.
-    pub(crate) fn respond(&mut self, turn: &mut Turn, Served { to, id }: &Served, frame: Vec<u8>) {
-        self.tell(turn, *to, PeerMessage::Response { run: id.run, number: id.number, frame });
+    pub(crate) fn respond(
+        &mut self,
+        step: &mut StepContext,
+        Served { to, id }: &Served,
+        frame: Vec<u8>,
+    ) {
+        self.tell(step, *to, PeerMessage::Response { run: id.run, number: id.number, frame });
     }
 
     /// Returns whether a run of a broker is its newest one that this broker knows of.
@@ -92,19 +97,19 @@ impl Cluster {
 
     /// Sends this step's replies to requests of brokers back to them. `first` is the index of the
     /// step's first effect.
-    pub(crate) fn return_responses(&mut self, turn: &mut Turn, first: usize) {
+    pub(crate) fn return_responses(&mut self, step: &mut StepContext, first: usize) {
         if self.requests.served.is_empty() {
             return;
         }
         let is_brokers = |effect: &mut Effect| matches!(effect, Effect::Reply { to, .. } if to.conn == OF_BROKERS);
-        let replies: Vec<Effect> = turn.out.extract_if(first.., is_brokers).collect();
+        let replies: Vec<Effect> = step.out.extract_if(first.., is_brokers).collect();
         for reply in replies {
             let Effect::Reply { to: Caller { seq, .. }, response } = reply else { continue };
             let Some(served) = self.requests.served.remove(&seq) else { continue };
             let mut out = Out::new();
             // To the sender, a response that cannot be written is lost.
             if encode_response(&mut out, 0, version(response.key()), &response).is_ok() {
-                self.respond(turn, &served, joined(out));
+                self.respond(step, &served, joined(out));
             }
         }
     }
@@ -114,7 +119,7 @@ impl Broker {
     /// Handles a request of another broker, or of this one to itself.
     pub(crate) fn serve_broker(
         &mut self,
-        turn: &mut Turn,
+        step: &mut StepContext,
         (from, id): (BrokerId, RequestId),
         frame: Vec<u8>,
     ) {
@@ -124,22 +129,22 @@ impl Broker {
         let (header, api) = match decode_request(&Bytes::from(frame)) {
             Ok(read) => read,
             Err(why) => {
-                return turn.warn(format!("a request of broker {from} cannot be read: {why}"));
+                return step.warn(format!("a request of broker {from} cannot be read: {why}"));
             }
         };
         let seq = self.cluster.requests.next_number();
         self.cluster.requests.served.insert(seq, Served { to: from, id });
         let to = Caller { conn: OF_BROKERS, seq };
-        let dialect = Dialect::of(api.key(), header.version);
+        let version_flags = VersionFlags::of(api.key(), header.version);
         match api {
-            Api::AddPartitionsToTxn(_) => self.transaction_request(turn, to, dialect, api),
-            Api::WriteTxnMarkers(markers) => self.write_txn_markers(turn, to, markers),
+            Api::AddPartitionsToTxn(_) => self.transaction_request(step, to, version_flags, api),
+            Api::WriteTxnMarkers(markers) => self.write_txn_markers(step, to, markers),
             Api::ListOffsets(r) => {
-                self.waiting.list_offsets(&self.cluster, &mut self.logs, turn, to, dialect, r)
+                self.waiting.list_offsets(&self.cluster, &mut self.logs, step, to, version_flags, r)
             }
             other => {
                 self.cluster.requests.served.remove(&seq);
-                turn.warn(format!("broker {from} sent {}, which brokers do not send", other.key()));
+                step.warn(format!("broker {from} sent {}, which brokers do not send", other.key()));
             }
         }
     }
@@ -147,7 +152,7 @@ impl Broker {
     /// Handles the response of another broker, or of this one to itself.
     pub(crate) fn broker_responded(
         &mut self,
-        turn: &mut Turn,
+        step: &mut StepContext,
         (run, number): (Incarnation, u64),
         frame: Vec<u8>,
     ) {
@@ -157,30 +162,30 @@ impl Broker {
         let Some(Waiting { purpose, .. }) = self.cluster.requests.waiting.remove(&number) else {
             return;
         };
-        self.continue_after_response(turn, purpose, frame.into());
+        self.continue_after_response(step, purpose, frame.into());
     }
 
     /// Gives up the requests whose responses have not come in time.
-    pub(crate) fn wake_broker_requests(&mut self, turn: &mut Turn) {
-        while let Some(purpose) = self.cluster.requests.expired(turn.now.mono) {
-            self.continue_after_response(turn, purpose, Bytes::new());
+    pub(crate) fn wake_broker_requests(&mut self, step: &mut StepContext) {
+        while let Some(purpose) = self.cluster.requests.expired(step.now.mono) {
+            self.continue_after_response(step, purpose, Bytes::new());
         }
     }
 
     /// Gives up the requests to a broker after the link to it broke. They may be lost, and are sent
     /// again.
-    pub(crate) fn broker_requests_lost(&mut self, turn: &mut Turn, broker: BrokerId) {
+    pub(crate) fn broker_requests_lost(&mut self, step: &mut StepContext, broker: BrokerId) {
         let waiting = &mut self.cluster.requests.waiting;
         let lost: Vec<Waiting> = waiting
             .extract_if(.., |_, waiting| waiting.to == broker)
             .map(|(_, waiting)| waiting)
             .collect();
         lost.into_iter()
-            .for_each(|waiting| self.continue_after_response(turn, waiting.purpose, Bytes::new()));
+            .for_each(|waiting| self.continue_after_response(step, waiting.purpose, Bytes::new()));
     }
 
     /// The frame is empty if no response has come.
-    fn continue_after_response(&mut self, turn: &mut Turn, purpose: Purpose, frame: Bytes) {
+    fn continue_after_response(&mut self, step: &mut StepContext, purpose: Purpose, frame: Bytes) {
         // A broker that is stopping appends nothing more.
         if !self.logs.is_ready() {
             return;
@@ -189,14 +194,14 @@ impl Broker {
             |key| decode_response(key, version(key), &frame).ok().map(|(_, response)| response);
         match purpose {
             Purpose::Verify(transactional_id) => {
-                self.write_verified(turn, &transactional_id, response(ApiKey::AddPartitionsToTxn))
+                self.write_verified(step, &transactional_id, response(ApiKey::AddPartitionsToTxn))
             }
             Purpose::Markers(sent) => {
-                self.markers_answered(turn, &sent, response(ApiKey::WriteTxnMarkers))
+                self.markers_answered(step, &sent, response(ApiKey::WriteTxnMarkers))
             }
-            Purpose::ShareState(asker) => self.share_state_answered(turn, asker, &frame),
+            Purpose::ShareState(asker) => self.share_state_answered(step, asker, &frame),
             Purpose::ShareLag(number) => {
-                self.ends_listed(turn, number, response(ApiKey::ListOffsets))
+                self.ends_listed(step, number, response(ApiKey::ListOffsets))
             }
         }
     }

@@ -3,11 +3,11 @@
 
 use crate::broker::cluster::Cluster;
 use crate::broker::logs::Logs;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::cluster::clock_check::ClockVerdict;
-use crate::cluster::facts::Fact;
 use crate::cluster::features::FeatureLevel;
 use crate::cluster::partition::{PartitionChange, PartitionState};
+use crate::cluster::records::MetadataRecord;
 use crate::ids::BrokerId;
 use crate::time::{Instant, Now, Timestamp};
 
@@ -38,27 +38,27 @@ impl Cluster {
     /// broker's report.
     pub(crate) fn clock_judged(
         &mut self,
-        turn: &mut Turn,
+        step: &mut StepContext,
         verdict: ClockVerdict,
         clock: Timestamp,
     ) {
         let before = self.member.clock.map(|judged| judged.verdict);
-        self.member.clock = Some(Judged { verdict, at: Now { wall: clock, ..turn.now } });
+        self.member.clock = Some(Judged { verdict, at: Now { wall: clock, ..step.now } });
         let changed =
             before.map(|v| std::mem::discriminant(&v)) != Some(std::mem::discriminant(&verdict));
         match verdict {
-            ClockVerdict::Wrong { ahead_ms } if changed => turn.warn(format!(
+            ClockVerdict::Wrong { ahead_ms } if changed => step.warn(format!(
                 "the clock of this machine is {}: this broker deletes no records by their age, \
                  and other replicas lead where they can. Set the clock, for example with NTP",
                 shown(ahead_ms)
             )),
-            ClockVerdict::Unknown if changed => turn.warn(
+            ClockVerdict::Unknown if changed => step.warn(
                 "the clocks of the brokers differ, and no majority of them agrees: no broker \
                  deletes records by their age. Set the clocks of all machines, for example with \
                  NTP",
             ),
             ClockVerdict::Right { .. } if changed && before.is_some() => {
-                turn.info("the clock of this machine agrees with the other brokers again");
+                step.info("the clock of this machine agrees with the other brokers again");
             }
             _ => {}
         }
@@ -100,7 +100,7 @@ impl Cluster {
         matches!(verdict, Some(ClockVerdict::Wrong { .. }))
     }
 
-    fn leaders_to_move(&self, broker: BrokerId, now: Instant) -> Vec<Fact> {
+    fn leaders_to_move(&self, broker: BrokerId, now: Instant) -> Vec<MetadataRecord> {
         let view = self.view();
         let successor = |state: &PartitionState| {
             let mut others =
@@ -115,7 +115,7 @@ impl Cluster {
                 leader: Some(Some(successor(state)?)),
                 ..PartitionChange::default()
             };
-            Some(Fact::PartitionChanged { topic: topic.id, partition, change })
+            Some(MetadataRecord::PartitionChanged { topic: topic.id, partition, change })
         });
         moved.take(self.bounds.elections_at_once).collect()
     }
@@ -126,35 +126,35 @@ impl Cluster {
     pub(crate) fn judge_clock(
         &mut self,
         logs: &mut Logs,
-        turn: &mut Turn,
+        step: &mut StepContext,
         broker: BrokerId,
     ) -> Option<ClockVerdict> {
         let interval = self.config.cluster.heartbeat_ms;
         let most = self.config.cluster.clock_offset_ms;
         let active = self.active.as_mut()?;
-        if active.clocks.are_due(turn.now.mono, interval) {
+        if active.clocks.are_due(step.now.mono, interval) {
             let brokers = self.controller.draft().brokers();
             let live = brokers.iter().filter(|(_, r)| r.is_active());
             let live: Vec<BrokerId> = live.map(|(id, _)| *id).collect();
-            active.clocks.compare(live.iter().copied(), brokers.len(), turn.now.mono, most);
+            active.clocks.compare(live.iter().copied(), brokers.len(), step.now.mono, most);
             for wrong in
                 live.into_iter().filter(|id| self.has_wrong_clock(*id)).collect::<Vec<BrokerId>>()
             {
-                self.move_leaders_from(logs, turn, wrong);
+                self.move_leaders_from(logs, step, wrong);
             }
         }
         self.active.as_ref()?.clocks.judge(broker, most)
     }
 
-    fn move_leaders_from(&mut self, logs: &mut Logs, turn: &mut Turn, broker: BrokerId) {
-        let moved = self.leaders_to_move(broker, turn.now.mono);
+    fn move_leaders_from(&mut self, logs: &mut Logs, step: &mut StepContext, broker: BrokerId) {
+        let moved = self.leaders_to_move(broker, step.now.mono);
         if !moved.is_empty() {
-            turn.warn(format!(
+            step.warn(format!(
                 "the clock of broker {broker} is wrong: other replicas lead {} partitions that it \
                  led",
                 moved.len()
             ));
-            self.decide(logs, turn, moved);
+            self.decide(logs, step, moved);
         }
     }
 }

@@ -3,11 +3,11 @@
 
 use crate::broker::Broker;
 use crate::broker::cluster::Cluster;
-use crate::broker::door::Effect;
+use crate::broker::interface::Effect;
 use crate::broker::logs::Logs;
 use crate::broker::start::Phase;
-use crate::broker::turn::Turn;
-use crate::cluster::facts::Fact;
+use crate::broker::step_context::StepContext;
+use crate::cluster::records::MetadataRecord;
 use crate::ids::{LogId, Offset};
 use crate::peer::handshake::Me;
 
@@ -22,32 +22,32 @@ impl Cluster {
         self.controller.draft().brokers().contains_key(&self.me)
     }
 
-    /// Learns the cluster id from a committed fact: the one that forms the quorum contains it.
-    pub(crate) fn learn_cluster_from(&mut self, turn: &mut Turn, fact: &Fact) {
-        if let Fact::QuorumFormed { cluster_id, .. } = fact {
-            self.join_cluster(turn, cluster_id.clone());
+    /// Learns the cluster id from a committed record: the one that forms the quorum contains it.
+    pub(crate) fn learn_cluster_from(&mut self, step: &mut StepContext, record: &MetadataRecord) {
+        if let MetadataRecord::QuorumFormed { cluster_id, .. } = record {
+            self.join_cluster(step, cluster_id.clone());
         }
     }
 
     /// Learns the cluster id from a snapshot of committed metadata.
-    pub(crate) fn learn_cluster_id(&mut self, turn: &mut Turn, cluster: String) {
+    pub(crate) fn learn_cluster_id(&mut self, step: &mut StepContext, cluster: String) {
         if self.cluster_id() != Some(cluster.as_str()) {
-            self.join_cluster(turn, cluster);
+            self.join_cluster(step, cluster);
         }
     }
 
     /// Joins a cluster permanently. The cluster id that the directory had before was made up by
     /// this broker.
-    fn join_cluster(&mut self, turn: &mut Turn, cluster: String) {
+    fn join_cluster(&mut self, step: &mut StepContext, cluster: String) {
         let news = !self.belongs || self.identity.cluster_id != cluster;
         self.belongs = true;
         self.identity.cluster_id.clone_from(&cluster);
         if !self.is_alone() {
-            self.member.beat_at(turn.now.mono);
+            self.member.beat_at(step.now.mono);
             if news {
-                turn.cluster_changed(format!("this broker belongs to the cluster {cluster}"));
+                step.cluster_changed(format!("this broker belongs to the cluster {cluster}"));
             }
-            turn.out.push(Effect::Cluster(cluster));
+            step.out.push(Effect::Cluster(cluster));
         }
     }
 
@@ -58,13 +58,13 @@ impl Cluster {
     /// another first leader once its log contains this. Nobody waits for the log of a broker
     /// without a vote. Such a broker must have taken part in the cluster, and it does so only by
     /// committed metadata.
-    pub(crate) fn find_cluster(&mut self, logs: &Logs, turn: &mut Turn) {
+    pub(crate) fn find_cluster(&mut self, logs: &Logs, step: &mut StepContext) {
         let formed = self.controller.draft().cluster_id().map(str::to_owned);
         let log = &logs.partitions[&LogId::METADATA].log;
         let has_decided = log.end() > Offset(0);
         match formed {
             Some(cluster) if self.config.is_voter() || self.has_taken_part(logs) => {
-                self.join_cluster(turn, cluster)
+                self.join_cluster(step, cluster)
             }
             Some(_) => {}
             // This broker was a cluster of its own, and its clients know it as that: others may
@@ -73,7 +73,7 @@ impl Cluster {
             None if self.is_alone()
                 || has_decided && (self.config.is_voter() || self.was_alone()) =>
             {
-                self.join_cluster(turn, self.identity.cluster_id.clone());
+                self.join_cluster(step, self.identity.cluster_id.clone());
             }
             None => {}
         }

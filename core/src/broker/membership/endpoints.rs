@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 
 use crate::broker::Broker;
 use crate::broker::cluster::Cluster;
-use crate::broker::door::{Client, Effect};
-use crate::broker::turn::Turn;
-use crate::cluster::facts::Fact;
+use crate::broker::interface::{Client, Effect};
+use crate::broker::step_context::StepContext;
+use crate::cluster::records::MetadataRecord;
 use crate::cluster::registration::{Endpoint, Registration};
 use crate::ids::BrokerId;
 use crate::time::Instant;
@@ -56,15 +56,17 @@ impl Cluster {
         endpoints.iter().find(|e| Some(e.listener.as_str()) == name).or(endpoints.first())
     }
 
-    /// Notes that a committed fact may have changed the address of a broker.
-    pub(crate) fn learn_endpoints(&mut self, fact: &Fact) {
-        self.addresses_stale |=
-            matches!(fact, Fact::BrokerRegistered { .. } | Fact::BrokerUnregistered { .. });
+    /// Notes that a committed record may have changed the address of a broker.
+    pub(crate) fn learn_endpoints(&mut self, record: &MetadataRecord) {
+        self.addresses_stale |= matches!(
+            record,
+            MetadataRecord::BrokerRegistered { .. } | MetadataRecord::BrokerUnregistered { .. }
+        );
     }
 
     /// Publishes the addresses of the other brokers if they have changed. The addresses of voters
     /// come from the configs, all others from the registrations.
-    pub(crate) fn tell_addresses(&mut self, turn: &mut Turn) {
+    pub(crate) fn tell_addresses(&mut self, step: &mut StepContext) {
         let registered = self.controller.image().brokers().iter();
         let at = registered.filter_map(|(id, r)| Some((*id, r.peer.as_ref()?)));
         let at = at.map(|(id, peer)| (id, format!("{}:{}", peer.host, peer.port)));
@@ -72,7 +74,7 @@ impl Cluster {
         all.remove(&self.me);
         if self.member.others != all {
             self.member.others.clone_from(&all);
-            turn.out.push(Effect::Peers(all));
+            step.out.push(Effect::Peers(all));
         }
     }
 

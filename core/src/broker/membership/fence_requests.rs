@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::broker::Broker;
 use crate::broker::cluster::Cluster;
 use crate::broker::logs::Logs;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::cluster::heartbeats::{self, Heartbeat};
 use crate::ids::{BrokerId, Offset};
 use crate::time::Instant;
@@ -47,7 +47,7 @@ impl Broker {
     /// request that is not granted. Returns `None` if this controller has resigned.
     pub(crate) fn weigh_fence_request(
         &mut self,
-        turn: &mut Turn,
+        step: &mut StepContext,
         beat: Heartbeat,
     ) -> Option<Heartbeat> {
         if !self.cluster.is_unfenced_run(beat.broker, beat.incarnation) {
@@ -56,13 +56,13 @@ impl Broker {
             return Some(beat);
         }
 
-        self.cluster.note_fence_request(&mut self.logs, turn, beat);
-        if beat.wants_fence && self.cluster.others_can_take_over(turn.now.mono) {
+        self.cluster.note_fence_request(&mut self.logs, step, beat);
+        if beat.wants_fence && self.cluster.others_can_take_over(step.now.mono) {
             if self.cluster.should_resign() {
-                self.resign_for_disk(turn);
+                self.resign_for_disk(step);
                 return None;
             }
-            self.cluster.grant_fence_requests(&mut self.logs, turn);
+            self.cluster.grant_fence_requests(&mut self.logs, step);
         }
 
         Some(Heartbeat {
@@ -74,11 +74,11 @@ impl Broker {
     /// Resigns as the active controller without a proof, if a majority of the voters has had the
     /// time to report a stall too, and has not. They cannot get the proof if it, or a record before
     /// it, is not in this broker's memory.
-    pub(crate) fn resign_if_only_this_disk_hangs(&mut self, turn: &mut Turn) {
+    pub(crate) fn resign_if_only_this_disk_hangs(&mut self, step: &mut StepContext) {
         let (Some(active), Some(quorum)) = (&self.cluster.active, &self.cluster.quorum) else {
             return;
         };
-        let now = turn.now.mono;
+        let now = step.now.mono;
         let timeout = self.cluster.config.disk_timeout;
         if self.disk_busy_for(now) < timeout * 2 + timeout / LOOKS {
             return;
@@ -89,13 +89,13 @@ impl Broker {
             *id != self.cluster.me && !late.contains(id) && !active.fence_requests.asks(*id)
         };
         if quorum.voters().are_majority(quorum.voters().nodes().filter(seems_well).count()) {
-            self.resign_for_disk(turn);
+            self.resign_for_disk(step);
         }
     }
 
-    fn resign_for_disk(&mut self, turn: &mut Turn) {
-        turn.warn("this broker resigns as the active controller, because its disk does not work");
-        self.drive_quorum(turn, |quorum, now, _, out| quorum.resign(now, out));
+    fn resign_for_disk(&mut self, step: &mut StepContext) {
+        step.warn("this broker resigns as the active controller, because its disk does not work");
+        self.drive_quorum(step, |quorum, now, _, out| quorum.resign(now, out));
     }
 }
 
@@ -106,7 +106,7 @@ impl Cluster {
         registration.is_some_and(|known| known.incarnation == incarnation && !known.fenced)
     }
 
-    fn note_fence_request(&mut self, logs: &mut Logs, turn: &mut Turn, beat: Heartbeat) {
+    fn note_fence_request(&mut self, logs: &mut Logs, step: &mut StepContext, beat: Heartbeat) {
         let Some(requests) = self.active.as_mut().map(|active| &mut active.fence_requests) else {
             return;
         };
@@ -125,7 +125,7 @@ impl Cluster {
         requests.was_possible = false;
 
         let Some(nothing_new) = self.confirm_office(logs) else { return };
-        let proof = self.decide(logs, turn, vec![nothing_new]);
+        let proof = self.decide(logs, step, vec![nothing_new]);
         if let Some(active) = &mut self.active {
             active.fence_requests.proof = proof;
         }
@@ -182,21 +182,21 @@ impl Cluster {
 
     /// Fences all brokers that ask in one decision, so that none of them remains as the only
     /// in-sync replica.
-    fn grant_fence_requests(&mut self, logs: &mut Logs, turn: &mut Turn) {
+    fn grant_fence_requests(&mut self, logs: &mut Logs, step: &mut StepContext) {
         let asking = self.asking_runs();
         for (broker, _) in &asking {
-            turn.warn(format!(
+            step.warn(format!(
                 "broker {broker} is fenced at its own request: its disk does not work, or it \
                  receives nothing from this controller; other replicas become leaders of its \
                  partitions"
             ));
         }
 
-        let facts = self.deciding(logs, turn.now.mono, |view, liveness, (_, end)| {
+        let records = self.deciding(logs, step.now.mono, |view, liveness, (_, end)| {
             asking.iter().for_each(|(broker, _)| liveness.fenced(*broker, end));
             heartbeats::fence_together(view, &asking)
         });
-        self.decide_some(logs, turn, facts.unwrap_or_default());
+        self.decide_some(logs, step, records.unwrap_or_default());
 
         if let Some(active) = &mut self.active {
             active.fence_requests = FenceRequests::default();

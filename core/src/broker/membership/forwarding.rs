@@ -8,10 +8,10 @@ use bytes::Bytes;
 
 use crate::broker::authorization::refusals::refusal;
 use crate::broker::cluster::Cluster;
-use crate::broker::door::{Caller, Client, Effect, Request};
+use crate::broker::interface::{Caller, Client, Effect, Request};
 use crate::broker::logs::Logs;
 use crate::broker::membership::seen_requests::{RequestNumber, SeenRequests};
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::broker::waiting::DelayedRequests;
 use crate::broker::waiting::delayed_answers::Part;
 use crate::broker::{Broker, HeldRequest};
@@ -21,10 +21,10 @@ use crate::peer::message::{ForwardId, ForwardOutcome, Origin, PeerMessage};
 use crate::quorum::Quorum;
 use crate::time::Instant;
 use crate::wire::Request as Api;
-use crate::wire::dialect::Dialect;
 use crate::wire::frame::{
     RequestHeader, decode_request, decode_response, encode_request, encode_response,
 };
+use crate::wire::version_flags::VersionFlags;
 use crate::wire::{ApiKey, ErrorCode, Out};
 
 /// How long a client waits for the decision, in milliseconds. Then its connection is closed, so
@@ -32,7 +32,7 @@ use crate::wire::{ApiKey, ErrorCode, Out};
 const PATIENCE_MS: i64 = 30_000;
 /// The most requests that may have been decided since the oldest waiting one was sent. The active
 /// controller remembers them until then.
-const MOST_REMEMBERED: u64 = 100_000;
+const MAX_REMEMBERED: u64 = 100_000;
 /// The size in bytes of the largest frame that is forwarded.
 const LARGEST_FRAME: usize = 2 << 20;
 /// The connection id of requests from other brokers. No client has it.
@@ -79,7 +79,7 @@ pub(crate) struct Forwards {
 
 impl Forwards {
     fn is_full(&self, most_waiting: usize) -> bool {
-        self.waiting.len() >= most_waiting || self.next - self.settled() >= MOST_REMEMBERED
+        self.waiting.len() >= most_waiting || self.next - self.settled() >= MAX_REMEMBERED
     }
 
     /// Returns the lowest number that is still in use: no request below it waits.
@@ -124,19 +124,19 @@ impl Cluster {
 
     /// Answers the requests that this broker has decided itself, and closes the connections of
     /// those that have timed out.
-    pub(crate) fn wake_forwards(&mut self, turn: &mut Turn) {
+    pub(crate) fn wake_forwards(&mut self, step: &mut StepContext) {
         for (correlation, outcome) in std::mem::take(&mut self.forwards.own_outcomes) {
-            self.forwarded(turn, correlation, outcome);
+            self.forwarded(step, correlation, outcome);
         }
 
-        let now = turn.now.mono;
+        let now = step.now.mono;
         while let Some(oldest) =
             self.forwards.waiting.first_entry().filter(|w| w.get().deadline <= now)
         {
             let waiting = oldest.remove();
             let why =
                 "the active controller has not answered: check that a majority of the voters runs";
-            turn.close(waiting.to.conn, format!("{}: {why}", waiting.key.name()));
+            step.close(waiting.to.conn, format!("{}: {why}", waiting.key.name()));
         }
     }
 
@@ -155,7 +155,12 @@ impl Cluster {
     }
 
     /// Handles the active controller's answer to a forwarded request.
-    pub(crate) fn forwarded(&mut self, turn: &mut Turn, correlation: u64, outcome: ForwardOutcome) {
+    pub(crate) fn forwarded(
+        &mut self,
+        step: &mut StepContext,
+        correlation: u64,
+        outcome: ForwardOutcome,
+    ) {
         if outcome == ForwardOutcome::NotController {
             // The request is sent again once this broker knows the next active controller.
             if let Some(waiting) = self.forwards.waiting.get_mut(&correlation) {
@@ -174,8 +179,8 @@ impl Cluster {
             ForwardOutcome::Unanswerable(why) => Err(why),
         };
         match read {
-            Ok(response) => turn.reply(to, response),
-            Err(why) => turn.close(
+            Ok(response) => step.reply(to, response),
+            Err(why) => step.close(
                 to.conn,
                 format!(
                     "{}: the active controller cannot answer, {why}; do all brokers run the same \
@@ -188,9 +193,9 @@ impl Cluster {
 
     /// Sends this step's replies to forwarded requests back to the brokers that forwarded them.
     /// `first` is the index of the step's first effect.
-    pub(crate) fn return_forwarded(&mut self, turn: &mut Turn, first: usize) {
+    pub(crate) fn return_forwarded(&mut self, step: &mut StepContext, first: usize) {
         if !self.forwards.undecided.is_empty() {
-            for effect in &turn.out[first..] {
+            for effect in &step.out[first..] {
                 if let Effect::Reply { to, .. } = effect {
                     self.forwards.undecided.remove(to);
                 }
@@ -199,7 +204,7 @@ impl Cluster {
         if self.forwards.served.is_empty() {
             return;
         }
-        for effect in &mut turn.out[first..] {
+        for effect in &mut step.out[first..] {
             let (seq, outcome) = match effect {
                 Effect::Reply { to, response } if is_forwarded(*to) => {
                     let mut out = Out::new();
@@ -223,7 +228,7 @@ impl Cluster {
         // A broker has no link to itself.
         let is_own =
             |effect: &mut Effect| matches!(effect, Effect::Send { to, .. } if *to == self.me);
-        for effect in turn.out.extract_if(first.., is_own) {
+        for effect in step.out.extract_if(first.., is_own) {
             if let Effect::Send {
                 message: PeerMessage::Forwarded { correlation, outcome }, ..
             } = effect
@@ -236,8 +241,8 @@ impl Cluster {
     /// Forwards a client's request.
     pub(crate) fn forward(
         &mut self,
-        turn: &mut Turn,
-        (to, from, dialect): (Caller, &Client, Dialect),
+        step: &mut StepContext,
+        (to, from, version_flags): (Caller, &Client, VersionFlags),
         api: &Api,
     ) {
         let key = api.key();
@@ -245,20 +250,20 @@ impl Cluster {
             // Closing the connection would also drop the answers to its earlier requests. A client
             // that sends them all again would never get one.
             let why = "too many requests wait for the active controller; try again later";
-            return turn.reply(to, refusal(api, ErrorCode::NOT_CONTROLLER, why));
+            return step.reply(to, refusal(api, ErrorCode::NOT_CONTROLLER, why));
         }
         match framed(api, &from.client_id) {
             Ok(frame) if frame.len() <= LARGEST_FRAME => {
                 self.forwards.next += 1;
-                let deadline = turn.now.mono.after_ms(PATIENCE_MS);
+                let deadline = step.now.mono.after_ms(PATIENCE_MS);
                 let Client { user, former_user, has_token, host, .. } = from.clone();
-                let refuses_mutations = dialect.refuses_mutations;
+                let refuses_mutations = version_flags.refuses_mutations;
                 let origin = Origin { user, has_token, host, refuses_mutations, former_user };
                 let waiting = Waiting { to, key, frame, origin, deadline, asked: None };
                 self.forwards.waiting.insert(self.forwards.next, waiting);
-                self.send_forwards(turn);
+                self.send_forwards(step);
             }
-            Ok(frame) => turn.close(
+            Ok(frame) => step.close(
                 to.conn,
                 format!(
                     "a {} request of {} bytes is too large to be forwarded to the active \
@@ -268,13 +273,13 @@ impl Cluster {
                 ),
             ),
             Err(why) => {
-                turn.close(to.conn, format!("a {} request cannot be forwarded: {why}", key.name()))
+                step.close(to.conn, format!("a {} request cannot be forwarded: {why}", key.name()))
             }
         }
     }
 
     /// Sends a request of this broker itself to the active controller. Nothing waits for an answer.
-    pub(crate) fn forward_own(&mut self, turn: &mut Turn, api: &Api) {
+    pub(crate) fn forward_own(&mut self, step: &mut StepContext, api: &Api) {
         let Some((controller, epoch)) = self.known_controller().zip(self.quorum_epoch()) else {
             return;
         };
@@ -287,11 +292,11 @@ impl Cluster {
             correlation: self.forwards.next,
             settled: self.forwards.settled(),
         };
-        self.tell(turn, controller, PeerMessage::Forward { id, frame });
+        self.tell(step, controller, PeerMessage::Forward { id, frame });
     }
 
     /// Sends the waiting requests that the current active controller has not received yet.
-    pub(crate) fn send_forwards(&mut self, turn: &mut Turn) {
+    pub(crate) fn send_forwards(&mut self, step: &mut StepContext) {
         let Some((controller, epoch)) = self.known_controller().zip(self.quorum_epoch()) else {
             return;
         };
@@ -327,15 +332,15 @@ impl Cluster {
                 }
             })
             .collect();
-        unsent.into_iter().for_each(|message| self.tell(turn, controller, message));
+        unsent.into_iter().for_each(|message| self.tell(step, controller, message));
     }
 
     /// Returns the undecided requests of other brokers, which send them to the next active
     /// controller.
-    pub(crate) fn give_up_forwarded(&mut self, turn: &mut Turn) {
+    pub(crate) fn give_up_forwarded(&mut self, step: &mut StepContext) {
         for Served { to, correlation } in std::mem::take(&mut self.forwards.served).into_values() {
             let outcome = ForwardOutcome::NotController;
-            self.tell(turn, to, PeerMessage::Forwarded { correlation, outcome });
+            self.tell(step, to, PeerMessage::Forwarded { correlation, outcome });
         }
     }
 }
@@ -366,18 +371,18 @@ impl Broker {
 
     /// Forwards a request whose decision was truncated, and so never committed, to the next active
     /// controller.
-    pub(crate) fn forward_undecided(&mut self, turn: &mut Turn, part: Part) {
+    pub(crate) fn forward_undecided(&mut self, step: &mut StepContext, part: Part) {
         let undecided = self.waiting.answers.get(part.answer).map(|pending| pending.to);
         let undecided =
             undecided.and_then(|to| Some((to, self.cluster.forwards.undecided.remove(&to)?)));
         match undecided {
             Some((to, (from, api))) => {
                 self.waiting.answers.take(part.answer);
-                self.cluster.forward(turn, (to, &from, Dialect::default()), &api);
+                self.cluster.forward(step, (to, &from, VersionFlags::default()), &api);
             }
             None => self.waiting.part_failed(
                 &mut self.logs,
-                turn,
+                step,
                 part,
                 ErrorCode::NOT_CONTROLLER,
                 DEPOSED,
@@ -388,7 +393,7 @@ impl Broker {
     /// Handles a request that another broker forwards.
     pub(crate) fn serve_forwarded(
         &mut self,
-        turn: &mut Turn,
+        step: &mut StepContext,
         (to, id): (BrokerId, ForwardId),
         frame: Vec<u8>,
         Origin { user, has_token, host, refuses_mutations, former_user }: Origin,
@@ -396,7 +401,7 @@ impl Broker {
         let correlation = id.correlation;
         let refused = |outcome| PeerMessage::Forwarded { correlation, outcome };
         if !self.cluster.is_asked_in_time(to, &id) {
-            return self.cluster.tell(turn, to, refused(ForwardOutcome::NotController));
+            return self.cluster.tell(step, to, refused(ForwardOutcome::NotController));
         }
         let number = RequestNumber { number: correlation, settled: id.settled };
         if !self.cluster.forwards.seen.is_new(to, (id.epoch, id.run), number) {
@@ -406,10 +411,10 @@ impl Broker {
         let (header, api) = match read_forwarded(frame) {
             Ok(read) => read,
             Err(why) => {
-                return self.cluster.tell(turn, to, refused(ForwardOutcome::Unanswerable(why)));
+                return self.cluster.tell(step, to, refused(ForwardOutcome::Unanswerable(why)));
             }
         };
-        if self.cluster.static_cordon_reported(&mut self.logs, turn, to, &api) {
+        if self.cluster.static_cordon_reported(&mut self.logs, step, to, &api) {
             return;
         }
         self.cluster.forwards.next += 1;
@@ -425,11 +430,12 @@ impl Broker {
             has_token,
             advertised: (String::new(), 0),
         };
-        let dialect = Dialect { refuses_mutations, ..Dialect::of(key, header.version) };
+        let version_flags =
+            VersionFlags { refuses_mutations, ..VersionFlags::of(key, header.version) };
         let to = Caller { conn: FROM_BROKERS, seq };
         self.route(
-            turn,
-            HeldRequest { to, from: from.into(), dialect, request: Request::Api(api) },
+            step,
+            HeldRequest { to, from: from.into(), version_flags, request: Request::Api(api) },
         );
     }
 }

@@ -7,9 +7,9 @@ use std::collections::BTreeSet;
 
 use crate::broker::cluster::Cluster;
 use crate::broker::logs::Logs;
-use crate::broker::turn::Turn;
-use crate::cluster::facts::Fact;
+use crate::broker::step_context::StepContext;
 use crate::cluster::features::FeatureLevel;
+use crate::cluster::records::MetadataRecord;
 use crate::ids::{BrokerId, LogId};
 use crate::peer::message::ToController;
 use crate::replica::messages::Incarnation;
@@ -17,7 +17,7 @@ use crate::replica::messages::Incarnation;
 impl Cluster {
     /// Reports the logs that this broker follows in sync but cannot append to. This is repeated
     /// with each heartbeat.
-    pub(crate) fn report_no_room(&mut self, logs: &Logs, turn: &mut Turn) {
+    pub(crate) fn report_no_room(&mut self, logs: &Logs, step: &mut StepContext) {
         if self.image().level() < FeatureLevel::FULL_FOLLOWERS {
             return;
         }
@@ -28,7 +28,7 @@ impl Cluster {
         let full: Vec<LogId> = logs.failing.without_room().filter(holds_back).collect();
 
         for some in full.chunks(self.bounds.reports_at_once) {
-            self.tell_controller(turn, ToController::NoRoom(self.member.run, some.to_vec()));
+            self.tell_controller(step, ToController::NoRoom(self.member.run, some.to_vec()));
         }
     }
 
@@ -36,7 +36,7 @@ impl Cluster {
     pub(crate) fn remove_full_follower(
         &mut self,
         logs: &mut Logs,
-        turn: &mut Turn,
+        step: &mut StepContext,
         from: BrokerId,
         run: Incarnation,
         full: Vec<LogId>,
@@ -47,16 +47,16 @@ impl Cluster {
 
         // Each partition only once: all decisions use the same state.
         let full = BTreeSet::from_iter(full);
-        let facts: Vec<Fact> =
+        let records: Vec<MetadataRecord> =
             full.into_iter().filter_map(|log| self.view().without_follower(from, log)).collect();
 
-        if !facts.is_empty() {
-            turn.warn(format!(
+        if !records.is_empty() {
+            step.warn(format!(
                 "broker {from} leaves the in-sync replicas of {} partitions: it cannot write \
                  their logs. Check the free space on its disk, and its limit on open files",
-                facts.len()
+                records.len()
             ));
-            self.decide(logs, turn, facts);
+            self.decide(logs, step, records);
         }
     }
 }

@@ -10,24 +10,24 @@ use std::collections::BTreeMap;
 
 use crate::broker::Broker;
 use crate::broker::cluster::Cluster;
-use crate::broker::door::Effect;
+use crate::broker::interface::Effect;
 use crate::broker::logs::Logs;
 use crate::broker::partitions::lane::Waiting;
 use crate::broker::start::Phase;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::cluster::registration::DirectoryId;
 use crate::ids::BrokerId;
-use crate::peer::handshake::Speaker;
+use crate::peer::handshake::PeerIdentity;
 use crate::peer::message::PeerMessage;
 use crate::storage::ops::StoreOp;
 
 /// The most greetings that are remembered. No cluster has more brokers than this.
-const MOST_REMEMBERED: usize = 10_000;
+const MAX_REMEMBERED: usize = 10_000;
 
 /// The newest greeting of each other broker.
 #[derive(Debug, Default)]
 pub(crate) struct Greetings {
-    newest: BTreeMap<BrokerId, Speaker>,
+    newest: BTreeMap<BrokerId, PeerIdentity>,
 }
 
 impl Greetings {
@@ -47,7 +47,7 @@ impl Cluster {
     /// broker's latest votes and acknowledged records, so the broker's messages do not count.
     pub(crate) fn is_older_copy(&self, broker: BrokerId) -> bool {
         self.greetings.newest.get(&broker).is_some_and(|speaker| {
-            let Speaker { directory, incarnation, runs, .. } = speaker;
+            let PeerIdentity { directory, incarnation, runs, .. } = speaker;
             self.controller.draft().is_older_copy(broker, *directory, *incarnation, runs)
         })
     }
@@ -69,67 +69,67 @@ impl Cluster {
     }
 
     /// Applies the new id of the data directory once it is on disk.
-    pub(crate) fn directory_changed(&mut self, turn: &mut Turn) {
+    pub(crate) fn directory_changed(&mut self, step: &mut StepContext) {
         let Some(directory_id) = self.member.next_directory.take() else { return };
         self.identity.directory_id = directory_id;
-        let now = turn.now.mono;
+        let now = step.now.mono;
         if let Some(quorum) = &mut self.quorum {
             quorum.set_directory(now, directory_id);
         }
-        self.tell_identity(turn);
+        self.tell_identity(step);
         self.member.beat_at(now);
     }
 
     /// Sends the current directory id and run in greetings from now on.
-    pub(crate) fn tell_identity(&self, turn: &mut Turn) {
+    pub(crate) fn tell_identity(&self, step: &mut StepContext) {
         let directory = self.identity.directory_id;
         let incarnation = self.member.run.0;
-        turn.out.push(Effect::Identity { directory, incarnation, runs: self.member.runs.clone() });
+        step.out.push(Effect::Identity { directory, incarnation, runs: self.member.runs.clone() });
     }
 
     /// Handles another broker's greeting, or its answer to this broker's greeting.
-    pub(crate) fn greeted(&mut self, logs: &Logs, turn: &mut Turn, by: Speaker) {
+    pub(crate) fn greeted(&mut self, logs: &Logs, step: &mut StepContext, by: PeerIdentity) {
         let is_known = self.greetings.newest.contains_key(&by.id);
-        if !is_known && self.greetings.newest.len() >= MOST_REMEMBERED {
+        if !is_known && self.greetings.newest.len() >= MAX_REMEMBERED {
             return;
         }
         let broker = by.id;
         self.greetings.newest.insert(broker, by);
         if matches!(logs.phase, Phase::Starting { .. } | Phase::Ready) {
-            self.judge_greeting(turn, broker);
+            self.judge_greeting(step, broker);
         }
     }
 
     /// Checks the greetings that arrived before the metadata log was replayed.
-    pub(crate) fn judge_greetings(&mut self, turn: &mut Turn) {
+    pub(crate) fn judge_greetings(&mut self, step: &mut StepContext) {
         let all: Vec<BrokerId> = self.greetings.newest.keys().copied().collect();
-        all.into_iter().for_each(|broker| self.judge_greeting(turn, broker));
+        all.into_iter().for_each(|broker| self.judge_greeting(step, broker));
     }
 
-    fn judge_greeting(&mut self, turn: &mut Turn, broker: BrokerId) {
+    fn judge_greeting(&mut self, step: &mut StepContext, broker: BrokerId) {
         if self.is_older_copy(broker) {
-            turn.warn(format!(
+            step.warn(format!(
                 "broker {broker} was started on an older copy of its data directory: it neither \
                  votes nor leads until it has caught up. If the newer directory still exists, \
                  stop broker {broker} and start it there"
             ));
-            self.tell_of_later_run(turn, broker);
+            self.tell_of_later_run(step, broker);
         } else if let Some(quorum) = &mut self.quorum {
-            quorum.greeted(turn.now.mono);
+            quorum.greeted(step.now.mono);
         }
         let cluster =
             self.greetings.newest.get(&broker).and_then(|speaker| speaker.cluster.clone());
         if let Some(cluster) = cluster {
-            self.check_cluster_of_peer(turn, broker, &cluster);
+            self.check_cluster_of_peer(step, broker, &cluster);
         }
     }
 
     /// Tells a broker that its directory is an older copy, and which run it lacks.
-    pub(crate) fn tell_of_later_run(&mut self, turn: &mut Turn, broker: BrokerId) {
+    pub(crate) fn tell_of_later_run(&mut self, step: &mut StepContext, broker: BrokerId) {
         let directory = self.greetings.newest.get(&broker).map(|speaker| speaker.directory);
         let mark = self.controller.draft().newest_mark(broker);
         if let Some((directory, incarnation)) = directory.zip(mark) {
-            self.tell(turn, broker, PeerMessage::OlderCopy { directory, incarnation });
+            self.tell(step, broker, PeerMessage::OlderCopy { directory, incarnation });
         }
     }
 }
@@ -140,7 +140,7 @@ impl Broker {
     /// records, and has promised nothing.
     pub(crate) fn runs_on_older_copy(
         &mut self,
-        turn: &mut Turn,
+        step: &mut StepContext,
         directory: DirectoryId,
         incarnation: u64,
     ) {
@@ -157,9 +157,9 @@ impl Broker {
             let why = "this data directory is an older copy: the broker has run on a newer one \
                        since. Start it on the newer directory, or empty this one: the broker then \
                        copies all data from the others";
-            return self.die(turn, why.into());
+            return self.die(step, why.into());
         }
-        turn.warn(
+        step.warn(
             "this data directory is an older copy: the broker has run on a newer one since. From \
              now on it counts as another directory, which neither votes nor leads until it has \
              caught up. If the newer directory still exists, stop this broker and start it there",
@@ -168,7 +168,7 @@ impl Broker {
         let directory_id: DirectoryId = [a, b].concat().try_into().expect("sixteen bytes");
         self.cluster.member.next_directory = Some(directory_id);
         self.logs.lanes.store_and_wait(
-            turn,
+            step,
             StoreOp::Directory { directory_id },
             Waiting::Directory,
         );

@@ -9,10 +9,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::broker::cluster::Cluster;
 use crate::broker::logs::Logs;
-use crate::broker::turn::Turn;
-use crate::cluster::facts::Fact;
+use crate::broker::step_context::StepContext;
 use crate::cluster::features::FeatureLevel;
 use crate::cluster::partition::{PartitionChange, PartitionState};
+use crate::cluster::records::MetadataRecord;
 use crate::ids::{BrokerId, LogId};
 use crate::peer::message::{HandOver, ToController};
 use crate::replica::messages::Incarnation;
@@ -30,8 +30,8 @@ pub(crate) type Relieved = BTreeMap<BrokerId, Instant>;
 
 impl Cluster {
     /// Asks for a hand-over if one is needed, and the last request is old enough.
-    pub(crate) fn ask_for_hand_over(&mut self, logs: &Logs, turn: &mut Turn) {
-        let now = turn.now.mono;
+    pub(crate) fn ask_for_hand_over(&mut self, logs: &Logs, step: &mut StepContext) {
+        let now = step.now.mono;
         if now < self.member.next_hand_over || self.image().level() < FeatureLevel::HAND_OVER {
             return;
         }
@@ -53,7 +53,7 @@ impl Cluster {
 
         for request in requests {
             self.member.next_hand_over = now.after_ms(REPEAT_MS);
-            self.tell_controller(turn, ToController::HandOver(self.member.run, request));
+            self.tell_controller(step, ToController::HandOver(self.member.run, request));
         }
     }
 
@@ -61,7 +61,7 @@ impl Cluster {
     pub(crate) fn hand_over(
         &mut self,
         logs: &mut Logs,
-        turn: &mut Turn,
+        step: &mut StepContext,
         from: BrokerId,
         run: Incarnation,
         request: HandOver,
@@ -70,7 +70,7 @@ impl Cluster {
             return;
         }
 
-        let now = turn.now.mono;
+        let now = step.now.mono;
         let image = self.controller.draft();
         let (wanted, relieved_ms, why) = match request {
             HandOver::DiskFull => {
@@ -93,16 +93,20 @@ impl Cluster {
             let state = image.partition(log).filter(|state| state.leader == Some(from))?;
             let leader = Some(Some(self.successor(state, &late, now)?));
             let change = PartitionChange { leader, ..PartitionChange::default() };
-            Some(Fact::PartitionChanged { topic: log.topic, partition: log.partition, change })
+            Some(MetadataRecord::PartitionChanged {
+                topic: log.topic,
+                partition: log.partition,
+                change,
+            })
         });
-        let moved: Vec<Fact> = moved.take(self.bounds.elections_at_once).collect();
+        let moved: Vec<MetadataRecord> = moved.take(self.bounds.elections_at_once).collect();
 
         if !moved.is_empty() {
-            turn.warn(format!(
+            step.warn(format!(
                 "other replicas lead {} partitions that broker {from} led: {why}",
                 moved.len()
             ));
-            self.decide(logs, turn, moved);
+            self.decide(logs, step, moved);
         }
     }
 

@@ -9,14 +9,14 @@ use bytes::Bytes;
 
 use crate::broker::Broker;
 use crate::broker::cluster::Cluster;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::cluster::features::FeatureLevel;
 use crate::quorum::{ElectionState, Quorum};
 use crate::time::Instant;
 
 /// The most runs that are stored. The cluster soon knows a registered run, and only the newest of
 /// those counts. The others are runs that ended before they knew whether they were registered.
-const MOST_RUNS: usize = 200;
+const MAX_RUNS: usize = 200;
 
 /// The marks of the current run.
 #[derive(Debug)]
@@ -58,7 +58,7 @@ pub(crate) fn decode(kept: &Result<Option<Bytes>, String>) -> Vec<u64> {
 impl Cluster {
     /// Handles the end of a write of the election state: a run that waited for it registers, and a
     /// new mark is reported.
-    pub(crate) fn runs_kept(&mut self, turn: &mut Turn) {
+    pub(crate) fn runs_kept(&mut self, step: &mut StepContext) {
         if self.quorum.as_ref().is_some_and(Quorum::is_kept)
             && let Some(mark) = self.member.marks.next.take()
         {
@@ -66,31 +66,31 @@ impl Cluster {
         }
         let waits = self.member.runs.contains(&self.member.run.0) && !self.is_registered();
         if !self.is_alone() && waits && self.quorum.as_ref().is_some_and(Quorum::is_kept) {
-            self.member.beat_at(turn.now.mono);
+            self.member.beat_at(step.now.mono);
         }
     }
 }
 
 impl Broker {
     /// Returns whether this run may register: it must be stored on disk first.
-    pub(crate) fn may_register(&mut self, turn: &mut Turn) -> bool {
+    pub(crate) fn may_register(&mut self, step: &mut StepContext) -> bool {
         let run = self.cluster.member.run.0;
         if !self.cluster.member.runs.contains(&run) {
-            self.keep_run(turn, run);
+            self.keep_run(step, run);
         }
         self.cluster.quorum.as_ref().is_some_and(Quorum::is_kept)
     }
 
-    fn keep_run(&mut self, turn: &mut Turn, run: u64) {
+    fn keep_run(&mut self, step: &mut StepContext, run: u64) {
         self.cluster.member.runs.push(run);
-        let more = self.cluster.member.runs.len().saturating_sub(MOST_RUNS);
+        let more = self.cluster.member.runs.len().saturating_sub(MAX_RUNS);
         self.cluster.member.runs.drain(..more);
-        self.drive_quorum(turn, |quorum, _, _, out| quorum.keep_again(out));
+        self.drive_quorum(step, |quorum, _, _, out| quorum.keep_again(out));
     }
 
     /// Marks the data directory if a mark is due.
-    pub(crate) fn mark_directory(&mut self, turn: &mut Turn) {
-        let now = turn.now.mono;
+    pub(crate) fn mark_directory(&mut self, step: &mut StepContext) {
+        let now = step.now.mono;
         let next = now.after_ms(self.cluster.config.cluster.mark_ms);
         let due = *self.cluster.member.marks.due.get_or_insert(next);
         let level = self.cluster.controller.draft().level();
@@ -103,7 +103,7 @@ impl Broker {
         }
         let mark = self.cluster.member.marks.newest.wrapping_add(1);
         (self.cluster.member.marks.next, self.cluster.member.marks.due) = (Some(mark), Some(next));
-        self.keep_run(turn, mark);
+        self.keep_run(step, mark);
     }
 }
 
@@ -124,7 +124,7 @@ mod tests {
 
     #[test]
     fn stored_runs_fit_into_a_greeting() {
-        let kept = encode(&ElectionState::default(), &[u64::MAX; MOST_RUNS]);
+        let kept = encode(&ElectionState::default(), &[u64::MAX; MAX_RUNS]);
         assert!(kept.len() < 2_500, "{} bytes", kept.len());
     }
 }

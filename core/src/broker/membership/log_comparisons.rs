@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 
 use crate::broker::cluster::Cluster;
 use crate::broker::logs::Logs;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::cluster::elections::{Choice, elect_chosen};
-use crate::cluster::facts::Fact;
 use crate::cluster::log_comparison::{Comparison, LogReport, MetadataPosition, Verdict};
+use crate::cluster::records::MetadataRecord;
 use crate::ids::{BrokerId, LeaderEpoch, LogId};
 use crate::replica::messages::Incarnation;
 use crate::time::Instant;
@@ -68,23 +68,23 @@ impl Cluster {
     pub(crate) fn compare_logs(
         &mut self,
         logs: &mut Logs,
-        turn: &mut Turn,
+        step: &mut StepContext,
         from: BrokerId,
         run: Incarnation,
         reports: Vec<LogReport>,
     ) {
-        let mut facts = Vec::new();
+        let mut records = Vec::new();
         let mut blocked: BTreeMap<Vec<BrokerId>, Vec<String>> = BTreeMap::new();
         let mut uncompared: BTreeMap<Vec<BrokerId>, Vec<String>> = BTreeMap::new();
 
         for log in self.collect_reports(from, run, reports) {
-            match self.judge_logs(turn.now.mono, log) {
+            match self.judge_logs(step.now.mono, log) {
                 Outcome::Elect(leader, absent) => {
                     if !absent.is_empty() {
                         uncompared.entry(absent).or_default().push(self.partition_name(log));
                     }
-                    self.warn_of_shorter_logs(turn, log, leader);
-                    facts.extend(elect_chosen(&self.view(), log, leader, Choice::Compared));
+                    self.warn_of_shorter_logs(step, log, leader);
+                    records.extend(elect_chosen(&self.view(), log, leader, Choice::Compared));
                 }
                 Outcome::Explain(absent) => {
                     blocked.entry(absent).or_default().push(self.partition_name(log))
@@ -94,19 +94,19 @@ impl Cluster {
         }
 
         for (absent, partitions) in blocked {
-            turn.warn(why_leaderless(&partitions, &absent));
+            step.warn(why_leaderless(&partitions, &absent));
         }
         for (absent, partitions) in uncompared {
-            turn.warn(why_uncompared(&partitions, &absent));
+            step.warn(why_uncompared(&partitions, &absent));
         }
-        if !facts.is_empty() {
-            self.decide(logs, turn, facts);
+        if !records.is_empty() {
+            self.decide(logs, step, records);
         }
     }
 
-    /// Returns the facts of an unclean election of the replica with the most records, if replicas
+    /// Returns the records of an unclean election of the replica with the most records, if replicas
     /// have reported.
-    pub(crate) fn elect_with_least_loss(&self, log: LogId) -> Option<Vec<Fact>> {
+    pub(crate) fn elect_with_least_loss(&self, log: LogId) -> Option<Vec<MetadataRecord>> {
         let leader = self.comparison(log)?.least_loss()?;
 
         Some(elect_chosen(&self.view(), log, leader, Choice::Forced))
@@ -207,13 +207,13 @@ impl Cluster {
     }
 
     /// Logs the replicas that have truncated records which the new leader has.
-    fn warn_of_shorter_logs(&self, turn: &mut Turn, log: LogId, leader: BrokerId) {
+    fn warn_of_shorter_logs(&self, step: &mut StepContext, log: LogId, leader: BrokerId) {
         let Some(Comparison { reports, .. }) = self.comparison(log) else { return };
         let Some(end) = reports.get(&leader).map(|report| report.end) else { return };
 
         for (broker, report) in reports {
             if report.condition.is_truncated() && report.end < end {
-                turn.warn(format!(
+                step.warn(format!(
                     "{}: the log of broker {broker} was truncated to offset {} after a crash. \
                      Broker {leader} has the records up to offset {end}: it becomes the leader, \
                      and broker {broker} copies them",

@@ -3,7 +3,7 @@
 
 use crate::broker::cluster::Cluster;
 use crate::broker::logs::Logs;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::cluster::{heartbeats, membership};
 use crate::ids::BrokerId;
 use crate::peer::message::FromController;
@@ -14,7 +14,7 @@ impl Cluster {
     pub(super) fn register(
         &mut self,
         logs: &mut Logs,
-        turn: &mut Turn,
+        step: &mut StepContext,
         from: BrokerId,
         request: &membership::RegistrationRequest,
     ) {
@@ -23,7 +23,7 @@ impl Cluster {
             return;
         }
         if self.is_older_copy(from) {
-            return self.tell_of_later_run(turn, from);
+            return self.tell_of_later_run(step, from);
         }
         // The request was sent before the broker took a new directory id, since this directory is
         // an older copy.
@@ -33,37 +33,37 @@ impl Cluster {
         if request.lost_tail {
             // Other replicas may have the records that this broker lost, and must not leave the ISR
             // before it does.
-            self.decide_registration(logs, turn, from, request);
-            return self.let_return(logs, turn);
+            self.decide_registration(logs, step, from, request);
+            return self.let_return(logs, step);
         }
         if self.is_another_run(request)
             && let Some(active) = &mut self.active
         {
             active.returning.insert(from, request.clone());
             // Brokers that are gone leave the ISR first.
-            self.wake_active(logs, turn);
-            return self.let_return(logs, turn);
+            self.wake_active(logs, step);
+            return self.let_return(logs, step);
         }
-        self.decide_registration(logs, turn, from, request);
+        self.decide_registration(logs, step, from, request);
     }
 
     /// Registers the returning brokers. If only silent replicas would remain in an ISR without
     /// them, they wait until those are heard from or fenced.
-    pub(super) fn let_return(&mut self, logs: &mut Logs, turn: &mut Turn) {
+    pub(super) fn let_return(&mut self, logs: &mut Logs, step: &mut StepContext) {
         let ended = self.ended_runs();
         let leaving: Vec<BrokerId> = ended.iter().map(|(broker, _)| *broker).collect();
-        if self.view().leaves_only_silent(&leaving, &self.silent_brokers(turn.now.mono)) {
+        if self.view().leaves_only_silent(&leaving, &self.silent_brokers(step.now.mono)) {
             return;
         }
 
         if ended.len() > 1 {
-            let facts = heartbeats::fence_together(&self.view(), &ended);
-            self.decide_some(logs, turn, facts);
+            let records = heartbeats::fence_together(&self.view(), &ended);
+            self.decide_some(logs, step, records);
         }
 
         let returning = self.active.as_mut().map(|active| std::mem::take(&mut active.returning));
         for (broker, request) in returning.unwrap_or_default() {
-            self.decide_registration(logs, turn, broker, &request);
+            self.decide_registration(logs, step, broker, &request);
         }
     }
 
@@ -102,31 +102,31 @@ impl Cluster {
     fn decide_registration(
         &mut self,
         logs: &mut Logs,
-        turn: &mut Turn,
+        step: &mut StepContext,
         from: BrokerId,
         request: &membership::RegistrationRequest,
     ) {
-        self.set_first_feature_level(logs, turn);
+        self.set_first_feature_level(logs, step);
 
-        let now = turn.now.mono;
+        let now = step.now.mono;
         match self.deciding(logs, now, |view, liveness, (now, at)| {
             membership::register(view, liveness, request, now, at)
         }) {
-            Some(Ok(facts)) if facts.is_empty() => {}
-            Some(Ok(facts)) => {
-                turn.cluster_changed(format!("broker {from} registers"));
-                self.decide(logs, turn, facts);
+            Some(Ok(records)) if records.is_empty() => {}
+            Some(Ok(records)) => {
+                step.cluster_changed(format!("broker {from} registers"));
+                self.decide(logs, step, records);
                 if !request.lost_tail {
                     let held = self.controller.draft().returned(
                         from,
                         request.directory,
                         self.runs_of(from),
                     );
-                    self.decide_some(logs, turn, held);
+                    self.decide_some(logs, step, held);
                 }
             }
             Some(Err((_, why))) => {
-                self.tell_as_controller(turn, from, FromController::NotRegistered(why));
+                self.tell_as_controller(step, from, FromController::NotRegistered(why));
             }
             None => {}
         }

@@ -10,12 +10,12 @@ use std::time::Duration;
 
 use crate::broker::Broker;
 use crate::broker::cluster::Cluster;
-use crate::broker::door::{Caller, Request};
+use crate::broker::interface::{Caller, Request};
 use crate::broker::logs::Logs;
 use crate::broker::membership::broker_requests::is_of_broker;
 use crate::broker::membership::forwarding::is_forwarded;
 use crate::broker::start::Phase;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::cluster::heartbeats::BrokerControlState;
 use crate::ids::ConnId;
 use crate::peer::message::{PeerMessage, ToController};
@@ -53,10 +53,10 @@ impl Cluster {
     /// Sends a heartbeat to all voters. A broker that cannot store its election state sends nothing
     /// in the quorum, so it may never learn of a new controller. The other voters ignore the
     /// heartbeat.
-    pub(crate) fn tell_voters(&mut self, turn: &mut Turn, heartbeat: &ToController) {
+    pub(crate) fn tell_voters(&mut self, step: &mut StepContext, heartbeat: &ToController) {
         let voters = self.quorum.as_ref().map(|quorum| quorum.voters().ids()).unwrap_or_default();
         for voter in voters {
-            self.tell(turn, voter, PeerMessage::ToController(heartbeat.clone()));
+            self.tell(step, voter, PeerMessage::ToController(heartbeat.clone()));
         }
     }
 }
@@ -64,7 +64,11 @@ impl Cluster {
 impl Broker {
     /// Handles the active controller's answer to a heartbeat of this run. `None` says that the run
     /// is not registered.
-    pub(crate) fn standing_told(&mut self, turn: &mut Turn, standing: Option<BrokerControlState>) {
+    pub(crate) fn standing_told(
+        &mut self,
+        step: &mut StepContext,
+        standing: Option<BrokerControlState>,
+    ) {
         let is_fenced = matches!(standing, None | Some(BrokerControlState::Fenced));
         let withdraws = is_fenced && self.logs.cannot_write();
         let had_withdrawn = std::mem::replace(&mut self.cluster.member.has_withdrawn, withdraws);
@@ -72,21 +76,21 @@ impl Broker {
             return;
         }
 
-        turn.warn(format!(
+        step.warn(format!(
             "{WITHDRAWN}: other brokers lead its partitions, and it serves no clients"
         ));
         let held = std::mem::take(&mut self.waiting.held).into_iter().map(|held| held.to);
         let clients = self.waiting.answers.callers().chain(held).filter(|to| is_client(*to));
         for conn in clients.map(|to| to.conn).collect::<BTreeSet<ConnId>>() {
-            turn.close(conn, WITHDRAWN);
+            step.close(conn, WITHDRAWN);
         }
     }
 
     /// Closes the connection of a request if the broker has withdrawn, and returns whether it did.
     /// Tools may still ask what is wrong.
-    pub(crate) fn turns_away(&self, turn: &mut Turn, to: Caller, request: &Request) -> bool {
-        if self.is_stranded(turn.now.mono, request) && is_client(to) {
-            turn.close(to.conn, STRANDED);
+    pub(crate) fn turns_away(&self, step: &mut StepContext, to: Caller, request: &Request) -> bool {
+        if self.is_stranded(step.now.mono, request) && is_client(to) {
+            step.close(to.conn, STRANDED);
             return true;
         }
         if !self.cluster.member.has_withdrawn || !self.logs.cannot_write() || !is_client(to) {
@@ -96,7 +100,7 @@ impl Broker {
         let is_served = self.logs.is_ready()
             && matches!(request, Request::Api(Api::DescribeConfigs(_) | Api::DescribeLogDirs(_)));
         if !is_served {
-            turn.close(to.conn, WITHDRAWN);
+            step.close(to.conn, WITHDRAWN);
         }
         !is_served
     }

@@ -3,11 +3,11 @@
 
 use crate::broker::Broker;
 use crate::broker::cluster::Cluster;
-use crate::broker::door::Caller;
+use crate::broker::interface::Caller;
 use crate::broker::logs::Logs;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::cluster::cordon::STATIC_CORDON;
-use crate::cluster::facts::Fact;
+use crate::cluster::records::MetadataRecord;
 use crate::config::AlterOp;
 use crate::config::cordon::{CORDONED_LOG_DIRS, cordons};
 use crate::ids::BrokerId;
@@ -24,16 +24,16 @@ impl Cluster {
         cordons(self.config.settings().static_cordon())
     }
 
-    /// Returns the fact that a single broker decides at its start, if its static cordon has
+    /// Returns the record that a single broker decides at its start, if its static cordon has
     /// changed.
-    pub(crate) fn own_static_cordon(&self) -> Option<Fact> {
+    pub(crate) fn own_static_cordon(&self) -> Option<MetadataRecord> {
         self.controller.draft().record_static_cordon(self.me, self.has_static_cordon())
     }
 
     /// Asks the active controller to record the static cordon, if the metadata says otherwise. The
     /// request is one that a controller of any release reads. It follows the registration and
     /// precedes each heartbeat, so the cordon is recorded before the broker is unfenced.
-    pub(crate) fn report_static_cordon(&mut self, turn: &mut Turn) {
+    pub(crate) fn report_static_cordon(&mut self, step: &mut StepContext) {
         let is_cordoned = self.has_static_cordon();
         if self.image().has_static_cordon(self.me) == is_cordoned {
             return;
@@ -53,7 +53,7 @@ impl Cluster {
             resources: vec![resource],
             validate_only: false,
         };
-        self.forward_own(turn, &request.into());
+        self.forward_own(step, &request.into());
     }
 
     /// Records a broker's static cordon if a forwarded request reports it. Returns false for any
@@ -61,15 +61,15 @@ impl Cluster {
     pub(crate) fn static_cordon_reported(
         &mut self,
         logs: &mut Logs,
-        turn: &mut Turn,
+        step: &mut StepContext,
         by: BrokerId,
         api: &Api,
     ) -> bool {
         let Some(is_cordoned) = reported_cordon(api, by) else { return false };
 
-        if let Some(fact) = self.controller.draft().record_static_cordon(by, is_cordoned) {
-            self.decide(logs, turn, vec![fact]);
-            self.extend_internal_topics(logs, turn);
+        if let Some(record) = self.controller.draft().record_static_cordon(by, is_cordoned) {
+            self.decide(logs, step, vec![record]);
+            self.extend_internal_topics(logs, step);
         }
         true
     }

@@ -5,17 +5,17 @@ use std::collections::BTreeSet;
 
 use crate::broker::Broker;
 use crate::broker::start::Phase;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::ids::LogId;
 use crate::quorum::Quorum;
-use crate::replica::divergence::Tip;
+use crate::replica::divergence::OffsetAndEpoch;
 use crate::storage::ops::TailKind;
 
 impl Broker {
     /// Makes the quorum vote cautiously if the metadata log may have lost records.
-    pub(super) fn distrust_after_crash(&self, turn: &mut Turn, quorum: &mut Quorum) {
+    pub(super) fn distrust_after_crash(&self, step: &mut StepContext, quorum: &mut Quorum) {
         if self.logs.reports.has_lost_metadata() {
-            turn.warn(
+            step.warn(
                 "this broker has lost its metadata, so it votes for no controller before it has \
                  heard from all other voters. If one of them is gone for good, start a broker \
                  that has the metadata once with --recover-quorum",
@@ -42,11 +42,11 @@ impl Broker {
 
         // Whatever this broker has synced may have been committed with its help.
         if let Some(synced) = self.logs.truncations.lost_end(LogId::METADATA) {
-            quorum.lacks_committed(Tip { epoch: synced.epoch, end: synced.end });
+            quorum.lacks_committed(OffsetAndEpoch { epoch: synced.epoch, end: synced.end });
         }
 
         if let Some(committed) = self.lost_committed_metadata() {
-            turn.warn(format!(
+            step.warn(format!(
                 "the metadata log ends at offset {}, but this broker has a partition that was \
                  created at offset {}. It votes for a controller without that metadata only after \
                  it has heard from all other voters",
@@ -58,11 +58,11 @@ impl Broker {
 
     /// Returns a committed end of the metadata log that the log no longer reaches. Each partition
     /// with records stores how far the metadata was committed when it was created.
-    fn lost_committed_metadata(&self) -> Option<Tip> {
+    fn lost_committed_metadata(&self) -> Option<OffsetAndEpoch> {
         let Phase::Starting { logs } = &self.logs.phase else { return None };
         let (end, epoch) = logs.values().filter_map(|log| log.known_at).max()?;
 
         (end > self.cluster.metadata_found && !self.cluster.is_alone())
-            .then_some(Tip { epoch, end })
+            .then_some(OffsetAndEpoch { epoch, end })
     }
 }

@@ -7,7 +7,7 @@
 
 use crate::broker::Broker;
 use crate::broker::metadata::snapshots::Snapshots;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::cluster::controller::Controller;
 use crate::ids::LogId;
 use crate::storage::ops::StoreOp;
@@ -15,12 +15,12 @@ use crate::storage::ops::StoreOp;
 impl Broker {
     /// Replaces the metadata log by an empty one, or ends the start if no other voter can have the
     /// metadata.
-    pub(crate) fn metadata_unusable(&mut self, turn: &mut Turn, why: String) {
+    pub(crate) fn metadata_unusable(&mut self, step: &mut StepContext, why: String) {
         if !self.can_copy_metadata() {
-            return self.die(turn, why);
+            return self.die(step, why);
         }
 
-        turn.warn(format!(
+        step.warn(format!(
             "{}. The metadata is copied again from the other voters, and what is left of the log \
              is kept in a directory whose name ends with .aside. Check the disk of this broker",
             cause(&why)
@@ -28,11 +28,11 @@ impl Broker {
 
         self.logs.reports.metadata_lost();
         self.logs.lanes.forget(LogId::METADATA);
-        self.logs.lanes.store(turn, StoreOp::SetAside { log: LogId::METADATA });
+        self.logs.lanes.store(step, StoreOp::SetAside { log: LogId::METADATA });
 
         self.cluster.controller = Controller::default();
         self.cluster.snapshots = Snapshots::default();
-        self.make_metadata_log(turn);
+        self.make_metadata_log(step);
     }
 
     fn can_copy_metadata(&self) -> bool {

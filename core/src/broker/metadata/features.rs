@@ -3,12 +3,12 @@
 
 use crate::broker::Broker;
 use crate::broker::cluster::Cluster;
-use crate::broker::door::{Caller, Effect};
+use crate::broker::interface::{Caller, Effect};
 use crate::broker::logs::Logs;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::cluster::api_error::ApiError;
-use crate::cluster::facts::Fact;
 use crate::cluster::features::FeatureLevel;
+use crate::cluster::records::MetadataRecord;
 use crate::ids::BrokerId;
 use crate::quoted::quoted;
 use crate::record::check::Itself;
@@ -59,10 +59,10 @@ impl Cluster {
         }
     }
 
-    /// Checks that this release supports the feature level that a fact raises the metadata to.
-    pub(crate) fn check_feature_level(&self, fact: &Fact) -> Result<(), String> {
-        match fact {
-            Fact::FeatureLevelRaised { level } if *level > self.supports => Err(format!(
+    /// Checks that this release supports the feature level that a record raises the metadata to.
+    pub(crate) fn check_feature_level(&self, record: &MetadataRecord) -> Result<(), String> {
+        match record {
+            MetadataRecord::FeatureLevelRaised { level } if *level > self.supports => Err(format!(
                 "the metadata of this cluster has feature level {level}, but this release \
                  supports only levels up to {}: start the release that the other brokers run",
                 self.supports
@@ -110,21 +110,21 @@ impl Cluster {
 
     /// Raises the feature level, as the active controller, once every registered broker supports a
     /// later one.
-    pub(crate) fn raise_feature_level(&mut self, logs: &mut Logs, turn: &mut Turn) {
+    pub(crate) fn raise_feature_level(&mut self, logs: &mut Logs, step: &mut StepContext) {
         let (level, blocked_by) = self.supported_by_all();
         let now = self.controller.draft().level();
         if level > now && blocked_by.is_none() {
-            turn.info(format!(
+            step.info(format!(
                 "every broker supports feature level {level}: it is raised from {now}"
             ));
-            self.decide(logs, turn, vec![Fact::FeatureLevelRaised { level }]);
+            self.decide(logs, step, vec![MetadataRecord::FeatureLevelRaised { level }]);
         }
     }
 
     /// Raises the feature level of a new cluster before its first broker registers, if all voters
     /// run this release. Otherwise a broker that dies between its registration and its first report
     /// would hold the level back, and with it the comparison of logs after a crash.
-    pub(crate) fn set_first_feature_level(&mut self, logs: &mut Logs, turn: &mut Turn) {
+    pub(crate) fn set_first_feature_level(&mut self, logs: &mut Logs, step: &mut StepContext) {
         if self.is_alone() || !self.controller.draft().brokers().is_empty() {
             return;
         }
@@ -133,15 +133,15 @@ impl Cluster {
         let is_current =
             |voter: &BrokerId| *voter == self.me || self.greetings.reads(*voter, protocol);
         if self.config.voters.keys().all(is_current) && self.greetings.all_read(protocol) {
-            self.raise_feature_level(logs, turn);
+            self.raise_feature_level(logs, step);
         }
     }
 
     /// Applies a committed feature level: brokers of older releases are refused from now on.
-    pub(crate) fn feature_level_changed(&mut self, turn: &mut Turn) {
+    pub(crate) fn feature_level_changed(&mut self, step: &mut StepContext) {
         self.rules_stale = true;
         let oldest = self.image().level().oldest_protocol();
-        turn.out.push(Effect::OldestProtocol(oldest));
+        step.out.push(Effect::OldestProtocol(oldest));
     }
 
     /// Handles UpdateFeatures. Operators cannot set any level: the active controller raises the
@@ -150,7 +150,7 @@ impl Cluster {
     pub(crate) fn update_features(
         &mut self,
         logs: &mut Logs,
-        turn: &mut Turn,
+        step: &mut StepContext,
         to: Caller,
         request: UpdateFeaturesRequest,
     ) {
@@ -170,7 +170,7 @@ impl Cluster {
                 ..Default::default()
             },
         };
-        self.decide_and_answer(logs, turn, Vec::new(), to, response.into());
+        self.decide_and_answer(logs, step, Vec::new(), to, response.into());
     }
 }
 

@@ -6,14 +6,14 @@ use std::time::Duration;
 use crate::broker::Broker;
 use crate::broker::cluster::Cluster;
 use crate::broker::coordinators::loads::Purpose;
-use crate::broker::door::{Effect, Note};
+use crate::broker::interface::{Effect, Note};
 use crate::broker::logs::Logs;
 use crate::broker::membership::forwarding::{DEPOSED, is_forwarded};
 use crate::broker::membership::incarnations;
 use crate::broker::partitions::lane::Waiting;
-use crate::broker::start::{Phase, REPLAY_BYTES, fact_in, unreadable};
-use crate::broker::turn::Turn;
-use crate::cluster::facts::Fact;
+use crate::broker::start::{Phase, REPLAY_BYTES, record_in, unreadable};
+use crate::broker::step_context::StepContext;
+use crate::cluster::records::MetadataRecord;
 use crate::config::BrokerConfig;
 use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset};
 use crate::log::{ForReplica, Log};
@@ -77,9 +77,13 @@ impl Cluster {
     /// Checks the leader epoch of a batch. No checksum covers it, but each epoch of the metadata
     /// log begins with the record that opens it, so damage is detected. Otherwise a node could win
     /// elections by a damaged epoch, and make others truncate committed records.
-    pub(crate) fn check_epoch(&self, batch: &Batch, facts: &[Fact]) -> Result<(), String> {
-        let opened = facts.iter().rev().find_map(|fact| match fact {
-            Fact::LeaderElected { epoch, .. } => Some(*epoch),
+    pub(crate) fn check_epoch(
+        &self,
+        batch: &Batch,
+        records: &[MetadataRecord],
+    ) -> Result<(), String> {
+        let opened = records.iter().rev().find_map(|record| match record {
+            MetadataRecord::LeaderElected { epoch, .. } => Some(*epoch),
             _ => None,
         });
         let known = || self.controller.draft().metadata_leader().map(|(_, epoch)| epoch);
@@ -97,7 +101,11 @@ impl Cluster {
     }
 
     /// Returns the election state from disk, with at least the newest epoch of the metadata log.
-    fn election_found(&mut self, logs: &Logs, turn: &mut Turn) -> Result<ElectionState, String> {
+    fn election_found(
+        &mut self,
+        logs: &Logs,
+        step: &mut StepContext,
+    ) -> Result<ElectionState, String> {
         let newest = logs.partitions[&LogId::METADATA].epoch;
         let kept = match std::mem::replace(&mut self.election_kept, Ok(None)) {
             Ok(Some(bytes)) => ElectionState::decode(&bytes),
@@ -111,7 +119,7 @@ impl Cluster {
             Ok(election) => election,
             // A standalone broker has promised nothing to other nodes.
             Err(why) if self.is_alone() => {
-                turn.warn(format!(
+                step.warn(format!(
                     "the election state is lost: {why}. A quorum of one continues without it"
                 ));
                 ElectionState::default()
@@ -140,7 +148,7 @@ impl Cluster {
     fn lead_metadata(
         &mut self,
         logs: &mut Logs,
-        turn: &mut Turn,
+        step: &mut StepContext,
         epoch: LeaderEpoch,
         forms: Option<BTreeMap<BrokerId, [u8; 16]>>,
     ) {
@@ -152,23 +160,24 @@ impl Cluster {
                 logs.phase
             );
             let incarnation = self.draw();
-            self.create_initial_users(logs, turn);
-            let started = Fact::BrokerStarted { broker: self.me, incarnation };
+            self.create_initial_users(logs, step);
+            let started = MetadataRecord::BrokerStarted { broker: self.me, incarnation };
             self.decide(
                 logs,
-                turn,
+                step,
                 self.own_static_cordon().into_iter().chain([started]).collect(),
             );
             return;
         }
         let cluster_id = self.identity.cluster_id.clone();
-        let formed = forms.map(|voters| Fact::QuorumFormed { cluster_id, voters });
-        let formed = formed.or_else(|| self.recover_quorum(turn));
-        let opening = formed.into_iter().chain([Fact::LeaderElected { leader: self.me, epoch }]);
-        self.decide(logs, turn, opening.collect());
-        self.become_active(logs, turn);
+        let formed = forms.map(|voters| MetadataRecord::QuorumFormed { cluster_id, voters });
+        let formed = formed.or_else(|| self.recover_quorum(step));
+        let opening =
+            formed.into_iter().chain([MetadataRecord::LeaderElected { leader: self.me, epoch }]);
+        self.decide(logs, step, opening.collect());
+        self.become_active(logs, step);
         logs.propose_again();
-        self.member.beat_at(turn.now.mono);
+        self.member.beat_at(step.now.mono);
     }
 }
 
@@ -180,9 +189,9 @@ impl Logs {
 
 impl Broker {
     /// Joins the quorum, once the metadata on this broker's disk is replayed.
-    pub(crate) fn take_seat(&mut self, turn: &mut Turn) {
+    pub(crate) fn take_seat(&mut self, step: &mut StepContext) {
         if let Err(why) = self.cluster.check_voter_list() {
-            return self.refuse(turn, why);
+            return self.refuse(step, why);
         }
         if self.logs.reports.has_lost_metadata()
             && (self.cluster.is_alone() || self.cluster.options.recover_quorum)
@@ -190,18 +199,18 @@ impl Broker {
             let why = "this broker has lost its metadata, and has not finished copying it. Start \
                        it with --voters and without --recover-quorum, beside a broker that has \
                        the metadata";
-            return self.refuse(turn, why.into());
+            return self.refuse(step, why.into());
         }
-        self.cluster.find_cluster(&self.logs, turn);
+        self.cluster.find_cluster(&self.logs, step);
         if let Err(why) = self.cluster.check_cluster_id() {
-            return self.refuse(turn, why);
+            return self.refuse(step, why);
         }
         // A snapshot may contain addresses of brokers.
         self.cluster.addresses_stale = true;
         let me = Voter { id: self.cluster.me, directory: self.cluster.identity.directory_id };
-        let election = match self.cluster.election_found(&self.logs, turn) {
+        let election = match self.cluster.election_found(&self.logs, step) {
             Ok(election) => election,
-            Err(why) => return self.die(turn, why),
+            Err(why) => return self.die(step, why),
         };
         // A snapshot contains only committed metadata. The log reaches its end, or has restarted
         // there.
@@ -216,30 +225,30 @@ impl Broker {
             listed,
             leads_after,
         };
-        let mut quorum = Quorum::new(config, self.cluster.voters(), election, turn.now.mono);
+        let mut quorum = Quorum::new(config, self.cluster.voters(), election, step.now.mono);
         if let Some(newest) = self.cluster.snapshots.newest() {
             quorum.set_snapshot(newest);
         }
-        self.distrust_after_crash(turn, &mut quorum);
+        self.distrust_after_crash(step, &mut quorum);
         self.cluster.quorum = Some(quorum);
         if !self.cluster.is_alone() {
             self.cluster.voters_changed();
         }
         if !self.cluster.is_alone() {
-            self.cluster.member.beat_at(turn.now.mono);
-            self.cluster.feature_level_changed(turn);
-            self.cluster.judge_greetings(turn);
+            self.cluster.member.beat_at(step.now.mono);
+            self.cluster.feature_level_changed(step);
+            self.cluster.judge_greetings(step);
         }
-        self.drive_quorum(turn, |quorum, now, log, out| quorum.tick(now, log, out));
+        self.drive_quorum(step, |quorum, now, log, out| quorum.tick(now, log, out));
     }
 
     /// Passes an event to the quorum, and carries out everything that follows from it.
     pub(crate) fn drive_quorum(
         &mut self,
-        turn: &mut Turn,
+        step: &mut StepContext,
         tell: impl FnOnce(&mut Quorum, Instant, &Log, &mut Vec<Output>),
     ) {
-        let now = turn.now.mono;
+        let now = step.now.mono;
         let mut out = Vec::new();
         if let Some((quorum, log)) = self.cluster.seat(&self.logs) {
             tell(quorum, now, log, &mut out);
@@ -247,7 +256,7 @@ impl Broker {
         while !out.is_empty() {
             std::mem::take(&mut out)
                 .into_iter()
-                .for_each(|output| self.carry_out_quorum(turn, output));
+                .for_each(|output| self.carry_out_quorum(step, output));
             let voters = self.cluster.voters();
             if let Some((quorum, log)) = self.cluster.seat(&self.logs) {
                 quorum.set_voters(voters);
@@ -256,60 +265,65 @@ impl Broker {
         }
     }
 
-    fn carry_out_quorum(&mut self, turn: &mut Turn, output: Output) {
+    fn carry_out_quorum(&mut self, step: &mut StepContext, output: Output) {
         match output {
             Output::Keep(write, election) => {
                 let state = incarnations::encode(&election, &self.cluster.member.runs);
                 self.cluster.member.writes = self.cluster.member.writes.saturating_add(1);
                 self.logs.lanes.store_and_wait(
-                    turn,
+                    step,
                     StoreOp::Election { state },
                     Waiting::Election(write),
                 );
             }
-            Output::Send(to, message) => say(turn, to, message),
-            Output::Serve(serving) => self.answer_metadata_fetch(turn, serving),
-            Output::ServePiece(serving) => self.cluster.serve_piece(turn, serving),
-            Output::KeepSnapshot(of, bytes) => self.keep_fetched_snapshot(turn, of, bytes),
-            Output::BeginAt(of) => self.begin_at_snapshot(turn, of),
-            Output::Warn(why) => turn.warn(why),
+            Output::Send(to, message) => say(step, to, message),
+            Output::Serve(serving) => self.answer_metadata_fetch(step, serving),
+            Output::ServePiece(serving) => self.cluster.serve_piece(step, serving),
+            Output::KeepSnapshot(of, bytes) => self.keep_fetched_snapshot(step, of, bytes),
+            Output::BeginAt(of) => self.begin_at_snapshot(step, of),
+            Output::Warn(why) => step.warn(why),
             Output::Lead { epoch, forms } => {
-                self.cluster.lead_metadata(&mut self.logs, turn, epoch, forms)
+                self.cluster.lead_metadata(&mut self.logs, step, epoch, forms)
             }
-            Output::Take(batches) => self.take_metadata(turn, &batches),
-            Output::Cut(to) => self.cut_metadata(turn, to),
+            Output::Take(batches) => self.take_metadata(step, &batches),
+            Output::Cut(to) => self.cut_metadata(step, to),
             Output::Commit(high) => {
                 let metadata =
                     self.logs.partitions.get_mut(&LogId::METADATA).expect("the quorum looks at it");
                 metadata.heard.0 = high.max(metadata.heard.0);
-                self.logs.follow_marks(turn, LogId::METADATA);
+                self.logs.follow_marks(step, LogId::METADATA);
             }
-            Output::Leader(epoch, leader) => self.metadata_leader(turn, epoch, leader),
+            Output::Leader(epoch, leader) => self.metadata_leader(step, epoch, leader),
             Output::Fatal(conflict) => {
-                self.end_service(turn, Note::QuorumConflict(conflict), conflict.to_string())
+                self.end_service(step, Note::QuorumConflict(conflict), conflict.to_string())
             }
         }
     }
 
     /// Handles another leader of the quorum, or none: requests that wait here for a decision wait
     /// in vain.
-    fn metadata_leader(&mut self, turn: &mut Turn, epoch: LeaderEpoch, leader: Option<BrokerId>) {
+    fn metadata_leader(
+        &mut self,
+        step: &mut StepContext,
+        epoch: LeaderEpoch,
+        leader: Option<BrokerId>,
+    ) {
         if leader == Some(self.cluster.me) {
             return;
         }
         if !self.cluster.is_alone() {
             let who = leader.map_or("nobody yet".to_string(), |leader| format!("broker {leader}"));
-            turn.cluster_changed(format!("the metadata quorum is in epoch {epoch}, led by {who}"));
+            step.cluster_changed(format!("the metadata quorum is in epoch {epoch}, led by {who}"));
         }
-        let waiting = self.keep_undecided(turn.now.mono);
+        let waiting = self.keep_undecided(step.now.mono);
         self.cluster.active = None;
-        self.cluster.member.controller_heard = Some(turn.now.mono);
-        self.cluster.give_up_forwarded(turn);
+        self.cluster.member.controller_heard = Some(step.now.mono);
+        self.cluster.give_up_forwarded(step);
         self.amendments.retain(|to, _| !is_forwarded(*to));
         if self.cluster.is_alone() {
-            self.coordinators.give_up_producer_ids(turn);
+            self.coordinators.give_up_producer_ids(step);
         } else {
-            self.cluster.member.beat_at(turn.now.mono);
+            self.cluster.member.beat_at(step.now.mono);
         }
         if leader.is_some() {
             self.logs.propose_again();
@@ -317,7 +331,7 @@ impl Broker {
         for part in waiting {
             self.waiting.part_failed(
                 &mut self.logs,
-                turn,
+                step,
                 part,
                 ErrorCode::NOT_CONTROLLER,
                 DEPOSED,
@@ -327,33 +341,34 @@ impl Broker {
 
     /// Appends the leader's batches. Batches that do not continue this log are skipped: the next
     /// fetch requests them again.
-    fn take_metadata(&mut self, turn: &mut Turn, batches: &[Batch]) {
+    fn take_metadata(&mut self, step: &mut StepContext, batches: &[Batch]) {
         for batch in batches {
-            let facts = match facts_of(batch) {
-                Ok(facts) => facts,
+            let records = match records_of(batch) {
+                Ok(records) => records,
                 Err(why) => {
-                    return self.die(turn, format!("the leader's metadata cannot be read: {why}"));
+                    return self.die(step, format!("the leader's metadata cannot be read: {why}"));
                 }
             };
-            if let Err(why) = self.cluster.check_epoch(batch, &facts) {
-                return turn.warn(format!("ignored a response of the quorum leader: {why}"));
+            if let Err(why) = self.cluster.check_epoch(batch, &records) {
+                return step.warn(format!("ignored a response of the quorum leader: {why}"));
             }
             if let Err(why) =
-                facts.iter().try_for_each(|fact| self.cluster.check_feature_level(fact))
+                records.iter().try_for_each(|record| self.cluster.check_feature_level(record))
             {
-                return self.refuse(turn, why);
+                return self.refuse(step, why);
             }
             let end = batch.header().next_offset();
-            let changes_voters = facts.iter().any(|fact| matches!(fact, Fact::QuorumFormed { .. }));
-            match self.logs.append_as_is(&self.cluster, turn, LogId::METADATA, batch) {
+            let changes_voters =
+                records.iter().any(|record| matches!(record, MetadataRecord::QuorumFormed { .. }));
+            match self.logs.append_as_is(&self.cluster, step, LogId::METADATA, batch) {
                 Ok(()) => {
-                    self.cluster.controller.decided(facts, end, batch.header().leader_epoch);
+                    self.cluster.controller.decided(records, end, batch.header().leader_epoch);
                     if changes_voters {
                         self.cluster.voters_changed();
                     }
                 }
                 Err(why) => {
-                    return turn.warn(format!("ignored a response of the quorum leader: {why}"));
+                    return step.warn(format!("ignored a response of the quorum leader: {why}"));
                 }
             }
         }
@@ -361,8 +376,8 @@ impl Broker {
 
     /// Truncates the records that the leader's log does not have. None of them is committed, as far
     /// as this broker knows.
-    fn cut_metadata(&mut self, turn: &mut Turn, to: Offset) {
-        let is_reported = self.logs.keep_diverged_tail(&self.cluster, turn, LogId::METADATA, to);
+    fn cut_metadata(&mut self, step: &mut StepContext, to: Offset) {
+        let is_reported = self.logs.keep_diverged_tail(&self.cluster, step, LogId::METADATA, to);
         self.cluster.metadata_found = self.cluster.metadata_found.min(to);
 
         let Logs { partitions, tails, .. } = &mut self.logs;
@@ -370,29 +385,29 @@ impl Broker {
         let end = metadata.log.end();
         metadata.log.truncate(to, tails);
         let undecided = metadata.waiters.take_beyond(to);
-        self.logs.lanes.store(turn, StoreOp::Truncate { log: LogId::METADATA, to });
+        self.logs.lanes.store(step, StoreOp::Truncate { log: LogId::METADATA, to });
         self.cluster.controller.cut(to);
         self.cluster.voters_changed();
         if !is_reported {
-            turn.info(format!(
+            step.info(format!(
                 "the metadata log is truncated from offset {end} to {to}: the records after it \
                  were never committed"
             ));
         }
-        undecided.into_iter().for_each(|part| self.forward_undecided(turn, part));
+        undecided.into_iter().for_each(|part| self.forward_undecided(step, part));
     }
 
     /// Answers another node's fetch.
-    fn answer_metadata_fetch(&mut self, turn: &mut Turn, serving: ServingRecords) {
+    fn answer_metadata_fetch(&mut self, step: &mut StepContext, serving: ServingRecords) {
         let log = self.logs.metadata_log();
         if serving.from < log.start() {
             // The log was trimmed in the meantime. The next fetch is answered with the snapshot.
             return;
         }
         match log.read_for_replica(serving.from, self.cluster.bounds.metadata_fetch_bytes) {
-            ForReplica::Held(batches) => serve(turn, serving, batches),
+            ForReplica::Held(batches) => serve(step, serving, batches),
             ForReplica::OnDisk(range) => {
-                self.coordinators.loads.read(turn, range, Purpose::Serve(serving))
+                self.coordinators.loads.read(step, range, Purpose::Serve(serving))
             }
         }
     }
@@ -401,31 +416,31 @@ impl Broker {
     /// the epoch shows it.
     pub(crate) fn metadata_read(
         &mut self,
-        turn: &mut Turn,
+        step: &mut StepContext,
         serving: ServingRecords,
         result: Result<Vec<Batch>, String>,
     ) {
         match result {
-            Ok(batches) => serve(turn, serving, batches),
-            Err(why) => turn
+            Ok(batches) => serve(step, serving, batches),
+            Err(why) => step
                 .warn(format!("the metadata log cannot be read for broker {}: {why}", serving.to)),
         }
     }
 }
 
-fn serve(turn: &mut Turn, serving: ServingRecords, batches: Vec<Batch>) {
+fn serve(step: &mut StepContext, serving: ServingRecords, batches: Vec<Batch>) {
     let body = Body::Answer(QuorumAnswer::Records { batches, high: serving.high });
-    say(turn, serving.to, Message { correlation: serving.correlation, epoch: serving.epoch, body });
+    say(step, serving.to, Message { correlation: serving.correlation, epoch: serving.epoch, body });
 }
 
-pub(crate) fn say(turn: &mut Turn, to: BrokerId, message: Message) {
-    turn.out.push(Effect::Send { to, message: PeerMessage::Quorum(message) });
+pub(crate) fn say(step: &mut StepContext, to: BrokerId, message: Message) {
+    step.out.push(Effect::Send { to, message: PeerMessage::Quorum(message) });
 }
 
-/// Decodes the facts in a batch of the metadata log.
-pub(crate) fn facts_of(batch: &Batch) -> Result<Vec<Fact>, String> {
+/// Decodes the records in a batch of the metadata log.
+pub(crate) fn records_of(batch: &Batch) -> Result<Vec<MetadataRecord>, String> {
     let records = Records::read_all(batch, REPLAY_BYTES).map_err(|e| unreadable(batch, &e))?;
-    records.iter().map(fact_in).collect()
+    records.iter().map(record_in).collect()
 }
 
 fn times(config: &BrokerConfig) -> QuorumTimeouts {

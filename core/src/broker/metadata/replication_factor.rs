@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 
 use crate::broker::cluster::Cluster;
 use crate::broker::logs::Logs;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::cluster::api_error::ApiError;
-use crate::cluster::facts::Fact;
 use crate::cluster::partition::PartitionState;
 use crate::cluster::partition_change::Target;
+use crate::cluster::records::MetadataRecord;
 use crate::cluster::topic_names;
 use crate::cluster::view::Movement;
 use crate::config::cordon::CORDONED_LOG_DIRS;
@@ -76,7 +76,7 @@ impl Cluster {
 
     /// Returns the changes that give a topic's partitions more replicas, and whether some have to
     /// wait for a reassignment that is in progress.
-    fn more_replicas(&self, topic: &str, factor: usize) -> (Vec<Fact>, bool) {
+    fn more_replicas(&self, topic: &str, factor: usize) -> (Vec<MetadataRecord>, bool) {
         let view = self.view();
         let Some(topic) = view.image.topic(topic) else { return (Vec::new(), false) };
         let brokers =
@@ -86,7 +86,7 @@ impl Cluster {
         for id in topic.partitions.iter().flat_map(|state| &state.replicas) {
             load.entry(*id).and_modify(|count| *count += 1);
         }
-        let mut facts = Vec::new();
+        let mut records = Vec::new();
         let mut waits = false;
         for (partition, state) in topic.partitions.iter().enumerate() {
             let cordoned = state.replicas.iter().filter(|id| view.image.is_cordoned(**id)).count();
@@ -94,33 +94,37 @@ impl Cluster {
             if state.replicas.len() >= wanted || state.leader.is_none() {
                 continue;
             }
-            if state.is_reassigning() || facts.len() >= self.bounds.extensions_at_once {
+            if state.is_reassigning() || records.len() >= self.bounds.extensions_at_once {
                 waits = true;
                 continue;
             }
             let target = with_more(state, wanted, &mut load);
-            facts.extend(view.change(
+            records.extend(view.change(
                 (topic, partition as i32, state),
                 target,
                 None,
                 Movement::default(),
             ));
         }
-        (facts, waits)
+        (records, waits)
     }
 
-    /// Adds replicas to the internal topics if these decided facts may have lifted a cordon.
-    pub(crate) fn extend_after_cordon(&mut self, logs: &mut Logs, turn: &mut Turn, facts: &[Fact]) {
-        let is_cordon =
-            |fact: &Fact| matches!(fact, Fact::ConfigSet { name, .. } if name == CORDONED_LOG_DIRS);
-        if self.active.is_some() && facts.iter().any(is_cordon) {
-            self.extend_internal_topics(logs, turn);
+    /// Adds replicas to the internal topics if these decided records may have lifted a cordon.
+    pub(crate) fn extend_after_cordon(
+        &mut self,
+        logs: &mut Logs,
+        step: &mut StepContext,
+        records: &[MetadataRecord],
+    ) {
+        let is_cordon = |record: &MetadataRecord| matches!(record, MetadataRecord::ConfigSet { name, .. } if name == CORDONED_LOG_DIRS);
+        if self.active.is_some() && records.iter().any(is_cordon) {
+            self.extend_internal_topics(logs, step);
         }
     }
 
     /// Adds replicas to the partitions of internal topics when a new broker makes that possible, as
     /// after the first broker of a cluster has created them alone.
-    pub(crate) fn extend_internal_topics(&mut self, logs: &mut Logs, turn: &mut Turn) {
+    pub(crate) fn extend_internal_topics(&mut self, logs: &mut Logs, step: &mut StepContext) {
         let config = self.view().config;
         let mut extends_later = false;
         for (topic, name, factor) in [
@@ -132,14 +136,14 @@ impl Cluster {
             ),
             (topic_names::SHARE_STATE, SHARES_FACTOR, config.groups.share.replication_factor),
         ] {
-            let (facts, waits) = self.more_replicas(topic, usize::try_from(factor).unwrap_or(1));
+            let (records, waits) = self.more_replicas(topic, usize::try_from(factor).unwrap_or(1));
             extends_later |= waits;
-            if !facts.is_empty() {
-                turn.info(format!(
+            if !records.is_empty() {
+                step.info(format!(
                     "{topic}: {} partitions get new replicas, up to {factor} each ({name})",
-                    facts.len()
+                    records.len()
                 ));
-                self.decide(logs, turn, facts);
+                self.decide(logs, step, records);
             }
         }
         if let Some(active) = &mut self.active {

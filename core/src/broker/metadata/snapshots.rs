@@ -16,14 +16,14 @@ use crate::broker::metadata::metadata_log::say;
 use crate::broker::partitions::failing_logs::Access;
 use crate::broker::partitions::lane::Waiting;
 use crate::broker::start::Phase;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::broker::waiting::delayed_answers::Part;
 use crate::cluster::image::MetadataImage;
 use crate::ids::{LogId, Offset};
 use crate::quorum::ServingPiece;
 use crate::quorum::messages::{Body, Message, Piece, QuorumAnswer};
 use crate::record::batch::crc32c;
-use crate::replica::divergence::Tip;
+use crate::replica::divergence::OffsetAndEpoch;
 use crate::storage::lanes::LaneLayout;
 use crate::storage::ops::StoreOp;
 use crate::wire::error::ErrorCode;
@@ -37,13 +37,13 @@ const PIECES_BETWEEN: u64 = 20;
 /// A snapshot that other nodes can fetch.
 #[derive(Debug)]
 struct Kept {
-    of: Tip,
+    of: OffsetAndEpoch,
     bytes: Bytes,
     crc: u32,
 }
 
 impl Kept {
-    fn new(of: Tip, bytes: Bytes) -> Kept {
+    fn new(of: OffsetAndEpoch, bytes: Bytes) -> Kept {
         Kept { of, crc: crc32c(&bytes), bytes }
     }
 }
@@ -63,19 +63,19 @@ pub(crate) struct Snapshots {
 
 impl Snapshots {
     /// Sets the snapshot that a start has found.
-    pub(crate) fn found(&mut self, of: Tip, bytes: Bytes) {
+    pub(crate) fn found(&mut self, of: OffsetAndEpoch, bytes: Bytes) {
         self.newest = Some(Kept::new(of, bytes));
     }
 
     /// Returns the end of the newest snapshot.
-    pub(crate) fn newest(&self) -> Option<Tip> {
+    pub(crate) fn newest(&self) -> Option<OffsetAndEpoch> {
         self.newest.as_ref().map(|kept| kept.of)
     }
 }
 
 impl Cluster {
     /// Answers another node's request for a piece of the newest snapshot.
-    pub(crate) fn serve_piece(&mut self, turn: &mut Turn, serving: ServingPiece) {
+    pub(crate) fn serve_piece(&mut self, step: &mut StepContext, serving: ServingPiece) {
         let Some(newest) = &self.snapshots.newest else { return };
         let whole = newest.bytes.len() as u64;
         let answer = if newest.of == serving.of && serving.from < whole {
@@ -93,11 +93,11 @@ impl Cluster {
         let correlation = serving.correlation;
         let epoch = serving.epoch;
         let body = Body::Answer(answer);
-        say(turn, serving.to, Message { correlation, epoch, body });
+        say(step, serving.to, Message { correlation, epoch, body });
     }
 
     /// Stores a snapshot of the current image. Once it is durable, the log is trimmed behind it.
-    pub(crate) fn keep_own_snapshot(&mut self, logs: &mut Logs, turn: &mut Turn) {
+    pub(crate) fn keep_own_snapshot(&mut self, logs: &mut Logs, step: &mut StepContext) {
         let (end, epoch) = self.controller.position();
         let nothing_new = self.snapshots.newest().is_some_and(|newest| end <= newest.end);
         // The disk keeps the snapshot that it received last. Of two that are being written, that
@@ -105,15 +105,15 @@ impl Cluster {
         if end == Offset(0) || nothing_new || self.snapshots.on_its_way.is_some() {
             return;
         }
-        let kept = Kept::new(Tip { epoch, end }, self.image().encode().into());
-        self.store_snapshot(logs, turn, kept, None);
+        let kept = Kept::new(OffsetAndEpoch { epoch, end }, self.image().encode().into());
+        self.store_snapshot(logs, step, kept, None);
         logs.tasks.snapshot_made();
     }
 
     fn store_snapshot(
         &mut self,
         logs: &mut Logs,
-        turn: &mut Turn,
+        step: &mut StepContext,
         kept: Kept,
         image: Option<MetadataImage>,
     ) {
@@ -123,14 +123,14 @@ impl Cluster {
         // The restart at a fetched snapshot advances the metadata's recovery point, which must not
         // pass the partitions'.
         if is_fetched && logs.lanes.layout != LaneLayout::Single {
-            logs.move_recovery_point(turn, Waiting::BeforeSnapshot);
+            logs.move_recovery_point(step, Waiting::BeforeSnapshot);
         } else {
-            self.write_snapshot(logs, turn);
+            self.write_snapshot(logs, step);
         }
     }
 
     /// Sends the snapshot that is on its way to the disk.
-    pub(crate) fn write_snapshot(&self, logs: &mut Logs, turn: &mut Turn) {
+    pub(crate) fn write_snapshot(&self, logs: &mut Logs, step: &mut StepContext) {
         let Some((Kept { of, bytes, .. }, _)) = &self.snapshots.on_its_way else { return };
 
         let op = StoreOp::Snapshot {
@@ -139,39 +139,39 @@ impl Cluster {
             epoch: of.epoch,
             bytes: bytes.clone(),
         };
-        logs.lanes.store_and_wait(turn, op, Waiting::Snapshot);
+        logs.lanes.store_and_wait(step, op, Waiting::Snapshot);
     }
 }
 
 impl Logs {
     /// Trims the log up to the end of the snapshot before the newest. A node that is no further
     /// behind than the newest needs no snapshot.
-    fn trim_metadata(&mut self, turn: &mut Turn, to: Offset) {
+    fn trim_metadata(&mut self, step: &mut StepContext, to: Offset) {
         let log =
             &mut self.partitions.get_mut(&LogId::METADATA).expect("the metadata log is open").log;
         // Only whole segments are deleted.
         log.roll_next();
         if log.raise_start(to) {
             log.trim_tail(&mut self.tails);
-            self.lanes.store(turn, StoreOp::Trim { log: LogId::METADATA, start: to });
+            self.lanes.store(step, StoreOp::Trim { log: LogId::METADATA, start: to });
         }
     }
 }
 
 impl Broker {
     /// Handles the end of a snapshot write. `done` is true if the snapshot is on disk.
-    pub(crate) fn snapshot_stored(&mut self, turn: &mut Turn, done: bool) {
+    pub(crate) fn snapshot_stored(&mut self, step: &mut StepContext, done: bool) {
         let Some((kept, image)) = self.cluster.snapshots.on_its_way.take() else { return };
         let of = kept.of;
         if let Some(image) = image {
             if !done {
                 // The metadata stands still, as when appends to its log fail.
                 let why = "the leader's snapshot cannot be stored";
-                self.logs.access_failed(&self.cluster, turn, LogId::METADATA, Access::Write, why);
+                self.logs.access_failed(&self.cluster, step, LogId::METADATA, Access::Write, why);
             }
 
             self.cluster.snapshots.taken = Some((kept, image)).filter(|_| done);
-            self.drive_quorum(turn, |quorum, now, log, out| {
+            self.drive_quorum(step, |quorum, now, log, out| {
                 quorum.snapshot_kept(now, of, done, log, out)
             });
             // The quorum has not taken the snapshot if a leader with more metadata came first.
@@ -185,28 +185,33 @@ impl Broker {
             quorum.set_snapshot(of);
         }
         if let Some(before) = self.cluster.snapshots.newest.replace(kept) {
-            self.logs.trim_metadata(turn, before.of.end);
+            self.logs.trim_metadata(step, before.of.end);
         }
     }
 
     /// Stores the leader's snapshot, which has arrived completely, if it can be decoded.
-    pub(crate) fn keep_fetched_snapshot(&mut self, turn: &mut Turn, of: Tip, bytes: Vec<u8>) {
+    pub(crate) fn keep_fetched_snapshot(
+        &mut self,
+        step: &mut StepContext,
+        of: OffsetAndEpoch,
+        bytes: Vec<u8>,
+    ) {
         let image = MetadataImage::decode(&bytes);
         let busy = self.cluster.snapshots.on_its_way.is_some();
         match image {
             Ok(image) if !busy => self.cluster.store_snapshot(
                 &mut self.logs,
-                turn,
+                step,
                 Kept::new(of, bytes.into()),
                 Some(image),
             ),
             other => {
                 if let Err(why) = other {
-                    turn.warn(format!(
+                    step.warn(format!(
                         "the leader's snapshot of the metadata cannot be used: {why}"
                     ));
                 }
-                self.drive_quorum(turn, |quorum, now, log, out| {
+                self.drive_quorum(step, |quorum, now, log, out| {
                     quorum.snapshot_kept(now, of, false, log, out)
                 });
             }
@@ -215,7 +220,7 @@ impl Broker {
 
     /// Restarts the metadata log at the end of the fetched snapshot, whose image is the committed
     /// one from now on.
-    pub(crate) fn begin_at_snapshot(&mut self, turn: &mut Turn, of: Tip) {
+    pub(crate) fn begin_at_snapshot(&mut self, step: &mut StepContext, of: OffsetAndEpoch) {
         let Some((kept, image)) = self.cluster.snapshots.taken.take_if(|(kept, _)| kept.of == of)
         else {
             return;
@@ -226,10 +231,10 @@ impl Broker {
         let undecided: Vec<Part> = metadata.waiters.drain().collect();
         metadata.log.restart(of.end, Some(of.epoch), tails);
         metadata.heard = (of.end, Offset(0));
-        let cuts = metadata.log.cuts();
+        let cuts = metadata.log.truncations();
         let op = StoreOp::Restart { log: LogId::METADATA, at: of.end, epoch: Some(of.epoch) };
-        self.logs.lanes.append(turn, op, of.end, cuts);
-        turn.info(format!(
+        self.logs.lanes.append(step, op, of.end, cuts);
+        step.info(format!(
             "the metadata log ended at offset {end}, but its leader has already deleted the \
              records that follow: the log restarts at offset {}, the end of the leader's snapshot",
             of.end
@@ -247,7 +252,7 @@ impl Broker {
         for part in undecided {
             self.waiting.part_failed(
                 &mut self.logs,
-                turn,
+                step,
                 part,
                 ErrorCode::NOT_CONTROLLER,
                 DEPOSED,

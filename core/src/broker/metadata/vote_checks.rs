@@ -8,7 +8,7 @@
 
 use crate::broker::cluster::Cluster;
 use crate::broker::logs::Logs;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::cluster::registration::DirectoryId;
 use crate::ids::{BrokerId, LogId, Offset};
 
@@ -22,7 +22,7 @@ const CRASH_PATIENCE_MS: i64 = 10_000;
 
 impl Cluster {
     /// Logs the way out if too few voters can vote to elect a leader.
-    pub(crate) fn check_votes(&mut self, logs: &Logs, turn: &mut Turn) {
+    pub(crate) fn check_votes(&mut self, logs: &Logs, step: &mut StepContext) {
         let lost_votes = self.voters_without_majority().map(|(lost, kept)| {
             (self.way_out(&lost, &kept, logs.partitions[&LogId::METADATA].log.end()), PATIENCE_MS)
         });
@@ -35,13 +35,13 @@ impl Cluster {
             return;
         };
 
-        let since = *self.lost_votes.since.get_or_insert(turn.now.mono);
-        if turn.now.mono < since.after_ms(patience_ms) {
+        let since = *self.lost_votes.since.get_or_insert(step.now.mono);
+        if step.now.mono < since.after_ms(patience_ms) {
             return;
         }
 
         if self.lost_votes.report.as_ref() != Some(&report) {
-            turn.warn(report.clone());
+            step.warn(report.clone());
             self.lost_votes.report = Some(report);
             self.lost_votes.was_reported = true;
         }

@@ -11,8 +11,8 @@ use std::collections::BTreeMap;
 
 use crate::broker::cluster::Cluster;
 use crate::broker::logs::Logs;
-use crate::broker::turn::Turn;
-use crate::cluster::facts::Fact;
+use crate::broker::step_context::StepContext;
+use crate::cluster::records::MetadataRecord;
 use crate::cluster::registration::DirectoryId;
 use crate::ids::BrokerId;
 use crate::quorum::Quorum;
@@ -22,7 +22,7 @@ type Electorate = BTreeMap<BrokerId, DirectoryId>;
 impl Cluster {
     /// Warns if a broker is configured with other voters than this one: which of them count would
     /// depend on who leads.
-    pub(crate) fn compare_voter_lists(&self, turn: &mut Turn, broker: BrokerId) {
+    pub(crate) fn compare_voter_lists(&self, step: &mut StepContext, broker: BrokerId) {
         let Some((_, report)) = self.active.as_ref().and_then(|active| active.reports.get(&broker))
         else {
             return;
@@ -31,7 +31,7 @@ impl Cluster {
             ids.map(ToString::to_string).collect::<Vec<String>>().join(",")
         };
         if !report.voters.iter().eq(self.config.voters.keys()) {
-            turn.warn(format!(
+            step.warn(format!(
                 "quipu.voters (--voters) is {} at broker {broker}, but {} at broker {}: give all \
                  brokers the same list. Until then, no other broker gets a vote",
                 words(&mut report.voters.iter()),
@@ -81,7 +81,12 @@ impl Cluster {
     }
 
     /// Gives an active broker the vote that the configs assign to it, one step with each heartbeat.
-    pub(crate) fn give_back_vote(&mut self, logs: &mut Logs, turn: &mut Turn, broker: BrokerId) {
+    pub(crate) fn give_back_vote(
+        &mut self,
+        logs: &mut Logs,
+        step: &mut StepContext,
+        broker: BrokerId,
+    ) {
         let Some(cluster_id) = self.image().cluster_id().map(str::to_owned) else {
             return;
         };
@@ -89,8 +94,8 @@ impl Cluster {
         let Some((voters, why)) = next_electorate(self.image().voters(), broker, directory) else {
             return;
         };
-        turn.info(format!("broker {broker} {why}"));
-        self.decide(logs, turn, vec![Fact::QuorumFormed { cluster_id, voters }]);
+        step.info(format!("broker {broker} {why}"));
+        self.decide(logs, step, vec![MetadataRecord::QuorumFormed { cluster_id, voters }]);
     }
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::broker::cluster::Cluster;
 use crate::broker::logs::Logs;
 use crate::broker::partitions::failing_logs::{Access, FORGOTTEN_MS, Failure};
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::ids::LogId;
 
 impl Logs {
@@ -13,13 +13,13 @@ impl Logs {
     pub(crate) fn access_failed(
         &mut self,
         cluster: &Cluster,
-        turn: &mut Turn,
+        step: &mut StepContext,
         log: LogId,
         access: Access,
         why: &str,
     ) -> Duration {
         let Some(partition) = self.partitions.get(&log) else { return Duration::ZERO };
-        let now = turn.now.mono;
+        let now = step.now.mono;
         self.failing.forget_at.get_or_insert(now.after_ms(FORGOTTEN_MS));
 
         let fresh = Failure { first: now, last: now, lasts: false };
@@ -29,7 +29,7 @@ impl Logs {
         let failing_for = now.since(failure.first);
         if !failure.lasts && failing_for >= cluster.config.disk_timeout {
             failure.lasts = true;
-            turn.warn(format!(
+            step.warn(format!(
                 "{}-{} could not be {} for {} ms: {why}. Check the disk, its free space and the \
                  limit on open files",
                 partition.topic,
@@ -45,11 +45,11 @@ impl Logs {
     pub(crate) fn read_failed(
         &mut self,
         cluster: &Cluster,
-        turn: &mut Turn,
+        step: &mut StepContext,
         log: LogId,
         why: &str,
     ) {
-        self.access_failed(cluster, turn, log, Access::Read, why);
+        self.access_failed(cluster, step, log, Access::Read, why);
     }
 
     /// Returns the partitions whose logs keep failing on this broker, as `topic-partition`.

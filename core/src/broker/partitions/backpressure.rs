@@ -1,7 +1,7 @@
 //! Which clients must wait because the disk is behind.
 
 use crate::broker::Broker;
-use crate::broker::door::{Backpressure, Request};
+use crate::broker::interface::{Backpressure, Request};
 
 /// The part of the followers' backlog that producers get while in-sync replicas wait for the disk:
 /// a quarter. With up to five replicas, a broker has to copy at most four times as much as it

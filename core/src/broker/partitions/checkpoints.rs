@@ -8,7 +8,7 @@ use std::ops::Bound;
 use crate::broker::cluster::Cluster;
 use crate::broker::logs::Logs;
 use crate::broker::partitions::lane::Waiting;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::ids::{LaneId, LogId};
 use crate::storage::lanes::RECORDS_LANE;
 use crate::storage::ops::{StoreOp, Stored, TIDIED_AT_ONCE};
@@ -108,12 +108,12 @@ impl Checkpoints {
 impl Logs {
     /// Continues a checkpoint with the next logs. After the last of them, the recovery point
     /// advances.
-    pub(crate) fn checkpoint_next_logs(&mut self, turn: &mut Turn) {
+    pub(crate) fn checkpoint_next_logs(&mut self, step: &mut StepContext) {
         let mut logs = self.tasks.checkpoints.next();
         let last = logs.last().copied().filter(|_| logs.len() == TIDIED_AT_ONCE);
         for log in &logs {
             if self.tasks.checkpoints.dirty.get(log).is_some_and(|bytes| *bytes >= REPLAYED_BYTES) {
-                self.snapshot_producers_of(turn, *log);
+                self.snapshot_producers_of(step, *log);
             }
             // A log is handled once more after its last append, and then removed from the list.
             let appended = self.tasks.checkpoints.busy.insert(*log, false);
@@ -125,59 +125,59 @@ impl Logs {
 
         let layout = self.lanes.layout;
         for log in logs.extract_if(.., |log| layout.of_log(*log) != RECORDS_LANE) {
-            self.lanes.store(turn, StoreOp::Tidy { logs: vec![log] });
+            self.lanes.store(step, StoreOp::Tidy { logs: vec![log] });
         }
 
         let tidy = StoreOp::Tidy { logs };
         if let Some(last) = last {
             self.tasks.checkpoints.step = Step::Tidying(last);
-            return self.lanes.store_and_wait(turn, tidy, Waiting::Tidied);
+            return self.lanes.store_and_wait(step, tidy, Waiting::Tidied);
         }
-        self.lanes.store(turn, tidy);
+        self.lanes.store(step, tidy);
         self.tasks.checkpoints.step = Step::Moving;
-        self.move_recovery_point(turn, Waiting::Moved);
+        self.move_recovery_point(step, Waiting::Moved);
     }
 
     /// Advances the recovery point to the current end of the logs, with the producers as they were
     /// last stored.
-    pub(crate) fn move_recovery_point(&mut self, turn: &mut Turn, who: Waiting) {
+    pub(crate) fn move_recovery_point(&mut self, step: &mut StepContext, who: Waiting) {
         (self.tasks.checkpoints.bytes, self.tasks.checkpoints.is_wanted) = (0, false);
-        self.lanes.store_and_wait(turn, StoreOp::Checkpoint { clean: false }, who);
+        self.lanes.store_and_wait(step, StoreOp::Checkpoint { clean: false }, who);
     }
 
     /// Stores the current producers of all logs that have changed, so that recovery need not read
     /// further back.
-    pub(crate) fn snapshot_producers(&mut self, turn: &mut Turn) {
+    pub(crate) fn snapshot_producers(&mut self, step: &mut StepContext) {
         for log in std::mem::take(&mut self.tasks.checkpoints.dirty).into_keys() {
-            self.snapshot_producers_of(turn, log);
+            self.snapshot_producers_of(step, log);
         }
     }
 
     /// Stores the current producers of one log.
-    pub(crate) fn snapshot_producers_of(&mut self, turn: &mut Turn, log: LogId) {
+    pub(crate) fn snapshot_producers_of(&mut self, step: &mut StepContext, log: LogId) {
         self.tasks.checkpoints.dirty.remove(&log);
         let Some(partition) = self.partitions.get(&log) else { return };
         let at = partition.log.end();
         let table = partition.log.producers().clone();
-        self.lanes.store(turn, StoreOp::Producers { log, at, table });
+        self.lanes.store(step, StoreOp::Producers { log, at, table });
     }
 
     /// Stores the start offsets of followed logs that were trimmed, since deletions at their
     /// leaders wait for that. Only one such checkpoint is under way at a time. The next one stores
     /// what is trimmed in the meantime.
-    pub(crate) fn keep_starts(&mut self, turn: &mut Turn) {
+    pub(crate) fn keep_starts(&mut self, step: &mut StepContext) {
         let ready = self.is_ready();
         if self.tasks.checkpoints.is_wanted && !self.tasks.checkpoints.keeping_starts && ready {
             self.tasks.checkpoints.keeping_starts = true;
-            self.move_recovery_point(turn, Waiting::Starts);
+            self.move_recovery_point(step, Waiting::Starts);
         }
     }
 
     /// Lets the disk continue to free deleted files, if no other operation is under way that does
     /// so.
-    pub(crate) fn free_more(&mut self, turn: &mut Turn, lane: LaneId, stored: &Stored) {
+    pub(crate) fn free_more(&mut self, step: &mut StepContext, lane: LaneId, stored: &Stored) {
         if stored.more && self.lanes.get(lane).is_idle(stored.done) && self.is_ready() {
-            self.lanes.store_in(turn, lane, StoreOp::Tidy { logs: Vec::new() });
+            self.lanes.store_in(step, lane, StoreOp::Tidy { logs: Vec::new() });
         }
     }
 }
@@ -185,7 +185,7 @@ impl Logs {
 impl Cluster {
     /// Begins a checkpoint, if anything was appended since the last one or a log start offset is
     /// not stored yet.
-    pub(crate) fn checkpoint(&mut self, logs: &mut Logs, turn: &mut Turn) {
+    pub(crate) fn checkpoint(&mut self, logs: &mut Logs, step: &mut StepContext) {
         // On a standalone broker, nobody waits for a start offset to be stored.
         let unkept = !self.is_alone() && logs.lanes.has_trims();
         if logs.tasks.checkpoints.step != Step::None
@@ -193,19 +193,19 @@ impl Cluster {
         {
             return;
         }
-        self.keep_snapshot_when_much(logs, turn);
-        logs.checkpoint_next_logs(turn);
+        self.keep_snapshot_when_much(logs, step);
+        logs.checkpoint_next_logs(step);
     }
 
     /// Begins a checkpoint early if much was appended. While a checkpoint that has many logs to
     /// handle is under way, only the recovery point advances.
-    pub(crate) fn checkpoint_when_much(&mut self, logs: &mut Logs, turn: &mut Turn) {
+    pub(crate) fn checkpoint_when_much(&mut self, logs: &mut Logs, step: &mut StepContext) {
         if logs.tasks.checkpoints.bytes < self.bounds.checkpoint_bytes as u64 || !logs.is_ready() {
             return;
         }
         match logs.tasks.checkpoints.step {
-            Step::None => self.checkpoint(logs, turn),
-            Step::Tidying(_) => logs.move_recovery_point(turn, Waiting::Nothing),
+            Step::None => self.checkpoint(logs, step),
+            Step::Tidying(_) => logs.move_recovery_point(step, Waiting::Nothing),
             Step::Moving => {}
         }
     }

@@ -4,12 +4,12 @@
 use crate::broker::Broker;
 use crate::broker::cluster::Cluster;
 use crate::broker::coordinators::taken_back;
-use crate::broker::door::{Effect, Note};
+use crate::broker::interface::{Effect, Note};
 use crate::broker::logs::Logs;
 use crate::broker::partitions::failing_logs::Access;
 use crate::broker::partitions::lane::{Append, Waiting};
 use crate::broker::start::Phase;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::broker::waiting::DelayedRequests;
 use crate::broker::waiting::delayed_answers::{Part, Pending};
 use crate::config::TopicConfig;
@@ -36,7 +36,7 @@ impl Cluster {
 impl Logs {
     fn write(
         &mut self,
-        turn: &mut Turn,
+        step: &mut StepContext,
         (log, batch): (LogId, Batch),
         appended: Appended,
         (cuts, start): (u64, Offset),
@@ -46,9 +46,9 @@ impl Logs {
             self.tasks.metadata_appended(batch.size());
         }
         let op = StoreOp::Append { log, batches: vec![batch], roll: appended.roll };
-        self.lanes.append(turn, op, appended.end, cuts);
+        self.lanes.append(step, op, appended.end, cuts);
         if appended.roll && start == appended.base {
-            self.lanes.store(turn, StoreOp::Trim { log, start });
+            self.lanes.store(step, StoreOp::Trim { log, start });
         }
     }
 
@@ -66,27 +66,27 @@ impl Logs {
     pub(crate) fn append(
         &mut self,
         cluster: &Cluster,
-        turn: &mut Turn,
+        step: &mut StepContext,
         log: LogId,
         mut batch: Batch,
     ) -> Appended {
         let shape = cluster.shape(log);
         let partition =
             self.partitions.get_mut(&log).expect("an append to a partition that is here");
-        let context = AppendContext { epoch: partition.epoch, shape, at: turn.now.wall };
+        let context = AppendContext { epoch: partition.epoch, shape, at: step.now.wall };
         let before = partition.log.end();
         partition.appended_at = cluster.controller.position().0;
         let appended = partition.log.append(&mut batch, &context, &mut self.tails);
         if let Role::Leads(leading) = &mut partition.role {
-            leading.appended(turn.now.mono, before);
+            leading.appended(step.now.mono, before);
             self.news.push(log);
         } else if log == LogId::METADATA {
             // The other voters may store the batch while this broker's disk is still busy with it.
             self.metadata_changed = true;
         }
-        let cuts = partition.log.cuts();
+        let cuts = partition.log.truncations();
         let start = partition.log.start();
-        self.write(turn, (log, batch), appended, (cuts, start));
+        self.write(step, (log, batch), appended, (cuts, start));
         appended
     }
 
@@ -94,18 +94,18 @@ impl Logs {
     pub(crate) fn append_as_is(
         &mut self,
         cluster: &Cluster,
-        turn: &mut Turn,
+        step: &mut StepContext,
         log: LogId,
         batch: &Batch,
     ) -> Result<(), String> {
         let shape = cluster.shape(log);
         let partition =
             self.partitions.get_mut(&log).expect("an append to a partition that is here");
-        let appended = partition.log.follow(batch, shape, turn.now.wall, &mut self.tails)?;
+        let appended = partition.log.follow(batch, shape, step.now.wall, &mut self.tails)?;
         partition.appended_at = cluster.controller.position().0;
-        let cuts = partition.log.cuts();
+        let cuts = partition.log.truncations();
         let start = partition.log.start();
-        self.write(turn, (log, batch.clone()), appended, (cuts, start));
+        self.write(step, (log, batch.clone()), appended, (cuts, start));
         if log != LogId::METADATA {
             let is_in_sync =
                 cluster.image().partition(log).is_some_and(|state| state.isr.contains(&cluster.me));
@@ -116,9 +116,9 @@ impl Logs {
 }
 
 impl DelayedRequests {
-    pub(crate) fn part_is_done(&mut self, turn: &mut Turn, part: Part) {
+    pub(crate) fn part_is_done(&mut self, step: &mut StepContext, part: Part) {
         if let Some(Pending { to, response, .. }) = self.answers.part_is_done(part.answer) {
-            turn.reply(to, response);
+            step.reply(to, response);
         }
     }
 
@@ -129,7 +129,7 @@ impl DelayedRequests {
     pub(crate) fn part_failed(
         &mut self,
         logs: &mut Logs,
-        turn: &mut Turn,
+        step: &mut StepContext,
         part: Part,
         code: ErrorCode,
         why: &str,
@@ -144,21 +144,21 @@ impl DelayedRequests {
             if code != ErrorCode::NOT_LEADER_OR_FOLLOWER {
                 slot.base_offset = -1;
             }
-            self.part_is_done(turn, part);
+            self.part_is_done(step, part);
         } else if let Response::DeleteRecords(response) = &mut pending.response {
             if matches!(logs.phase, Phase::Dead(_)) {
-                return self.deletion_failed(turn, part.answer);
+                return self.deletion_failed(step, part.answer);
             }
             let slot = &mut response.topics[part.topic].partitions[part.partition];
             (slot.error_code, slot.low_watermark) = (code, -1);
-            self.part_is_done(turn, part);
+            self.part_is_done(step, part);
         } else if let Some(Pending { to, response, .. }) = self.answers.take(part.answer) {
             let key = response.key();
             match taken_back(response, ErrorCode::NOT_COORDINATOR) {
-                Some(refusal) => turn.reply(to, refusal),
+                Some(refusal) => step.reply(to, refusal),
                 // The broker that forwarded the request is told separately.
                 None if crate::broker::membership::forwarding::is_forwarded(to) => {}
-                None => turn
+                None => step
                     .close(to.conn, format!("a {} request cannot be answered: {why}", key.name())),
             }
         }
@@ -167,7 +167,12 @@ impl DelayedRequests {
 
 impl Broker {
     /// Handles the end of a round of disk operations.
-    pub(crate) fn stored(&mut self, turn: &mut Turn, lane: LaneId, result: Result<Stored, String>) {
+    pub(crate) fn stored(
+        &mut self,
+        step: &mut StepContext,
+        lane: LaneId,
+        result: Result<Stored, String>,
+    ) {
         if self.logs.lanes.has_failed {
             return;
         }
@@ -175,40 +180,43 @@ impl Broker {
 
         let stored = match result {
             Ok(stored) => stored,
-            Err(why) => return self.disk_died(turn, why),
+            Err(why) => return self.disk_died(step, why),
         };
-        self.round_ended(turn, lane, stored.done);
+        self.round_ended(step, lane, stored.done);
         (self.logs.space.free, self.logs.space.total) = (stored.free_bytes, stored.total_bytes);
-        self.logs.watch_space(&self.cluster, turn);
+        self.logs.watch_space(&self.cluster, step);
 
         while let Some(append) = self.logs.lanes.get(lane).next_append(stored.done) {
             if !stored.failed.iter().any(|f| f.log == append.log) {
-                self.flushed(turn, append);
+                self.flushed(step, append);
             }
         }
-        for (log, start) in self.logs.lanes.checkpoints_done(turn, lane, &stored) {
+        for (log, start) in self.logs.lanes.checkpoints_done(step, lane, &stored) {
             self.start_kept(log, start);
         }
         for failure in &stored.failed {
             if failure.full {
-                self.undo_failed_appends(turn, failure)
+                self.undo_failed_appends(step, failure)
             } else {
-                self.take_offline(turn, failure)
+                self.take_offline(step, failure)
             }
         }
         self.logs.segments_replaced(&stored);
         while let Some(waiting) = self.logs.lanes.get(lane).next_wait(stored.done) {
             let metadata = stored.failed.iter().any(|failure| failure.log == LogId::METADATA);
-            self.operation_done(turn, waiting, (stored.kept, !metadata));
+            self.operation_done(step, waiting, (stored.kept, !metadata));
         }
-        self.logs.free_more(turn, lane, &stored);
+        self.logs.free_more(step, lane, &stored);
     }
 
-    fn flushed(&mut self, turn: &mut Turn, append: Append) {
+    fn flushed(&mut self, step: &mut StepContext, append: Append) {
         // A write from before a truncation says nothing about the records that are at these offsets
         // now.
-        let current =
-            self.logs.partitions.get_mut(&append.log).filter(|p| p.log.cuts() == append.cuts);
+        let current = self
+            .logs
+            .partitions
+            .get_mut(&append.log)
+            .filter(|p| p.log.truncations() == append.cuts);
         let Some(partition) = current else { return };
         partition.log.flushed_to(append.end);
         self.logs.failing.end(append.log, Access::Write);
@@ -216,17 +224,17 @@ impl Broker {
             // The quorum determines what is committed in the metadata log.
             _ if append.log == LogId::METADATA => {
                 self.logs.metadata_changed = true;
-                self.logs.follow_marks(turn, LogId::METADATA);
+                self.logs.follow_marks(step, LogId::METADATA);
             }
             Role::Leads(_) => {
                 self.logs.touched.insert(append.log);
                 self.logs.news.push(append.log);
-                self.locally_durable(turn, append.log);
+                self.locally_durable(step, append.log);
             }
             Role::Follows(following) => {
                 self.replication.followed_changed(following.leader(), append.log);
-                self.logs.follow_marks(turn, append.log);
-                self.logs.finish_copy(turn, append.log);
+                self.logs.follow_marks(step, append.log);
+                self.logs.finish_copy(step, append.log);
             }
             Role::Idle => {}
         }
@@ -234,73 +242,73 @@ impl Broker {
 
     /// Handles new durable records in a log that this broker leads. Requests with acks=1 wait for
     /// nothing else.
-    fn locally_durable(&mut self, turn: &mut Turn, log: LogId) {
+    fn locally_durable(&mut self, step: &mut StepContext, log: LogId) {
         while let Some(partition) = self.logs.partitions.get_mut(&log)
             && let Some(part) = partition.local.pop(partition.log.flushed())
         {
-            self.waiting.part_is_done(turn, part);
+            self.waiting.part_is_done(step, part);
         }
         let flushed = self.logs.partitions.get(&log).map_or(Offset(0), |p| p.log.flushed());
-        self.shard_flushed(turn, log, flushed);
+        self.shard_flushed(step, log, flushed);
     }
 
     /// Handles the end of an operation that something waits for. `kept`: the recovery point has
     /// advanced. `metadata`: no operation on the metadata log has failed.
     fn operation_done(
         &mut self,
-        turn: &mut Turn,
+        step: &mut StepContext,
         waiting: Waiting,
         (kept, metadata): (bool, bool),
     ) {
         match waiting {
             // The disk is full: a start after a crash would find the old log start offsets.
-            Waiting::Answer(answer) if !kept => self.waiting.deletion_failed(turn, answer),
+            Waiting::Answer(answer) if !kept => self.waiting.deletion_failed(step, answer),
             Waiting::Answer(answer) => {
-                self.waiting.part_is_done(turn, Part { answer, topic: 0, partition: 0 })
+                self.waiting.part_is_done(step, Part { answer, topic: 0, partition: 0 })
             }
             Waiting::Nothing => {}
-            Waiting::Tidied => self.logs.checkpoint_next_logs(turn),
+            Waiting::Tidied => self.logs.checkpoint_next_logs(step),
             Waiting::Moved => self.logs.tasks.checkpoints.moved(),
             Waiting::Starts => self.logs.tasks.checkpoints.starts_kept(),
             Waiting::Election(write) => {
-                self.drive_quorum(turn, |quorum, now, log, out| quorum.kept(now, write, log, out));
-                self.cluster.runs_kept(turn);
+                self.drive_quorum(step, |quorum, now, log, out| quorum.kept(now, write, log, out));
+                self.cluster.runs_kept(step);
             }
-            Waiting::BeforeSnapshot if kept => self.cluster.write_snapshot(&mut self.logs, turn),
-            Waiting::BeforeSnapshot => self.snapshot_stored(turn, false),
-            Waiting::Snapshot => self.snapshot_stored(turn, metadata),
-            Waiting::Replaced => self.logs.segment_placed(turn),
-            Waiting::CompactionSaved => self.logs.compaction_saved(turn, kept),
-            Waiting::CopyFinished(log) => self.copy_finished(turn, log, kept),
-            Waiting::Directory => self.cluster.directory_changed(turn),
-            Waiting::RecordsClosed { clean } if kept => self.logs.lanes.close_metadata(turn, clean),
-            Waiting::RecordsClosed { .. } | Waiting::Stop => turn.out.push(Effect::Stopped),
+            Waiting::BeforeSnapshot if kept => self.cluster.write_snapshot(&mut self.logs, step),
+            Waiting::BeforeSnapshot => self.snapshot_stored(step, false),
+            Waiting::Snapshot => self.snapshot_stored(step, metadata),
+            Waiting::Replaced => self.logs.segment_placed(step),
+            Waiting::CompactionSaved => self.logs.compaction_saved(step, kept),
+            Waiting::CopyFinished(log) => self.copy_finished(step, log, kept),
+            Waiting::Directory => self.cluster.directory_changed(step),
+            Waiting::RecordsClosed { clean } if kept => self.logs.lanes.close_metadata(step, clean),
+            Waiting::RecordsClosed { .. } | Waiting::Stop => step.out.push(Effect::Stopped),
         }
     }
 
     /// Handles a new high watermark.
-    pub(crate) fn committed(&mut self, turn: &mut Turn, log: LogId) {
+    pub(crate) fn committed(&mut self, step: &mut StepContext, log: LogId) {
         let Some(partition) = self.logs.partitions.get(&log) else { return };
-        let high = partition.log.high();
-        turn.out.push(Effect::Note(Note::Committed { log, high }));
+        let high = partition.log.high_watermark();
+        step.out.push(Effect::Note(Note::Committed { log, high }));
         self.logs.tasks.mark_moved();
         if log == LogId::METADATA {
-            self.metadata_committed(turn, high);
+            self.metadata_committed(step, high);
         }
         while let Some(part) = self.logs.partitions.get_mut(&log).and_then(|p| p.waiters.pop(high))
         {
-            self.waiting.part_is_done(turn, part);
+            self.waiting.part_is_done(step, part);
         }
-        self.decisions_committed(turn, log, high);
-        self.share_state_committed(turn, log, high);
+        self.decisions_committed(step, log, high);
+        self.share_state_committed(step, log, high);
         self.shares.log_changed(log);
         self.logs.news.push(log);
-        self.waiting.wake_fetches(&self.cluster, &mut self.logs, turn, log);
+        self.waiting.wake_fetches(&self.cluster, &mut self.logs, step, log);
     }
 
-    fn metadata_committed(&mut self, turn: &mut Turn, high: Offset) {
-        while let Some(facts) = self.cluster.controller.commit(high) {
-            facts.iter().for_each(|fact| self.apply_committed(turn, fact));
+    fn metadata_committed(&mut self, step: &mut StepContext, high: Offset) {
+        while let Some(records) = self.cluster.controller.commit(high) {
+            records.iter().for_each(|record| self.apply_committed(step, record));
         }
     }
 }

@@ -12,11 +12,11 @@
 
 use crate::broker::Broker;
 use crate::broker::cluster::Cluster;
-use crate::broker::door::Effect;
+use crate::broker::interface::Effect;
 use crate::broker::logs::{Logs, Replica};
 use crate::broker::partitions::compaction_state::{Current, Stage};
 use crate::broker::partitions::lane::Waiting;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::cluster::features::FeatureLevel;
 use crate::ids::{LogId, Offset};
 use crate::log::compaction::CompactionRules;
@@ -41,7 +41,12 @@ impl Cluster {
 
 impl Logs {
     /// Compares a log with the dirtiest one so far.
-    pub(crate) fn consider_compaction(&mut self, cluster: &Cluster, turn: &Turn, log: LogId) {
+    pub(crate) fn consider_compaction(
+        &mut self,
+        cluster: &Cluster,
+        step: &StepContext,
+        log: LogId,
+    ) {
         let config = cluster.topic_config(log.topic);
         if !config.compacts || log == LogId::METADATA {
             return;
@@ -61,18 +66,18 @@ impl Logs {
         let is_usable =
             |partition: &&Replica| partition.offline.is_none() && partition.copy.is_none();
         let Some(partition) = self.partitions.get(&log).filter(is_usable) else { return };
-        let Some(found) = partition.log.cleanable(&rules, turn.now.wall) else { return };
+        let Some(found) = partition.log.cleanable(&rules, step.now.wall) else { return };
         if self.compactions.best.is_none_or(|(_, best)| found.dirty_ratio > best.dirty_ratio) {
             self.compactions.best = Some((log, found));
         }
     }
 
     /// Begins to compact the dirtiest log, unless another one is being compacted.
-    pub(crate) fn begin_compaction(&mut self, cluster: &Cluster, turn: &mut Turn) {
+    pub(crate) fn begin_compaction(&mut self, cluster: &Cluster, step: &mut StepContext) {
         let Some((log, part)) = self.compactions.best.take() else { return };
         let allowed = cluster.config.cleaner.enabled
             && cluster.supports_gaps()
-            && cluster.clock_is_trusted(turn.now);
+            && cluster.clock_is_trusted(step.now);
         let is_idle = self.compactions.current.is_none();
         let Some(partition) = self.partitions.get(&log).filter(|_| allowed && is_idle) else {
             return;
@@ -87,12 +92,12 @@ impl Logs {
             unsaved_limit_bytes: u64::from(config.segment_bytes) / 2,
             is_void: false,
         });
-        turn.out.push(Effect::Clean(CleanerOrder::Begin(Box::new(Compaction {
+        step.out.push(Effect::Clean(CleanerOrder::Begin(Box::new(Compaction {
             log,
             from: part.from,
             below: part.below,
             producers: partition.log.producers().clone(),
-            now: turn.now.wall,
+            now: step.now.wall,
             delete_retention_ms: config.delete_retention_ms,
             removable_below: cluster.removable_below(log),
             segment_bytes: u64::from(config.segment_bytes),
@@ -103,27 +108,27 @@ impl Logs {
     }
 
     /// Continues the compaction if its pause is over.
-    pub(crate) fn resume_compaction(&mut self, turn: &mut Turn) {
+    pub(crate) fn resume_compaction(&mut self, step: &mut StepContext) {
         let Some(current) = &mut self.compactions.current else { return };
-        if current.resumes.take_if(|at| *at <= turn.now.mono).is_some() {
+        if current.resumes.take_if(|at| *at <= step.now.mono).is_some() {
             let stage = current.stage;
-            self.enter_stage(turn, stage);
+            self.enter_stage(step, stage);
         }
     }
 
     /// Begins the next stage of the compaction under way, or repeats one.
-    fn enter_stage(&mut self, turn: &mut Turn, stage: Stage) {
+    fn enter_stage(&mut self, step: &mut StepContext, stage: Stage) {
         let is_ready = self.is_ready();
         let Some(current) = self.compactions.current.as_mut().filter(|_| is_ready) else { return };
         current.stage = stage;
 
         match stage {
-            Stage::Cleaning => turn.out.push(Effect::Clean(CleanerOrder::Continue)),
+            Stage::Cleaning => step.out.push(Effect::Clean(CleanerOrder::Continue)),
             Stage::Placing => {}
             Stage::Freeing | Stage::Ending(_) => {
                 let logs = Some(current.log).filter(|log| self.partitions.contains_key(log));
-                self.lanes.store(turn, StoreOp::Tidy { logs: logs.into_iter().collect() });
-                self.move_recovery_point(turn, Waiting::CompactionSaved);
+                self.lanes.store(step, StoreOp::Tidy { logs: logs.into_iter().collect() });
+                self.move_recovery_point(step, Waiting::CompactionSaved);
             }
         }
     }
@@ -144,7 +149,7 @@ impl Logs {
 
     /// Continues after a new segment was put in its place, or discarded because the log has
     /// changed.
-    pub(crate) fn segment_placed(&mut self, turn: &mut Turn) {
+    pub(crate) fn segment_placed(&mut self, step: &mut StepContext) {
         let Some(current) = self.compactions.current else { return };
 
         // The old segments may have values that later tombstones delete. If the compaction went on,
@@ -157,43 +162,43 @@ impl Logs {
         } else {
             Stage::Cleaning
         };
-        self.enter_stage(turn, next);
+        self.enter_stage(step, next);
     }
 
     /// Continues after a checkpoint that the compaction has waited for. `is_saved` is false if the
     /// disk was full.
-    pub(crate) fn compaction_saved(&mut self, turn: &mut Turn, is_saved: bool) {
+    pub(crate) fn compaction_saved(&mut self, step: &mut StepContext, is_saved: bool) {
         let Some(current) = &mut self.compactions.current else { return };
         if !is_saved {
-            current.resumes = Some(turn.now.mono.after_ms(CHECKPOINT_RETRY_MS));
+            current.resumes = Some(step.now.mono.after_ms(CHECKPOINT_RETRY_MS));
             return;
         }
 
         current.unsaved_bytes = 0;
         let current = *current;
         match current.stage {
-            Stage::Ending(compacted_to) => self.end_compaction(turn, current, compacted_to),
+            Stage::Ending(compacted_to) => self.end_compaction(step, current, compacted_to),
             Stage::Cleaning | Stage::Placing | Stage::Freeing => {
-                self.enter_stage(turn, Stage::Cleaning)
+                self.enter_stage(step, Stage::Cleaning)
             }
         }
     }
 
     /// Puts a new segment in its place.
-    fn place_segment(&mut self, turn: &mut Turn, log: LogId, with: CleanedSegment) {
-        self.enter_stage(turn, Stage::Placing);
+    fn place_segment(&mut self, step: &mut StepContext, log: LogId, with: CleanedSegment) {
+        self.enter_stage(step, Stage::Placing);
 
         if self.partitions.contains_key(&log) {
-            self.lanes.store_and_wait(turn, StoreOp::Replace { log, with }, Waiting::Replaced);
+            self.lanes.store_and_wait(step, StoreOp::Replace { log, with }, Waiting::Replaced);
         } else {
-            self.segment_placed(turn);
+            self.segment_placed(step);
         }
     }
 
     /// Notes that a log is compacted. Returns the offset up to which it is, unless the log is gone.
     fn compaction_done(
         &mut self,
-        turn: &mut Turn,
+        step: &mut StepContext,
         current: Current,
         done: Summary,
     ) -> Option<Offset> {
@@ -202,24 +207,29 @@ impl Logs {
         partition.log.compacted(done.to);
 
         let name = format!("{}-{}", partition.topic, log.partition);
-        turn.info(format!(
+        step.info(format!(
             "{name}: compacted to offset {}: {} bytes became {}",
             done.to, done.bytes_before, done.bytes_after
         ));
         if done.keyless > 0 {
-            turn.warn(format!(
+            step.warn(format!(
                 "{name}: compaction has removed {} records without a key, which were written \
                  before cleanup.policy was compact",
                 done.keyless
             ));
         }
 
-        self.lanes.store(turn, StoreOp::Compacted { log, to: done.to });
+        self.lanes.store(step, StoreOp::Compacted { log, to: done.to });
         Some(done.to)
     }
 
     /// Ends the compaction under way, and looks for another log at once.
-    fn end_compaction(&mut self, turn: &mut Turn, current: Current, compacted_to: Option<Offset>) {
+    fn end_compaction(
+        &mut self,
+        step: &mut StepContext,
+        current: Current,
+        compacted_to: Option<Offset>,
+    ) {
         if let Some(to) = compacted_to.filter(|_| !current.is_void)
             && let Some(partition) = self.partitions.get_mut(&current.log)
         {
@@ -227,48 +237,52 @@ impl Logs {
         }
 
         self.compactions.current = None;
-        self.tasks.compact_soon(turn.now.mono);
+        self.tasks.compact_soon(step.now.mono);
     }
 }
 
 impl Broker {
     /// Handles the result of a step of the cleaner.
-    pub(crate) fn cleaned(&mut self, turn: &mut Turn, result: Result<Progress, CleanerError>) {
+    pub(crate) fn cleaned(
+        &mut self,
+        step: &mut StepContext,
+        result: Result<Progress, CleanerError>,
+    ) {
         let Some(current) = self.logs.compactions.current.filter(|_| self.logs.is_ready()) else {
             return;
         };
         if let Err(CleanerError::Damaged(why)) = &result {
-            self.logs.log_damaged(&mut self.cluster, turn, current.log, why);
+            self.logs.log_damaged(&mut self.cluster, step, current.log, why);
         }
 
         match result {
             Ok(Progress::More { bytes }) => {
                 let pause_ms = self.cluster.config.cleaner.pause_ms(bytes);
-                let resumes = Some(turn.now.mono.after_ms(pause_ms)).filter(|_| pause_ms > 0);
+                let resumes = Some(step.now.mono.after_ms(pause_ms)).filter(|_| pause_ms > 0);
                 self.logs.compactions.current = Some(Current { resumes, ..current });
                 if resumes.is_none() {
-                    self.logs.enter_stage(turn, Stage::Cleaning);
+                    self.logs.enter_stage(step, Stage::Cleaning);
                 }
             }
             Ok(Progress::Cleaned { segment, .. }) => {
-                self.logs.place_segment(turn, current.log, segment)
+                self.logs.place_segment(step, current.log, segment)
             }
             Ok(Progress::Done(done)) => {
-                let compacted_to = self.logs.compaction_done(turn, current, done);
-                self.logs.enter_stage(turn, Stage::Ending(compacted_to));
+                let compacted_to = self.logs.compaction_done(step, current, done);
+                self.logs.enter_stage(step, Stage::Ending(compacted_to));
             }
-            Err(CleanerError::Changed) => self.logs.enter_stage(turn, Stage::Ending(None)),
+            Err(CleanerError::Changed) => self.logs.enter_stage(step, Stage::Ending(None)),
             Err(CleanerError::Failed(why) | CleanerError::Damaged(why)) => {
                 let name =
                     self.logs.partitions.get(&current.log).map_or("", |partition| &partition.topic);
-                turn.warn(format!("{name}-{} is not compacted: {why}", current.log.partition));
+                step.warn(format!("{name}-{} is not compacted: {why}", current.log.partition));
                 self.logs.compactions.left_out.insert(current.log, ROUNDS_LEFT_OUT);
 
                 // The checkpoint also tells the broker of the space that the cleaner has given
                 // back.
-                self.logs.enter_stage(turn, Stage::Ending(None));
+                self.logs.enter_stage(step, Stage::Ending(None));
             }
-            Err(CleanerError::Dead(why)) => self.disk_died(turn, why),
+            Err(CleanerError::Dead(why)) => self.disk_died(step, why),
         }
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use crate::broker::cluster::Cluster;
 use crate::broker::logs::Logs;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::cluster::compaction_watermarks::{CompactedLog, Raise};
 use crate::cluster::features::FeatureLevel;
 use crate::ids::{BrokerId, LogId, Offset};
@@ -21,7 +21,12 @@ impl Cluster {
 
     /// Reports those of `slice` that are compacted beyond their watermarks. This is repeated until
     /// the watermarks rise.
-    pub(crate) fn report_compactions(&mut self, logs: &Logs, turn: &mut Turn, slice: &[LogId]) {
+    pub(crate) fn report_compactions(
+        &mut self,
+        logs: &Logs,
+        step: &mut StepContext,
+        slice: &[LogId],
+    ) {
         if self.image().level() < FeatureLevel::COMPACTION_WATERMARKS {
             return;
         }
@@ -29,7 +34,7 @@ impl Cluster {
         let reports: Vec<CompactedLog> =
             slice.iter().filter_map(|log| self.report_of(logs, *log)).collect();
         if !reports.is_empty() {
-            self.tell_controller(turn, ToController::Compacted(self.member.run, reports));
+            self.tell_controller(step, ToController::Compacted(self.member.run, reports));
         }
     }
 
@@ -48,7 +53,7 @@ impl Cluster {
     pub(crate) fn compactions_reported(
         &mut self,
         logs: &mut Logs,
-        turn: &mut Turn,
+        step: &mut StepContext,
         from: BrokerId,
         run: Incarnation,
         reports: Vec<CompactedLog>,
@@ -59,28 +64,28 @@ impl Cluster {
         // Each partition only once: all decisions use the same state.
         let reports: BTreeMap<LogId, CompactedLog> =
             reports.into_iter().map(|one| (one.log, one)).collect();
-        let mut facts = Vec::new();
+        let mut records = Vec::new();
         for (log, report) in reports {
-            if let Some(raise) = known.report(&self.view(), turn.now.mono, from, run.0, report) {
-                self.warn_of_left_behind(turn, log, &raise);
-                facts.extend(raise.facts);
+            if let Some(raise) = known.report(&self.view(), step.now.mono, from, run.0, report) {
+                self.warn_of_left_behind(step, log, &raise);
+                records.extend(raise.records);
             }
         }
 
         if let Some(active) = &mut self.active {
             active.compactions = known;
         }
-        if !facts.is_empty() {
-            self.decide(logs, turn, facts);
+        if !records.is_empty() {
+            self.decide(logs, step, records);
         }
     }
 
-    fn warn_of_left_behind(&self, turn: &mut Turn, log: LogId, raise: &Raise) {
+    fn warn_of_left_behind(&self, step: &mut StepContext, log: LogId, raise: &Raise) {
         let view = self.view();
         let Some(topic) = view.image.topic_by_id(log.topic) else { return };
 
         for broker in &raise.left_behind {
-            turn.warn(format!(
+            step.warn(format!(
                 "{}-{}: compaction no longer waits for broker {broker}, which has been away for \
                  {} ms (quipu.cleaner.replica.timeout.ms). When it returns, it copies the log \
                  anew",

@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 use crate::broker::cluster::Cluster;
 use crate::broker::logs::Logs;
 use crate::broker::partitions::unreadable_tails::UnreadableTail;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::broker::{Broker, Replica};
 use crate::cluster::features::FeatureLevel;
 use crate::cluster::partition::PartitionState;
@@ -56,12 +56,12 @@ impl DamagedLogs {
 
     /// Adds damage in the only replica of a partition, and logs it unless an earlier read has met
     /// the same.
-    fn note_beyond_repair(&mut self, turn: &mut Turn, partition: &Replica, why: &str) {
+    fn note_beyond_repair(&mut self, step: &mut StepContext, partition: &Replica, why: &str) {
         let log = partition.log.id();
         let known = self.beyond_repair.insert(log, (why.to_string(), partition.log.end()));
 
         if known.is_none_or(|(known, _)| known != why) {
-            turn.warn(format!(
+            step.warn(format!(
                 "{}-{} is damaged: {why}. The damaged records cannot be read, and no other \
                  replica has them. All other records are served",
                 partition.topic, log.partition
@@ -114,7 +114,7 @@ impl Logs {
     pub(crate) fn report_damage_at_start(
         &mut self,
         cluster: &Cluster,
-        turn: &mut Turn,
+        step: &mut StepContext,
         log: LogId,
     ) {
         let met_before = self.damaged.met_before.remove(&log);
@@ -133,9 +133,9 @@ impl Logs {
                      what precedes the damage"
                 )
             };
-            turn.warn(format!("{name} is offline: {damage}. The log was not truncated. {remedy}"));
+            step.warn(format!("{name} is offline: {damage}. The log was not truncated. {remedy}"));
         } else if let Some(why) = met_before.filter(|_| !is_shared) {
-            self.damaged.note_beyond_repair(turn, partition, &why);
+            self.damaged.note_beyond_repair(step, partition, &why);
         }
     }
 
@@ -144,7 +144,7 @@ impl Logs {
     pub(crate) fn log_damaged(
         &mut self,
         cluster: &mut Cluster,
-        turn: &mut Turn,
+        step: &mut StepContext,
         log: LogId,
         why: &str,
     ) {
@@ -155,25 +155,25 @@ impl Logs {
             Role::Idle => return,
         };
         if !is_shared {
-            return self.damaged.note_beyond_repair(turn, partition, why);
+            return self.damaged.note_beyond_repair(step, partition, why);
         }
         if self.damaged.heard_in.contains_key(&log) {
             return;
         }
-        turn.warn(format!(
+        step.warn(format!(
             "{}-{} is damaged on this broker: {why}. As soon as another replica is in sync, this \
              broker copies the log from there",
             partition.topic, log.partition
         ));
         self.damaged.note(log, partition.epoch);
-        cluster.member.beat_at(turn.now.mono);
+        cluster.member.beat_at(step.now.mono);
     }
 }
 
 impl Cluster {
     /// Asks the active controller to replace this broker where its log is damaged. This is repeated
     /// with each heartbeat until it is done.
-    pub(crate) fn ask_to_be_replaced(&mut self, logs: &Logs, turn: &mut Turn) {
+    pub(crate) fn ask_to_be_replaced(&mut self, logs: &Logs, step: &mut StepContext) {
         let request = |log: &LogId| {
             let state = self.image().partition(*log).filter(|state| state.replicas.len() > 1)?;
             let is_offline =
@@ -187,7 +187,7 @@ impl Cluster {
         // hide the others.
         let needed: Vec<_> = logs.damaged.heard_in.keys().filter_map(request).collect();
         for some in needed.chunks(self.bounds.damaged_at_once) {
-            self.tell_controller(turn, ToController::Damaged(self.member.run, some.to_vec()));
+            self.tell_controller(step, ToController::Damaged(self.member.run, some.to_vec()));
         }
     }
 }
@@ -195,7 +195,12 @@ impl Cluster {
 impl Broker {
     /// Handles damage that keeps a follower from catching up. If this broker is alone in the ISR
     /// and the follower is eligible, neither would ever commit a record again.
-    pub(crate) fn follower_blocked(&mut self, turn: &mut Turn, log: LogId, follower: BrokerId) {
+    pub(crate) fn follower_blocked(
+        &mut self,
+        step: &mut StepContext,
+        log: LogId,
+        follower: BrokerId,
+    ) {
         let Some(state) = self.cluster.image().partition(log) else { return };
         let Some(partition) = self.logs.partitions.get(&log) else { return };
         let Role::Leads(leading) = &partition.role else { return };
@@ -203,7 +208,7 @@ impl Broker {
         // A crash may have cost the follower records that only this log has, behind the damage.
         let has_committed = leading
             .progress()
-            .any(|(id, at)| id == follower && at.records().at() >= partition.log.high());
+            .any(|(id, at)| id == follower && at.records().at() >= partition.log.high_watermark());
         let can_lead =
             state.isr == [self.cluster.me] && state.elr.contains(&follower) && has_committed;
         if !can_lead || self.cluster.image().level() < FeatureLevel::COMPARED_LOGS {
@@ -213,12 +218,17 @@ impl Broker {
         let message = format!(
             "its damage keeps broker {follower} from catching up, which becomes the leader"
         );
-        self.take_offline(turn, &LogFailure { log, full: false, message });
+        self.take_offline(step, &LogFailure { log, full: false, message });
     }
 
     /// Corrects the leader epochs of batches that were read for a follower. No checksum covers
     /// them, and the follower would refuse such a batch for ever.
-    pub(crate) fn correct_epochs(&mut self, turn: &mut Turn, log: LogId, batches: &mut [Batch]) {
+    pub(crate) fn correct_epochs(
+        &mut self,
+        step: &mut StepContext,
+        log: LogId,
+        batches: &mut [Batch],
+    ) {
         let Some(partition) = self.logs.partitions.get(&log) else { return };
         let epochs = partition.log.epochs();
         let mut damage = None;
@@ -240,7 +250,7 @@ impl Broker {
         }
 
         if let Some(why) = damage {
-            self.logs.log_damaged(&mut self.cluster, turn, log, &why);
+            self.logs.log_damaged(&mut self.cluster, step, log, &why);
         }
     }
 
@@ -249,7 +259,7 @@ impl Broker {
     /// that the leader cannot read or has never had.
     pub(crate) fn may_copy_again(
         &mut self,
-        turn: &mut Turn,
+        step: &mut StepContext,
         log: LogId,
         state: &PartitionState,
     ) -> bool {
@@ -259,20 +269,20 @@ impl Broker {
             return false;
         }
 
-        self.give_up_role(turn, log);
-        let Some(topic) = self.close_log(turn, log, "its log here is damaged") else {
+        self.give_up_role(step, log);
+        let Some(topic) = self.close_log(step, log, "its log here is damaged") else {
             return false;
         };
-        self.logs.lanes.store(turn, StoreOp::SetAside { log });
+        self.logs.lanes.store(step, StoreOp::SetAside { log });
 
         let leader = state.leader.map_or(-1, |leader| leader.0);
-        turn.warn(format!(
+        step.warn(format!(
             "{topic}-{}: the damaged log is copied again from broker {leader}. If it has files, \
              they are kept in a directory whose name ends with .aside: delete that once this \
              broker is in sync",
             log.partition
         ));
-        self.make_log(turn, log, topic);
+        self.make_log(step, log, topic);
         true
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::ids::Mark;
+use crate::ids::WriteSequence;
 use crate::time::Instant;
 
 /// How slow the disk is, or has recently been.
@@ -11,7 +11,7 @@ pub(crate) struct DiskStall {
     /// Set while the disk is stalled: when the operation began that it did not complete in time.
     pub(super) since: Option<Instant>,
     /// The checkpoint that tests a stalled disk, and when it was sent.
-    pub(super) test: Option<(Mark, Instant)>,
+    pub(super) test: Option<(WriteSequence, Instant)>,
     /// The duration of the slowest recent operation.
     pub(super) slowest: Duration,
     /// Until when that operation counts as recent.

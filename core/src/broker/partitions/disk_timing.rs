@@ -7,8 +7,8 @@
 use std::time::Duration;
 
 use crate::broker::Broker;
-use crate::broker::turn::Turn;
-use crate::ids::{LaneId, Mark};
+use crate::broker::step_context::StepContext;
+use crate::ids::{LaneId, WriteSequence};
 use crate::storage::lanes::RECORDS_LANE;
 use crate::storage::ops::StoreOp;
 use crate::time::Instant;
@@ -43,10 +43,10 @@ impl Broker {
     }
 
     /// Acts on an operation that is overdue.
-    pub(crate) fn time_disk(&mut self, turn: &mut Turn) {
-        self.resign_if_only_this_disk_hangs(turn);
+    pub(crate) fn time_disk(&mut self, step: &mut StepContext) {
+        self.resign_if_only_this_disk_hangs(step);
 
-        let now = turn.now.mono;
+        let now = step.now.mono;
         if self.disk_stalls_at().is_none_or(|at| now < at) {
             return;
         }
@@ -56,7 +56,7 @@ impl Broker {
             true => "Nothing is acknowledged until it does",
             false => "Brokers whose disks work take over its partitions",
         };
-        turn.warn(format!(
+        step.warn(format!(
             "the disk is stalled: it has not completed an operation for {} ms \
              (quipu.disk.timeout.ms). {outlook}. Check the volume of the data directory",
             self.disk_busy_for(now).as_millis()
@@ -64,8 +64,13 @@ impl Broker {
     }
 
     /// Notes that a lane has completed the operations up to `done`.
-    pub(crate) fn round_ended(&mut self, turn: &mut Turn, lane: LaneId, done: Mark) {
-        let now = turn.now.mono;
+    pub(crate) fn round_ended(
+        &mut self,
+        step: &mut StepContext,
+        lane: LaneId,
+        done: WriteSequence,
+    ) {
+        let now = step.now.mono;
         let began = self.logs.lanes.end_round(now, lane, done, self.cluster.bounds.round_bytes);
 
         if let Some((_, sent_at)) =
@@ -73,14 +78,14 @@ impl Broker {
             && now.since(sent_at) < self.cluster.config.disk_timeout
             && !self.disk_hangs(now)
         {
-            self.end_stall(turn);
+            self.end_stall(step);
         }
-        self.disk_responded(turn, began);
+        self.disk_responded(step, began);
     }
 
     /// Notes that the disk has completed a round of writes or a read that began at `began`.
-    pub(crate) fn disk_responded(&mut self, turn: &mut Turn, began: Instant) {
-        let now = turn.now.mono;
+    pub(crate) fn disk_responded(&mut self, step: &mut StepContext, began: Instant) {
+        let now = step.now.mono;
         let took = now.since(began);
         if took >= self.logs.stall.slowest(now) {
             self.logs.stall.slowest = took;
@@ -95,8 +100,8 @@ impl Broker {
     }
 
     /// Tests a stalled disk that owes nothing overdue any more, unless a test is under way.
-    pub(crate) fn test_stalled_disk(&mut self, turn: &mut Turn) {
-        let now = turn.now.mono;
+    pub(crate) fn test_stalled_disk(&mut self, step: &mut StepContext) {
+        let now = step.now.mono;
         if !self.logs.stall.is_stalled() || self.logs.stall.test.is_some() || self.disk_hangs(now) {
             return;
         }
@@ -104,15 +109,15 @@ impl Broker {
         // A broker that is starting or stopping serves nothing, and writes no checkpoints of its
         // own accord.
         if !self.logs.is_ready() {
-            return self.end_stall(turn);
+            return self.end_stall(step);
         }
-        let mark = self.logs.lanes.store(turn, StoreOp::Checkpoint { clean: false });
+        let mark = self.logs.lanes.store(step, StoreOp::Checkpoint { clean: false });
         self.logs.stall.test = Some((mark, now));
     }
 
-    fn end_stall(&mut self, turn: &mut Turn) {
+    fn end_stall(&mut self, step: &mut StepContext) {
         let Some(since) = self.logs.stall.since.take() else { return };
-        let stalled_ms = turn.now.mono.since(since).as_millis();
-        turn.info(format!("the disk works again; it was stalled for {stalled_ms} ms"));
+        let stalled_ms = step.now.mono.since(since).as_millis();
+        step.info(format!("the disk works again; it was stalled for {stalled_ms} ms"));
     }
 }

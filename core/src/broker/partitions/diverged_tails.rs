@@ -8,8 +8,8 @@
 use crate::broker::cluster::Cluster;
 use crate::broker::logs::Logs;
 use crate::broker::partitions::truncation_reports::offsets_were;
-use crate::broker::turn::Turn;
-use crate::cluster::facts::Fact;
+use crate::broker::step_context::StepContext;
+use crate::cluster::records::MetadataRecord;
 use crate::ids::{LogId, Offset};
 use crate::storage::names;
 use crate::storage::ops::{StoreOp, TailKind};
@@ -20,7 +20,7 @@ impl Logs {
     pub(crate) fn keep_diverged_tail(
         &mut self,
         cluster: &Cluster,
-        turn: &mut Turn,
+        step: &mut StepContext,
         log: LogId,
         from: Offset,
     ) -> bool {
@@ -28,30 +28,36 @@ impl Logs {
 
         let may_be_acknowledged = if log == LogId::METADATA {
             cluster.has_restarted_voter()
-                && cluster.controller.facts_beyond(from).any(is_made_by_user)
+                && cluster.controller.records_beyond(from).any(is_made_by_user)
         } else {
             partition.copy.is_none() && cluster.has_restarted_leader(log, partition.appended_at)
         };
         let meaning = "They were never acknowledged with acks=all, unless the disks of other \
                        brokers have lost synced data";
 
-        may_be_acknowledged && self.keep_tail(turn, log, from, meaning)
+        may_be_acknowledged && self.keep_tail(step, log, from, meaning)
     }
 
     /// Keeps the committed records from an offset on, which an unclean election has given up.
-    pub(crate) fn keep_abandoned_tail(&mut self, turn: &mut Turn, log: LogId, from: Offset) {
+    pub(crate) fn keep_abandoned_tail(&mut self, step: &mut StepContext, log: LogId, from: Offset) {
         let Some(partition) = self.partitions.get(&log) else { return };
         let from = from.max(partition.log.start());
 
         self.keep_tail(
-            turn,
+            step,
             log,
             from,
             "An unclean election has given them up, although they were committed",
         );
     }
 
-    fn keep_tail(&mut self, turn: &mut Turn, log: LogId, from: Offset, meaning: &str) -> bool {
+    fn keep_tail(
+        &mut self,
+        step: &mut StepContext,
+        log: LogId,
+        from: Offset,
+        meaning: &str,
+    ) -> bool {
         let Some(partition) =
             self.partitions.get(&log).filter(|partition| from < partition.log.end())
         else {
@@ -68,10 +74,10 @@ impl Logs {
             log.partition,
             offsets_were(from, to)
         );
-        turn.warn(description.clone());
+        step.warn(description.clone());
 
         self.truncations.diverged(log, description);
-        self.lanes.store(turn, StoreOp::KeepTail { log, from, to });
+        self.lanes.store(step, StoreOp::KeepTail { log, from, to });
 
         true
     }
@@ -101,16 +107,16 @@ impl Cluster {
     }
 }
 
-/// Returns whether a fact holds something that a user has set up. The controller decides the others
-/// again by itself, and stopping all brokers often leaves some of them uncommitted.
-fn is_made_by_user(fact: &Fact) -> bool {
+/// Returns whether a record holds something that a user has set up. The controller decides the
+/// others again by itself, and stopping all brokers often leaves some of them uncommitted.
+fn is_made_by_user(record: &MetadataRecord) -> bool {
     matches!(
-        fact,
-        Fact::TopicCreated { .. }
-            | Fact::PartitionsAdded { .. }
-            | Fact::TopicDeleted { .. }
-            | Fact::ConfigSet { .. }
-            | Fact::GroupConfigured { .. }
-            | Fact::Security(_)
+        record,
+        MetadataRecord::TopicCreated { .. }
+            | MetadataRecord::PartitionsAdded { .. }
+            | MetadataRecord::TopicDeleted { .. }
+            | MetadataRecord::ConfigSet { .. }
+            | MetadataRecord::GroupConfigured { .. }
+            | MetadataRecord::Security(_)
     )
 }

@@ -2,11 +2,11 @@
 
 use std::collections::VecDeque;
 
-use crate::broker::door::Effect;
+use crate::broker::interface::Effect;
 use crate::broker::partitions::backlog::Backlog;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::broker::waiting::delayed_answers::AnswerId;
-use crate::ids::{LaneId, LogId, Mark, Offset};
+use crate::ids::{LaneId, LogId, Offset, WriteSequence};
 use crate::quorum::WriteId;
 use crate::storage::ops::{StoreOp, Stored};
 use crate::time::Instant;
@@ -16,23 +16,23 @@ use crate::time::Instant;
 pub(crate) struct Lane {
     id: LaneId,
     /// The last operation that was sent.
-    sent: Mark,
+    sent: WriteSequence,
     /// Whether any operation was sent after the last checkpoint.
     has_changes: bool,
     /// Since when the lane has had operations and completed none.
     busy_since: Option<Instant>,
     appends: VecDeque<Append>,
-    waits: VecDeque<(Mark, Waiting)>,
+    waits: VecDeque<(WriteSequence, Waiting)>,
     /// The log start offsets that no checkpoint has stored yet.
-    trims: VecDeque<(Mark, LogId, Offset)>,
-    checkpoints: VecDeque<Mark>,
+    trims: VecDeque<(WriteSequence, LogId, Offset)>,
+    checkpoints: VecDeque<WriteSequence>,
     queued: Backlog,
 }
 
 /// An append, restart or truncation of a log that is under way.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Append {
-    mark: Mark,
+    mark: WriteSequence,
     pub(crate) log: LogId,
     /// The log end offset after the operation.
     pub(crate) end: Offset,
@@ -80,9 +80,9 @@ impl Lane {
         Lane { id, ..Lane::default() }
     }
 
-    pub(super) fn send(&mut self, turn: &mut Turn, mark: Mark, op: StoreOp) {
+    pub(super) fn send(&mut self, step: &mut StepContext, mark: WriteSequence, op: StoreOp) {
         self.sent = mark;
-        self.busy_since.get_or_insert(turn.now.mono);
+        self.busy_since.get_or_insert(step.now.mono);
         self.queued.add(mark, op.weight());
 
         self.has_changes = !matches!(op, StoreOp::Checkpoint { .. });
@@ -90,7 +90,7 @@ impl Lane {
             self.checkpoints.push_back(mark);
         }
 
-        turn.out.push(Effect::Store { lane: self.id, mark, op });
+        step.out.push(Effect::Store { lane: self.id, mark, op });
     }
 
     /// Notes where a log ends after the operation that was sent last.
@@ -110,7 +110,7 @@ impl Lane {
 
     /// Notes that the operations up to `done` are completed. Returns when their round began, and
     /// its bytes.
-    pub(super) fn end_round(&mut self, now: Instant, done: Mark) -> (Instant, usize) {
+    pub(super) fn end_round(&mut self, now: Instant, done: WriteSequence) -> (Instant, usize) {
         let began = std::mem::replace(&mut self.busy_since, (done < self.sent).then_some(now));
 
         let before = self.queued.bytes();
@@ -121,7 +121,7 @@ impl Lane {
 
     /// Takes the checkpoints of a round. Returns the last one, if they have moved the recovery
     /// point.
-    pub(super) fn take_checkpoint(&mut self, stored: &Stored) -> Option<Mark> {
+    pub(super) fn take_checkpoint(&mut self, stored: &Stored) -> Option<WriteSequence> {
         // No operation on a failed log counts in this round: its start offset must be sent again.
         for failure in &stored.failed {
             self.trims.retain(|(mark, log, _)| *mark > stored.done || *log != failure.log);
@@ -134,7 +134,7 @@ impl Lane {
 
     /// Takes the log start offsets that were sent before a completed checkpoint. They are durable
     /// now.
-    pub(super) fn take_starts(&mut self, checkpoint: Mark) -> Vec<(LogId, Offset)> {
+    pub(super) fn take_starts(&mut self, checkpoint: WriteSequence) -> Vec<(LogId, Offset)> {
         let kept = self.trims.partition_point(|(mark, ..)| *mark < checkpoint);
 
         self.trims.drain(..kept).map(|(_, log, start)| (log, start)).collect()
@@ -142,7 +142,7 @@ impl Lane {
 
     /// Returns whether a checkpoint would have something to store, all of which was sent before
     /// this mark.
-    pub(super) fn has_changes_only_before(&self, mark: Mark) -> bool {
+    pub(super) fn has_changes_only_before(&self, mark: WriteSequence) -> bool {
         self.has_changes && self.sent < mark
     }
 
@@ -155,7 +155,7 @@ impl Lane {
     }
 
     /// Returns whether `done` is the last operation that was sent.
-    pub(crate) fn is_idle(&self, done: Mark) -> bool {
+    pub(crate) fn is_idle(&self, done: WriteSequence) -> bool {
         self.sent == done
     }
 
@@ -169,12 +169,12 @@ impl Lane {
     }
 
     /// Takes the next append that is completed.
-    pub(crate) fn next_append(&mut self, done: Mark) -> Option<Append> {
+    pub(crate) fn next_append(&mut self, done: WriteSequence) -> Option<Append> {
         self.appends.pop_front_if(|append| append.mark <= done)
     }
 
     /// Takes the next item that waited for a completed operation.
-    pub(crate) fn next_wait(&mut self, done: Mark) -> Option<Waiting> {
+    pub(crate) fn next_wait(&mut self, done: WriteSequence) -> Option<Waiting> {
         self.waits.pop_front_if(|(mark, _)| *mark <= done).map(|(_, who)| who)
     }
 }

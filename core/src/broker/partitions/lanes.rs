@@ -7,8 +7,8 @@
 use crate::broker::partitions::backlog::Backlog;
 use crate::broker::partitions::disk_speed::DiskSpeed;
 use crate::broker::partitions::lane::{Lane, Waiting};
-use crate::broker::turn::Turn;
-use crate::ids::{LaneId, LogId, Mark, Offset};
+use crate::broker::step_context::StepContext;
+use crate::ids::{LaneId, LogId, Offset, WriteSequence};
 use crate::storage::lanes::{LaneLayout, RECORDS_LANE};
 use crate::storage::ops::{StoreOp, Stored};
 use crate::time::Instant;
@@ -19,7 +19,7 @@ pub(crate) struct Lanes {
     pub(crate) layout: LaneLayout,
     lanes: Vec<Lane>,
     /// The last mark. Marks count across all lanes.
-    last: Mark,
+    last: WriteSequence,
     /// The queued bytes that came from leaders, and those among them for in-sync replicas.
     pub(crate) fetched: Backlog,
     pub(crate) fetched_in_sync: Backlog,
@@ -35,7 +35,7 @@ impl Lanes {
         Lanes {
             layout,
             lanes: layout.lanes().map(Lane::new).collect(),
-            last: Mark(0),
+            last: WriteSequence(0),
             fetched: Backlog::default(),
             fetched_in_sync: Backlog::default(),
             speed: DiskSpeed::default(),
@@ -50,20 +50,25 @@ impl Lanes {
 
     /// Sends an operation, and returns its mark. After the clean checkpoint, others like it are not
     /// sent and never complete.
-    pub(crate) fn store(&mut self, turn: &mut Turn, op: StoreOp) -> Mark {
-        self.store_in(turn, self.layout.of_op(&op), op)
+    pub(crate) fn store(&mut self, step: &mut StepContext, op: StoreOp) -> WriteSequence {
+        self.store_in(step, self.layout.of_op(&op), op)
     }
 
     /// Does the same for an operation that every lane can execute.
-    pub(crate) fn store_in(&mut self, turn: &mut Turn, lane: LaneId, op: StoreOp) -> Mark {
+    pub(crate) fn store_in(
+        &mut self,
+        step: &mut StepContext,
+        lane: LaneId,
+        op: StoreOp,
+    ) -> WriteSequence {
         let mark = self.next_mark();
         if !self.is_too_late_for(&op) {
-            self.get(lane).send(turn, mark, op);
+            self.get(lane).send(step, mark, op);
         }
         mark
     }
 
-    fn next_mark(&mut self) -> Mark {
+    fn next_mark(&mut self) -> WriteSequence {
         self.last.0 += 1;
         self.last
     }
@@ -76,7 +81,7 @@ impl Lanes {
 
     /// Sends an append, restart or truncation. `end` and `cuts` are the log's end and its number of
     /// truncations after it.
-    pub(crate) fn append(&mut self, turn: &mut Turn, op: StoreOp, end: Offset, cuts: u64) {
+    pub(crate) fn append(&mut self, step: &mut StepContext, op: StoreOp, end: Offset, cuts: u64) {
         let (StoreOp::Append { log, .. }
         | StoreOp::Restart { log, .. }
         | StoreOp::Truncate { log, .. }) = op
@@ -85,23 +90,23 @@ impl Lanes {
         };
         let lane = self.layout.of_log(log);
 
-        self.store_in(turn, lane, op);
+        self.store_in(step, lane, op);
         self.get(lane).note_append(log, end, cuts);
     }
 
     /// Advances the start offset of a log.
-    pub(crate) fn trim(&mut self, turn: &mut Turn, log: LogId, start: Offset) {
-        self.store(turn, StoreOp::Trim { log, start });
+    pub(crate) fn trim(&mut self, step: &mut StepContext, log: LogId, start: Offset) {
+        self.store(step, StoreOp::Trim { log, start });
         self.get(self.layout.of_log(log)).note_trim(log, start);
     }
 
     /// Sends an operation that something waits for. An operation that comes too late, after the
     /// clean checkpoint, is dropped, and its completion is never reported.
-    pub(crate) fn store_and_wait(&mut self, turn: &mut Turn, op: StoreOp, who: Waiting) {
+    pub(crate) fn store_and_wait(&mut self, step: &mut StepContext, op: StoreOp, who: Waiting) {
         let lane = self.layout.of_op(&op);
         let is_sent = !self.is_too_late_for(&op);
 
-        self.store_in(turn, lane, op);
+        self.store_in(step, lane, op);
         if is_sent {
             self.get(lane).note_wait(who);
         }
@@ -109,22 +114,22 @@ impl Lanes {
 
     /// Sends the last checkpoint, that of an orderly shutdown. Another one after it would undo it:
     /// the next start would have to read the logs again.
-    pub(crate) fn close(&mut self, turn: &mut Turn, clean: bool) {
+    pub(crate) fn close(&mut self, step: &mut StepContext, clean: bool) {
         let who = match self.layout {
             LaneLayout::Single => Waiting::Stop,
             LaneLayout::SeparateMetadata => Waiting::RecordsClosed { clean },
         };
 
-        self.store_and_wait(turn, StoreOp::Checkpoint { clean }, who);
+        self.store_and_wait(step, StoreOp::Checkpoint { clean }, who);
         self.closed = true;
     }
 
     /// Sends the last checkpoint to the metadata's lane, too.
-    pub(crate) fn close_metadata(&mut self, turn: &mut Turn, clean: bool) {
+    pub(crate) fn close_metadata(&mut self, step: &mut StepContext, clean: bool) {
         let mark = self.next_mark();
         let lane = self.get(self.layout.metadata());
 
-        lane.send(turn, mark, StoreOp::Checkpoint { clean });
+        lane.send(step, mark, StoreOp::Checkpoint { clean });
         lane.note_wait(Waiting::Stop);
     }
 
@@ -132,7 +137,7 @@ impl Lanes {
     /// have made durable.
     pub(crate) fn checkpoints_done(
         &mut self,
-        turn: &mut Turn,
+        step: &mut StepContext,
         lane: LaneId,
         stored: &Stored,
     ) -> Vec<(LogId, Offset)> {
@@ -141,7 +146,7 @@ impl Lanes {
         // Metadata that has changed since waits for the next checkpoint.
         let metadata = self.layout.metadata();
         if lane != metadata && self.get(metadata).has_changes_only_before(checkpoint) {
-            self.store_in(turn, metadata, StoreOp::Checkpoint { clean: false });
+            self.store_in(step, metadata, StoreOp::Checkpoint { clean: false });
         }
 
         self.get(lane).take_starts(checkpoint)
@@ -161,7 +166,7 @@ impl Lanes {
         &mut self,
         now: Instant,
         lane: LaneId,
-        done: Mark,
+        done: WriteSequence,
         largest_round: usize,
     ) -> Instant {
         let (began, bytes) = self.get(lane).end_round(now, done);
@@ -199,61 +204,61 @@ impl Lanes {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::broker::door::Effect;
+    use crate::broker::interface::Effect;
     use crate::ids::TopicId;
     use crate::time::{Now, Timestamp};
 
     const NOW: Now = Now { mono: Instant(0), wall: Timestamp(0) };
 
-    fn truncate(lanes: &mut Lanes, turn: &mut Turn, log: LogId) {
-        lanes.append(turn, StoreOp::Truncate { log, to: Offset(9) }, Offset(9), 0);
+    fn truncate(lanes: &mut Lanes, step: &mut StepContext, log: LogId) {
+        lanes.append(step, StoreOp::Truncate { log, to: Offset(9) }, Offset(9), 0);
     }
 
     #[test]
     fn completion_for_a_removed_log_does_not_count_for_its_successor() {
         let mut lanes = Lanes::new(LaneLayout::Single);
-        let turn = &mut Turn { now: NOW, out: &mut Vec::new() };
+        let step = &mut StepContext { now: NOW, out: &mut Vec::new() };
         let [gone, stays] = [0, 1].map(|partition| LogId { topic: TopicId([1; 16]), partition });
 
-        truncate(&mut lanes, turn, gone);
-        truncate(&mut lanes, turn, stays);
+        truncate(&mut lanes, step, gone);
+        truncate(&mut lanes, step, stays);
         lanes.forget(gone);
 
         let lane = lanes.get(RECORDS_LANE);
-        assert_eq!(lane.next_append(Mark(2)).map(|append| append.log), Some(stays));
-        assert!(lane.next_append(Mark(2)).is_none());
+        assert_eq!(lane.next_append(WriteSequence(2)).map(|append| append.log), Some(stays));
+        assert!(lane.next_append(WriteSequence(2)).is_none());
     }
 
     #[test]
     fn checkpoint_after_the_clean_one_is_never_reported_as_completed() {
         let mut lanes = Lanes::new(LaneLayout::Single);
-        let turn = &mut Turn { now: NOW, out: &mut Vec::new() };
+        let step = &mut StepContext { now: NOW, out: &mut Vec::new() };
 
-        lanes.close(turn, true);
-        lanes.store_and_wait(turn, StoreOp::Checkpoint { clean: false }, Waiting::Moved);
-        truncate(&mut lanes, turn, LogId::METADATA);
+        lanes.close(step, true);
+        lanes.store_and_wait(step, StoreOp::Checkpoint { clean: false }, Waiting::Moved);
+        truncate(&mut lanes, step, LogId::METADATA);
 
         let lane = lanes.get(RECORDS_LANE);
-        assert!(matches!(lane.next_wait(Mark(3)), Some(Waiting::Stop)));
-        assert!(lane.next_wait(Mark(3)).is_none());
-        assert_eq!(turn.out.len(), 2);
+        assert!(matches!(lane.next_wait(WriteSequence(3)), Some(Waiting::Stop)));
+        assert!(lane.next_wait(WriteSequence(3)).is_none());
+        assert_eq!(step.out.len(), 2);
     }
 
     #[test]
     fn checkpoint_covers_no_metadata_that_is_newer_than_its_records() {
         let mut lanes = Lanes::new(LaneLayout::SeparateMetadata);
-        let turn = &mut Turn { now: NOW, out: &mut Vec::new() };
+        let step = &mut StepContext { now: NOW, out: &mut Vec::new() };
 
         let mut reaches_metadata = |changes_meanwhile: bool, kept: bool| {
-            let done = lanes.store(turn, StoreOp::Checkpoint { clean: false });
+            let done = lanes.store(step, StoreOp::Checkpoint { clean: false });
             if changes_meanwhile {
-                truncate(&mut lanes, turn, LogId::METADATA);
+                truncate(&mut lanes, step, LogId::METADATA);
             }
 
-            turn.out.clear();
-            lanes.checkpoints_done(turn, RECORDS_LANE, &Stored { done, kept, ..Stored::default() });
+            step.out.clear();
+            lanes.checkpoints_done(step, RECORDS_LANE, &Stored { done, kept, ..Stored::default() });
             matches!(
-                turn.out[..],
+                step.out[..],
                 [Effect::Store { lane: LaneId(1), op: StoreOp::Checkpoint { .. }, .. }]
             )
         };

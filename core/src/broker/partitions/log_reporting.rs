@@ -3,7 +3,7 @@
 
 use crate::broker::cluster::Cluster;
 use crate::broker::logs::Logs;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::cluster::features::FeatureLevel;
 use crate::cluster::log_comparison::{Condition, LogReport, REPORTED_EPOCHS};
 use crate::cluster::partition::PartitionState;
@@ -17,7 +17,7 @@ impl Logs {
     pub(crate) fn note_for_elections(
         &mut self,
         cluster: &mut Cluster,
-        turn: &mut Turn,
+        step: &mut StepContext,
         log: LogId,
         state: &PartitionState,
     ) {
@@ -37,7 +37,7 @@ impl Logs {
         } else if state.leader.is_none() {
             self.reports.leaderless.insert(log);
             if cluster.compares_logs() {
-                cluster.member.beat_at(turn.now.mono);
+                cluster.member.beat_at(step.now.mono);
             }
         } else {
             self.reports.leaderless.remove(&log);
@@ -52,12 +52,12 @@ impl Logs {
     }
 
     /// Lets the disk forget the last crash once no election depends on it any more.
-    pub(crate) fn forget_crash_when_verified(&mut self, turn: &mut Turn) {
+    pub(crate) fn forget_crash_when_verified(&mut self, step: &mut StepContext) {
         if self.reports.unverified.is_empty()
             && self.is_ready()
             && self.reports.crash.take().is_some()
         {
-            self.lanes.store(turn, StoreOp::ForgetCrash);
+            self.lanes.store(step, StoreOp::ForgetCrash);
         }
     }
 
@@ -86,7 +86,7 @@ impl Logs {
             log,
             leader_epoch: partition.epoch,
             start: described.start(),
-            high: described.high().max(stored.unwrap_or_default()),
+            high: described.high_watermark().max(stored.unwrap_or_default()),
             end: described.end(),
             epochs: epochs.iter().map(|epoch| (epoch.epoch, epoch.start)).collect(),
             condition,
@@ -102,7 +102,7 @@ impl Cluster {
 
     /// Reports the logs of partitions without a leader. This is repeated with each heartbeat until
     /// they have one.
-    pub(crate) fn report_logs(&mut self, logs: &Logs, turn: &mut Turn) {
+    pub(crate) fn report_logs(&mut self, logs: &Logs, step: &mut StepContext) {
         if !self.compares_logs() {
             return;
         }
@@ -111,7 +111,7 @@ impl Cluster {
             logs.reports.leaderless.iter().filter_map(|log| logs.report(self, *log)).collect();
 
         for some in reports.chunks(self.bounds.reports_at_once) {
-            self.tell_controller(turn, ToController::Logs(self.member.run, some.to_vec()));
+            self.tell_controller(step, ToController::Logs(self.member.run, some.to_vec()));
         }
     }
 }

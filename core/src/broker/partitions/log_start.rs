@@ -4,7 +4,7 @@
 use crate::broker::Broker;
 use crate::broker::cluster::Cluster;
 use crate::broker::logs::Logs;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::ids::{LogId, Offset};
 use crate::log::segments::Retention;
 use crate::replica::Role;
@@ -12,7 +12,7 @@ use crate::replica::Role;
 impl Logs {
     /// Advances the start offset of a log. Stores its producers first: a start rebuilds them from
     /// the batches appended since they were last stored, and those batches may be deleted now.
-    pub(crate) fn trim(&mut self, turn: &mut Turn, log: LogId, to: Offset) {
+    pub(crate) fn trim(&mut self, step: &mut StepContext, log: LogId, to: Offset) {
         let partition = self.partitions.get_mut(&log).expect("a partition that is here");
         if partition.log.raise_start(to) {
             partition.log.trim_tail(&mut self.tails);
@@ -26,14 +26,14 @@ impl Logs {
                 Role::Follows(_) => self.tasks.checkpoints.trimmed(),
                 Role::Idle => {}
             }
-            self.snapshot_producers_of(turn, log);
-            self.lanes.trim(turn, log, to);
+            self.snapshot_producers_of(step, log);
+            self.lanes.trim(step, log, to);
         }
     }
 
     /// Sends a log start offset to the disk again after a failed operation, unless it is stored. On
     /// a standalone broker, nobody waits for that.
-    pub(crate) fn trim_again(&mut self, cluster: &Cluster, turn: &mut Turn, log: LogId) {
+    pub(crate) fn trim_again(&mut self, cluster: &Cluster, step: &mut StepContext, log: LogId) {
         let Some(partition) = self.partitions.get(&log).filter(|_| !cluster.is_alone()) else {
             return;
         };
@@ -42,30 +42,31 @@ impl Logs {
         // If the log has yet to restart, the restart stores its start offset.
         if log != LogId::METADATA && unkept && partition.log.flushed() >= start {
             self.tasks.checkpoints.trimmed();
-            self.lanes.trim(turn, log, start);
+            self.lanes.trim(step, log, start);
         }
     }
 
     /// Applies the retention of one log.
-    pub(crate) fn retain(&mut self, cluster: &Cluster, turn: &mut Turn, log: LogId) {
+    pub(crate) fn retain(&mut self, cluster: &Cluster, step: &mut StepContext, log: LogId) {
         let config = cluster.topic_config(log.topic);
         if !config.deletes || log == LogId::METADATA || self.usable(cluster, log).is_err() {
             return;
         }
-        let age_ms = config.retention_ms.filter(|_| cluster.clock_is_trusted(turn.now));
+        let age_ms = config.retention_ms.filter(|_| cluster.clock_is_trusted(step.now));
         let keep = Retention { age_ms, bytes: config.retention_bytes };
         let partition = &self.partitions[&log];
-        let expired = partition.log.segments().expired(keep, turn.now.wall, partition.log.end());
-        let Some(to) =
-            expired.map(|to| to.min(partition.log.high())).filter(|to| *to > partition.log.start())
+        let expired = partition.log.segments().expired(keep, step.now.wall, partition.log.end());
+        let Some(to) = expired
+            .map(|to| to.min(partition.log.high_watermark()))
+            .filter(|to| *to > partition.log.start())
         else {
             return;
         };
-        turn.info(format!(
+        step.info(format!(
             "{}-{}: retention moves the start of the log to offset {to}",
             partition.topic, log.partition
         ));
-        self.trim(turn, log, to);
+        self.trim(step, log, to);
     }
 }
 

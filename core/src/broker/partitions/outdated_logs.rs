@@ -14,12 +14,12 @@ use crate::broker::Broker;
 use crate::broker::cluster::Cluster;
 use crate::broker::logs::Logs;
 use crate::broker::partitions::lane::Waiting;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::cluster::partition::PartitionState;
 use crate::ids::{LogId, Offset};
 use crate::log::Log;
 use crate::replica::Role;
-use crate::replica::divergence::Tip;
+use crate::replica::divergence::OffsetAndEpoch;
 use crate::replica::log_copy::LogCopy;
 use crate::storage::ops::StoreOp;
 
@@ -29,12 +29,12 @@ impl Logs {
     pub(crate) fn prepare_to_follow(
         &mut self,
         cluster: &Cluster,
-        turn: &mut Turn,
+        step: &mut StepContext,
         log: LogId,
         state: &PartitionState,
     ) {
         let watermark = cluster.image().compaction_watermark(log);
-        self.limit_compacted(turn, log, watermark);
+        self.limit_compacted(step, log, watermark);
 
         // The watermark waits for a replica that may lead, or that replica has copied only what was
         // compacted.
@@ -51,11 +51,11 @@ impl Logs {
 
         if let Some(why) = why {
             // The same is true of an incomplete copy.
-            self.abandon_copy(turn, log);
+            self.abandon_copy(step, log);
             self.damaged.forget(log);
-            self.begin_copy(turn, log, why);
+            self.begin_copy(step, log, why);
         }
-        self.begin_as_compacted(cluster, turn, log);
+        self.begin_as_compacted(cluster, step, log);
     }
 
     /// Returns whether a log may have records whose tombstones or markers other replicas have
@@ -68,7 +68,7 @@ impl Logs {
 
         let is_passed = log.compacted_below() < image.compaction_watermark(id);
         log.start() < log.end()
-            && (is_passed || image.has_lost_watermark_since(id, Tip::of(log).epoch))
+            && (is_passed || image.has_lost_watermark_since(id, OffsetAndEpoch::of(log).epoch))
     }
 
     /// Returns whether a replica has an outdated log or an incomplete copy. A comparison of logs
@@ -85,10 +85,10 @@ impl Logs {
 
     /// Goes back to the outdated log if its copy is incomplete. Only an unclean election chooses
     /// such a replica.
-    pub(crate) fn prepare_to_lead(&mut self, turn: &mut Turn, log: LogId) {
-        if self.abandon_copy(turn, log) {
+    pub(crate) fn prepare_to_lead(&mut self, step: &mut StepContext, log: LogId) {
+        if self.abandon_copy(step, log) {
             let partition = &self.partitions[&log];
-            turn.warn(format!(
+            step.warn(format!(
                 "{}-{}: this broker was elected before it had copied the log anew. It leads with \
                  its outdated log, which ends at offset {} and may have deleted keys",
                 partition.topic,
@@ -96,66 +96,71 @@ impl Logs {
                 partition.log.end()
             ));
         }
-        self.limit_compacted(turn, log, Offset(0));
+        self.limit_compacted(step, log, Offset(0));
     }
 
     /// Removes an incomplete copy, and uses the outdated log again. Returns whether there was one.
-    fn abandon_copy(&mut self, turn: &mut Turn, log: LogId) -> bool {
+    fn abandon_copy(&mut self, step: &mut StepContext, log: LogId) -> bool {
         let partition = self.partitions.get_mut(&log);
         let copy = partition
             .and_then(|partition| partition.copy.take_if(|copy| copy.outdated().is_some()));
         let Some(LogCopy::Fetching { outdated, .. }) = copy else { return false };
 
         self.exchange_log(log, *outdated);
-        self.lanes.store(turn, StoreOp::AbandonCopy { log });
+        self.lanes.store(step, StoreOp::AbandonCopy { log });
         // The disk may have records that were not flushed when the copy began.
-        self.truncate_on_disk(turn, log);
+        self.truncate_on_disk(step, log);
         true
     }
 
     /// Notes that an empty log is compacted up to the watermark: so is every log that it can be
     /// copied from.
-    pub(crate) fn begin_as_compacted(&mut self, cluster: &Cluster, turn: &mut Turn, log: LogId) {
+    pub(crate) fn begin_as_compacted(
+        &mut self,
+        cluster: &Cluster,
+        step: &mut StepContext,
+        log: LogId,
+    ) {
         let to = cluster.image().compaction_watermark(log);
         let Some(partition) = self.partitions.get_mut(&log) else { return };
 
         if partition.log.start() == partition.log.end() && partition.log.compacted_below() < to {
             partition.log.compacted(to);
-            self.lanes.store(turn, StoreOp::Compacted { log, to });
+            self.lanes.store(step, StoreOp::Compacted { log, to });
         }
     }
 
     /// Takes back [`Logs::begin_as_compacted`] for records that the log has yet to get, beyond
     /// `watermark`. After an unclean election, these offsets are used again.
-    fn limit_compacted(&mut self, turn: &mut Turn, log: LogId, watermark: Offset) {
+    fn limit_compacted(&mut self, step: &mut StepContext, log: LogId, watermark: Offset) {
         let Some(partition) = self.partitions.get_mut(&log) else { return };
 
         let to = partition.log.end().max(watermark);
         if partition.log.limit_compacted(to) {
-            self.lanes.store(turn, StoreOp::Compacted { log, to });
+            self.lanes.store(step, StoreOp::Compacted { log, to });
         }
     }
 
-    fn begin_copy(&mut self, turn: &mut Turn, log: LogId, why: &str) {
+    fn begin_copy(&mut self, step: &mut StepContext, log: LogId, why: &str) {
         let partition = &self.partitions[&log];
         let start = partition.log.start();
         // The disk has nothing to keep yet, or it is still busy with the previous copy.
         if partition.log.flushed() <= start || partition.copy.is_some() {
-            return self.restart_follower(turn, log, start, why);
+            return self.restart_follower(step, log, start, why);
         }
 
-        turn.warn(format!(
+        step.warn(format!(
             "{}-{}: the log is copied anew from the leader, and kept until then: {why}",
             partition.topic, log.partition
         ));
         let mut outdated = self.exchange_log(log, Log::empty(log));
         // Nothing will tell whether the appends under way succeed.
-        outdated.truncate(outdated.flushed().max(outdated.high()), &mut self.tails);
+        outdated.truncate(outdated.flushed().max(outdated.high_watermark()), &mut self.tails);
 
         let partition = self.partitions.get_mut(&log).expect("a partition that is here");
         partition.copy =
             Some(LogCopy::Fetching { outdated: Box::new(outdated), caught_up_at: None });
-        self.lanes.store(turn, StoreOp::BeginCopy { log });
+        self.lanes.store(step, StoreOp::BeginCopy { log });
     }
 
     /// Gives a partition another log, and returns the one that it had.
@@ -173,7 +178,7 @@ impl Logs {
     pub(crate) fn copy_fetched(
         &mut self,
         cluster: &Cluster,
-        turn: &mut Turn,
+        step: &mut StepContext,
         log: LogId,
         high: Offset,
     ) {
@@ -182,18 +187,18 @@ impl Logs {
 
         // A new leader may not know yet how much is committed.
         copy.fetched(partition.log.end(), high.max(cluster.image().compaction_watermark(log)));
-        self.finish_copy(turn, log);
+        self.finish_copy(step, log);
     }
 
     /// Lets the copy of a log take the place of the outdated one, if it is complete.
-    pub(crate) fn finish_copy(&mut self, turn: &mut Turn, log: LogId) {
+    pub(crate) fn finish_copy(&mut self, step: &mut StepContext, log: LogId) {
         let Some(partition) = self.partitions.get_mut(&log) else { return };
         let flushed = partition.log.flushed();
 
         if let Some(copy) = partition.copy.as_mut().filter(|copy| copy.is_due(flushed)) {
             *copy = LogCopy::Finishing;
             self.lanes.store_and_wait(
-                turn,
+                step,
                 StoreOp::FinishCopy { log },
                 Waiting::CopyFinished(log),
             );
@@ -203,7 +208,7 @@ impl Logs {
 
 impl Broker {
     /// Handles the end of [`StoreOp::FinishCopy`]. If the disk was full, a timer tries again.
-    pub(crate) fn copy_finished(&mut self, turn: &mut Turn, log: LogId, is_saved: bool) {
+    pub(crate) fn copy_finished(&mut self, step: &mut StepContext, log: LogId, is_saved: bool) {
         let Some(partition) = self.logs.partitions.get_mut(&log) else { return };
         if !matches!(partition.copy, Some(LogCopy::Finishing)) {
             return;
@@ -214,7 +219,7 @@ impl Broker {
         }
 
         partition.copy = None;
-        turn.info(format!(
+        step.info(format!(
             "{}-{}: the log was copied anew, and the old one is deleted. Any .damaged or \
              .diverged files of it are now in a directory whose name ends with .aside",
             partition.topic, log.partition

@@ -2,10 +2,10 @@
 
 use crate::broker::cluster::Cluster;
 use crate::broker::coordinators::state_topics::StateTopic;
-use crate::broker::door::Note;
+use crate::broker::interface::Note;
 use crate::broker::logs::Logs;
 use crate::broker::start::Phase;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::broker::waiting::delayed_answers::Part;
 use crate::broker::waiting::delayed_fetches::FetchId;
 use crate::broker::{Broker, Replica};
@@ -83,28 +83,28 @@ impl Logs {
 impl Broker {
     /// Brings a partition in line with the metadata: creates or removes it, and takes this broker's
     /// role in it.
-    pub(crate) fn settle_partition(&mut self, turn: &mut Turn, log: LogId) {
+    pub(crate) fn settle_partition(&mut self, step: &mut StepContext, log: LogId) {
         let Some(state) = self.cluster.image().partition(log) else { return };
         let here = self.logs.partitions.contains_key(&log);
         if !state.replicas.contains(&self.cluster.me) {
             if here {
-                turn.info(format!(
+                step.info(format!(
                     "removing the log {log:?}: it is not assigned to this broker any more"
                 ));
                 // The other replicas have what was appended here, or may have it, so no client is
                 // told that it is missing.
-                self.give_up_role(turn, log);
-                self.remove_log(turn, log, "the partition is not assigned to this broker any more");
+                self.give_up_role(step, log);
+                self.remove_log(step, log, "the partition is not assigned to this broker any more");
             }
             return;
         }
         let state = state.clone();
         if !here {
             let name = self.cluster.image().topic_by_id(log.topic).map(|t| t.name.clone());
-            return self.make_log(turn, log, name.unwrap_or_default());
+            return self.make_log(step, log, name.unwrap_or_default());
         }
         self.count_changes(log, &state);
-        self.take_role(turn, log, &state);
+        self.take_role(step, log, &state);
     }
 
     /// Counts how the new state of a partition that this broker leads differs from the one that it
@@ -125,11 +125,11 @@ impl Broker {
     }
 
     /// Takes the role that the metadata gives this broker in a partition that it has.
-    pub(crate) fn take_role(&mut self, turn: &mut Turn, log: LogId, state: &PartitionState) {
-        if self.may_copy_again(turn, log, state) {
+    pub(crate) fn take_role(&mut self, step: &mut StepContext, log: LogId, state: &PartitionState) {
+        if self.may_copy_again(step, log, state) {
             return;
         }
-        self.logs.note_for_elections(&mut self.cluster, turn, log, state);
+        self.logs.note_for_elections(&mut self.cluster, step, log, state);
 
         let Some(partition) = self.logs.partitions.get_mut(&log) else { return };
         if partition.epoch >= state.leader_epoch {
@@ -149,25 +149,25 @@ impl Broker {
 
         // A leader whose log went offline resigns too. It would go on committing with the ISR of
         // its old epoch.
-        self.give_up_role(turn, log);
+        self.give_up_role(step, log);
         if is_offline {
             return;
         }
         match state.leader {
             None => {}
             Some(leader) if leader == self.cluster.me => {
-                self.logs.prepare_to_lead(turn, log);
-                self.lead_partition(turn, log, state);
+                self.logs.prepare_to_lead(step, log);
+                self.lead_partition(step, log, state);
             }
             Some(leader) => {
-                self.logs.prepare_to_follow(&self.cluster, turn, log, state);
+                self.logs.prepare_to_follow(&self.cluster, step, log, state);
                 self.follow_partition(log, leader, state.leader_epoch);
             }
         }
     }
 
     /// Gives up this broker's role in a partition. Clients that wait must look up the new leader.
-    pub(crate) fn give_up_role(&mut self, turn: &mut Turn, log: LogId) {
+    pub(crate) fn give_up_role(&mut self, step: &mut StepContext, log: LogId) {
         let Some(partition) = self.logs.partitions.get_mut(&log) else { return };
         let before = std::mem::take(&mut partition.role);
         if let Role::Follows(following) = &before {
@@ -179,27 +179,27 @@ impl Broker {
         self.shares.log_changed(log);
         self.logs.failing.leadership_ended(log);
         let shard_of = StateTopic::named(&partition.topic);
-        let (waiting, parked) = who_waits(partition, (turn.now.mono, &mut self.logs.gaps));
+        let (waiting, parked) = who_waits(partition, (step.now.mono, &mut self.logs.gaps));
         for part in waiting {
             let why =
                 "the partition has a new leader epoch; the record may or may not be in its log";
             self.waiting.part_failed(
                 &mut self.logs,
-                turn,
+                step,
                 part,
                 ErrorCode::NOT_LEADER_OR_FOLLOWER,
                 why,
             );
         }
         parked.into_iter().for_each(|fetch| {
-            self.waiting.answer_fetch_now(&self.cluster, &mut self.logs, turn, fetch)
+            self.waiting.answer_fetch_now(&self.cluster, &mut self.logs, step, fetch)
         });
         if let Some(topic) = shard_of {
-            self.coordinators.resign_shard(turn, topic, log);
+            self.coordinators.resign_shard(step, topic, log);
         }
     }
 
-    fn lead_partition(&mut self, turn: &mut Turn, log: LogId, state: &PartitionState) {
+    fn lead_partition(&mut self, step: &mut StepContext, log: LogId, state: &PartitionState) {
         let given = Leadership {
             me: self.cluster.me,
             epoch: state.leader_epoch,
@@ -216,19 +216,19 @@ impl Broker {
                  It is set aside and copied again as soon as another replica leads",
                 state.leader_epoch
             );
-            self.partition_lost(turn, log, why, Note::Warn);
+            self.partition_lost(step, log, why, Note::Warn);
             self.logs.damaged.note(log, state.leader_epoch);
-            return self.cluster.member.beat_at(turn.now.mono);
+            return self.cluster.member.beat_at(step.now.mono);
         }
-        partition.role = Role::Leads(Leading::new(turn.now.mono, &given, &partition.log));
+        partition.role = Role::Leads(Leading::new(step.now.mono, &given, &partition.log));
         self.logs.truncations.leads(log, partition.log.end());
         let is_shard = StateTopic::named(&partition.topic).is_some();
         self.logs.touched.insert(log);
         self.logs.news.push(log);
         // With a single replica, there is nothing to wait for.
-        self.advance(turn, log);
+        self.advance(step, log);
         if is_shard {
-            self.lead_shard(turn, log);
+            self.lead_shard(step, log);
         }
     }
 
@@ -241,14 +241,19 @@ impl Broker {
 
     /// Removes a partition and its files, and refuses the requests that wait for it with the reason
     /// `why`.
-    pub(crate) fn remove_log(&mut self, turn: &mut Turn, log: LogId, why: &str) {
-        if self.close_log(turn, log, why).is_some() {
-            self.logs.lanes.store(turn, StoreOp::Remove { log });
+    pub(crate) fn remove_log(&mut self, step: &mut StepContext, log: LogId, why: &str) {
+        if self.close_log(step, log, why).is_some() {
+            self.logs.lanes.store(step, StoreOp::Remove { log });
         }
     }
 
     /// Does the same, but leaves the files to the caller. Returns the partition's topic.
-    pub(super) fn close_log(&mut self, turn: &mut Turn, log: LogId, why: &str) -> Option<String> {
+    pub(super) fn close_log(
+        &mut self,
+        step: &mut StepContext,
+        log: LogId,
+        why: &str,
+    ) -> Option<String> {
         self.logs.damaged.forget(log);
         self.logs.reports.forget(log);
         self.logs.truncations.forget(log);
@@ -262,31 +267,31 @@ impl Broker {
         }
         self.logs.news.push(log);
         partition.log.clear_tail(&mut self.logs.tails);
-        let (waiting, parked) = who_waits(&mut partition, (turn.now.mono, &mut self.logs.gaps));
+        let (waiting, parked) = who_waits(&mut partition, (step.now.mono, &mut self.logs.gaps));
         self.logs.tasks.checkpoints.forget(log);
         // The partition may come back to this broker before the disk has done what is on its way.
         self.logs.lanes.forget(log);
         for part in waiting {
             self.waiting.part_failed(
                 &mut self.logs,
-                turn,
+                step,
                 part,
                 ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
                 why,
             );
         }
         parked.into_iter().for_each(|fetch| {
-            self.waiting.answer_fetch_now(&self.cluster, &mut self.logs, turn, fetch)
+            self.waiting.answer_fetch_now(&self.cluster, &mut self.logs, step, fetch)
         });
         if let Some(topic) = StateTopic::named(&partition.topic) {
-            self.coordinators.resign_shard(turn, topic, log);
+            self.coordinators.resign_shard(step, topic, log);
         }
         Some(partition.topic)
     }
 
     /// Updates the active brokers and their runs after brokers have come or gone. This may change
     /// who can be in sync.
-    pub(crate) fn brokers_changed(&mut self, turn: &Turn) {
+    pub(crate) fn brokers_changed(&mut self, step: &StepContext) {
         let active = self.cluster.image().brokers().iter().filter(|(_, r)| r.is_active());
         let active = active.map(|(id, r)| (*id, Incarnation(r.incarnation))).collect();
         let before = std::mem::replace(&mut self.cluster.alive, active);
@@ -295,7 +300,7 @@ impl Broker {
         let brokers = self.cluster.image().brokers();
         for id in before.into_keys().filter(|id| !self.cluster.alive.contains_key(id)) {
             let in_order = brokers.get(&id).is_none_or(|r| r.stopping);
-            self.waiting.metadata.left(id, in_order, turn.now.mono);
+            self.waiting.metadata.left(id, in_order, step.now.mono);
         }
         let led = self.logs.partitions.iter().filter(|(_, p)| matches!(p.role, Role::Leads(_)));
         self.logs.touched.extend(led.map(|(log, _)| *log));
@@ -310,7 +315,7 @@ fn who_waits(
 ) -> (Vec<Part>, Vec<FetchId>) {
     let waiting = partition.take_waiting();
     if !waiting.is_empty() {
-        gaps.lost(now, &partition.topic, &partition.log, partition.log.high());
+        gaps.lost(now, &partition.topic, &partition.log, partition.log.high_watermark());
     }
     (waiting, partition.parked.iter().copied().collect())
 }
@@ -322,13 +327,13 @@ fn elsewhere(state: &PartitionState) -> (ErrorCode, String) {
 
 impl Broker {
     /// Creates a partition that is new on this broker.
-    pub(crate) fn make_log(&mut self, turn: &mut Turn, log: LogId, name: String) {
+    pub(crate) fn make_log(&mut self, step: &mut StepContext, log: LogId, name: String) {
         let index_interval_bytes = self.cluster.topic_config(log.topic).index_interval_bytes;
         let known_at = self.cluster.controller.position();
         self.logs.lanes.store(
-            turn,
+            step,
             StoreOp::Create { log, name: name.clone(), index_interval_bytes, known_at },
         );
-        self.open(turn, Replica::new(Log::empty(log), name, NO_ROLE, None));
+        self.open(step, Replica::new(Log::empty(log), name, NO_ROLE, None));
     }
 }

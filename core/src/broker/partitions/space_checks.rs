@@ -3,7 +3,7 @@
 
 use crate::broker::cluster::Cluster;
 use crate::broker::logs::Logs;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::storage::ops::StoreOp;
 
 /// How often the space is measured while it is below the reserve, in milliseconds.
@@ -12,30 +12,30 @@ const MEASURE_MS: i64 = 1_000;
 impl Logs {
     /// Handles a new measurement: logs when the space crosses the reserve, and sets the timer while
     /// it is below.
-    pub(crate) fn watch_space(&mut self, cluster: &Cluster, turn: &mut Turn) {
+    pub(crate) fn watch_space(&mut self, cluster: &Cluster, step: &mut StepContext) {
         let low = self.disk_is_low(cluster);
         if low && !self.space.was_low {
-            turn.warn(format!(
+            step.warn(format!(
                 "the disk is nearly full: {} bytes are free, {} are kept in reserve \
                  (quipu.disk.reserve.bytes). Produce requests are refused until there is space; \
                  clients can still read and delete",
                 self.space.free, cluster.config.disk_reserve_bytes
             ));
         } else if self.space.was_low && !low {
-            turn.info(format!(
+            step.info(format!(
                 "there is space on the disk again: {} bytes are free",
                 self.space.free
             ));
         }
 
         self.space.was_low = low;
-        self.space.measure_at = low.then(|| turn.now.mono.after_ms(MEASURE_MS));
+        self.space.measure_at = low.then(|| step.now.mono.after_ms(MEASURE_MS));
     }
 
     /// Starts an empty round if the space is due to be measured.
-    pub(crate) fn measure_space(&mut self, turn: &mut Turn) {
-        if self.space.measure_at.take_if(|at| *at <= turn.now.mono).is_some() && self.is_ready() {
-            self.lanes.store(turn, StoreOp::Tidy { logs: Vec::new() });
+    pub(crate) fn measure_space(&mut self, step: &mut StepContext) {
+        if self.space.measure_at.take_if(|at| *at <= step.now.mono).is_some() && self.is_ready() {
+            self.lanes.store(step, StoreOp::Tidy { logs: Vec::new() });
         }
     }
 

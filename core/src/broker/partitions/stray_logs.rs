@@ -3,7 +3,7 @@
 
 use crate::broker::cluster::Cluster;
 use crate::broker::logs::Logs;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::ids::{LeaderEpoch, LogId, Offset};
 use crate::storage::ops::StoreOp;
 
@@ -14,17 +14,17 @@ impl Logs {
     pub(crate) fn remove_stray_log(
         &mut self,
         cluster: &Cluster,
-        turn: &mut Turn,
+        step: &mut StepContext,
         log: LogId,
         known_at: Option<(Offset, LeaderEpoch)>,
     ) {
         let metadata_end = cluster.controller.position().0;
         let is_known = cluster.image().topic_by_id(log.topic).is_some();
         if is_known || known_at.is_some_and(|at| self.has_metadata(cluster, at)) {
-            turn.info(format!(
+            step.info(format!(
                 "removing the log {log:?}: its topic has been deleted, or it has other replicas"
             ));
-            self.lanes.store(turn, StoreOp::Remove { log });
+            self.lanes.store(step, StoreOp::Remove { log });
             return;
         }
         let when = known_at
@@ -37,7 +37,7 @@ impl Logs {
                 log.partition, log.topic
             ),
         );
-        turn.warn(format!(
+        step.warn(format!(
             "the metadata on this broker ends at offset {metadata_end} and does not contain the \
              log {}-{}, which was created {when}: probably an older copy of the metadata was \
              restored. The log is not deleted, but set aside in the directory whose name ends \
@@ -45,7 +45,7 @@ impl Logs {
              .*.aside from the name. Otherwise delete that directory",
             log.topic, log.partition, log.partition, log.topic
         ));
-        self.lanes.store(turn, StoreOp::SetAside { log });
+        self.lanes.store(step, StoreOp::SetAside { log });
     }
 
     /// Returns whether this broker's metadata includes the metadata that ended at this offset and

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use crate::broker::logs::Logs;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::ids::LogId;
 use crate::storage::ops::StoreOp;
 use crate::time::Instant;
@@ -33,8 +33,8 @@ impl Logs {
     }
 
     /// Truncates the logs whose retry is due.
-    pub(crate) fn retry_truncations(&mut self, turn: &mut Turn) {
-        let now = turn.now.mono;
+    pub(crate) fn retry_truncations(&mut self, step: &mut StepContext) {
+        let now = step.now.mono;
         let due = self.truncate_retries.0.extract_if(.., |_, at| *at <= now).map(|(log, _)| log);
         for log in due.collect::<Vec<_>>() {
             let Some(partition) = self.partitions.get(&log).filter(|p| p.offline.is_none()) else {
@@ -43,26 +43,26 @@ impl Logs {
             let end = partition.log.end();
             // Anything that was appended since then is refused by the disk, which causes a
             // truncation at once.
-            if end == partition.log.flushed().max(partition.log.high()) {
-                self.truncate_on_disk(turn, log);
+            if end == partition.log.flushed().max(partition.log.high_watermark()) {
+                self.truncate_on_disk(step, log);
             }
         }
     }
 
     /// Truncates a log on disk to its end in memory.
-    pub(crate) fn truncate_on_disk(&mut self, turn: &mut Turn, log: LogId) {
+    pub(crate) fn truncate_on_disk(&mut self, step: &mut StepContext, log: LogId) {
         let Some(partition) = self.partitions.get(&log) else { return };
         let end = partition.log.end();
-        let cuts = partition.log.cuts();
+        let cuts = partition.log.truncations();
         let op = StoreOp::Truncate { log, to: end };
         // For a log that could not restart, this does it. For any other log, the truncation does
         // not show that all of it is on disk, as that of a follower does (`cut_follower`): records
         // that found no room may be committed by others, and stay in this log for them, without
         // being on this disk.
         if partition.log.flushed() < partition.log.start() {
-            self.lanes.append(turn, op, end, cuts);
+            self.lanes.append(step, op, end, cuts);
         } else {
-            self.lanes.store(turn, op);
+            self.lanes.store(step, op);
         }
     }
 }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::cluster::image::MetadataImage;
 use crate::cluster::topic_names::CLUSTER_METADATA;
 use crate::ids::{LogId, Offset};
@@ -65,7 +65,7 @@ impl Truncations {
     /// watermark or its synced end. Returns whether there is any such sign of a loss.
     pub(crate) fn found(
         &mut self,
-        turn: &mut Turn,
+        step: &mut StepContext,
         topic: &str,
         log: &RecoveredLog,
         high: Offset,
@@ -85,7 +85,7 @@ impl Truncations {
                 format!("{name} is damaged at offset {}: {}", tail.from, truncated(tail))
             }
             (Some(tail), _) => {
-                turn.info(format!("{name} ends with an unfinished write: {}", truncated(tail)));
+                step.info(format!("{name} ends with an unfinished write: {}", truncated(tail)));
                 return true;
             }
             (None, Some((end, state))) => {
@@ -97,7 +97,7 @@ impl Truncations {
             (None, None) => return false,
         };
 
-        turn.warn(format!("{description}. {REMEDY}"));
+        step.warn(format!("{description}. {REMEDY}"));
 
         let description = description + &open_transactions(topic, log);
         self.open.insert(log.log, Loss { from: log.end, description });
@@ -109,7 +109,7 @@ impl Truncations {
     /// is.
     pub(crate) fn missing(
         &mut self,
-        turn: &mut Turn,
+        step: &mut StepContext,
         topic: &str,
         log: LogId,
         high: Offset,
@@ -121,7 +121,7 @@ impl Truncations {
             log.partition,
             end.0 - 1
         );
-        turn.warn(format!("{description}. {REMEDY}"));
+        step.warn(format!("{description}. {REMEDY}"));
         self.open.insert(log, Loss { from: Offset(0), description });
 
         true
@@ -154,21 +154,21 @@ impl Truncations {
     /// Logs what recovery has found in the append journal and at the end of the metadata log.
     pub(crate) fn found_at_start(
         &mut self,
-        turn: &mut Turn,
+        step: &mut StepContext,
         metadata: &RecoveredLog,
         is_alone: bool,
     ) {
         if let Some(journal) = self.damaged_journal() {
-            turn.warn(format!("{journal}. {REMEDY}"));
+            step.warn(format!("{journal}. {REMEDY}"));
         }
 
         self.metadata.clone_from(&metadata.truncated);
-        self.found(turn, CLUSTER_METADATA, metadata, Offset(0));
+        self.found(step, CLUSTER_METADATA, metadata, Offset(0));
 
         if is_alone {
             self.leads(LogId::METADATA, metadata.end);
         } else if let Some(TruncatedTail { kind: TailKind::Damaged, file, .. }) = &self.metadata {
-            turn.warn(format!(
+            step.warn(format!(
                 "this broker may have lost committed metadata, so it votes for no controller \
                  before it has heard from all other voters. If one of them is gone for good, \
                  remove {} and start this broker again",

@@ -7,7 +7,7 @@
 
 use crate::broker::Broker;
 use crate::broker::partitions::truncation_reports::offsets_were;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::cluster::features::FeatureLevel;
 use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset};
 use crate::replica::Role;
@@ -28,8 +28,8 @@ impl Broker {
     /// Handles a damaged batch that a follower has asked for. Truncates the log there once all
     /// followers have waited for it for `quipu.disk.timeout.ms`, and the disk has room to keep the
     /// bytes.
-    pub(crate) fn tail_unreadable(&mut self, turn: &mut Turn, log: LogId, from: Offset) {
-        let now = turn.now.mono;
+    pub(crate) fn tail_unreadable(&mut self, step: &mut StepContext, log: LogId, from: Offset) {
+        let now = step.now.mono;
         let known = self.logs.damaged.unreadable_tails.remove(&log);
         let Some(epoch) = self.epoch_blocked_at(log, from) else { return };
 
@@ -41,7 +41,7 @@ impl Broker {
         {
             self.logs.damaged.unreadable_tails.insert(log, tail);
         } else {
-            self.truncate_unreadable_tail(turn, log, from);
+            self.truncate_unreadable_tail(step, log, from);
         }
     }
 
@@ -72,7 +72,7 @@ impl Broker {
         let is_blocked = state.isr == [self.cluster.me]
             && leading.in_flight().is_none()
             && leading.check_isr(self.cluster.min_isr(log)).is_err()
-            && (partition.log.high()..partition.log.end()).contains(&from)
+            && (partition.log.high_watermark()..partition.log.end()).contains(&from)
             && followers.all(waits_there);
         let may_truncate =
             self.logs.is_ready() && self.cluster.image().level() >= FeatureLevel::COMPARED_LOGS;
@@ -90,7 +90,7 @@ impl Broker {
         segments.bytes() - before < self.logs.space.free
     }
 
-    fn truncate_unreadable_tail(&mut self, turn: &mut Turn, log: LogId, from: Offset) {
+    fn truncate_unreadable_tail(&mut self, step: &mut StepContext, log: LogId, from: Offset) {
         let Some(partition) = self.logs.partitions.get(&log) else { return };
         let to = partition.log.end();
 
@@ -104,14 +104,14 @@ impl Broker {
             log.partition,
             offsets_were(from, to)
         );
-        turn.warn(description.clone());
+        step.warn(description.clone());
         self.logs.truncations.lost(log, description);
 
         // The damage goes with the tail, so the log need not be copied anew.
         self.logs.damaged.forget(log);
-        self.logs.lanes.store(turn, StoreOp::KeepTail { log, from, to });
+        self.logs.lanes.store(step, StoreOp::KeepTail { log, from, to });
 
         let message = "the record was truncated, because the log is damaged before it".into();
-        self.undo_appends(turn, &LogFailure { log, full: false, message }, from);
+        self.undo_appends(step, &LogFailure { log, full: false, message }, from);
     }
 }

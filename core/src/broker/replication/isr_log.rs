@@ -30,7 +30,7 @@ pub(crate) fn told(now: Instant, log: LogId, partition: &Replica, proposal: &Pro
         isr.join(", "),
         partition.log.end(),
         partition.log.flushed(),
-        partition.log.high(),
+        partition.log.high_watermark(),
         why.concat()
     )
 }

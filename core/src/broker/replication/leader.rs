@@ -7,7 +7,7 @@ use crate::broker::logs::Logs;
 use crate::broker::replication::disk_reads::{self, PlannedRead, Reading};
 use crate::broker::replication::isr_log;
 use crate::broker::replication::state::Replication;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::broker::{Broker, Replica};
 use crate::config::min_isr::MinIsr;
 use crate::ids::LogRange;
@@ -61,11 +61,11 @@ impl Logs {
     /// Handles a follower's report of what is on its disk.
     pub(crate) fn follower_flushed(
         &mut self,
-        turn: &mut Turn,
+        step: &mut StepContext,
         from: BrokerId,
         flushed: &ReplicaFlushed,
     ) {
-        let now = turn.now.mono;
+        let now = step.now.mono;
         for told in &flushed.logs {
             if let Some(Partition { role: Role::Leads(leading), log: data, .. }) =
                 self.partitions.get_mut(&told.log)
@@ -92,10 +92,10 @@ impl Logs {
     pub(crate) fn isr_refused(
         &mut self,
         cluster: &Cluster,
-        turn: &mut Turn,
+        step: &mut StepContext,
         refused: &[(LogId, i32, NotChanged)],
     ) {
-        let now = turn.now.mono;
+        let now = step.now.mono;
         let retry = cluster.config.cluster.fetch_backoff;
         for (log, partition_epoch, why) in refused {
             if let Some(Partition { role: Role::Leads(leading), .. }) = self.partitions.get_mut(log)
@@ -108,14 +108,19 @@ impl Logs {
 
 impl Broker {
     /// Handles a follower's fetch.
-    pub(crate) fn follower_asks(&mut self, turn: &mut Turn, from: BrokerId, fetch: &ReplicaFetch) {
-        let now = turn.now.mono;
+    pub(crate) fn follower_asks(
+        &mut self,
+        step: &mut StepContext,
+        from: BrokerId,
+        fetch: &ReplicaFetch,
+    ) {
+        let now = step.now.mono;
         let known = self.cluster.image().brokers().get(&from).map(|r| Incarnation(r.incarnation));
         match self.replication.serving.receive(now, from, fetch, known) {
             Received::Dropped => {}
             Received::Resync => {
                 let answer = ReplicaAnswer::resync(fetch.correlation, fetch.incarnation);
-                self.cluster.tell(turn, from, PeerMessage::ReplicaAnswer(answer));
+                self.cluster.tell(step, from, PeerMessage::ReplicaAnswer(answer));
             }
             Received::Parked => {
                 for (log, position) in &fetch.partitions {
@@ -137,19 +142,19 @@ impl Broker {
 
     /// Updates a partition that this broker leads: advances its high watermark and low watermark,
     /// and proposes ISR changes.
-    pub(crate) fn advance(&mut self, turn: &mut Turn, log: LogId) {
+    pub(crate) fn advance(&mut self, step: &mut StepContext, log: LogId) {
         let terms = self.cluster.leader_terms(log);
         let lag_max = terms.lag_max;
 
         // Followers are not to blame for the time that this broker waits for its own disk, or
         // receives nothing.
         let own_delay =
-            self.disk_delay(turn.now.mono) + self.cluster.controller_silence(turn.now.mono);
+            self.disk_delay(step.now.mono) + self.cluster.controller_silence(step.now.mono);
         self.replication.unwatch(log);
         let Some(partition) = self.logs.partitions.get_mut(&log) else { return };
         let Role::Leads(leading) = &mut partition.role else { return };
-        let now = turn.now.mono;
-        if partition.log.raise_high(leading.high(now, &partition.log, &terms)) {
+        let now = step.now.mono;
+        if partition.log.raise_high(leading.high_watermark(now, &partition.log, &terms)) {
             self.logs.moved.insert(log);
         }
         let low = leading.raise_low(now, &partition.log, &terms);
@@ -178,28 +183,28 @@ impl Broker {
             self.replication.watch(log);
         }
         if let Some(proposal) = proposal {
-            turn.info(isr_log::told(now, log, partition, &proposal));
+            step.info(isr_log::told(now, log, partition, &proposal));
             self.replication.proposals.push((log, proposal));
         }
-        self.waiting.deleted(&mut self.logs, turn, log, low);
+        self.waiting.deleted(&mut self.logs, step, log, low);
     }
 
     /// Sends the ISR proposals, and answers the followers for which there is something new.
-    pub(crate) fn serve_followers(&mut self, turn: &mut Turn) {
+    pub(crate) fn serve_followers(&mut self, step: &mut StepContext) {
         let proposals = std::mem::take(&mut self.replication.proposals);
         if !proposals.is_empty() {
             self.cluster
-                .tell_controller(turn, ToController::Isr(self.cluster.member.run, proposals));
+                .tell_controller(step, ToController::Isr(self.cluster.member.run, proposals));
         }
-        for to in self.replication.serving.due(turn.now.mono) {
-            self.serve_follower(turn, to);
+        for to in self.replication.serving.due(step.now.mono) {
+            self.serve_follower(step, to);
         }
     }
 
     /// Answers a follower. It may have fetched before this broker led the partition or knew of that
     /// replica. That fetch counts from now on, and may bring the follower into the ISR.
-    fn serve_follower(&mut self, turn: &mut Turn, to: BrokerId) {
-        let now = turn.now.mono;
+    fn serve_follower(&mut self, step: &mut StepContext, to: BrokerId) {
+        let now = step.now.mono;
         let Broker { replication, logs: Logs { partitions, .. }, cluster, .. } = self;
         let Replication { serving, throttle, unread, watched, .. } = replication;
         let max_bytes = serving.max_bytes(to);
@@ -246,17 +251,17 @@ impl Broker {
         });
         let Some(answer) = answer else { return };
         if reads.is_empty() {
-            return self.send_answer(turn, to, answer);
+            return self.send_answer(step, to, answer);
         }
 
         let until = now + disk_reads::LONGEST.min(self.cluster.config.cluster.fetch_patience / 4);
         let id = self.replication.begin_reading(Reading::new(to, answer, &reads, max_bytes, until));
-        self.continue_reading(turn, id);
+        self.continue_reading(step, id);
     }
 
     /// Begins the next reads of an answer, or sends it if it is complete.
-    fn continue_reading(&mut self, turn: &mut Turn, id: u64) {
-        let now = turn.now.mono;
+    fn continue_reading(&mut self, step: &mut StepContext, id: u64) {
+        let now = step.now.mono;
         let Some(reading) = self.replication.readings.get_mut(&id) else { return };
 
         while let Some(range) = reading.next_read(now) {
@@ -266,7 +271,7 @@ impl Broker {
             };
 
             if self.logs.partitions.get(&range.log).is_some_and(is_unchanged) {
-                self.coordinators.loads.read(turn, range, Purpose::Follower(id, range.from));
+                self.coordinators.loads.read(step, range, Purpose::Follower(id, range.from));
             } else {
                 // The next answer says what has changed.
                 reading.end_read(range.log, 0);
@@ -281,24 +286,29 @@ impl Broker {
                 .values()
                 .for_each(|bytes| self.replication.throttle.leader.settle(now, *bytes, 0));
             self.replication.serving.serve_first(to, &unserved);
-            self.send_answer(turn, to, answer);
+            self.send_answer(step, to, answer);
         }
     }
 
-    fn send_answer(&mut self, turn: &mut Turn, to: BrokerId, answer: ReplicaAnswer<Carried>) {
-        self.replication.serving.sent(turn.now.mono, to, &answer);
-        self.cluster.tell(turn, to, PeerMessage::ReplicaAnswer(answer));
+    fn send_answer(
+        &mut self,
+        step: &mut StepContext,
+        to: BrokerId,
+        answer: ReplicaAnswer<Carried>,
+    ) {
+        self.replication.serving.sent(step.now.mono, to, &answer);
+        self.cluster.tell(step, to, PeerMessage::ReplicaAnswer(answer));
     }
 
     /// Handles the records that were read from disk for a follower.
     pub(crate) fn follower_read(
         &mut self,
-        turn: &mut Turn,
+        step: &mut StepContext,
         (id, log): (u64, LogId),
         from: Offset,
         result: Result<Vec<Batch>, ReadError>,
     ) {
-        let now = turn.now.mono;
+        let now = step.now.mono;
         let Some(reading) = self.replication.readings.get_mut(&id) else { return };
         let follower = reading.to;
 
@@ -311,37 +321,43 @@ impl Broker {
         match result {
             Ok(batches) => {
                 if fits {
-                    self.add_records(turn, id, log, batches);
+                    self.add_records(step, id, log, batches);
                 }
-                self.continue_reading(turn, id);
+                self.continue_reading(step, id);
             }
             Err(error) => {
                 reading.slot(log).news = News::Refused(ReplicaRefusal::Offline);
                 self.replication.could_not_read(now, log);
                 if let Some(Partition { topic, .. }) = self.logs.partitions.get(&log) {
-                    turn.warn(format!(
+                    step.warn(format!(
                         "{topic}-{} cannot be read for a follower: {error}",
                         log.partition
                     ));
                 }
 
-                self.continue_reading(turn, id);
+                self.continue_reading(step, id);
                 self.replication.serving.withheld(follower, log);
                 if matches!(error, ReadError::Damaged(_)) {
-                    self.follower_blocked(turn, log, follower);
-                    self.tail_unreadable(turn, log, from);
+                    self.follower_blocked(step, log, follower);
+                    self.tail_unreadable(step, log, from);
                 }
             }
         }
     }
 
-    fn add_records(&mut self, turn: &mut Turn, id: u64, log: LogId, mut batches: Vec<Batch>) {
+    fn add_records(
+        &mut self,
+        step: &mut StepContext,
+        id: u64,
+        log: LogId,
+        mut batches: Vec<Batch>,
+    ) {
         let asked_in =
             self.replication.readings.get_mut(&id).map(|reading| reading.slot(log).epoch);
         let is_current =
             self.logs.partitions.get(&log).map(|partition| partition.epoch) == asked_in;
         if is_current {
-            self.correct_epochs(turn, log, &mut batches);
+            self.correct_epochs(step, log, &mut batches);
         }
 
         let Some(reading) = self.replication.readings.get_mut(&id) else { return };

@@ -4,29 +4,29 @@
 
 use crate::broker::Broker;
 use crate::broker::coordinators::loads::Purpose;
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::ids::{LogId, LogRange, Offset};
 use crate::log::Log;
 use crate::record::Batch;
 use crate::replica::Role;
-use crate::replica::divergence::Tip;
+use crate::replica::divergence::OffsetAndEpoch;
 use crate::replica::log_copy::LogCopy;
 use crate::storage::error::ReadError;
 
 impl Broker {
     /// Reads the records that the leader has failed to read from the old log, if it has them.
-    pub(crate) fn read_old_records(&mut self, turn: &mut Turn, log: LogId) {
+    pub(crate) fn read_old_records(&mut self, step: &mut StepContext, log: LogId) {
         let Some(old) = self.usable_old_log(log) else { return };
         let from = self.logs.partitions[&log].log.end();
 
         // Only committed records are certain to be the same as the leader's.
-        let below = old.high();
+        let below = old.high_watermark();
         if (old.start()..below).contains(&from) {
             let max_bytes = self.cluster.bounds.replay_bytes;
             let range =
                 LogRange { log: log.outdated(), from, below, max_bytes, at_least_one: true };
 
-            self.coordinators.loads.read(turn, range, Purpose::OldRecords(log, from));
+            self.coordinators.loads.read(step, range, Purpose::OldRecords(log, from));
         }
     }
 
@@ -34,7 +34,7 @@ impl Broker {
     /// still continue it.
     pub(crate) fn old_records_read(
         &mut self,
-        turn: &mut Turn,
+        step: &mut StepContext,
         log: LogId,
         from: Offset,
         result: Result<Vec<Batch>, ReadError>,
@@ -53,7 +53,7 @@ impl Broker {
         let mut batches = match result {
             Ok(batches) => batches,
             Err(error @ (ReadError::Damaged(_) | ReadError::Io(_))) => {
-                return turn.warn(format!(
+                return step.warn(format!(
                     "{}-{}: broker {leader} cannot read offset {from}, nor can this broker from \
                      its old log: {error}. The copy goes on once a replica that can read it leads",
                     partition.topic, log.partition
@@ -63,25 +63,25 @@ impl Broker {
             Err(ReadError::Gone(_)) => return,
         };
 
-        let mut tip = Tip::of(&partition.log);
+        let mut tip = OffsetAndEpoch::of(&partition.log);
         let continuing = batches.iter().map(Batch::header).take_while(|header| {
             let is_known = old.epochs().of(header.last_offset()) == Some(header.leader_epoch);
             let follows = header.follows(tip.end, tip.epoch);
 
-            tip = Tip { epoch: header.leader_epoch, end: header.next_offset() };
+            tip = OffsetAndEpoch { epoch: header.leader_epoch, end: header.next_offset() };
             is_known && follows
         });
         batches.truncate(continuing.count());
 
         let Some(last) = batches.last() else { return };
-        turn.info(format!(
+        step.info(format!(
             "{}-{}: broker {leader} cannot read offset {from}, so the offsets up to {} are copied \
              from this broker's old log",
             partition.topic,
             log.partition,
             last.header().last_offset()
         ));
-        self.logs.take_batches(&self.cluster, turn, log, &batches);
+        self.logs.take_batches(&self.cluster, step, log, &batches);
         self.replication.followed_changed(leader, log);
     }
 
@@ -92,8 +92,9 @@ impl Broker {
         let old = partition.copy.as_ref().and_then(LogCopy::outdated)?;
 
         let image = self.cluster.image();
-        let is_superseded =
-            image.unclean_election(log).is_some_and(|elected| elected > Tip::of(old).epoch);
+        let is_superseded = image
+            .unclean_election(log)
+            .is_some_and(|elected| elected > OffsetAndEpoch::of(old).epoch);
         let is_compacted = old.compacted_below() >= image.compaction_watermark(log);
 
         (is_compacted && !is_superseded).then_some(old)

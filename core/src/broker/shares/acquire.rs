@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::broker::Broker;
 use crate::broker::shares::state::{Key, Piece, SharePartition, Shares, Wants};
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::config::consumer_groups::ShareRules;
 use crate::ids::{LeaderEpoch, LogId, LogRange, Offset};
 use crate::log::Log;
@@ -16,14 +16,14 @@ use crate::wire::{ErrorCode, Records};
 
 /// The size of a piece from memory, and the most pieces that a fetch looks at in one partition.
 const PIECE_BYTES: usize = 64 << 10;
-const MOST_PIECES: usize = 16;
+const MAX_PIECES: usize = 16;
 /// The most share partitions of a broker.
-const MOST_PARTITIONS: usize = 100_000;
+const MAX_PARTITIONS: usize = 100_000;
 
 impl Broker {
     /// Reserves records for a fetch, in one of its partitions or in all. If there are none, the
     /// fetch waits there.
-    pub(super) fn acquire(&mut self, turn: &mut Turn, number: u64, only: Option<LogId>) {
+    pub(super) fn acquire(&mut self, step: &mut StepContext, number: u64, only: Option<LogId>) {
         let Some(request) = self.shares.requests.get(&number) else { return };
         let from = Arc::clone(&request.from);
         let group = request.group.clone();
@@ -35,8 +35,8 @@ impl Broker {
         for log in only.map_or_else(|| request.logs.clone(), |log| vec![log]) {
             let key = (log, group.clone());
             let checked = self
-                .check_share_log(turn, &from, log)
-                .and_then(|epoch| self.shares.wait_at(turn, &key, epoch, number));
+                .check_share_log(step, &from, log)
+                .and_then(|epoch| self.shares.wait_at(step, &key, epoch, number));
             let error = checked.err().unwrap_or(ErrorCode::NONE);
             // An error that the member knows already does not end the wait, or it would ask again
             // without a pause.
@@ -48,7 +48,7 @@ impl Broker {
             let mut taking = Taking { number, rules, wants: &mut wants, chunks: Vec::new() };
             if checked.is_ok() {
                 let range = self.shares.take(&key, &self.logs.partitions[&log].log, &mut taking);
-                on_disk = on_disk.or(range.filter(|_| self.shares.may_read(turn, &key)));
+                on_disk = on_disk.or(range.filter(|_| self.shares.may_read(step, &key)));
             }
             if error.is_err() || !taking.chunks.is_empty() {
                 let part = self.shares.requests.get_mut(&number).expect("it waits").part(log);
@@ -58,17 +58,18 @@ impl Broker {
         // One read at a time keeps up with a member, however many partitions it has.
         if let Some(range) = on_disk {
             let range = LogRange { max_bytes: self.cluster.bounds.share_read_bytes, ..range };
-            self.shares.read(turn, group.clone(), range, &rules);
+            self.shares.read(step, group.clone(), range, &rules);
         }
         if wants.has_some || is_urgent {
-            self.shares.stop_fetching(&self.cluster, turn, number);
+            self.shares.stop_fetching(&self.cluster, step, number);
         }
     }
 }
 
 /// Returns the range of a log that a group reads next, if there is one.
 pub(super) fn next_range(records: &InFlight, log: &Log, rules: &ShareRules) -> Option<LogRange> {
-    let below = if rules.reads_committed { log.stable() } else { log.high() }.min(log.flushed());
+    let below = if rules.reads_committed { log.last_stable_offset() } else { log.high_watermark() }
+        .min(log.flushed());
     let from = Offset(records.next_offset(rules)?);
     (from < below).then_some(LogRange {
         log: log.id(),
@@ -91,14 +92,14 @@ impl Shares {
     /// Lets a fetch wait at a share partition, which is opened if need be.
     fn wait_at(
         &mut self,
-        turn: &mut Turn,
+        step: &mut StepContext,
         key: &Key,
         epoch: LeaderEpoch,
         number: u64,
     ) -> Result<(), ErrorCode> {
-        if self.partitions.len() >= MOST_PARTITIONS && !self.partitions.contains_key(key) {
-            turn.warn(format!(
-                "share groups read {MOST_PARTITIONS} partitions here, and further ones must wait; \
+        if self.partitions.len() >= MAX_PARTITIONS && !self.partitions.contains_key(key) {
+            step.warn(format!(
+                "share groups read {MAX_PARTITIONS} partitions here, and further ones must wait; \
                  add brokers"
             ));
             return Err(ErrorCode::REPLICA_NOT_AVAILABLE);
@@ -106,8 +107,8 @@ impl Shares {
         let partition = self
             .partitions
             .entry(key.clone())
-            .or_insert_with(|| SharePartition::new(epoch, turn.now.mono));
-        partition.used = turn.now.mono;
+            .or_insert_with(|| SharePartition::new(epoch, step.now.mono));
+        partition.used = step.now.mono;
         if partition.hungry.insert(number)
             && !partition.records.as_ref().is_some_and(InFlight::has_begun)
         {
@@ -123,7 +124,7 @@ impl Shares {
         let rules = taking.rules;
         let mut on_disk = None;
         records.skip(0..log.start().0);
-        for _ in 0..MOST_PIECES {
+        for _ in 0..MAX_PIECES {
             let Some(range) = next_range(records, log, &rules).filter(|_| taking.wants.records > 0)
             else {
                 break;

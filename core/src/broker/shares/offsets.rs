@@ -10,23 +10,23 @@ use crate::broker::coordinators::state_topics::StateTopic;
 use crate::broker::membership::pending_requests::{Purpose, ShareAsker};
 use crate::broker::shares::offset_requests::{OffsetRequest, Step, altered};
 use crate::broker::shares::state::{Alarm, Shares};
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::caller::{Caller, Client};
 use crate::coordinator::{Answer, Decision};
 use crate::ids::{BrokerId, LogId};
 use crate::security::acl::{Operation, ResourceType};
 use crate::share::coordinator::{Question, Verdict};
-use crate::wire::dialect::Dialect;
 use crate::wire::messages::describe_share_group_offsets::{
     AnsweredGroup, DescribeShareGroupOffsetsResponse,
 };
 use crate::wire::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
+use crate::wire::version_flags::VersionFlags;
 use crate::wire::{ErrorCode, Request as Api, Response};
 
 /// The most requests that wait, for how long, and the pause before a step is tried again.
-const MOST_WAITING: usize = 100;
+const MAX_WAITING: usize = 100;
 const PATIENCE_MS: i64 = 10_000;
 const PAUSE_MS: i64 = 100;
 
@@ -48,32 +48,32 @@ impl Broker {
     /// groups first.
     pub(crate) fn share_offsets(
         &mut self,
-        turn: &mut Turn,
+        step: &mut StepContext,
         (to, from): (Caller, &Arc<Client>),
         request: Api,
     ) {
         let from = Arc::clone(from);
-        let deadline = turn.now.mono.after_ms(PATIENCE_MS);
+        let deadline = step.now.mono.after_ms(PATIENCE_MS);
         let (steps, groups, ends) = Default::default();
         self.plan_offsets(
-            turn,
+            step,
             OffsetRequest { to: Some(to), from, request, steps, deadline, groups, ends },
         );
     }
 
     /// Begins the steps that a request needs now, or answers it. A group may have become empty
     /// during the earlier ones.
-    fn plan_offsets(&mut self, turn: &mut Turn, mut waiting: OffsetRequest) {
+    fn plan_offsets(&mut self, step: &mut StepContext, mut waiting: OffsetRequest) {
         let Some(to) = waiting.to else { return };
-        let mut questions = match self.offset_questions(turn, &waiting.request) {
+        let mut questions = match self.offset_questions(step, &waiting.request) {
             Ok(questions) => questions,
-            Err(code) => return turn.reply(to, refusal(&waiting.request, code, code.message())),
+            Err(code) => return step.reply(to, refusal(&waiting.request, code, code.message())),
         };
         questions.retain(|(group, _)| !waiting.groups.contains_key(group));
         if questions.is_empty() {
-            return self.answer_offsets(turn, to, waiting);
-        } else if self.shares.offset_requests.len() >= MOST_WAITING {
-            return turn.reply(
+            return self.answer_offsets(step, to, waiting);
+        } else if self.shares.offset_requests.len() >= MAX_WAITING {
+            return step.reply(
                 to,
                 refusal(
                     &waiting.request,
@@ -88,12 +88,12 @@ impl Broker {
             .extend(questions.into_iter().map(|(group, question)| Step::State(group, question)));
         let number = self.shares.next_number();
         self.shares.offset_requests.insert(number, waiting);
-        self.continue_offsets(turn, number);
+        self.continue_offsets(step, number);
     }
 
     fn offset_questions(
         &mut self,
-        turn: &mut Turn,
+        step: &mut StepContext,
         request: &Api,
     ) -> Result<Vec<(String, Question)>, ErrorCode> {
         let groups = &mut self.coordinators.groups;
@@ -126,9 +126,9 @@ impl Broker {
             }
             Api::AlterShareGroupOffsets(r) => {
                 self.cluster.check_consumer_groups().map_err(|(code, _)| code)?;
-                let created = groups.need_empty_share_group(turn.now, &r.group_id)?;
+                let created = groups.need_empty_share_group(step.now, &r.group_id)?;
                 let (starts, _) = altered(image, r);
-                self.carry_out(turn, StateTopic::GroupOffsets, created);
+                self.carry_out(step, StateTopic::GroupOffsets, created);
                 vec![(r.group_id.clone(), Question::Reset(starts))]
             }
             other => panic!("{} is not about offsets of share groups", other.key()),
@@ -136,13 +136,13 @@ impl Broker {
     }
 
     /// Takes the next step of a request.
-    pub(super) fn continue_offsets(&mut self, turn: &mut Turn, number: u64) {
+    pub(super) fn continue_offsets(&mut self, step: &mut StepContext, number: u64) {
         let Some(waiting) =
             self.shares.offset_requests.get(&number).filter(|_| self.logs.is_ready())
         else {
             return;
         };
-        let is_late = waiting.deadline <= turn.now.mono;
+        let is_late = waiting.deadline <= step.now.mono;
         // At another group coordinator, members may have joined.
         let has_moved = |group: &str| self.coordinators.groups.check(group).is_err();
         match waiting.steps.front().cloned() {
@@ -152,40 +152,45 @@ impl Broker {
                 let why = "The share coordinator has not answered; check the replicas of \
                            __share_group_state.";
                 to.into_iter().for_each(|to| {
-                    turn.reply(to, refusal(&request, ErrorCode::COORDINATOR_NOT_AVAILABLE, why))
+                    step.reply(to, refusal(&request, ErrorCode::COORDINATOR_NOT_AVAILABLE, why))
                 });
             }
             Some(Step::State(group, question)) => {
-                if !self.ask_share_coordinator(turn, &group, question, ShareAsker::Operator(number))
+                if !self.ask_share_coordinator(step, &group, question, ShareAsker::Operator(number))
                 {
-                    self.offsets_answered(turn, number, Verdict::Unavailable);
+                    self.offsets_answered(step, number, Verdict::Unavailable);
                 }
             }
             Some(Step::Ends(leader, logs)) if !is_late => {
                 let request = self.list_ends(&logs).into();
                 if self
                     .cluster
-                    .ask_broker(turn, leader, &request, Purpose::ShareLag(number))
+                    .ask_broker(step, leader, &request, Purpose::ShareLag(number))
                     .is_err()
                 {
-                    self.offsets_answered(turn, number, Verdict::Unavailable);
+                    self.offsets_answered(step, number, Verdict::Unavailable);
                 }
             }
             Some(Step::Ends(..)) | None => {
                 let waiting = self.shares.offset_requests.remove(&number).expect("it waits");
-                self.plan_offsets(turn, OffsetRequest { steps: Default::default(), ..waiting });
+                self.plan_offsets(step, OffsetRequest { steps: Default::default(), ..waiting });
             }
         }
     }
 
     /// Handles the share coordinator's answer to the first step.
-    pub(crate) fn offsets_answered(&mut self, turn: &mut Turn, number: u64, verdict: Verdict) {
+    pub(crate) fn offsets_answered(
+        &mut self,
+        step: &mut StepContext,
+        number: u64,
+        verdict: Verdict,
+    ) {
         let Some(waiting) = self.shares.offset_requests.get_mut(&number) else { return };
         if verdict == Verdict::Unavailable {
             return self
                 .shares
                 .alarms
-                .set(Alarm::Offsets(number), turn.now.mono.after_ms(PAUSE_MS));
+                .set(Alarm::Offsets(number), step.now.mono.after_ms(PAUSE_MS));
         }
         if let (Some(Step::State(group, question)), Verdict::Partitions(all)) =
             (waiting.steps.pop_front(), verdict)
@@ -202,7 +207,7 @@ impl Broker {
                 .extend(by_leader.into_iter().map(|(leader, logs)| Step::Ends(leader, logs)));
             waiting.groups.insert(group, all);
         }
-        self.continue_offsets(turn, number);
+        self.continue_offsets(step, number);
     }
 
     fn list_ends(&self, logs: &[LogId]) -> ListOffsetsRequest {
@@ -222,7 +227,12 @@ impl Broker {
 
     /// Handles a leader's answer to the first step. Without one, the lag of its partitions is
     /// unknown.
-    pub(crate) fn ends_listed(&mut self, turn: &mut Turn, number: u64, response: Option<Response>) {
+    pub(crate) fn ends_listed(
+        &mut self,
+        step: &mut StepContext,
+        number: u64,
+        response: Option<Response>,
+    ) {
         if let (Some(waiting), Some(Response::ListOffsets(listed))) =
             (self.shares.offset_requests.get_mut(&number), response)
         {
@@ -236,10 +246,10 @@ impl Broker {
                 }));
             }
         }
-        self.offsets_answered(turn, number, Verdict::Stored);
+        self.offsets_answered(step, number, Verdict::Stored);
     }
 
-    fn answer_offsets(&mut self, turn: &mut Turn, to: Caller, waiting: OffsetRequest) {
+    fn answer_offsets(&mut self, step: &mut StepContext, to: Caller, waiting: OffsetRequest) {
         let image = self.cluster.image();
         let groups = &self.coordinators.groups;
         match &waiting.request {
@@ -259,7 +269,7 @@ impl Broker {
                         }
                     }
                 });
-                turn.reply(
+                step.reply(
                     to,
                     DescribeShareGroupOffsetsResponse {
                         groups: each.collect(),
@@ -268,7 +278,7 @@ impl Broker {
                     .into(),
                 );
             }
-            Api::DeleteShareGroupOffsets(r) => turn.reply(to, waiting.deleted(image, r).into()),
+            Api::DeleteShareGroupOffsets(r) => step.reply(to, waiting.deleted(image, r).into()),
             Api::AlterShareGroupOffsets(r) => {
                 // The request may have created the group.
                 let replies = vec![Answer {
@@ -277,12 +287,17 @@ impl Broker {
                     after: vec![groups.shard_of(&r.group_id)],
                 }];
                 self.carry_out(
-                    turn,
+                    step,
                     StateTopic::GroupOffsets,
                     Decision { replies, ..Decision::default() },
                 );
             }
-            _ => self.group_request(turn, to, (&waiting.from, Dialect::default()), waiting.request),
+            _ => self.group_request(
+                step,
+                to,
+                (&waiting.from, VersionFlags::default()),
+                waiting.request,
+            ),
         }
     }
 }

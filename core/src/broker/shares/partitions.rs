@@ -5,7 +5,7 @@ use crate::broker::Broker;
 use crate::broker::membership::pending_requests::ShareAsker;
 use crate::broker::shares::acquire::next_range;
 use crate::broker::shares::state::{Alarm, Key};
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::config::consumer_groups::ShareRules;
 use crate::ids::LogId;
 use crate::quoted::quoted;
@@ -21,19 +21,19 @@ const ALARMS_PER_WAKE: usize = 256;
 
 impl Broker {
     /// Handles the timers that are due.
-    pub(crate) fn wake_shares(&mut self, turn: &mut Turn) {
+    pub(crate) fn wake_shares(&mut self, step: &mut StepContext) {
         let mut budget = ALARMS_PER_WAKE;
-        while let Some(alarm) = self.shares.alarms.pop(turn.now.mono, &mut budget) {
+        while let Some(alarm) = self.shares.alarms.pop(step.now.mono, &mut budget) {
             match alarm {
                 Alarm::Partition(key) => self.shares.touched.extend([key]),
-                Alarm::Request(number) => self.shares.time_out(&self.cluster, turn, number),
-                Alarm::Offsets(number) => self.continue_offsets(turn, number),
+                Alarm::Request(number) => self.shares.time_out(&self.cluster, step, number),
+                Alarm::Offsets(number) => self.continue_offsets(step, number),
             }
         }
     }
 
     /// Does all that is due for a share partition.
-    pub(crate) fn settle_share(&mut self, turn: &mut Turn, key: &Key) {
+    pub(crate) fn settle_share(&mut self, step: &mut StepContext, key: &Key) {
         let Some(partition) = self.shares.partitions.get_mut(key).filter(|_| self.logs.is_ready())
         else {
             return;
@@ -43,9 +43,9 @@ impl Broker {
             .usable(&self.cluster, key.0)
             .ok()
             .filter(|replica| replica.epoch == partition.leader_epoch);
-        let Some(replica) = led else { return self.drop_share(turn, key) };
+        let Some(replica) = led else { return self.drop_share(step, key) };
         let rules = self.cluster.share_rules(&key.1);
-        let now = turn.now.mono;
+        let now = step.now.mono;
         if let Some(records) = &mut partition.records {
             records.unlock(&rules, |_, until| until <= now);
             if let Some((count, first)) = records.given_up.take() {
@@ -54,7 +54,7 @@ impl Broker {
                 let index = key.0.partition;
                 let limit = rules.delivery_limit;
                 self.audit_log.gave_up(
-                    turn,
+                    step,
                     format!(
                         "group '{group}' gave up {count} records of {topic}-{index}, the first at \
                          offset {first}, after {limit} deliveries (share.delivery.count.limit)"
@@ -62,24 +62,24 @@ impl Broker {
                 );
             }
             if !records.has_begun() && partition.pause.1 <= now {
-                self.find_share_start(turn, key, &rules);
+                self.find_share_start(step, key, &rules);
             }
         }
-        self.feed_fetches(turn, key, &rules);
-        self.store_share(turn, key);
+        self.feed_fetches(step, key, &rules);
+        self.store_share(step, key);
         // If a fetch has only skipped batches so far, it goes on once that is stored.
         self.shares.touched.remove(key);
     }
 
     /// Gives records to the waiting fetches, oldest first, until one gets none.
-    fn feed_fetches(&mut self, turn: &mut Turn, key: &Key, rules: &ShareRules) {
+    fn feed_fetches(&mut self, step: &mut StepContext, key: &Key, rules: &ShareRules) {
         let mut after = 0;
         while let Some(partition) = self.shares.partitions.get(key)
             && let Some((records, &number)) =
                 partition.records.as_ref().zip(partition.hungry.range(after..).next())
             && next_range(records, &self.logs.partitions[&key.0].log, rules).is_some()
         {
-            self.acquire(turn, number, Some(key.0));
+            self.acquire(step, number, Some(key.0));
             if self.shares.requests.get(&number).is_some_and(|request| request.wants.is_some()) {
                 break;
             }
@@ -88,9 +88,9 @@ impl Broker {
     }
 
     /// Asks the share coordinator the next question, one at a time, and sets the timer.
-    fn store_share(&mut self, turn: &mut Turn, key: &Key) {
+    fn store_share(&mut self, step: &mut StepContext, key: &Key) {
         let number = self.shares.next_number();
-        let now = turn.now.mono;
+        let now = step.now.mono;
         let partition = self.shares.partitions.get_mut(key).expect("it is led here");
         let leader_epoch = partition.leader_epoch.0;
         let state_epoch = partition.state_epoch;
@@ -102,7 +102,7 @@ impl Broker {
             && partition.hungry.is_empty()
             && partition.unstored.is_empty()
         {
-            return self.drop_share(turn, key);
+            return self.drop_share(step, key);
         }
         let next =
             [partition.pause.1, idle].into_iter().filter(|at| now < *at).chain(timeout).min();
@@ -125,19 +125,19 @@ impl Broker {
         };
         partition.asked = Some((number, version));
         if !self.ask_share_coordinator(
-            turn,
+            step,
             &key.1,
             question,
             ShareAsker::Leader(key.0, key.1.clone(), number),
         ) {
-            self.share_stored(turn, key, number, Verdict::Unavailable);
+            self.share_stored(step, key, number, Verdict::Unavailable);
         }
     }
 
     /// Handles the share coordinator's answer to a claim or a write.
     pub(crate) fn share_stored(
         &mut self,
-        turn: &mut Turn,
+        step: &mut StepContext,
         key: &Key,
         number: u64,
         verdict: Verdict,
@@ -163,15 +163,15 @@ impl Broker {
                 done.into_iter().for_each(|(request, _)| {
                     self.shares.storage_ended(
                         &self.cluster,
-                        turn,
+                        step,
                         (request, key.0),
                         ErrorCode::NONE,
                     )
                 });
             }
-            Verdict::Fenced => self.drop_share(turn, key),
+            Verdict::Fenced => self.drop_share(step, key),
             Verdict::Unavailable | Verdict::Partitions(_) => {
-                partition.failed(turn.now.mono);
+                partition.failed(step.now.mono);
                 self.shares.alarms.set(Alarm::Partition(key.clone()), partition.pause.1);
             }
         }
@@ -179,7 +179,7 @@ impl Broker {
 
     /// Forgets a share partition with its locks. Waiting fetches claim it again, or learn why they
     /// cannot.
-    fn drop_share(&mut self, turn: &mut Turn, key: &Key) {
+    fn drop_share(&mut self, step: &mut StepContext, key: &Key) {
         let Some(partition) = self.shares.partitions.remove(key) else { return };
         self.shares.alarms.cancel(&Alarm::Partition(key.clone()));
         self.shares.pieces.retain(|(of, _)| of != key);
@@ -188,12 +188,12 @@ impl Broker {
         for number in partition.unstored.into_keys() {
             self.shares.storage_ended(
                 &self.cluster,
-                turn,
+                step,
                 (number, key.0),
                 ErrorCode::NOT_LEADER_OR_FOLLOWER,
             );
         }
-        partition.hungry.into_iter().for_each(|number| self.acquire(turn, number, Some(key.0)));
+        partition.hungry.into_iter().for_each(|number| self.acquire(step, number, Some(key.0)));
     }
 
     /// Returns the state epoch in which this broker serves a share group from a partition. Locks

@@ -7,24 +7,24 @@ use crate::broker::api::fetch_topics::FetchTopics;
 use crate::broker::authorization::refusals::refusal;
 use crate::broker::cluster::Cluster;
 use crate::broker::shares::state::{Alarm, Key, Shares, Waiting, Wants};
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::caller::{Caller, Client};
 use crate::cluster::api_error::ApiError;
 use crate::config::consumer_groups::ShareRules;
-use crate::group::{MOST_ID_BYTES, MOST_SHARE_ID_BYTES};
+use crate::group::{MAX_ID_BYTES, MAX_SHARE_ID_BYTES};
 use crate::ids::{ConnId, LeaderEpoch, LogId};
 use crate::security::acl::{Operation, ResourceType};
 use crate::share::in_flight::are_valid;
 use crate::share::sessions::{CLOSES, OPENS, SessionId};
-use crate::wire::dialect::Dialect;
 use crate::wire::messages::share_acknowledge::ShareAcknowledgeRequest;
 use crate::wire::messages::share_fetch::{AcknowledgementBatch, ShareFetchRequest};
+use crate::wire::version_flags::VersionFlags;
 use crate::wire::{ErrorCode, Request};
 
 /// The longest that a fetch waits for records.
 const MAX_WAIT_MS: i32 = 30_000;
 /// The most bytes of a response, unless its first batch has more.
-const MOST_BYTES: i32 = 1 << 20;
+const MAX_BYTES: i32 = 1 << 20;
 /// `share.acquire.mode=record_limit` (KIP-1206).
 const RECORD_LIMIT: i8 = 1;
 
@@ -38,7 +38,7 @@ impl Broker {
     /// Handles ShareAcknowledge as a fetch of nothing.
     pub(crate) fn share_acknowledge(
         &mut self,
-        turn: &mut Turn,
+        step: &mut StepContext,
         asker: (Caller, &Arc<Client>),
         request: ShareAcknowledgeRequest,
     ) {
@@ -57,26 +57,26 @@ impl Broker {
             topics,
             ..Default::default()
         };
-        if let Err((code, why)) = self.share_request(turn, asker, &fetch, false) {
-            turn.reply(asker.0, refusal(&ShareAcknowledgeRequest::default().into(), code, &why));
+        if let Err((code, why)) = self.share_request(step, asker, &fetch, false) {
+            step.reply(asker.0, refusal(&ShareAcknowledgeRequest::default().into(), code, &why));
         }
     }
 
     /// Handles ShareFetch.
     pub(crate) fn share_fetch(
         &mut self,
-        turn: &mut Turn,
+        step: &mut StepContext,
         asker: (Caller, &Arc<Client>),
         request: ShareFetchRequest,
     ) {
-        if let Err((code, why)) = self.share_request(turn, asker, &request, true) {
-            turn.reply(asker.0, refusal(&Request::ShareFetch(request), code, &why));
+        if let Err((code, why)) = self.share_request(step, asker, &request, true) {
+            step.reply(asker.0, refusal(&Request::ShareFetch(request), code, &why));
         }
     }
 
     fn share_request(
         &mut self,
-        turn: &mut Turn,
+        step: &mut StepContext,
         (to, from): (Caller, &Arc<Client>),
         r: &ShareFetchRequest,
         is_fetch: bool,
@@ -90,7 +90,7 @@ impl Broker {
             && r.share_session_epoch != CLOSES
             && r.max_records.min(r.max_bytes) > 0;
         let logs = if fetches { session.in_turn() } else { Vec::new() };
-        self.shares.stop_fetching(&self.cluster, turn, earlier);
+        self.shares.stop_fetching(&self.cluster, step, earlier);
         let wants = Some(wants(r, self.cluster.config.fetch_max_bytes));
         let from = Arc::clone(from);
         let (parts, unstored) = Default::default();
@@ -110,7 +110,7 @@ impl Broker {
         );
         for (log, batches) in named(r) {
             let result =
-                self.acknowledge(turn, number, &(log, group.clone()), (batches, r.is_renew_ack));
+                self.acknowledge(step, number, &(log, group.clone()), (batches, r.is_renew_ack));
             let part =
                 self.shares.requests.get_mut(&number).expect("it is not answered yet").part(log);
             if let Err((code, why)) = result {
@@ -123,18 +123,18 @@ impl Broker {
         }
         self.shares.alarms.set(
             Alarm::Request(number),
-            turn.now.mono.after_ms(r.max_wait_ms.clamp(0, MAX_WAIT_MS).into()),
+            step.now.mono.after_ms(r.max_wait_ms.clamp(0, MAX_WAIT_MS).into()),
         );
-        self.acquire(turn, number, None);
+        self.acquire(step, number, None);
         if r.max_wait_ms <= 0 || !fetches {
-            self.shares.stop_fetching(&self.cluster, turn, number);
+            self.shares.stop_fetching(&self.cluster, step, number);
         }
         Ok(())
     }
 
     fn acknowledge(
         &mut self,
-        turn: &mut Turn,
+        step: &mut StepContext,
         number: u64,
         key: &Key,
         (batches, renews): (&[AcknowledgementBatch], bool),
@@ -151,12 +151,12 @@ impl Broker {
                        share.renew.acknowledge.enable.";
             return Err((ErrorCode::INVALID_REQUEST, why));
         }
-        self.check_share_log(turn, &from, key.0).map_err(|code| (code, code.message()))?;
+        self.check_share_log(step, &from, key.0).map_err(|code| (code, code.message()))?;
         let records = self.shares.records(key).ok_or(ErrorCode::INVALID_RECORD_STATE);
         let why = "The member does not hold these records. If it needs more time, raise \
                    share.record.lock.duration.ms.";
         records
-            .and_then(|records| records.acknowledge(session, batches, turn.now.mono, &rules))
+            .and_then(|records| records.acknowledge(session, batches, step.now.mono, &rules))
             .map_err(|code| (code, why))?;
         self.shares.await_storage(number, key, true);
         Ok(())
@@ -165,12 +165,12 @@ impl Broker {
     /// Checks that a client may read a partition here now, and returns its leader epoch.
     pub(super) fn check_share_log(
         &mut self,
-        turn: &mut Turn,
+        step: &mut StepContext,
         from: &Client,
         log: LogId,
     ) -> Result<LeaderEpoch, ErrorCode> {
-        let by_id = Dialect { fetch_topic_ids: true, ..Dialect::default() };
-        let (_, refused) = FetchTopics::of(&self.cluster, turn, from, by_id).find(("", log.topic));
+        let by_id = VersionFlags { fetch_topic_ids: true, ..VersionFlags::default() };
+        let (_, refused) = FetchTopics::of(&self.cluster, step, from, by_id).find(("", log.topic));
         if let (Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED), Some(topic)) =
             (refused, self.cluster.image().topic_by_id(log.topic))
         {
@@ -179,7 +179,7 @@ impl Broker {
                 ResourceType::Topic,
                 &topic.name,
             );
-            self.audit_log.denied(turn, &(what + ": ShareFetch"), from);
+            self.audit_log.denied(step, &(what + ": ShareFetch"), from);
         }
         refused.map_or(Ok(()), Err)?;
         self.logs
@@ -259,14 +259,14 @@ fn named(r: &ShareFetchRequest) -> impl Iterator<Item = (LogId, &[Acknowledgemen
 /// Validates a request, and returns its group and its member.
 fn validate(r: &ShareFetchRequest, is_fetch: bool) -> Result<(&str, &str), ApiError> {
     let [group, member] = [&r.group_id, &r.member_id].map(|id| id.as_deref().unwrap_or_default());
-    if !(1..=MOST_SHARE_ID_BYTES).contains(&group.len())
-        || !(1..=MOST_ID_BYTES).contains(&member.len())
+    if !(1..=MAX_SHARE_ID_BYTES).contains(&group.len())
+        || !(1..=MAX_ID_BYTES).contains(&member.len())
     {
         return Err((
             ErrorCode::INVALID_REQUEST,
             format!(
-                "GroupId must have 1 to {MOST_SHARE_ID_BYTES} bytes, and MemberId 1 to \
-                 {MOST_ID_BYTES}."
+                "GroupId must have 1 to {MAX_SHARE_ID_BYTES} bytes, and MemberId 1 to \
+                 {MAX_ID_BYTES}."
             ),
         ));
     } else if r.share_session_epoch == OPENS && !is_fetch {
@@ -290,7 +290,7 @@ fn explained(code: ErrorCode) -> ApiError {
 }
 
 fn wants(r: &ShareFetchRequest, most_bytes: i32) -> Wants {
-    let bytes = r.max_bytes.min(most_bytes).clamp(0, MOST_BYTES) as usize;
+    let bytes = r.max_bytes.min(most_bytes).clamp(0, MAX_BYTES) as usize;
     Wants {
         records: r.max_records.into(),
         bytes,

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use crate::broker::cluster::Cluster;
 use crate::broker::shares::state::{Alarm, Shares, Waiting};
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::ids::LogId;
 use crate::share::snapshot::Span;
 use crate::wire::messages::share_acknowledge::{
@@ -19,14 +19,14 @@ use crate::wire::{ErrorCode, Records};
 
 impl Shares {
     /// Ends a request's wait for records. It is answered once its changes are stored.
-    pub(super) fn stop_fetching(&mut self, cluster: &Cluster, turn: &mut Turn, number: u64) {
+    pub(super) fn stop_fetching(&mut self, cluster: &Cluster, step: &mut StepContext, number: u64) {
         let Some(request) = self.requests.get_mut(&number) else { return };
         if request.wants.take().is_some() {
             let patience_ms = cluster.config.groups.offsets_commit_timeout_ms;
-            self.alarms.set(Alarm::Request(number), turn.now.mono.after_ms(patience_ms.into()));
+            self.alarms.set(Alarm::Request(number), step.now.mono.after_ms(patience_ms.into()));
         }
         if request.unstored.is_empty() {
-            self.answer(cluster, turn, number);
+            self.answer(cluster, step, number);
         }
     }
 
@@ -35,7 +35,7 @@ impl Shares {
     pub(super) fn storage_ended(
         &mut self,
         cluster: &Cluster,
-        turn: &mut Turn,
+        step: &mut StepContext,
         (number, log): (u64, LogId),
         error: ErrorCode,
     ) {
@@ -44,19 +44,19 @@ impl Shares {
             request.part(log).acknowledge_error_code = error;
         }
         if request.wants.is_none() {
-            self.stop_fetching(cluster, turn, number);
+            self.stop_fetching(cluster, step, number);
         }
     }
 
     /// Handles the end of a request's time to wait.
-    pub(super) fn time_out(&mut self, cluster: &Cluster, turn: &mut Turn, number: u64) {
+    pub(super) fn time_out(&mut self, cluster: &Cluster, step: &mut StepContext, number: u64) {
         match self.requests.get(&number).is_some_and(|request| request.wants.is_some()) {
-            true => self.stop_fetching(cluster, turn, number),
-            false => self.answer(cluster, turn, number),
+            true => self.stop_fetching(cluster, step, number),
+            false => self.answer(cluster, step, number),
         }
     }
 
-    fn answer(&mut self, cluster: &Cluster, turn: &mut Turn, number: u64) {
+    fn answer(&mut self, cluster: &Cluster, step: &mut StepContext, number: u64) {
         let Some(mut request) = self.requests.remove(&number) else { return };
         let lock_ms = cluster.share_rules(&request.group).lock_ms;
         for (log, part) in &mut request.parts {
@@ -71,7 +71,7 @@ impl Shares {
                 session.locked.insert(*log);
                 let records = self.records(&(*log, request.group.clone()));
                 let spans = records.map(|r| {
-                    r.deliver(number, request.session, turn.now.mono.after_ms(lock_ms.into()))
+                    r.deliver(number, request.session, step.now.mono.after_ms(lock_ms.into()))
                 });
                 part.acquired_records = spans.into_iter().flatten().map(acquired).collect();
             }
@@ -83,7 +83,7 @@ impl Shares {
         let to = request.to;
         let is_fetch = request.is_fetch;
         let fetched = cluster.share_response(request, lock_ms);
-        turn.reply(to, if is_fetch { fetched.into() } else { acknowledged(fetched).into() });
+        step.reply(to, if is_fetch { fetched.into() } else { acknowledged(fetched).into() });
     }
 
     /// Removes a request from its partitions, and frees the records that it has not delivered.

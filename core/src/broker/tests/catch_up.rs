@@ -3,7 +3,7 @@
 use super::batch;
 use super::replicas::{create, ends, leader_of};
 use super::trio::Trio;
-use crate::broker::door::Backpressure;
+use crate::broker::interface::Backpressure;
 use crate::ids::Offset;
 use crate::peer::message::PeerMessage;
 use crate::replica::messages::News;

@@ -1,7 +1,7 @@
 //! Checkpoints of many logs run in steps, with appends in between.
 
 use super::{Rig, batch};
-use crate::broker::door::Input;
+use crate::broker::interface::Input;
 use crate::ids::LaneId;
 use crate::storage::ops::{StoreOp, Stored};
 

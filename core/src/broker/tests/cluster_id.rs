@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::{Rig, identity, recovered};
-use crate::cluster::facts::Fact;
+use crate::cluster::records::MetadataRecord;
 use crate::cluster::registration::PeerAddress;
 use crate::ids::{BrokerId, LogId, Offset};
 use crate::record::{Batch, BatchBuilder};
@@ -11,15 +11,15 @@ use crate::time::Timestamp;
 
 const THREE: [(&str, &str); 1] = [("quipu.voters", "1@a:9192,2@b:9192,3@c:9192")];
 
-/// A broker of a cluster that finds at most one fact in its metadata log, and an election state
+/// A broker of a cluster that finds at most one record in its metadata log, and an election state
 /// that fits it.
-fn over(fact: Option<&Fact>) -> Rig {
-    as_broker("1", fact.map(std::slice::from_ref).unwrap_or_default())
+fn over(record: Option<&MetadataRecord>) -> Rig {
+    as_broker("1", record.map(std::slice::from_ref).unwrap_or_default())
 }
 
-/// The same for any broker and several facts, each in its own batch.
-fn as_broker(id: &str, facts: &[Fact]) -> Rig {
-    let mut batches: Vec<Batch> = facts.iter().map(decision).collect();
+/// The same for any broker and several records, each in its own batch.
+fn as_broker(id: &str, records: &[MetadataRecord]) -> Rig {
+    let mut batches: Vec<Batch> = records.iter().map(decision).collect();
     for (offset, batch) in batches.iter_mut().enumerate() {
         batch.stamp(Offset(offset as i64), Default::default());
     }
@@ -32,17 +32,17 @@ fn as_broker(id: &str, facts: &[Fact]) -> Rig {
     rig
 }
 
-fn decision(fact: &Fact) -> Batch {
-    BatchBuilder::plain(Timestamp(1), &[(None, Some(fact.encode().into()))])
+fn decision(record: &MetadataRecord) -> Batch {
+    BatchBuilder::plain(Timestamp(1), &[(None, Some(record.encode().into()))])
 }
 
 /// The registration of broker 4 with this directory.
-fn registered(directory: u8) -> Fact {
+fn registered(directory: u8) -> MetadataRecord {
     let broker = BrokerId(4);
     let peer = PeerAddress { host: "d".into(), port: 9192 };
     let directory = [directory; 16];
     let endpoints = Vec::new();
-    Fact::BrokerRegistered {
+    MetadataRecord::BrokerRegistered {
         broker,
         incarnation: 7,
         at: Offset(1),
@@ -63,7 +63,7 @@ fn new_voter_belongs_to_no_cluster_yet() {
 #[test]
 fn cluster_id_comes_from_the_metadata_log() {
     let voters = [(BrokerId(1), [1; 16])].into();
-    let rig = over(Some(&Fact::QuorumFormed { cluster_id: "theirs".into(), voters }));
+    let rig = over(Some(&MetadataRecord::QuorumFormed { cluster_id: "theirs".into(), voters }));
     assert_eq!(rig.cluster.as_deref(), Some("theirs"));
     assert_eq!(rig.broker.status().cluster_id.as_deref(), Some("theirs"));
 }
@@ -71,9 +71,11 @@ fn cluster_id_comes_from_the_metadata_log() {
 #[test]
 fn observer_belongs_to_a_cluster_once_it_has_registered() {
     let voters = [(BrokerId(1), [1; 16])].into();
-    let formed =
-        || Fact::QuorumFormed { cluster_id: "theirs".into(), voters: BTreeMap::clone(&voters) };
-    let cluster = |facts: &[Fact]| as_broker("4", facts).cluster;
+    let formed = || MetadataRecord::QuorumFormed {
+        cluster_id: "theirs".into(),
+        voters: BTreeMap::clone(&voters),
+    };
+    let cluster = |records: &[MetadataRecord]| as_broker("4", records).cluster;
     // The voters may have lost that record again, and formed another cluster since.
     assert_eq!(cluster(&[formed()]), None);
     assert_eq!(cluster(&[formed(), registered(9)]), None, "that was another disk");
@@ -82,7 +84,7 @@ fn observer_belongs_to_a_cluster_once_it_has_registered() {
 
 #[test]
 fn partial_copy_of_a_single_brokers_log_forms_no_cluster() {
-    let started = |id| Fact::BrokerStarted { broker: BrokerId(id), incarnation: 3 };
+    let started = |id| MetadataRecord::BrokerStarted { broker: BrokerId(id), incarnation: 3 };
     assert_eq!(as_broker("4", &[started(1)]).cluster, None);
     assert_eq!(
         as_broker("4", &[started(4)]).cluster,
@@ -93,7 +95,7 @@ fn partial_copy_of_a_single_brokers_log_forms_no_cluster() {
 
 #[test]
 fn single_broker_keeps_its_cluster_id() {
-    let rig = over(Some(&Fact::ProducerIdsAllocated { next: 1000 }));
+    let rig = over(Some(&MetadataRecord::ProducerIdsAllocated { next: 1000 }));
     assert_eq!(rig.cluster, Some(identity().cluster_id));
     let alone = Rig::new(&[]);
     assert_eq!(

@@ -2,7 +2,7 @@
 
 use super::replicas::{create, leader_of};
 use super::trio::Trio;
-use crate::broker::door::{Caller, Input};
+use crate::broker::interface::{Caller, Input};
 use crate::ids::BrokerId;
 use crate::wire::Response;
 use crate::wire::messages::find_coordinator::FindCoordinatorRequest;

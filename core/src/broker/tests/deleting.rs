@@ -4,7 +4,7 @@
 use super::replicas::create;
 use super::trio::Trio;
 use super::{Rig, batch};
-use crate::broker::door::Caller;
+use crate::broker::interface::Caller;
 use crate::ids::{BrokerId, LogId, Offset};
 use crate::wire::Response;
 use crate::wire::error::ErrorCode;
@@ -154,7 +154,7 @@ fn deletion_at_a_deposed_leader_is_refused() {
 
 #[test]
 fn deletion_fails_when_the_disk_fails() {
-    use crate::broker::door::Input;
+    use crate::broker::interface::Input;
     use crate::ids::LaneId;
     let (mut trio, _, leads, [slow, _]) = trio();
     trio.rigs[slow].prompt = false;

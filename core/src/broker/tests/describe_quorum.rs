@@ -3,13 +3,13 @@
 
 use super::Rig;
 use super::trio::Trio;
-use crate::broker::door::Input;
-use crate::cluster::facts::Fact;
+use crate::broker::interface::Input;
+use crate::cluster::records::MetadataRecord;
 use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset};
 use crate::peer::message::PeerMessage;
 use crate::quorum::Voter;
 use crate::quorum::messages::{Body, Fetch, Message, Question};
-use crate::replica::divergence::Tip;
+use crate::replica::divergence::OffsetAndEpoch;
 use crate::wire::messages::describe_cluster::DescribeClusterRequest;
 use crate::wire::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 use crate::wire::messages::describe_quorum::{
@@ -106,7 +106,7 @@ fn every_broker_returns_the_active_controllers_view() {
     let leader = trio.leader();
     let log = trio.rigs[leader].broker.log(LogId::METADATA).unwrap();
     let end = log.end().0;
-    let high = log.high().0;
+    let high = log.high_watermark().0;
     let epoch = trio.rigs[leader].broker.quorum().unwrap().epoch.0;
     for at in 0..3 {
         let told = told_at(&mut trio, at, 0);
@@ -181,7 +181,7 @@ fn node_with_a_new_directory_is_an_observer() {
     trio.crash(lost);
     trio.run(500);
     let by = Voter { id, directory: [77; 16] };
-    let tip = Tip { epoch: LeaderEpoch(-1), end: Offset(0) };
+    let tip = OffsetAndEpoch { epoch: LeaderEpoch(-1), end: Offset(0) };
     let fetch = Question::Fetch(Fetch { by, tip, flushed: Offset(0) });
     let epoch = trio.rigs[leader].broker.quorum().unwrap().epoch;
     let message =
@@ -220,14 +220,14 @@ fn removed_voter_is_not_reported_after_the_leader_is_lost() {
     let left = others[1];
     trio.crash(removed);
     trio.run(3_000);
-    trio.act(leader, |broker, turn| {
+    trio.act(leader, |broker, step| {
         let mut voters = broker.image().voters().clone();
         voters.remove(&BrokerId(removed as i32 + 1)).expect("it is a voter");
         let cluster_id = broker.image().cluster_id().expect("the quorum is formed").to_owned();
         broker.cluster.decide(
             &mut broker.logs,
-            turn,
-            vec![Fact::QuorumFormed { cluster_id, voters }],
+            step,
+            vec![MetadataRecord::QuorumFormed { cluster_id, voters }],
         );
     });
     trio.run(1_000);

@@ -1,7 +1,7 @@
 //! The reads from the disk of a test's broker.
 
 use super::Rig;
-use crate::broker::door::Input;
+use crate::broker::interface::Input;
 use crate::disk::{DiskError, DiskErrorKind};
 use crate::ids::{LoadId, LogRange};
 use crate::record::Batch;

@@ -6,9 +6,9 @@ use super::replicas::{create, ends, leader_of};
 use super::start::restart;
 use super::trio::Trio;
 use super::{Rig, batch};
-use crate::broker::door::Note;
-use crate::cluster::facts::Fact;
+use crate::broker::interface::Note;
 use crate::cluster::features::FeatureLevel;
+use crate::cluster::records::MetadataRecord;
 use crate::ids::{BrokerId, LogId, Offset};
 use crate::storage::ops::LogFailure;
 use crate::wire::ErrorCode;
@@ -239,7 +239,7 @@ fn broker_that_cannot_register_again_sends_clients_away() {
     trio.rigs[stranded].send(MetadataRequest::default());
     assert_eq!(trio.rigs[stranded].closed, [""; 0], "a registered broker still knows its leaders");
 
-    trio.act(stranded, |broker, turn| broker.begin_new_run(turn));
+    trio.act(stranded, |broker, step| broker.begin_new_run(step));
     trio.rigs[stranded].send(MetadataRequest::default());
     assert!(matches!(&trio.rigs[stranded].closed[..], [why] if why.contains("register again")));
 }
@@ -279,9 +279,9 @@ fn broker_that_stalls_while_it_starts_holds_no_requests() {
 /// Returns three brokers at a feature level that has hand-overs, and reports of full followers.
 fn upgraded(settings: &[(&'static str, &'static str)]) -> Trio {
     let mut trio = Trio::with(settings);
-    trio.act(trio.leader(), |broker, turn| {
-        let raised = Fact::FeatureLevelRaised { level: FeatureLevel::FULL_FOLLOWERS };
-        broker.cluster.decide(&mut broker.logs, turn, vec![raised]);
+    trio.act(trio.leader(), |broker, step| {
+        let raised = MetadataRecord::FeatureLevelRaised { level: FeatureLevel::FULL_FOLLOWERS };
+        broker.cluster.decide(&mut broker.logs, step, vec![raised]);
     });
     trio.run(1_000);
     trio
@@ -322,7 +322,7 @@ fn followers_without_room_leave_the_isr_while_enough_others_remain() {
             (1..=full).for_each(|at| trio.rigs[at].complete(&[log]));
         }
         assert_eq!(in_sync(&trio, 0, log), 2, "with {full} full followers");
-        assert_eq!(trio.rigs[0].broker.log(log).unwrap().high(), Offset(1));
+        assert_eq!(trio.rigs[0].broker.log(log).unwrap().high_watermark(), Offset(1));
     }
 }
 
@@ -337,7 +337,7 @@ fn coordinator_that_cannot_load_hands_over() {
     assert_eq!(committed(trio.rigs[0].answer(asked)), ErrorCode::NONE);
 
     trio.rigs[0].unreadable = Some((shard, 0));
-    trio.act(0, |broker, turn| broker.reload_shard(turn, shard));
+    trio.act(0, |broker, step| broker.reload_shard(step, shard));
     trio.run(10_000);
     assert_eq!(offset(&mut trio.rigs[1]), (ErrorCode::NONE, Some(7)));
     assert_eq!(trio.rigs[0].broker.summary().failing_logs, 0);
@@ -350,13 +350,13 @@ fn leader_of_an_offline_log_resigns_in_the_next_epoch() {
     let at = trio.others()[0];
     let log = led_by(&mut trio, at);
 
-    trio.act(at, |broker, turn| {
-        broker.take_offline(turn, &LogFailure { log, full: false, message: "damaged".into() });
+    trio.act(at, |broker, step| {
+        broker.take_offline(step, &LogFailure { log, full: false, message: "damaged".into() });
 
         let mut state = broker.image().partition(log).unwrap().clone();
         state.leader = None;
         state.leader_epoch.0 += 1;
-        broker.take_role(turn, log, &state);
+        broker.take_role(step, log, &state);
     });
 
     assert!(!trio.rigs[at].broker.leads(log));

@@ -3,7 +3,7 @@
 
 use super::trio::Trio;
 use super::{Rig, batch};
-use crate::broker::door::Input;
+use crate::broker::interface::Input;
 use crate::ids::{LeaderEpoch, LogId, Offset};
 use crate::storage::ops::Found;
 use crate::time::Timestamp;
@@ -179,7 +179,7 @@ fn consumer_is_sent_to_an_in_sync_replica_in_its_rack() {
     assert_eq!(preferred(&mut trio, 10, near), (-1, true), "it would not understand");
     // The near replica has been the leader once, and has deleted records that the leader still has.
     let log = trio.rigs[near].log("t", 0);
-    trio.act(near, |broker, turn| broker.logs.trim(turn, log, Offset(1)));
+    trio.act(near, |broker, step| broker.logs.trim(step, log, Offset(1)));
     trio.run(1_000);
     assert_eq!(
         preferred(&mut trio, 12, near),

@@ -1,8 +1,8 @@
 //! A disk that is full, nearly full, or dead.
 
 use super::{Rig, batch, idempotent};
-use crate::broker::door::{Input, Note};
-use crate::ids::{LaneId, Mark};
+use crate::broker::interface::{Input, Note};
+use crate::ids::{LaneId, WriteSequence};
 use crate::storage::ops::Stored;
 use crate::wire::messages::delete_records as dr;
 use crate::wire::{ErrorCode, Response};
@@ -68,7 +68,7 @@ fn deletion_waits_until_it_can_be_stored() {
         let partitions = vec![dr::DeleteRecordsPartition { partition_index: 0, offset: 1 }];
         let topics = vec![dr::DeleteRecordsTopic { name: "t".into(), partitions }];
         let to = rig.send(dr::DeleteRecordsRequest { topics, timeout_ms: 1000 });
-        let done = rig.queued.drain(..).map(|(mark, _)| mark).max().unwrap_or(Mark(0));
+        let done = rig.queued.drain(..).map(|(mark, _)| mark).max().unwrap_or(WriteSequence(0));
         let free_bytes = 1 << 40;
         let total_bytes = 1 << 40;
         let stored = Stored {

@@ -4,10 +4,10 @@
 use std::sync::Arc;
 
 use super::{Rig, batch};
-use crate::broker::door::{Caller, Client, Input, Request};
+use crate::broker::interface::{Caller, Client, Input, Request};
 use crate::ids::ConnId;
-use crate::wire::dialect::Dialect;
 use crate::wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, ForgottenTopic};
+use crate::wire::version_flags::VersionFlags;
 use crate::wire::{ApiKey, ErrorCode, Response};
 
 /// A client of a broker that has a topic with a record in each partition.
@@ -56,9 +56,9 @@ impl Reader {
             advertised: ("localhost".into(), 9092),
             ..Client::default()
         };
-        let dialect = Dialect::of(ApiKey::Fetch, version);
+        let version_flags = VersionFlags::of(ApiKey::Fetch, version);
         let request = Request::Api(request.into());
-        self.rig.step(Input::Request { to, from: Arc::new(from), dialect, request });
+        self.rig.step(Input::Request { to, from: Arc::new(from), version_flags, request });
         to
     }
 

@@ -3,13 +3,13 @@
 
 use super::start::restart;
 use super::{Rig, batch};
-use crate::broker::door::{Client, Request};
+use crate::broker::interface::{Client, Request};
 use crate::ids::TopicId;
-use crate::wire::dialect::Dialect;
 use crate::wire::messages::describe_cluster::DescribeClusterRequest;
 use crate::wire::messages::describe_topic_partitions::DescribeTopicPartitionsRequest;
 use crate::wire::messages::find_coordinator::{Coordinator, FindCoordinatorRequest};
 use crate::wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
+use crate::wire::version_flags::VersionFlags;
 use crate::wire::{self, ErrorCode, Response};
 
 fn named(names: &[&str]) -> MetadataRequest {
@@ -26,14 +26,14 @@ fn metadata(rig: &mut Rig, request: MetadataRequest) -> MetadataResponse {
 /// Asks as a client of the listener with this advertised address.
 fn ask_at(rig: &mut Rig, host: &str, port: u16, request: impl Into<wire::Request>) -> Response {
     let request = request.into();
-    let dialect = Dialect::of(request.key(), *request.key().accepted().end());
+    let version_flags = VersionFlags::of(request.key(), *request.key().accepted().end());
     let from = Client {
         client_id: "test".into(),
         host: "/127.0.0.1".into(),
         advertised: (host.into(), port),
         ..Client::default()
     };
-    let to = rig.send_from(from, Request::Api(request), dialect);
+    let to = rig.send_from(from, Request::Api(request), version_flags);
     rig.answer(to)
 }
 

@@ -3,7 +3,7 @@
 use super::replicas::{create, ends, leader_of};
 use super::trio::Trio;
 use super::{Rig, batch};
-use crate::broker::turn::Turn;
+use crate::broker::step_context::StepContext;
 use crate::ids::{LogId, Offset};
 use crate::storage::ops::StoreOp;
 use crate::wire::error::ErrorCode;
@@ -102,8 +102,8 @@ fn truncation_without_room_is_retried_after_a_pause() {
         if begins_anew {
             let now = rig.now;
             let mut out = Vec::new();
-            let turn = &mut Turn { now, out: &mut out };
-            rig.broker.logs.restart_follower(turn, log, Offset(7), "its leader begins there");
+            let step = &mut StepContext { now, out: &mut out };
+            rig.broker.logs.restart_follower(step, log, Offset(7), "its leader begins there");
             out.into_iter().for_each(|effect| rig.effect(effect));
         } else {
             rig.complete(&[log]);

@@ -6,7 +6,7 @@ use super::Rig;
 use super::replicas::leader_of;
 use super::start::restart;
 use super::trio::Trio;
-use crate::broker::door::Note;
+use crate::broker::interface::Note;
 use crate::ids::{LeaderEpoch, LogId};
 use crate::record::build::BatchBuilder;
 use crate::time::Timestamp;

@@ -14,8 +14,8 @@ fn make_active(trio: &mut Trio, at: usize) {
         if leader == at {
             return;
         }
-        trio.act(leader, |broker, turn| {
-            broker.drive_quorum(turn, |quorum, now, _, out| quorum.resign(now, out))
+        trio.act(leader, |broker, step| {
+            broker.drive_quorum(step, |quorum, now, _, out| quorum.resign(now, out))
         });
         trio.run(2_000);
     }

@@ -11,7 +11,6 @@ mod delayed_metadata;
 mod deleting;
 mod delivery;
 mod describe_quorum;
-mod dialects;
 mod disk_reads;
 mod disk_trouble;
 mod elsewhere;
@@ -49,6 +48,7 @@ mod trio;
 mod txn_requests;
 mod unread;
 mod unsupported;
+mod version_flags;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -57,10 +57,12 @@ use bytes::Bytes;
 use found::recovered;
 
 use crate::broker::Broker;
-use crate::broker::door::{Caller, Client, Effect, Input, Note, Produce, ProduceTopic, Request};
+use crate::broker::interface::{
+    Caller, Client, Effect, Input, Note, Produce, ProduceTopic, Request,
+};
 use crate::config::{BrokerConfig, Settings};
 use crate::ids::{
-    BrokerId, ConnId, LaneId, LeaderEpoch, LoadId, LogId, LogRange, LookupId, Mark, Offset,
+    BrokerId, ConnId, LaneId, LeaderEpoch, LoadId, LogId, LogRange, LookupId, Offset, WriteSequence,
 };
 use crate::peer::message::PeerMessage;
 use crate::record::check::Refused;
@@ -69,10 +71,10 @@ use crate::storage::compaction::progress::CleanerOrder;
 use crate::storage::ops::{Identity, LogFailure, Lookup, Recovered, RecoveredLog, StoreOp, Stored};
 use crate::time::{Instant, Now, Timestamp};
 use crate::wire::by_id::newest_version;
-use crate::wire::dialect::Dialect;
 use crate::wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
 use crate::wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use crate::wire::messages::produce::PartitionProduceResponse;
+use crate::wire::version_flags::VersionFlags;
 use crate::wire::{self, ApiKey, Response};
 
 /// A broker with a disk that completes operations when the test says so.
@@ -81,7 +83,7 @@ struct Rig {
     now: Now,
     effects: Vec<Effect>,
     /// Operations that are sent and not completed yet.
-    queued: Vec<(Mark, StoreOp)>,
+    queued: Vec<(WriteSequence, StoreOp)>,
     disk: BTreeMap<LogId, Vec<Batch>>,
     /// The end of the metadata when each log was created, where the disk stores that.
     known: BTreeMap<LogId, (Offset, LeaderEpoch)>,
@@ -344,20 +346,25 @@ impl Rig {
         self.now.mono = until;
     }
 
-    fn send_as(&mut self, client_id: &str, request: Request, dialect: Dialect) -> Caller {
+    fn send_as(
+        &mut self,
+        client_id: &str,
+        request: Request,
+        version_flags: VersionFlags,
+    ) -> Caller {
         let from = Client {
             client_id: client_id.into(),
             host: "/127.0.0.1".into(),
             advertised: ("localhost".into(), 9092),
             ..Client::default()
         };
-        self.send_from(from, request, dialect)
+        self.send_from(from, request, version_flags)
     }
 
-    fn send_from(&mut self, from: Client, request: Request, dialect: Dialect) -> Caller {
+    fn send_from(&mut self, from: Client, request: Request, version_flags: VersionFlags) -> Caller {
         let to = Caller { conn: CONN, seq: self.next_seq };
         self.next_seq += 1;
-        self.step(Input::Request { to, from: Arc::new(from), dialect, request });
+        self.step(Input::Request { to, from: Arc::new(from), version_flags, request });
         to
     }
 
@@ -371,8 +378,8 @@ impl Rig {
     /// Sends a request in this version.
     fn send_in(&mut self, version: i16, request: impl Into<wire::Request>) -> Caller {
         let request = request.into();
-        let dialect = Dialect::of(request.key(), version);
-        self.send_as("test", Request::Api(request), dialect)
+        let version_flags = VersionFlags::of(request.key(), version);
+        self.send_as("test", Request::Api(request), version_flags)
     }
 
     fn answer(&mut self, to: Caller) -> Response {
@@ -439,7 +446,7 @@ impl Rig {
         }];
         let produce =
             Produce { transactional_id: None, acks, timeout_ms: 1_000, frame_bytes: 0, topics };
-        self.send_as("test", Request::Produce(produce), Dialect::of(ApiKey::Produce, 11))
+        self.send_as("test", Request::Produce(produce), VersionFlags::of(ApiKey::Produce, 11))
     }
 
     fn produced(&mut self, to: Caller) -> PartitionProduceResponse {

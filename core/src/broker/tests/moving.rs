@@ -204,7 +204,7 @@ fn reassignment_moves_all_records() {
     assert!(!after.is_reassigning() && under_way(&mut trio, 0).is_empty());
     assert!(trio.rigs[0].broker.log(log).is_none() && !trio.rigs[0].disk.contains_key(&log));
     assert_eq!(
-        trio.rigs[1].broker.log(log).map(|l| (l.high(), l.flushed())),
+        trio.rigs[1].broker.log(log).map(|l| (l.high_watermark(), l.flushed())),
         Some((Offset(2), Offset(2)))
     );
     // Move it back to a broker that has had it before, by way of all three.
@@ -216,7 +216,7 @@ fn reassignment_moves_all_records() {
         assert_eq!(trio.rigs[leader].produced(to).error_code, ErrorCode::NONE);
         assert_eq!(state(&trio, 0, log).replicas, ids(replicas));
     }
-    assert_eq!(trio.rigs[0].broker.log(log).map(|l| l.high()), Some(Offset(5)));
+    assert_eq!(trio.rigs[0].broker.log(log).map(|l| l.high_watermark()), Some(Offset(5)));
     assert!((1..3).all(|at| trio.rigs[at].broker.log(log).is_none()));
 }
 
@@ -279,7 +279,7 @@ fn reassignment_waits_for_the_new_replica_and_can_be_cancelled() {
     assert_eq!(moved(ask(&mut trio, late, moves("t", &[(0, Some(there))]))), [ErrorCode::NONE]);
     trio.run(4_000);
     assert_eq!(state(&trio, first, log).replicas, ids(there));
-    assert_eq!(trio.rigs[late].broker.log(log).map(|l| l.high()), Some(Offset(1)));
+    assert_eq!(trio.rigs[late].broker.log(log).map(|l| l.high_watermark()), Some(Offset(1)));
     assert!(trio.rigs[second].broker.log(log).is_none());
 }
 

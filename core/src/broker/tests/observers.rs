@@ -4,7 +4,7 @@
 use super::replicas::{commit, committed, coordinator, create, ends, leader_of};
 use super::trio::{Trio, address};
 use super::{Rig, batch};
-use crate::broker::door::Input;
+use crate::broker::interface::Input;
 use crate::cluster::membership;
 use crate::cluster::view::ControllerView;
 use crate::ids::{BrokerId, LogId, Offset};
@@ -264,13 +264,13 @@ fn unregistered_observer_may_join_again() {
     all.crash(FOURTH);
     all.run(4_000);
     let leader = all.leader();
-    all.act(leader, |broker, turn| {
+    all.act(leader, |broker, step| {
         let view = ControllerView {
             image: broker.cluster.controller.draft(),
             config: &broker.cluster.config,
         };
-        let facts = membership::unregister(&view, BrokerId(4)).expect("it is fenced");
-        broker.cluster.decide(&mut broker.logs, turn, facts);
+        let records = membership::unregister(&view, BrokerId(4)).expect("it is fenced");
+        broker.cluster.decide(&mut broker.logs, step, records);
     });
     all.run(1_000);
     for at in 0..3 {

@@ -4,7 +4,7 @@
 use super::batch;
 use super::replicas::{create, leader_of};
 use super::trio::Trio;
-use crate::broker::door::Input;
+use crate::broker::interface::Input;
 use crate::ids::BrokerId;
 use crate::wire::error::ErrorCode;
 

@@ -2,7 +2,7 @@
 
 use super::replicas::coordinator;
 use super::trio::Trio;
-use crate::broker::door::Note;
+use crate::broker::interface::Note;
 use crate::ids::{BrokerId, LeaderEpoch, LogId};
 use crate::record::Batch;
 use crate::wire::Response;
@@ -33,7 +33,7 @@ fn next_leader_keeps_committed_metadata_and_truncates_the_rest() {
     trio.run(3_000);
     let first = trio.leader();
     let others = trio.others();
-    // The leader appends one more fact that no other broker receives.
+    // The leader appends one more record that no other broker receives.
     trio.decide(99);
     trio.crash(first);
     let kept = trio.rigs[first].disk[&LogId::METADATA].len();
@@ -84,7 +84,7 @@ fn metadata_on_a_leaders_full_disk_is_committed_everywhere_or_nowhere() {
         rig.complete(&[]);
     }
     trio.run(8_000);
-    // The others may have received the fact before the leader's disk refused it.
+    // The others may have received the record before the leader's disk refused it.
     let known = trio.known();
     assert!(known == [0, 0, 0] || known == [10, 10, 10], "{known:?}");
     assert!(epoch(&trio) > before);

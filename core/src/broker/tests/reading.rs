@@ -3,7 +3,7 @@
 use super::replicas::{create, leader_of};
 use super::trio::Trio;
 use super::{Rig, batch};
-use crate::broker::door::Input;
+use crate::broker::interface::Input;
 use crate::config::broker_table::RACK_SELECTOR;
 use crate::ids::{LeaderEpoch, Offset};
 use crate::storage::ops::{Found, Lookup};
@@ -223,7 +223,9 @@ fn followers_keep_large_batches_in_memory_only_for_consumers_in_their_rack() {
         trio.rigs[leader].produce("t", -1, batch(&[&"x".repeat(100_000)]));
         trio.run(1_000);
         assert!(
-            trio.rigs.iter().all(|rig| rig.broker.log(log).is_some_and(|log| log.high().0 == 1))
+            trio.rigs
+                .iter()
+                .all(|rig| rig.broker.log(log).is_some_and(|log| log.high_watermark().0 == 1))
         );
         assert_eq!(
             trio.rigs.iter().filter(|rig| rig.broker.status().tail_bytes > 100_000).count(),

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use super::trio::Trio;
 use super::{Rig, batch};
-use crate::broker::door::Input;
-use crate::cluster::facts::Fact;
+use crate::broker::interface::Input;
+use crate::cluster::records::MetadataRecord;
 use crate::ids::{BrokerId, LaneId, LogId, Offset};
 use crate::storage::ops::StoreOp;
 use crate::wire::Response;
@@ -42,8 +42,9 @@ pub(super) fn leader_of(trio: &Trio, at: usize, log: LogId) -> Option<usize> {
 }
 
 pub(super) fn ends(trio: &Trio, log: LogId) -> Vec<(Offset, Offset)> {
-    let of =
-        |rig: &Rig| rig.broker.log(log).map_or((Offset(-1), Offset(-1)), |l| (l.high(), l.end()));
+    let of = |rig: &Rig| {
+        rig.broker.log(log).map_or((Offset(-1), Offset(-1)), |l| (l.high_watermark(), l.end()))
+    };
     trio.rigs.iter().map(of).collect()
 }
 
@@ -119,7 +120,7 @@ fn all_registered_brokers_are_listed_if_none_is_active() {
     for (broker, incarnation) in runs.collect::<Vec<_>>() {
         let (next, epoch) = rig.broker.cluster.controller.position();
         rig.broker.cluster.controller.replay(
-            &Fact::BrokerFenced { broker, incarnation },
+            &MetadataRecord::BrokerFenced { broker, incarnation },
             next,
             epoch,
         );
@@ -159,7 +160,7 @@ fn epoch_end_is_computed_from_the_whole_log() {
     // their records for lost.
     trio.cut_off.insert(first);
     trio.rigs[first].produce("t", 1, batch(&["a", "b"]));
-    assert_eq!(trio.rigs[first].broker.log(log).unwrap().high(), Offset(0));
+    assert_eq!(trio.rigs[first].broker.log(log).unwrap().high_watermark(), Offset(0));
     let epoch = trio.rigs[first].broker.image().partition(log).unwrap().leader_epoch.0;
     let partition =
         OffsetForLeaderPartition { partition: 0, current_leader_epoch: -1, leader_epoch: epoch };
@@ -275,7 +276,7 @@ pub(super) fn coordinator(trio: &mut Trio, at: usize) -> Option<usize> {
     (found.error_code == ErrorCode::NONE).then_some(found.node_id as usize - 1)
 }
 
-pub(super) fn commit(rig: &mut Rig, offset: i64) -> crate::broker::door::Caller {
+pub(super) fn commit(rig: &mut Rig, offset: i64) -> crate::broker::interface::Caller {
     let partition =
         commit::OffsetCommitRequestPartition { committed_offset: offset, ..Default::default() };
     rig.send(commit::OffsetCommitRequest {

@@ -4,7 +4,7 @@
 use super::transaction_failover::greet;
 use super::trio::Trio;
 use super::{Rig, batch};
-use crate::broker::door::{Caller, Client, Input, Note, Request};
+use crate::broker::interface::{Caller, Client, Input, Note, Request};
 use crate::caller::FormerUser;
 use crate::config::security::AUTHORIZERS;
 use crate::security::acl::Operation::{self, Read, Write};
@@ -13,7 +13,7 @@ use crate::security::acl::Permission::{self, Allow, Deny};
 use crate::security::acl::ResourceType;
 use crate::security::scram::Scram;
 use crate::security::state::ScramName;
-use crate::wire::dialect::Dialect;
+use crate::wire::version_flags::VersionFlags;
 use crate::wire::{self, ErrorCode, Response, messages as m};
 
 const SECURED: [(&str, &str); 3] = [
@@ -35,8 +35,8 @@ fn renamed(is_derivable: bool) -> Client {
 
 fn send(rig: &mut Rig, from: Client, request: impl Into<wire::Request>) -> Caller {
     let request = request.into();
-    let dialect = Dialect::of(request.key(), *request.key().accepted().end());
-    rig.send_from(from, Request::Api(request), dialect)
+    let version_flags = VersionFlags::of(request.key(), *request.key().accepted().end());
+    rig.send_from(from, Request::Api(request), version_flags)
 }
 
 fn ask(rig: &mut Rig, name: &str, request: impl Into<wire::Request>) -> Response {

@@ -5,7 +5,7 @@ use super::Rig;
 use super::batch;
 use super::replicas::create;
 use super::trio::Trio;
-use crate::broker::door::{Input, Note};
+use crate::broker::interface::{Input, Note};
 use crate::ids::{LogId, Offset};
 use crate::peer::message::{PeerMessage, ToController};
 use crate::storage::ops::StoreOp;

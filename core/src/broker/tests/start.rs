@@ -2,7 +2,7 @@
 //! removed.
 
 use super::{Rig, batch, recovered};
-use crate::broker::door::{Input, Note};
+use crate::broker::interface::{Input, Note};
 use crate::cluster::image::MetadataImage;
 use crate::ids::{LeaderEpoch, LogId, Offset, TopicId};
 use crate::quorum::ElectionState;
@@ -253,7 +253,10 @@ fn restart_of_the_metadata_log_precedes_every_append() {
     };
     assert_eq!((to, of), (at, epoch));
     let log = &rig.broker.logs.partitions[&LogId::METADATA].log;
-    assert_eq!((log.start(), log.high(), log.end(), log.flushed()), (at, at, at, Offset(0)));
+    assert_eq!(
+        (log.start(), log.high_watermark(), log.end(), log.flushed()),
+        (at, at, at, Offset(0))
+    );
     rig.complete(&[]);
     assert_eq!(rig.broker.logs.partitions[&LogId::METADATA].log.flushed(), at);
 }

@@ -1,9 +1,8 @@
 //! Requests that name topics by id: Produce 13, OffsetCommit 10 and OffsetFetch 10.
 
 use super::{Rig, batch};
-use crate::broker::door::{Produce, ProduceTopic, Request};
+use crate::broker::interface::{Produce, ProduceTopic, Request};
 use crate::ids::TopicId;
-use crate::wire::dialect::Dialect;
 use crate::wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
 use crate::wire::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
@@ -13,6 +12,7 @@ use crate::wire::messages::offset_fetch::{
     OffsetFetchResponseTopics,
 };
 use crate::wire::messages::produce::TopicProduceResponse;
+use crate::wire::version_flags::VersionFlags;
 use crate::wire::{ApiKey, ErrorCode, Response};
 
 const NOWHERE: TopicId = TopicId([7; 16]);
@@ -22,7 +22,8 @@ fn produce_by_id(rig: &mut Rig, id: TopicId, partition: i32) -> TopicProduceResp
     let topics = vec![ProduceTopic { name: String::new(), id: Some(id), partitions }];
     let produce =
         Produce { transactional_id: None, acks: -1, timeout_ms: 1_000, frame_bytes: 0, topics };
-    let asked = rig.send_as("test", Request::Produce(produce), Dialect::of(ApiKey::Produce, 13));
+    let asked =
+        rig.send_as("test", Request::Produce(produce), VersionFlags::of(ApiKey::Produce, 13));
     let Response::Produce(mut answer) = rig.answer(asked) else {
         panic!("not an answer to Produce")
     };

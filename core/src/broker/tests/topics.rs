@@ -2,7 +2,6 @@
 
 use super::{Rig, batch, idempotent};
 use crate::storage::ops::StoreOp;
-use crate::wire::dialect::Dialect;
 use crate::wire::messages::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
 use crate::wire::messages::delete_records::{
     DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic,
@@ -11,6 +10,7 @@ use crate::wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest
 use crate::wire::messages::init_producer_id::InitProducerIdRequest;
 use crate::wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
 use crate::wire::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup};
+use crate::wire::version_flags::VersionFlags;
 use crate::wire::{ApiKey, ErrorCode, Response};
 
 fn named(names: &[&str], creates: bool) -> MetadataRequest {
@@ -74,8 +74,9 @@ fn null_requests_all_topics() {
         1
     );
     assert_eq!(metadata(&mut rig, named(&[], false)).topics.len(), 0);
-    let oldest = Dialect::of(ApiKey::Metadata, 0);
-    let to = rig.send_as("old", crate::broker::door::Request::Api(named(&[], true).into()), oldest);
+    let oldest = VersionFlags::of(ApiKey::Metadata, 0);
+    let to =
+        rig.send_as("old", crate::broker::interface::Request::Api(named(&[], true).into()), oldest);
     let Response::Metadata(all) = rig.answer(to) else { panic!() };
     assert_eq!(all.topics.len(), 1);
 }

@@ -3,14 +3,14 @@
 use super::replicas::{create, leader_of};
 use super::trio::Trio;
 use super::txn_requests::*;
-use crate::broker::door::{Caller, Input, ProduceTopic, Request};
+use crate::broker::interface::{Caller, Input, ProduceTopic, Request};
 use crate::cluster::features::FeatureLevel;
 use crate::ids::{BrokerId, LogId, Offset};
-use crate::peer::handshake::{Me, SPEAKS, Speaker};
+use crate::peer::handshake::{Me, PeerIdentity, SPEAKS};
 use crate::peer::message::{PeerMessage, RequestId};
 use crate::replica::messages::Incarnation;
-use crate::wire::dialect::Dialect;
 use crate::wire::messages::unregister_broker::UnregisterBrokerRequest;
+use crate::wire::version_flags::VersionFlags;
 use crate::wire::{ApiKey, ErrorCode, Response};
 
 const NONE: ErrorCode = ErrorCode::NONE;
@@ -81,7 +81,8 @@ impl World {
     fn write(&mut self, sequence: i32) -> ErrorCode {
         let leader = self.leader(Some(0));
         let request = produce("x", batch(self.by, sequence, "v"));
-        let to = self.trio.rigs[leader].send_as("test", request, Dialect::of(ApiKey::Produce, 11));
+        let to =
+            self.trio.rigs[leader].send_as("test", request, VersionFlags::of(ApiKey::Produce, 11));
         error(self.answer(Some(0), to))
     }
 
@@ -105,7 +106,7 @@ impl World {
     /// Returns the last stable offset and the log end offset of the topic.
     fn ends(&self) -> (i64, i64) {
         let log = self.trio.rigs[self.leader(Some(0))].broker.log(self.log).expect("it leads it");
-        (log.stable().0, log.end().0)
+        (log.last_stable_offset().0, log.end().0)
     }
 }
 
@@ -114,7 +115,7 @@ pub(super) fn greet(trio: &mut Trio, brokers: std::ops::Range<usize>) {
     let all: Vec<Me> = trio.rigs[brokers.clone()].iter().map(|rig| rig.broker.me()).collect();
     for rig in &mut trio.rigs[brokers] {
         for Me { cluster, id, directory, incarnation, runs, .. } in all.iter().cloned() {
-            let by = Speaker { id, cluster, directory, incarnation, protocol: SPEAKS, runs };
+            let by = PeerIdentity { id, cluster, directory, incarnation, protocol: SPEAKS, runs };
             rig.step(Input::Greeted { by });
         }
     }
@@ -190,7 +191,8 @@ fn write_is_refused_with_a_retriable_error_while_the_coordinator_is_silent() {
     world.trio.loses_requests = true;
     let leader = world.leader(Some(0));
     let request = produce("x", batch(world.by, 0, "v"));
-    let to = world.trio.rigs[leader].send_as("test", request, Dialect::of(ApiKey::Produce, 11));
+    let to =
+        world.trio.rigs[leader].send_as("test", request, VersionFlags::of(ApiKey::Produce, 11));
     world.trio.run(4_000);
     assert_eq!(error(world.trio.rigs[leader].answer(to)), ErrorCode::NOT_ENOUGH_REPLICAS);
     world.trio.loses_requests = false;
@@ -229,8 +231,8 @@ fn write_is_refused_if_its_transaction_ends_while_the_coordinator_is_asked_about
     // Partition 0 of t is in the transaction already, so the question is about the other partition
     // only.
     world.trio.loses_requests = true;
-    let dialect = Dialect::of(ApiKey::Produce, 11);
-    let to = world.trio.rigs[leader].send_as("test", Request::Produce(writes), dialect);
+    let version_flags = VersionFlags::of(ApiKey::Produce, 11);
+    let to = world.trio.rigs[leader].send_as("test", Request::Produce(writes), version_flags);
     world.trio.run(1);
     let question = world.trio.lost_requests.pop().expect("the coordinator is asked");
     world.trio.loses_requests = false;
@@ -308,7 +310,8 @@ fn next_transaction_waits_for_the_markers_of_the_last_one() {
     // The lost marker is sent again 100 ms after its response is overdue.
     let leader = world.leader(Some(0));
     let request = produce("x", batch(world.by, 0, "v"));
-    let to = world.trio.rigs[leader].send_as("test", request, Dialect::of(ApiKey::Produce, 12));
+    let to =
+        world.trio.rigs[leader].send_as("test", request, VersionFlags::of(ApiKey::Produce, 12));
     assert_eq!(error(world.answer(Some(0), to)), NONE);
     assert_eq!(world.ends(), (2, 3));
 }

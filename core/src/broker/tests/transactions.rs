@@ -3,8 +3,7 @@
 use super::Rig;
 use super::start::restart;
 use super::txn_requests::*;
-use crate::broker::door::Request;
-use crate::wire::dialect::Dialect;
+use crate::broker::interface::Request;
 use crate::wire::messages::describe_producers::{DescribeProducersRequest, TopicRequest};
 use crate::wire::messages::describe_transactions::DescribeTransactionsRequest;
 use crate::wire::messages::fetch::FetchRequest;
@@ -14,6 +13,7 @@ use crate::wire::messages::list_offsets::{
 use crate::wire::messages::offset_fetch::OffsetFetchRequestTopics;
 use crate::wire::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup};
 use crate::wire::records::Records;
+use crate::wire::version_flags::VersionFlags;
 use crate::wire::{ApiKey, ErrorCode, Response};
 
 const NONE: ErrorCode = ErrorCode::NONE;
@@ -29,7 +29,7 @@ fn rig() -> (Rig, Identity) {
 
 impl Rig {
     fn write(&mut self, id: &str, batch: crate::record::Batch) -> ErrorCode {
-        let to = self.send_as("test", produce(id, batch), Dialect::of(ApiKey::Produce, 11));
+        let to = self.send_as("test", produce(id, batch), VersionFlags::of(ApiKey::Produce, 11));
         error(self.answer(to))
     }
 
@@ -116,8 +116,11 @@ fn late_batch_does_not_begin_a_transaction() {
     rig.begin(by, 0, "a");
     assert_eq!(error(rig.ask_in(4, end("x", by, false))), NONE);
     assert_eq!(rig.write("x", batch(by, 1, "late")), ErrorCode::TRANSACTION_ABORTABLE);
-    let to =
-        rig.send_as("test", produce("x", batch(by, 1, "late")), Dialect::of(ApiKey::Produce, 10));
+    let to = rig.send_as(
+        "test",
+        produce("x", batch(by, 1, "late")),
+        VersionFlags::of(ApiKey::Produce, 10),
+    );
     assert_eq!(error(rig.answer(to)), ErrorCode::INVALID_TXN_STATE, "old clients know no other");
     assert_eq!(rig.read_committed(), (2, 2, vec![0]), "nothing hangs");
 }
@@ -129,8 +132,11 @@ fn batch_that_arrives_behind_its_marker_is_refused() {
     rig.prompt = false;
     // The decision and the marker are written before the disk confirms anything to the coordinator.
     let ending = rig.send_in(4, end("x", by, false));
-    let late =
-        rig.send_as("test", produce("x", batch(by, 0, "late")), Dialect::of(ApiKey::Produce, 11));
+    let late = rig.send_as(
+        "test",
+        produce("x", batch(by, 0, "late")),
+        VersionFlags::of(ApiKey::Produce, 11),
+    );
     rig.prompt = true;
     rig.complete(&[]);
     rig.pass_ms(100);
@@ -216,7 +222,7 @@ fn batches_of_one_producer_stay_in_order_while_the_coordinator_is_asked() {
     let sent: Vec<_> = (0..3)
         .map(|sequence| {
             let request = produce("x", batch(by, sequence, "v"));
-            rig.send_as("test", request, Dialect::of(ApiKey::Produce, 11))
+            rig.send_as("test", request, VersionFlags::of(ApiKey::Produce, 11))
         })
         .collect();
     rig.prompt = true;
@@ -232,7 +238,7 @@ fn transactional_batch_needs_its_id_and_all_replicas() {
     assert_eq!(rig.produced(to).error_code, ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED);
     let Request::Produce(mut once) = produce("x", batch(by, 0, "a")) else { panic!() };
     once.acks = 1;
-    let to = rig.send_as("test", Request::Produce(once), Dialect::of(ApiKey::Produce, 11));
+    let to = rig.send_as("test", Request::Produce(once), VersionFlags::of(ApiKey::Produce, 11));
     assert_eq!(error(rig.answer(to)), ErrorCode::INVALID_REQUIRED_ACKS);
 }
 
@@ -247,7 +253,7 @@ fn next_epoch(response: Response) -> Identity {
 fn first_batch_adds_its_partition_for_new_clients() {
     let (mut rig, first) = rig();
     let version = |rig: &mut Rig, batch| {
-        let to = rig.send_as("test", produce("x", batch), Dialect::of(ApiKey::Produce, 12));
+        let to = rig.send_as("test", produce("x", batch), VersionFlags::of(ApiKey::Produce, 12));
         error(rig.answer(to))
     };
     assert_eq!(version(&mut rig, batch(first, 0, "a")), NONE);

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use super::{Rig, recovered};
 use crate::broker::Broker;
-use crate::broker::door::Input;
-use crate::broker::turn::Turn;
-use crate::cluster::facts::Fact;
+use crate::broker::interface::Input;
+use crate::broker::step_context::StepContext;
+use crate::cluster::records::MetadataRecord;
 use crate::ids::{BrokerId, LogId};
 use crate::peer::frame;
 use crate::peer::message::PeerMessage;
@@ -223,26 +223,26 @@ impl Trio {
     /// Lets the leader decide that all producer ids below this one are given out.
     pub(super) fn decide(&mut self, next: i64) {
         let leader = self.leader();
-        self.act(leader, |broker, turn| {
+        self.act(leader, |broker, step| {
             broker.cluster.decide(
                 &mut broker.logs,
-                turn,
-                vec![Fact::ProducerIdsAllocated { next }],
+                step,
+                vec![MetadataRecord::ProducerIdsAllocated { next }],
             );
         });
     }
 
     /// Lets a broker store a snapshot of its metadata.
     pub(super) fn keep_snapshot(&mut self, at: usize) {
-        self.act(at, |broker, turn| broker.cluster.keep_own_snapshot(&mut broker.logs, turn));
+        self.act(at, |broker, step| broker.cluster.keep_own_snapshot(&mut broker.logs, step));
     }
 
-    pub(super) fn act(&mut self, at: usize, act: impl FnOnce(&mut Broker, &mut Turn)) {
+    pub(super) fn act(&mut self, at: usize, act: impl FnOnce(&mut Broker, &mut StepContext)) {
         let rig = &mut self.rigs[at];
         let mut out = Vec::new();
-        let turn = &mut Turn { now: rig.now, out: &mut out };
-        act(&mut rig.broker, turn);
-        rig.broker.settle(turn);
+        let step = &mut StepContext { now: rig.now, out: &mut out };
+        act(&mut rig.broker, step);
+        rig.broker.settle(step);
         out.into_iter().for_each(|effect| rig.effect(effect));
         if rig.prompt {
             rig.complete(&[]);

@@ -1,6 +1,6 @@
 //! The requests of a transactional producer, built by hand.
 
-use crate::broker::door::{Produce, ProduceTopic, Request};
+use crate::broker::interface::{Produce, ProduceTopic, Request};
 use crate::ids::ProducerId;
 use crate::record::{Batch, BatchBuilder};
 use crate::time::Timestamp;

@@ -3,7 +3,7 @@
 use super::batch;
 use super::replicas::{create, ends, leader_of};
 use super::trio::Trio;
-use crate::broker::door::Note;
+use crate::broker::interface::Note;
 use crate::ids::Offset;
 
 #[test]

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::broker::door::Caller;
+use crate::broker::interface::Caller;
 use crate::ids::ConnId;
 use crate::time::Instant;
 use crate::wire::Response;

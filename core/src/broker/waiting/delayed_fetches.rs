@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::broker::api::fetch_sessions::{FetchSessions, SessionId};
-use crate::broker::door::Caller;
+use crate::broker::interface::Caller;
 use crate::caller::Client;
 use crate::ids::{ConnId, LogId};
 use crate::time::Instant;
-use crate::wire::dialect::Dialect;
 use crate::wire::messages::fetch::{FetchPartition, FetchRequest};
+use crate::wire::version_flags::VersionFlags;
 
 /// The id of a parked fetch. Ids are ordered by age.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -34,7 +34,7 @@ pub(crate) struct Parked {
     /// The fetch session, which contains the partitions.
     pub(crate) session: Option<SessionId>,
     /// What the request's version means.
-    pub(crate) dialect: Dialect,
+    pub(crate) version_flags: VersionFlags,
     /// The logs at which the fetch is parked.
     pub(crate) logs: Vec<LogId>,
     /// What its partitions have for it, once a change has left it with too few bytes.
@@ -87,7 +87,7 @@ impl Fetches {
     pub(crate) fn park(
         &mut self,
         (to, from): (Caller, Arc<Client>),
-        (request, session, dialect): (FetchRequest, Option<SessionId>, Dialect),
+        (request, session, version_flags): (FetchRequest, Option<SessionId>, VersionFlags),
         logs: Vec<LogId>,
         deadline: Instant,
     ) -> FetchId {
@@ -96,7 +96,7 @@ impl Fetches {
         self.deadlines.insert((deadline, id));
         self.parked.insert(
             id.key(),
-            Parked { to, from, request, session, dialect, logs, available: None, deadline },
+            Parked { to, from, request, session, version_flags, logs, available: None, deadline },
         );
         id
     }

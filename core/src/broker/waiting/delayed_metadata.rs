@@ -14,8 +14,8 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use crate::broker::cluster::Cluster;
-use crate::broker::door::Request;
-use crate::broker::turn::Turn;
+use crate::broker::interface::Request;
+use crate::broker::step_context::StepContext;
 use crate::broker::waiting::DelayedRequests;
 use crate::broker::{Broker, HeldRequest};
 use crate::ids::{BrokerId, ConnId};
@@ -75,29 +75,39 @@ impl DelayedMetadata {
 impl DelayedRequests {
     /// Returns whether a request asks for leaders while one of them may be gone, and can wait for
     /// its successor.
-    pub(crate) fn should_delay(&self, turn: &Turn, request: &Request, most_waiting: usize) -> bool {
+    pub(crate) fn should_delay(
+        &self,
+        step: &StepContext,
+        request: &Request,
+        most_waiting: usize,
+    ) -> bool {
         let asks = matches!(request, Request::Api(Api::Metadata(_) | Api::FindCoordinator(_)));
 
-        asks && self.metadata.waiting.len() < most_waiting && self.names_lost_leader(turn)
+        asks && self.metadata.waiting.len() < most_waiting && self.names_lost_leader(step)
     }
 
     /// Keeps such a request until no broker is in doubt, or for a short time at most.
-    pub(crate) fn delay_metadata(&mut self, turn: &Turn, held: HeldRequest) {
-        self.metadata.waiting.push_back((turn.now.mono.after_ms(DOUBT_MS), held));
+    pub(crate) fn delay_metadata(&mut self, step: &StepContext, held: HeldRequest) {
+        self.metadata.waiting.push_back((step.now.mono.after_ms(DOUBT_MS), held));
     }
 
-    fn names_lost_leader(&self, turn: &Turn) -> bool {
-        self.metadata.brokers.values().any(|since| since.after_ms(DOUBT_MS) > turn.now.mono)
+    fn names_lost_leader(&self, step: &StepContext) -> bool {
+        self.metadata.brokers.values().any(|since| since.after_ms(DOUBT_MS) > step.now.mono)
     }
 
     /// Notes that a broker may be gone, since the link to it broke.
-    pub(crate) fn leader_may_be_gone(&mut self, cluster: &Cluster, turn: &Turn, broker: BrokerId) {
+    pub(crate) fn leader_may_be_gone(
+        &mut self,
+        cluster: &Cluster,
+        step: &StepContext,
+        broker: BrokerId,
+    ) {
         let leads =
             || cluster.image().partitions().any(|(_, _, state)| state.leader == Some(broker));
         if broker != cluster.me && cluster.alive.contains_key(&broker) && leads() {
-            let since = self.metadata.brokers.entry(broker).or_insert(turn.now.mono);
-            if since.after_ms(TRUSTED_MS) <= turn.now.mono {
-                *since = turn.now.mono;
+            let since = self.metadata.brokers.entry(broker).or_insert(step.now.mono);
+            if since.after_ms(TRUSTED_MS) <= step.now.mono {
+                *since = step.now.mono;
             }
         }
     }
@@ -106,16 +116,16 @@ impl DelayedRequests {
 impl Broker {
     /// Answers the requests that have waited long enough, or all of them once no broker is in
     /// doubt: a broker that is gone is fenced by then, and others lead.
-    pub(crate) fn answer_delayed_metadata(&mut self, turn: &mut Turn) {
+    pub(crate) fn answer_delayed_metadata(&mut self, step: &mut StepContext) {
         if self.waiting.metadata.waiting.is_empty() {
             return;
         }
-        let known = !self.waiting.names_lost_leader(turn);
-        let now = turn.now.mono;
+        let known = !self.waiting.names_lost_leader(step);
+        let now = step.now.mono;
         while let Some((_, held)) =
             self.waiting.metadata.waiting.pop_front_if(|(until, _)| known || *until <= now)
         {
-            self.serve(turn, held);
+            self.serve(step, held);
         }
     }
 }

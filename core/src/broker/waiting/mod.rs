@@ -9,13 +9,13 @@ pub(super) mod unverified_writes;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use crate::broker::door::{Caller, Client, Request};
+use crate::broker::interface::{Caller, Client, Request};
 use crate::broker::waiting::delayed_answers::Answers;
 use crate::broker::waiting::delayed_fetches::Fetches;
 use crate::broker::waiting::delayed_metadata::DelayedMetadata;
 use crate::broker::waiting::offset_lookups::OffsetLookups;
 use crate::broker::waiting::unverified_writes::UnverifiedWrites;
-use crate::wire::dialect::Dialect;
+use crate::wire::version_flags::VersionFlags;
 
 /// Requests that are not answered yet.
 #[derive(Default)]
@@ -34,6 +34,6 @@ pub(crate) struct DelayedRequests {
 pub(crate) struct HeldRequest {
     pub(crate) to: Caller,
     pub(crate) from: Arc<Client>,
-    pub(crate) dialect: Dialect,
+    pub(crate) version_flags: VersionFlags,
     pub(crate) request: Request,
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::broker::door::Caller;
+use crate::broker::interface::Caller;
 use crate::broker::waiting::delayed_answers::Part;
 use crate::ids::{ConnId, LeaderEpoch, LogId, LookupId};
 

@@ -4,11 +4,11 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use crate::broker::door::{Caller, Client, Produce};
+use crate::broker::interface::{Caller, Client, Produce};
 use crate::ids::{ConnId, Offset, ProducerId};
 use crate::time::Instant;
-use crate::wire::dialect::Dialect;
 use crate::wire::messages::txn_offset_commit::TxnOffsetCommitRequest;
+use crate::wire::version_flags::VersionFlags;
 
 /// A partition, by topic name and index.
 pub(crate) type Place = (String, i32);
@@ -17,9 +17,14 @@ pub(crate) type Place = (String, i32);
 #[derive(Debug)]
 pub(crate) enum TxnWrite {
     /// Records.
-    Produce { to: Caller, from: Arc<Client>, dialect: Dialect, produce: Produce },
+    Produce { to: Caller, from: Arc<Client>, version_flags: VersionFlags, produce: Produce },
     /// Offsets of a group.
-    Offsets { to: Caller, from: Arc<Client>, dialect: Dialect, request: TxnOffsetCommitRequest },
+    Offsets {
+        to: Caller,
+        from: Arc<Client>,
+        version_flags: VersionFlags,
+        request: TxnOffsetCommitRequest,
+    },
 }
 
 impl TxnWrite {
@@ -32,9 +37,11 @@ impl TxnWrite {
     }
 
     /// Returns what the request's version means.
-    pub(crate) fn dialect(&self) -> Dialect {
+    pub(crate) fn version_flags(&self) -> VersionFlags {
         match self {
-            TxnWrite::Produce { dialect, .. } | TxnWrite::Offsets { dialect, .. } => *dialect,
+            TxnWrite::Produce { version_flags, .. } | TxnWrite::Offsets { version_flags, .. } => {
+                *version_flags
+            }
         }
     }
 

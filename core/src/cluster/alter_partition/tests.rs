@@ -32,9 +32,9 @@ fn ask(stage: &mut Stage, asked: &AlterPartition) -> ErrorCode {
     let decided = alter_partition(&stage.view(), asked);
     decided.map_or_else(
         |(code, _)| code,
-        |(fact, told)| {
-            stage.fold(fact);
-            assert_eq!(*stage.state("t", 0), told, "the answer is what the facts come to");
+        |(record, told)| {
+            stage.fold(record);
+            assert_eq!(*stage.state("t", 0), told, "the answer is what the records come to");
             ErrorCode::NONE
         },
     )
@@ -58,9 +58,9 @@ fn stale_isr_change_is_refused_and_repeated_one_is_answered() {
     let mut stage = stage();
     let first = asked(&stage, &[1, 2]);
     assert_eq!(ask(&mut stage, &first), ErrorCode::NONE);
-    let facts = stage.log.len();
+    let records = stage.log.len();
     assert_eq!(ask(&mut stage, &first), ErrorCode::NONE);
-    assert_eq!(stage.log.len(), facts, "it has that already");
+    assert_eq!(stage.log.len(), records, "it has that already");
     let other = AlterPartition { isr: vec![member(1, 1), member(3, 1)], ..first };
     assert_eq!(ask(&mut stage, &other), ErrorCode::INVALID_UPDATE_VERSION);
 }
@@ -87,7 +87,7 @@ fn fenced_stopping_and_restarted_replicas_stay_out_of_the_isr() {
     let with_three = asked(&stage, &[1, 2, 3]);
     assert_eq!(ask(&mut stage, &with_three), ErrorCode::INELIGIBLE_REPLICA);
     stage.beat(3, 1);
-    stage.fold([Fact::BrokerStopping { broker: BrokerId(3), incarnation: 1 }]);
+    stage.fold([MetadataRecord::BrokerStopping { broker: BrokerId(3), incarnation: 1 }]);
     assert_eq!(ask(&mut stage, &with_three), ErrorCode::INELIGIBLE_REPLICA);
     stage.register(request(3, 2, 3));
     stage.beat(3, 2);
@@ -133,11 +133,11 @@ fn isr_change_must_come_from_leader_and_name_replicas() {
 fn the_isr_change_that_ends_a_reassignment_names_the_new_leader() {
     let mut stage = stage();
     stage.topic("u", &[&[1]], &[]);
-    stage.fold([Fact::TopicDeleted { id: stage.image.topic("t").unwrap().id }]);
+    stage.fold([MetadataRecord::TopicDeleted { id: stage.image.topic("t").unwrap().id }]);
     stage.topic("t", &[&[1]], &[]);
     let wanted = Reassignment { topic: "t".into(), partition: 0, replicas: Some(vec![2, 3]) };
-    let fact = reassign(&stage.view(), &wanted, true, &[]).unwrap();
-    stage.fold(fact);
+    let record = reassign(&stage.view(), &wanted, true, &[]).unwrap();
+    stage.fold(record);
     let half = asked(&stage, &[1, 2]);
     assert_eq!(ask(&mut stage, &half), ErrorCode::NONE);
     assert_eq!(stage.state("t", 0).leader, Some(BrokerId(1)));

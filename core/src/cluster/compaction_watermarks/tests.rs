@@ -25,19 +25,25 @@ impl Partition {
         for broker in ids(brokers) {
             let report = CompactedLog { log: self.log, epoch: self.epoch(), below: Offset(below) };
             let raise = self.reports.report(&self.stage.view(), self.stage.now, broker, 1, report);
-            self.stage.fold(raise.into_iter().flat_map(|raise| raise.facts));
+            self.stage.fold(raise.into_iter().flat_map(|raise| raise.records));
         }
         self.stage.image.compaction_watermark(self.log).0
     }
 
     fn change(&mut self, change: PartitionChange) {
-        self.stage.fold([Fact::PartitionChanged { topic: self.log.topic, partition: 0, change }]);
+        self.stage.fold([MetadataRecord::PartitionChanged {
+            topic: self.log.topic,
+            partition: 0,
+            change,
+        }]);
     }
 
     fn fence(&mut self, broker: i32) {
         let broker = BrokerId(broker);
         let left = self.stage.view().leave(broker, None);
-        self.stage.fold([Fact::BrokerFenced { broker, incarnation: 1 }].into_iter().chain(left));
+        self.stage.fold(
+            [MetadataRecord::BrokerFenced { broker, incarnation: 1 }].into_iter().chain(left),
+        );
     }
 
     fn epoch(&self) -> LeaderEpoch {
@@ -123,7 +129,9 @@ fn unclean_election_takes_the_watermark_back() {
 #[test]
 fn watermarks_are_in_snapshots_until_the_topic_is_deleted() {
     let mut partition = Partition::new(&[]);
-    partition.stage.fold([Fact::FeatureLevelRaised { level: FeatureLevel::COMPACTION_WATERMARKS }]);
+    partition
+        .stage
+        .fold([MetadataRecord::FeatureLevelRaised { level: FeatureLevel::COMPACTION_WATERMARKS }]);
     let without = partition.stage.image.encode()[0];
 
     partition.report(&[1, 2, 3], 90);
@@ -131,13 +139,13 @@ fn watermarks_are_in_snapshots_until_the_topic_is_deleted() {
     assert_ne!(snapshot[0], without);
     assert_eq!(MetadataImage::decode(&snapshot).as_ref(), Ok(&partition.stage.image));
 
-    partition.stage.fold([Fact::TopicDeleted { id: partition.log.topic }]);
+    partition.stage.fold([MetadataRecord::TopicDeleted { id: partition.log.topic }]);
     assert_eq!(partition.stage.image.encode()[0], without);
 }
 
 #[test]
-fn fact_keeps_its_encoding() {
+fn record_keeps_its_encoding() {
     let log = LogId { topic: TopicId([7; 16]), partition: 1 };
-    let fact = Fact::CompactionWatermarkRaised { log, below: Offset(3) };
-    assert_eq!(fact.encode(), [&[1, 22][..], &[7; 16], &[2, 6]].concat());
+    let record = MetadataRecord::CompactionWatermarkRaised { log, below: Offset(3) };
+    assert_eq!(record.encode(), [&[1, 22][..], &[7; 16], &[2, 6]].concat());
 }

@@ -2,7 +2,7 @@
 //! preferred leaders.
 
 use super::*;
-use crate::cluster::facts::ConfigOwner;
+use crate::cluster::records::ConfigOwner;
 use crate::cluster::tests::{Stage, code, parts};
 
 #[test]
@@ -19,8 +19,8 @@ fn preferred_leader_is_elected_on_request() {
         "it has not caught up"
     );
     stage.fold(grown(&stage, &[1, 2]));
-    let fact = ask(&stage).unwrap();
-    stage.fold([fact]);
+    let record = ask(&stage).unwrap();
+    stage.fold([record]);
     assert_eq!(stage.state("t", 0).leader, Some(BrokerId(1)));
     assert_eq!(
         code(elect(&stage.view(), "t", 1, Election::Preferred)),
@@ -28,8 +28,8 @@ fn preferred_leader_is_elected_on_request() {
     );
 }
 
-/// Returns the fact that changes the ISR of partition 0 of `t`, as its leader would request it.
-fn grown(stage: &Stage, isr: &[i32]) -> Option<Fact> {
+/// Returns the record that changes the ISR of partition 0 of `t`, as its leader would request it.
+fn grown(stage: &Stage, isr: &[i32]) -> Option<MetadataRecord> {
     let place = stage.view().find("t", 0)?;
     let target = Target { isr: isr.iter().copied().map(BrokerId).collect(), ..Target::of(place.2) };
     stage.view().change(place, target, None, Movement::default())
@@ -46,8 +46,8 @@ fn requested_unclean_election_needs_leaderless_partition() {
     assert_eq!(code(ask(&stage)), ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE);
     stage.beat(2, 1);
     assert_eq!(parts(stage.state("t", 0)), (None, vec![], vec![1]));
-    let fact = ask(&stage).unwrap();
-    stage.fold([fact]);
+    let record = ask(&stage).unwrap();
+    stage.fold([record]);
     assert_eq!(parts(stage.state("t", 0)), (Some(2), vec![2], vec![]));
 }
 
@@ -60,14 +60,14 @@ fn unclean_elections_are_off_unless_the_topic_allows_them() {
     stage.beat(2, 1);
     assert_eq!(elect_leaderless(&stage.view(), 10), []);
     let id = stage.image.topic("t").unwrap().id;
-    stage.fold([Fact::ConfigSet {
+    stage.fold([MetadataRecord::ConfigSet {
         of: ConfigOwner::Topic(id),
         name: "unclean.leader.election.enable".into(),
         value: Some("true".into()),
     }]);
     assert_eq!(elect_leaderless(&stage.view(), 0), []);
-    let facts = elect_leaderless(&stage.view(), 10);
-    stage.fold(facts);
+    let records = elect_leaderless(&stage.view(), 10);
+    stage.fold(records);
     assert_eq!(parts(stage.state("t", 0)), (Some(2), vec![2], vec![]));
 }
 
@@ -79,13 +79,13 @@ fn lower_min_isr_clears_elr() {
     assert_eq!(parts(stage.state("t", 0)), (Some(1), vec![1], vec![2]));
     assert_eq!(settle_eligible(&stage.view()), []);
     let id = stage.image.topic("t").unwrap().id;
-    stage.fold([Fact::ConfigSet {
+    stage.fold([MetadataRecord::ConfigSet {
         of: ConfigOwner::Topic(id),
         name: "min.insync.replicas".into(),
         value: Some("1".into()),
     }]);
-    let facts = settle_eligible(&stage.view());
-    stage.fold(facts);
+    let records = settle_eligible(&stage.view());
+    stage.fold(records);
     assert_eq!(parts(stage.state("t", 0)), (Some(1), vec![1], vec![]));
 }
 
@@ -101,8 +101,8 @@ fn rebalance_restores_preferred_leaders_in_limited_steps() {
             leader: Some(Some(BrokerId(2))),
             ..Default::default()
         };
-        let fact = Fact::PartitionChanged { topic: place.0.id, partition, change };
-        stage.fold([fact]);
+        let record = MetadataRecord::PartitionChanged { topic: place.0.id, partition, change };
+        stage.fold([record]);
     };
     (0..3).for_each(|p| led_by_two(&mut stage, "t", p));
     led_by_two(&mut stage, "u", 0);
@@ -113,7 +113,7 @@ fn rebalance_restores_preferred_leaders_in_limited_steps() {
     );
     assert_eq!(rebalance(&stage.view(), Some(19), 100, |_| true).len(), 4);
     assert_eq!(rebalance(&stage.view(), None, 2, |_| true).len(), 2);
-    let facts = rebalance(&stage.view(), None, 100, |_| true);
-    stage.fold(facts);
+    let records = rebalance(&stage.view(), None, 100, |_| true);
+    stage.fold(records);
     assert!(stage.image.partitions().all(|(.., state)| state.has_preferred_leader()));
 }

@@ -27,7 +27,7 @@ fn registration_offset_follows_partition_changes() {
     stage.register(request(1, 2, 1));
     let own = stage.image.brokers()[&BrokerId(1)].at;
     assert_eq!(own, before + 2);
-    assert!(matches!(stage.log[own.0 as usize], Fact::BrokerRegistered { .. }));
+    assert!(matches!(stage.log[own.0 as usize], MetadataRecord::BrokerRegistered { .. }));
 }
 
 #[test]
@@ -85,7 +85,7 @@ fn heartbeat_of_previous_run_is_stale() {
 fn controlled_shutdown_waits_until_all_brokers_know() {
     let mut stage = Stage::new(&[1, 2]);
     stage.topic("t", &[&[1, 2]], &[]);
-    stage.fold([Fact::LeaderElected { leader: BrokerId(3), epoch: LeaderEpoch(1) }]);
+    stage.fold([MetadataRecord::LeaderElected { leader: BrokerId(3), epoch: LeaderEpoch(1) }]);
     stage.liveness = Liveness::new(BrokerId(3), &stage.image, 9000, stage.now);
     let stop = |stage: &Stage| Heartbeat { applied: stage.end(), wants_stop: true, ..quiet(1, 1) };
     let late = Heartbeat { applied: stage.end(), ..quiet(2, 1) };

@@ -88,7 +88,7 @@ fn invalid_registrations_are_refused() {
         stage.register(RegistrationRequest { endpoints: Vec::new(), ..request(2, 1, 2) }),
         ErrorCode::INVALID_REGISTRATION
     );
-    stage.fold([Fact::QuorumFormed {
+    stage.fold([MetadataRecord::QuorumFormed {
         cluster_id: "d".into(),
         voters: [(BrokerId(1), [1; 16])].into(),
     }]);
@@ -102,7 +102,7 @@ fn invalid_registrations_are_refused() {
 #[test]
 fn single_broker_keeps_its_partitions_when_it_registers() {
     let mut stage = Stage::new(&[]);
-    stage.fold([Fact::BrokerStarted { broker: BrokerId(1), incarnation: 7 }]);
+    stage.fold([MetadataRecord::BrokerStarted { broker: BrokerId(1), incarnation: 7 }]);
     stage.topic("t", &[&[1]], &[]);
     assert_eq!(stage.register(request(1, 8, 1)), ErrorCode::NONE);
     stage.beat(1, 8);
@@ -116,8 +116,8 @@ fn unregistered_broker_leaves_all_partitions() {
     assert_eq!(code(unregister(&stage.view(), BrokerId(3))), ErrorCode::BROKER_ID_NOT_REGISTERED);
     stage.fence(1);
     assert_eq!(parts(stage.state("t", 0)), (Some(2), vec![2], vec![1]));
-    let facts = unregister(&stage.view(), BrokerId(1)).unwrap();
-    stage.fold(facts);
+    let records = unregister(&stage.view(), BrokerId(1)).unwrap();
+    stage.fold(records);
     assert_eq!(parts(stage.state("t", 0)), (Some(2), vec![2], vec![]));
     assert!(!stage.image.brokers().contains_key(&BrokerId(1)));
 }
@@ -130,8 +130,8 @@ fn running_broker_with_only_copy_is_not_unregistered() {
     let told = unregister(&stage.view(), BrokerId(2)).expect_err("it alone has a topic");
     assert_eq!(told.0, ErrorCode::INVALID_REQUEST);
     assert!(told.1.contains("alone-0"), "{}", told.1);
-    let facts = unregister(&stage.view(), BrokerId(1)).unwrap();
-    stage.fold(facts);
+    let records = unregister(&stage.view(), BrokerId(1)).unwrap();
+    stage.fold(records);
     assert_eq!(parts(stage.state("t", 0)), (Some(2), vec![2], vec![]));
     assert!(!stage.image.brokers().contains_key(&BrokerId(1)));
     let told = unregister(&stage.view(), BrokerId(2)).expect_err("nobody else is left");

@@ -19,8 +19,8 @@ fn stage() -> Stage {
 /// Decides a reassignment and applies it.
 fn ask(stage: &mut Stage, replicas: Option<&[i32]>) -> ErrorCode {
     match reassign(&stage.view(), &wanted(replicas), true, &[]) {
-        Ok(fact) => {
-            stage.fold(fact);
+        Ok(record) => {
+            stage.fold(record);
             ErrorCode::NONE
         }
         Err((code, _)) => code,
@@ -31,8 +31,8 @@ fn ask(stage: &mut Stage, replicas: Option<&[i32]>) -> ErrorCode {
 fn catch_up(stage: &mut Stage, isr: &[i32]) {
     let place = stage.view().find("t", 0).unwrap();
     let target = Target { isr: ids(isr), ..Target::of(place.2) };
-    let fact = stage.view().change(place, target, None, Movement::default());
-    stage.fold(fact);
+    let record = stage.view().change(place, target, None, Movement::default());
+    stage.fold(record);
 }
 
 fn lists(state: &PartitionState) -> [Vec<BrokerId>; 3] {
@@ -71,9 +71,9 @@ fn a_reassignment_to_replicas_that_are_all_in_sync_is_done_at_once() {
     assert_eq!(ask(&mut stage, Some(&[2])), ErrorCode::NONE);
     assert_eq!(lists(stage.state("t", 0)), [ids(&[2]), ids(&[]), ids(&[])]);
     assert_eq!(stage.state("t", 0).leader, Some(BrokerId(2)));
-    let facts = stage.log.len();
+    let records = stage.log.len();
     assert_eq!(ask(&mut stage, Some(&[2])), ErrorCode::NONE);
-    assert_eq!(stage.log.len(), facts, "there is nothing to do");
+    assert_eq!(stage.log.len(), records, "there is nothing to do");
 }
 
 #[test]

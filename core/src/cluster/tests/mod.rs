@@ -1,15 +1,15 @@
 //! A small cluster for tests of the controller's decisions: brokers with runs and disks. Every
-//! decided fact is applied at once.
+//! decided record is applied at once.
 
 mod random;
 
 use crate::cluster::api_error::ApiError;
-use crate::cluster::facts::Fact;
 use crate::cluster::heartbeats::{BrokerControlState, Heartbeat, fence, heartbeat};
 use crate::cluster::image::MetadataImage;
 use crate::cluster::liveness::Liveness;
 use crate::cluster::membership::{RegistrationRequest, register};
 use crate::cluster::partition::PartitionState;
+use crate::cluster::records::MetadataRecord;
 use crate::cluster::registration::{Endpoint, PeerAddress};
 use crate::cluster::view::ControllerView;
 use crate::config::BrokerConfig;
@@ -26,8 +26,8 @@ pub(super) struct Stage {
     pub(super) config: BrokerConfig,
     pub(super) liveness: Liveness,
     pub(super) now: Instant,
-    /// The metadata log: all facts so far.
-    pub(super) log: Vec<Fact>,
+    /// The metadata log: all records so far.
+    pub(super) log: Vec<MetadataRecord>,
     topics: u8,
 }
 
@@ -85,22 +85,22 @@ impl Stage {
         ControllerView { image: &self.image, config: &self.config }
     }
 
-    /// Returns the metadata offset after the last fact.
+    /// Returns the metadata offset after the last record.
     pub(super) fn end(&self) -> Offset {
         Offset(self.log.len() as i64)
     }
 
-    pub(super) fn fold(&mut self, facts: impl IntoIterator<Item = Fact>) {
-        for fact in facts {
-            self.image.apply(&fact);
-            self.log.push(fact);
+    pub(super) fn fold(&mut self, records: impl IntoIterator<Item = MetadataRecord>) {
+        for record in records {
+            self.image.apply(&record);
+            self.log.push(record);
         }
     }
 
     /// Creates a topic with these replicas.
     pub(super) fn topic(&mut self, name: &str, replicas: &[&[i32]], configs: &[(&str, &str)]) {
         self.topics += 1;
-        self.fold([Fact::TopicCreated {
+        self.fold([MetadataRecord::TopicCreated {
             id: TopicId([self.topics; 16]),
             name: name.into(),
             replicas: replicas.iter().map(|r| ids(r)).collect(),
@@ -120,8 +120,8 @@ impl Stage {
         let end = self.end();
         let view = ControllerView { image: &self.image, config: &self.config };
         match register(&view, &mut self.liveness, &request, now, end) {
-            Ok(facts) => {
-                self.fold(facts);
+            Ok(records) => {
+                self.fold(records);
                 ErrorCode::NONE
             }
             Err((code, _)) => code,
@@ -133,12 +133,12 @@ impl Stage {
         let now = self.now;
         let end = self.end();
         let view = ControllerView { image: &self.image, config: &self.config };
-        let (standing, facts) = heartbeat(&view, &mut self.liveness, beat, now, end)?;
-        self.fold(facts);
+        let (standing, records) = heartbeat(&view, &mut self.liveness, beat, now, end)?;
+        self.fold(records);
         Ok(standing)
     }
 
-    /// Handles a heartbeat of a run that has applied all facts and requests nothing.
+    /// Handles a heartbeat of a run that has applied all records and requests nothing.
     pub(super) fn beat(&mut self, broker: i32, run: u64) -> BrokerControlState {
         let applied = self.end();
         self.heartbeat(Heartbeat { applied, ..quiet(broker, run) }).unwrap()
@@ -147,12 +147,12 @@ impl Stage {
     /// Fences the registered run of a broker.
     pub(super) fn fence(&mut self, broker: i32) {
         let run = self.image.brokers()[&BrokerId(broker)].incarnation;
-        let facts = fence(&self.view(), BrokerId(broker), run);
-        self.fold(facts);
+        let records = fence(&self.view(), BrokerId(broker), run);
+        self.fold(records);
     }
 }
 
-/// Returns a heartbeat that has applied no facts and requests nothing.
+/// Returns a heartbeat that has applied no records and requests nothing.
 pub(super) fn quiet(broker: i32, run: u64) -> Heartbeat {
     Heartbeat {
         broker: BrokerId(broker),

@@ -1,5 +1,5 @@
-//! Random histories of small clusters, from a seed. Invariants are checked after every fact. After
-//! every decision, each replica that may lead must have all committed records.
+//! Random histories of small clusters, from a seed. Invariants are checked after every record.
+//! After every decision, each replica that may lead must have all committed records.
 
 mod ghost;
 
@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use super::{Stage, ids, quiet, request};
 use crate::cluster::alter_partition::{AlterPartition, IsrMember, alter_partition};
 use crate::cluster::elections::{elect, elect_leaderless, rebalance, settle_eligible};
-use crate::cluster::facts::{ConfigOwner, Fact};
 use crate::cluster::heartbeats::{Heartbeat, fence, heartbeat};
 use crate::cluster::image::MetadataImage;
 use crate::cluster::membership::{RegistrationRequest, register, unregister};
@@ -16,6 +15,7 @@ use crate::cluster::partition::PartitionState;
 use crate::cluster::partition_change::Election;
 use crate::cluster::producer_ids;
 use crate::cluster::reassign::{Reassignment, reassign};
+use crate::cluster::records::{ConfigOwner, MetadataRecord};
 use crate::cluster::topics;
 use crate::cluster::view::ControllerView;
 use crate::ids::{BrokerId, LogId, Offset, TopicId};
@@ -58,9 +58,9 @@ struct World {
     runs: BTreeMap<i32, (u64, u8)>,
     disks: u8,
     topics: u8,
-    /// A snapshot of the image at some moment, with the number of facts in it.
+    /// A snapshot of the image at some moment, with the number of records in it.
     snapshot: (Vec<u8>, usize),
-    /// How many facts each kind of step has decided.
+    /// How many records each kind of step has decided.
     decided: BTreeMap<&'static str, usize>,
 }
 
@@ -82,13 +82,18 @@ impl World {
         }
     }
 
-    /// Applies the facts of a decision, and checks the invariants after each.
-    fn take(&mut self, step: &'static str, facts: impl IntoIterator<Item = Fact>, cause: Cause) {
-        for fact in facts {
+    /// Applies the records of a decision, and checks the invariants after each.
+    fn take(
+        &mut self,
+        step: &'static str,
+        records: impl IntoIterator<Item = MetadataRecord>,
+        cause: Cause,
+    ) {
+        for record in records {
             let before = self.stage.image.clone();
-            assert_eq!(Fact::decode(&fact.encode()).as_ref(), Ok(&fact));
-            self.stage.fold([fact.clone()]);
-            look(&before, &fact, &self.stage.image);
+            assert_eq!(MetadataRecord::decode(&record.encode()).as_ref(), Ok(&record));
+            self.stage.fold([record.clone()]);
+            look(&before, &record, &self.stage.image);
             *self.decided.entry(step).or_default() += 1;
         }
         self.ghost.settle(&self.stage.view(), cause);
@@ -125,12 +130,12 @@ impl World {
         let view = ControllerView { image: &self.stage.image, config: &self.stage.config };
         let lost =
             wiped || lost_tail || !self.stage.image.brokers().contains_key(&BrokerId(broker));
-        let facts = register(&view, &mut self.stage.liveness, &request, now, end)
+        let records = register(&view, &mut self.stage.liveness, &request, now, end)
             .expect("its session is over");
         self.runs.insert(broker, (run + 1, disk));
         self.take(
             "register",
-            facts,
+            records,
             if lost { Cause::Lost(BrokerId(broker)) } else { Cause::Plain },
         );
     }
@@ -147,8 +152,8 @@ impl World {
         let now = self.stage.now;
         let end = self.stage.end();
         let view = ControllerView { image: &self.stage.image, config: &self.stage.config };
-        if let Ok((_, facts)) = heartbeat(&view, &mut self.stage.liveness, beat, now, end) {
-            self.take("heartbeat", facts, Cause::Plain);
+        if let Ok((_, records)) = heartbeat(&view, &mut self.stage.liveness, beat, now, end) {
+            self.take("heartbeat", records, Cause::Plain);
         }
     }
 
@@ -156,8 +161,8 @@ impl World {
         self.stage.now = self.stage.now.after_ms(4000);
         for (broker, run) in self.stage.liveness.expired(&self.stage.image, self.stage.now) {
             if self.draw.below(2) == 0 {
-                let facts = fence(&self.stage.view(), broker, run);
-                self.take("fence", facts, Cause::Plain);
+                let records = fence(&self.stage.view(), broker, run);
+                self.take("fence", records, Cause::Plain);
             }
         }
     }
@@ -190,11 +195,11 @@ impl World {
             isr,
         };
         asked.leader_epoch.0 -= stale(&mut self.draw);
-        if let Ok((fact, told)) = alter_partition(&self.stage.view(), &asked) {
+        if let Ok((record, told)) = alter_partition(&self.stage.view(), &asked) {
             // A member from an earlier run proves nothing about the disk that the broker has now.
             let current = asked.isr.iter().filter(|m| self.runs[&m.broker.0].0 == m.incarnation);
             let joined = current.map(|m| m.broker).collect();
-            self.take("alter", fact, Cause::CaughtUp(log, joined));
+            self.take("alter", record, Cause::CaughtUp(log, joined));
             assert_eq!(self.stage.image.partition(log), Some(&told));
         }
     }
@@ -223,7 +228,11 @@ impl World {
     fn change_topics(&mut self) {
         if self.stage.image.topics().count() > 3 {
             let (_, log, _) = self.partition();
-            return self.take("delete", [Fact::TopicDeleted { id: log.topic }], Cause::Plain);
+            return self.take(
+                "delete",
+                [MetadataRecord::TopicDeleted { id: log.topic }],
+                Cause::Plain,
+            );
         }
         self.topics += 1;
         let new = topics::NewTopic {
@@ -245,21 +254,21 @@ impl World {
     fn change_min_isr(&mut self) {
         let (_, log, _) = self.partition();
         let value = Some((self.draw.below(3) + 1).to_string());
-        let set = Fact::ConfigSet {
+        let set = MetadataRecord::ConfigSet {
             of: ConfigOwner::Topic(log.topic),
             name: "min.insync.replicas".into(),
             value,
         };
         let mut after = self.stage.image.clone();
         after.apply(&set);
-        let mut facts = vec![set];
-        facts
+        let mut records = vec![set];
+        records
             .extend(settle_eligible(&ControllerView { image: &after, config: &self.stage.config }));
-        self.take("min isr", facts, Cause::Plain);
+        self.take("min isr", records, Cause::Plain);
     }
 
     fn sweep(&mut self) {
-        let facts = match self.draw.below(4) {
+        let records = match self.draw.below(4) {
             0 => elect_leaderless(&self.stage.view(), 100),
             1 => rebalance(&self.stage.view(), Some(10), 100, |_| true),
             2 => unregister(&self.stage.view(), BrokerId(self.draw.broker())).unwrap_or_default(),
@@ -274,30 +283,30 @@ impl World {
                 granted.into_iter().collect()
             }
         };
-        let cause = facts.iter().find_map(|f| match f {
-            Fact::BrokerUnregistered { broker, .. } => Some(Cause::Lost(*broker)),
+        let cause = records.iter().find_map(|f| match f {
+            MetadataRecord::BrokerUnregistered { broker, .. } => Some(Cause::Lost(*broker)),
             _ => None,
         });
-        self.take("sweep", facts, cause.unwrap_or(Cause::Plain));
+        self.take("sweep", records, cause.unwrap_or(Cause::Plain));
     }
 
-    /// Checks that a snapshot and the facts after it give the same bytes as all facts.
+    /// Checks that a snapshot and the records after it give the same bytes as all records.
     fn end(&self) {
         let mut whole = MetadataImage::default();
-        self.stage.log.iter().for_each(|fact| whole.apply(fact));
+        self.stage.log.iter().for_each(|record| whole.apply(record));
         let mut rest = MetadataImage::decode(&self.snapshot.0).unwrap();
         assert_eq!(rest.encode(), self.snapshot.0);
-        self.stage.log[self.snapshot.1..].iter().for_each(|fact| rest.apply(fact));
+        self.stage.log[self.snapshot.1..].iter().for_each(|record| rest.apply(record));
         assert_eq!(rest, whole);
         assert_eq!(rest.encode(), whole.encode());
         assert_eq!(whole, self.stage.image);
     }
 }
 
-/// Checks the invariants that hold after every fact, even in the middle of a decision.
-fn look(before: &MetadataImage, fact: &Fact, after: &MetadataImage) {
+/// Checks the invariants that hold after every record, even in the middle of a decision.
+fn look(before: &MetadataImage, record: &MetadataRecord, after: &MetadataImage) {
     for (topic, partition, state) in after.partitions() {
-        let place = format!("{}-{partition} after {fact:?}: {state:?}", topic.name);
+        let place = format!("{}-{partition} after {record:?}: {state:?}", topic.name);
         let active = |b: &BrokerId| after.is_active(*b);
         assert!(state.leader.is_none_or(|leader| state.isr.contains(&leader)), "{place}");
         assert!(state.leader.is_some() || state.isr.is_empty(), "{place}");

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 
-use super::heartbeat::MOST_ID_BYTES;
+use super::heartbeat::MAX_ID_BYTES;
 use super::records::{Classic, Kind, Partition, Partitions, Profile, by_topic};
 use super::state::{ConsumerGroup, ConsumerMember};
 use crate::coordinator::GroupTopics;
@@ -135,10 +135,10 @@ impl Group {
         let mut id = join.member_id.clone();
         if id.is_empty() {
             id = turn.ids.next(&join.client_id, turn.now.mono);
-            if join.instance.is_none() && join.dialect.join_needs_member_id {
+            if join.instance.is_none() && join.version_flags.join_needs_member_id {
                 return Ok(join_refused(&id, ErrorCode::MEMBER_ID_REQUIRED));
             }
-        } else if join.instance.is_some() || !owned.is_empty() || id.len() > MOST_ID_BYTES {
+        } else if join.instance.is_some() || !owned.is_empty() || id.len() > MAX_ID_BYTES {
             // A member that was removed must learn that it has lost its partitions.
             self.consumer.member(&id, join.instance.as_deref())?;
         }

@@ -25,7 +25,7 @@ const LEAVES: i32 = -1;
 /// a whole interval.
 const WAITING_MS: i32 = 200;
 /// The most bytes of a member id, which is copied for each of its partitions.
-pub(crate) const MOST_ID_BYTES: usize = 300;
+pub(crate) const MAX_ID_BYTES: usize = 300;
 
 /// Who sends a heartbeat, and what the request of a consumer has no field for.
 pub(crate) struct Sender<'a> {
@@ -40,7 +40,7 @@ fn validate(turn: &Turn<'_>, r: &Heartbeat) -> Result<(), Refusal> {
     let joins = r.member_epoch == JOINS;
     let assignors = &turn.config.consumer.assignors;
     let why = match () {
-        () if r.member_id.len() > MOST_ID_BYTES || r.member_id.is_empty() && !joins => {
+        () if r.member_id.len() > MAX_ID_BYTES || r.member_id.is_empty() && !joins => {
             "MemberId must have 1 to 300 bytes."
         }
         () if [&r.instance_id, &r.rack_id].contains(&&Some(String::new())) => {
@@ -139,11 +139,11 @@ impl Group {
             self.admit(turn, &id, profile);
         }
         self.refresh(turn, &id, topics);
-        let facts = turn.out.facts.len();
+        let records = turn.out.records.len();
         self.reconcile(turn, &id, owned.as_ref(), epoch);
         self.renew_session(turn, &id);
         let is_news = is_full
-            || turn.out.facts.len() > facts
+            || turn.out.records.len() > records
             || epoch != self.consumer.members[&id].holding.epoch;
         Ok(self.answer(turn, id, is_news))
     }

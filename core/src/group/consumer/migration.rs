@@ -1,9 +1,9 @@
 //! Changes the kind of a group. Between classic and consumer, its members keep their partitions;
 //! otherwise it must be empty.
 //!
-//! A failover may keep only the first facts of a decision. So the fact with the epoch says which
-//! kind a group is, and is written after all that the new kind needs, and before the tombstones of
-//! the old one.
+//! A failover may keep only the first records of a decision. So the record with the epoch says
+//! which kind a group is, and is written after all that the new kind needs, and before the
+//! tombstones of the old one.
 
 use super::classic_members::{encoded, profile, with_ids};
 use super::reconcile::Refusal;
@@ -11,7 +11,7 @@ use super::records::{Holding, Kind, Partitions, Record};
 use super::state::{ConsumerMember, Target};
 use crate::config::consumer_groups::Protocol;
 use crate::coordinator::GroupTopics;
-use crate::group::facts::{Id, StoredGroup, StoredMember, group_removed, group_stored};
+use crate::group::records::{Id, StoredGroup, StoredMember, group_removed, group_stored};
 use crate::group::state::{Group, State};
 use crate::group::subscription::CONSUMER;
 use crate::group::turn::Turn;
@@ -46,8 +46,8 @@ impl Group {
                 invalid("The group runs another topology; stop all its members first.")
             }
             Some(kind)
-                if Record::Kind(kind.clone()).fact(&self.id).bytes()
-                    > turn.config.max_fact_bytes() =>
+                if Record::Kind(kind.clone()).record(&self.id).bytes()
+                    > turn.config.max_record_bytes() =>
             {
                 invalid("The topology exceeds max.message.bytes of __consumer_offsets.")
             }
@@ -155,11 +155,11 @@ impl Group {
         let Some(stored) = is_due.then(|| self.as_classic(turn, topics)).flatten() else {
             return false;
         };
-        let fact = group_stored(&self.id, &stored);
-        if fact.bytes() > turn.config.max_fact_bytes() {
+        let record = group_stored(&self.id, &stored);
+        if record.bytes() > turn.config.max_record_bytes() {
             return false;
         }
-        turn.record(fact);
+        turn.record(record);
         self.store(turn, Record::Epoch(None));
         (self.stored, self.consumer.target) = (Some(stored), Target::default());
         self.take_over(turn);
@@ -214,8 +214,8 @@ impl Group {
         })
     }
 
-    /// Starts the timers of a group of either kind from its facts, and removes what is left of the
-    /// other kind.
+    /// Starts the timers of a group of either kind from its records, and removes what is left of
+    /// the other kind.
     pub(crate) fn take_over(&mut self, turn: &mut Turn<'_>) {
         if !self.consumer.is_active() {
             while let Some(id) = self.consumer.members.keys().next().cloned() {

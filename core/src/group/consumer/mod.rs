@@ -5,8 +5,8 @@
 //! a member or topic changes ──► new epoch and target ──► the old owner revokes ──► it reports that ──► the new owner gets it
 //! ```
 //!
-//! The epoch, the members and what they hold are facts. The target is not: a new coordinator
-//! computes it from what the members hold. A decision applies its facts at once, to go on from
+//! The epoch, the members and what they hold are records. The target is not: a new coordinator
+//! computes it from what the members hold. A decision applies its records at once, to go on from
 //! them; applying them a second time changes nothing.
 
 mod assignors;

@@ -16,9 +16,9 @@ use crate::wire::messages::offset_commit::OffsetCommitRequest;
 pub(crate) type Refusal = (ErrorCode, String);
 
 impl Group {
-    /// Decides a fact, and applies it at once.
+    /// Decides a record, and applies it at once.
     pub(crate) fn store(&mut self, turn: &mut Turn<'_>, record: Record) {
-        turn.record(record.fact(&self.id));
+        turn.record(record.record(&self.id));
         self.consumer.apply(record);
     }
 
@@ -42,8 +42,8 @@ impl Group {
                 format!("The group has {most} members; raise group.{}.max.size.", protocol.name()),
             ));
         }
-        match Record::Profile(id.into(), Some(profile.clone())).fact(&self.id).bytes()
-            <= turn.config.max_fact_bytes()
+        match Record::Profile(id.into(), Some(profile.clone())).record(&self.id).bytes()
+            <= turn.config.max_record_bytes()
         {
             true => Ok(()),
             false => Err((

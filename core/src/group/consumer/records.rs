@@ -1,6 +1,6 @@
-//! The facts of a consumer group in `__consumer_offsets`, in Kafka's formats.
+//! The records of a consumer group in `__consumer_offsets`, in Kafka's formats.
 //!
-//! Share groups and streams groups have the same facts. What else they need has a key and a tag
+//! Share groups and streams groups have the same records. What else they need has a key and a tag
 //! that Kafka does not use.
 
 use std::collections::BTreeSet;
@@ -9,7 +9,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::coordinator::codec::{Reader, Writer};
-use crate::coordinator::{Fact, Unreadable};
+use crate::coordinator::{CoordinatorRecord, Unreadable};
 use crate::group::streams::topology::{Process, Topology};
 use crate::ids::TopicId;
 
@@ -88,7 +88,7 @@ impl Holding {
     }
 }
 
-/// A fact about a group or, with its id, about a member. `None` is a tombstone.
+/// A record about a group or, with its id, about a member. `None` is a tombstone.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Record {
     Kind(Kind),
@@ -108,7 +108,7 @@ pub(crate) fn by_topic<'a>(
 }
 
 impl Record {
-    pub(crate) fn fact(&self, group: &str) -> Fact {
+    pub(crate) fn record(&self, group: &str) -> CoordinatorRecord {
         let mut w = Writer::new(0);
         let (kind, member, has_value) = match self {
             Record::Kind(kind) => {
@@ -127,17 +127,17 @@ impl Record {
         let mut key = Writer::new(kind);
         key.string(group);
         member.into_iter().for_each(|id| key.string(id));
-        Fact { key: key.done(), value: has_value.map(|()| w.done()) }
+        CoordinatorRecord { key: key.done(), value: has_value.map(|()| w.done()) }
     }
 
-    /// Returns the group and the record, or `None` for a fact of another kind.
-    pub(crate) fn read(fact: &Fact) -> Result<Option<(String, Record)>, Unreadable> {
-        let mut key = Reader::new(&fact.key);
+    /// Returns the group and the record, or `None` for a record of another kind.
+    pub(crate) fn read(stored: &CoordinatorRecord) -> Result<Option<(String, Record)>, Unreadable> {
+        let mut key = Reader::new(&stored.key);
         let kind @ (KIND_KEY | EPOCH_KEY | PROFILE_KEY | HOLDING_KEY) = key.version()? else {
             return Ok(None);
         };
         let group = key.string()?;
-        let value = fact.value.as_ref().map(|bytes| Reader::value(bytes, 0, 0)).transpose()?;
+        let value = stored.value.as_ref().map(|bytes| Reader::value(bytes, 0, 0)).transpose()?;
         let mut value = value.map(|(reader, _)| reader);
         let record = match kind {
             KIND_KEY => {

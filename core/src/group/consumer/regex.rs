@@ -8,7 +8,7 @@ use regex_lite::{Regex, RegexBuilder};
 use crate::coordinator::GroupTopics;
 
 /// The most memory of a compiled expression.
-const MOST_BYTES: usize = 64 << 10;
+const MAX_BYTES: usize = 64 << 10;
 /// The bytes of topic names that one heartbeat matches.
 const BYTES_AT_ONCE: usize = 8 << 10;
 
@@ -28,7 +28,7 @@ pub(crate) struct RegexScan {
 impl RegexScan {
     /// Compiles an expression that must match whole names.
     pub(super) fn new(pattern: &str) -> Result<RegexScan, String> {
-        let compile = |pattern: &str| RegexBuilder::new(pattern).size_limit(MOST_BYTES).build();
+        let compile = |pattern: &str| RegexBuilder::new(pattern).size_limit(MAX_BYTES).build();
         let regex = compile(pattern).and_then(|_| compile(&format!("^(?:{pattern})$")));
         let regex = regex
             .map_err(|why| format!("The subscription is not a valid regular expression: {why}."))?;

@@ -1,4 +1,4 @@
-//! The state of a consumer group: what its facts add up to, and the target that its members move
+//! The state of a consumer group: what its records add up to, and the target that its members move
 //! towards.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,7 +28,7 @@ pub(crate) struct ConsumerGroup {
     /// `None` while the group is a classic one.
     pub epoch: Option<i32>,
     pub kind: Kind,
-    /// Counts the facts.
+    /// Counts the records.
     pub changes: u64,
     pub members: BTreeMap<String, ConsumerMember>,
     /// The member that holds each partition, and since which of its epochs. Of no use for what
@@ -69,7 +69,7 @@ pub(crate) struct Streams {
 }
 
 impl ConsumerGroup {
-    /// Applies a fact. After compaction, any of the earlier ones may be missing.
+    /// Applies a record. After compaction, any of the earlier ones may be missing.
     pub(crate) fn apply(&mut self, record: Record) {
         self.changes += 1;
         match record {

@@ -1,9 +1,9 @@
 //! OffsetCommit: each partition is decided on its own.
 
 use super::exists;
-use super::facts::{Committed, offset_committed};
+use super::records::{Committed, offset_committed};
 use crate::coordinator::TopicView;
-use crate::group::facts::Id;
+use crate::group::records::Id;
 use crate::group::turn::Turn;
 use crate::time::{Now, Timestamp};
 use crate::wire::ErrorCode;
@@ -11,7 +11,7 @@ use crate::wire::messages::offset_commit as oc;
 
 /// The size of a committed offset without its names and metadata: a few numbers, and the structures
 /// that hold them in memory.
-const FACT_BYTES: usize = 100;
+const RECORD_BYTES: usize = 100;
 
 /// Decides each partition of an OffsetCommit. `verdict` is the result for the whole group: whether
 /// the sender may commit.
@@ -35,8 +35,9 @@ pub(crate) fn commit(
         if is_longer(&metadata, turn.config.offset_metadata_max_bytes) {
             return ErrorCode::OFFSET_METADATA_TOO_LARGE;
         }
-        // The size is checked before the fact is created.
-        let Some(left) = room.checked_sub(group.len() + topic.len() + metadata.len() + FACT_BYTES)
+        // The size is checked before the record is created.
+        let Some(left) =
+            room.checked_sub(group.len() + topic.len() + metadata.len() + RECORD_BYTES)
         else {
             return ErrorCode::INVALID_COMMIT_OFFSET_SIZE;
         };

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::exists;
-use super::facts::offset_removed;
+use super::records::offset_removed;
 use crate::coordinator::TopicView;
 use crate::group::turn::Turn;
 use crate::wire::ErrorCode;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::facts::{Committed, offset_removed};
+use super::records::{Committed, offset_removed};
 use crate::group::turn::Turn;
 use crate::time::Timestamp;
 

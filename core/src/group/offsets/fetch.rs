@@ -1,8 +1,8 @@
 //! OffsetFetch: returns committed offsets.
 
 use super::ByTopic;
-use super::facts::Committed;
 use super::pending::PendingOffsets;
+use super::records::Committed;
 use crate::wire::ErrorCode;
 use crate::wire::messages::offset_fetch as of;
 

@@ -7,9 +7,9 @@
 mod commit;
 mod delete;
 mod expiry;
-mod facts;
 mod fetch;
 mod pending;
+mod records;
 mod txn_commit;
 
 #[cfg(test)]
@@ -17,22 +17,22 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::facts::Id;
+use super::records::Id;
 use crate::coordinator::TopicView;
 use crate::ids::ProducerId;
 
 pub(crate) use commit::commit;
 pub(crate) use delete::{InUse, delete, forget_missing, remove_all};
 pub(crate) use expiry::{Since, expire};
-pub(crate) use facts::{Committed, read_committed};
 pub(crate) use fetch::{asked, fetched, hide_unstable, refused};
 use pending::PendingOffsets;
+pub(crate) use records::{Committed, read_committed};
 pub(crate) use txn_commit::{as_commit, as_txn_response};
 
 /// The committed offsets of one group by topic and partition.
 pub(crate) type ByTopic = BTreeMap<String, BTreeMap<i32, Committed>>;
 
-/// The committed offsets of all groups of a shard. They are hard state: only facts change them.
+/// The committed offsets of all groups of a shard. They are hard state: only records change them.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Offsets {
     committed: BTreeMap<Id, ByTopic>,

@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::facts::Committed;
-use crate::group::facts::Id;
+use super::records::Committed;
+use crate::group::records::Id;
 use crate::ids::ProducerId;
 
 /// A partition, by topic name and index.

@@ -1,10 +1,10 @@
-//! The encoding of facts about offsets, compared with bytes from Kafka and tested with damaged
+//! The encoding of records about offsets, compared with bytes from Kafka and tested with damaged
 //! ones.
 
 use bytes::Bytes;
 
-use super::facts::{Committed, offset_committed, offset_removed, read_committed};
-use crate::group::facts::{Key, read_key};
+use super::records::{Committed, offset_committed, offset_removed, read_committed};
+use crate::group::records::{Key, read_key};
 use crate::time::Timestamp;
 
 fn committed(expires: Option<i64>) -> Committed {
@@ -19,27 +19,27 @@ fn committed(expires: Option<i64>) -> Committed {
 
 #[test]
 fn an_offset_is_stored_as_in_kafka() {
-    let fact = offset_committed("g", "t", 3, &committed(None));
-    assert_eq!(&fact.key[..], b"\0\x01\0\x01g\0\x01t\0\0\0\x03");
-    let value = fact.value.unwrap();
+    let record = offset_committed("g", "t", 3, &committed(None));
+    assert_eq!(&record.key[..], b"\0\x01\0\x01g\0\x01t\0\0\0\x03");
+    let value = record.value.unwrap();
     assert_eq!(&value[..], b"\0\x03\0\0\0\0\0\0\0\x2a\0\0\0\x05\0\x04note\0\0\0\0\0\0\x03\xe8");
 }
 
 #[test]
 fn a_stored_offset_is_read_back() {
     for value in [committed(None), committed(Some(77))] {
-        let fact = offset_committed("g", "t", 3, &value);
+        let record = offset_committed("g", "t", 3, &value);
         let key = Key::Offset { group: "g".into(), topic: "t".into(), partition: 3 };
-        assert_eq!(read_key(&fact.key), Ok(key));
-        assert_eq!(read_committed(&fact.value.unwrap()), Ok(value));
+        assert_eq!(read_key(&record.key), Ok(key));
+        assert_eq!(read_committed(&record.value.unwrap()), Ok(value));
     }
 }
 
 #[test]
 fn the_tombstone_of_an_offset_has_its_key() {
-    let fact = offset_removed("g", "t", 3);
-    assert_eq!(fact.key, offset_committed("g", "t", 3, &committed(None)).key);
-    assert_eq!(fact.value, None);
+    let record = offset_removed("g", "t", 3);
+    assert_eq!(record.key, offset_committed("g", "t", 3, &committed(None)).key);
+    assert_eq!(record.value, None);
 }
 
 #[test]

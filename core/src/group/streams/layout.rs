@@ -15,9 +15,9 @@ pub(super) const MISSING_INTERNAL_TOPICS: i8 = 3;
 pub(super) const SHUTDOWN_APPLICATION: i8 = 4;
 pub(super) const ASSIGNMENT_DELAYED: i8 = 5;
 /// The longest chain of repartition topics.
-const MOST_DEPTH: usize = 100;
+const MAX_DEPTH: usize = 100;
 /// The most topics that a status names, and that are created at once.
-const MOST_NAMED: usize = 50;
+const MAX_NAMED: usize = 50;
 
 /// A topology, applied to the topics that exist.
 #[derive(Debug, Default)]
@@ -81,7 +81,7 @@ impl Layout {
             .filter(|(_, topic)| topic.partitions > 0);
         self.sizes.extend(given.map(|(name, topic)| (name.clone(), topic.partitions)));
         let fixed: BTreeSet<String> = self.sizes.keys().cloned().collect();
-        for _ in 0..MOST_DEPTH {
+        for _ in 0..MAX_DEPTH {
             if parts
                 .iter()
                 .map(|part| self.grow(part, part.sinks.difference(&fixed)))
@@ -153,7 +153,7 @@ impl Layout {
         let missing = internal
             .into_iter()
             .filter(|(name, _)| topics.partitions(name).is_none())
-            .take(MOST_NAMED);
+            .take(MAX_NAMED);
         self.missing =
             missing.map(|(name, topic)| creatable(name, topic, self.size_of(name))).collect();
         match listed(self.missing.iter().map(|topic| topic.name.clone())) {
@@ -166,7 +166,7 @@ impl Layout {
 }
 
 fn listed(names: impl Iterator<Item = String>) -> String {
-    names.take(MOST_NAMED).collect::<Vec<_>>().join(", ")
+    names.take(MAX_NAMED).collect::<Vec<_>>().join(", ")
 }
 
 fn creatable(name: &str, topic: &Internal, num_partitions: i32) -> CreatableTopic {

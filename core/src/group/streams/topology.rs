@@ -10,7 +10,7 @@ use crate::ids::TopicId;
 use crate::wire::messages::streams_group_heartbeat::{self as wire, KeyValue, TaskIds, TopicInfo};
 
 /// The most entries in all lists of a topology.
-const MOST_ENTRIES: usize = 10_000;
+const MAX_ENTRIES: usize = 10_000;
 
 /// The process that a member is a thread of.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -70,7 +70,7 @@ impl Topology {
                 + part.state_changelog_topics.len();
             1 + part.source_topics.len() + internal + joined.sum::<usize>()
         };
-        if subtopologies.iter().map(entries).sum::<usize>() > MOST_ENTRIES {
+        if subtopologies.iter().map(entries).sum::<usize>() > MAX_ENTRIES {
             return Err(
                 "The topology has more than 10,000 parts and topics; split the application.",
             );

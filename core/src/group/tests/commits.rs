@@ -90,7 +90,7 @@ fn each_partition_of_a_commit_has_its_own_error() {
 }
 
 #[test]
-fn the_size_of_a_commit_counts_the_group_id_in_each_fact() {
+fn the_size_of_a_commit_counts_the_group_id_in_each_record() {
     let mut w = World::quick();
     let partition =
         |_| oc::OffsetCommitRequestPartition { committed_offset: 5, ..Default::default() };

@@ -84,11 +84,11 @@ fn partition_moves_once_it_is_released_also_across_a_failover() {
         [beat("a", 2, &[2]), beat("a", 2, &[0]), beat("a", 5, &[])].map(|b| w.told(b)),
         ["4 [2, 3]", "FENCED_MEMBER_EPOCH", "FENCED_MEMBER_EPOCH"]
     );
-    let facts = w.log.len();
+    let records = w.log.len();
     w.fail_over();
     assert_eq!(
         (&*w.told(beat("b", 4, &[0, 1])), &*w.state("g"), w.log.len()),
-        ("4 [0, 1]", "Stable", facts)
+        ("4 [0, 1]", "Stable", records)
     );
 }
 

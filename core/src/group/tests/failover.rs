@@ -108,8 +108,9 @@ fn early_tombstones_and_unknown_records_do_not_stop_loading() {
     let written = w.log[0].1.clone();
     w.groups.resign(0);
     w.groups.shards.lead(0);
-    let mut replay =
-        |key: Bytes, value: Option<Bytes>| w.groups.shards.replay(0, &Fact { key, value }, None);
+    let mut replay = |key: Bytes, value: Option<Bytes>| {
+        w.groups.shards.replay(0, &CoordinatorRecord { key, value }, None)
+    };
     replay(written.key.clone(), None);
     replay(Bytes::from_static(b"\0\x02\0\x01g"), None);
     replay(Bytes::from_static(b"\0\x63\0\x01g"), Some(Bytes::from_static(b"\0\0\0\0\0\x07")));
@@ -138,7 +139,7 @@ fn a_loaded_group_above_the_size_limit_rebalances() {
 }
 
 #[test]
-fn an_answer_whose_facts_are_not_appended_becomes_an_error() {
+fn an_answer_whose_records_are_not_appended_becomes_an_error() {
     let mut w = World::quick();
     let (id, generation) = w.stable("g");
     let requests: Vec<Request> = vec![

@@ -120,18 +120,18 @@ fn lead(joined: &JoinGroupResponse) -> Vec<SyncGroupRequestAssignment> {
     shares.collect()
 }
 
-/// Keeps the last fact of each key among the first `count`.
+/// Keeps the last record of each key among the first `count`.
 fn compact(w: &mut World, count: usize) {
     let last: BTreeMap<_, _> = w
         .log
         .iter()
         .take(count)
         .enumerate()
-        .map(|(at, (_, fact, _))| (fact.key.clone(), at))
+        .map(|(at, (_, record, _))| (record.key.clone(), at))
         .collect();
     let mut places = 0..;
-    w.log.retain(|(_, fact, _)| {
-        places.next().is_some_and(|at| at >= count || last[&fact.key] == at)
+    w.log.retain(|(_, record, _)| {
+        places.next().is_some_and(|at| at >= count || last[&record.key] == at)
     });
 }
 

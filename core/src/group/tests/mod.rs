@@ -1,4 +1,4 @@
-//! A coordinator with one shard, a clock and a log. Every fact is applied and stored, and every
+//! A coordinator with one shard, a clock and a log. Every record is applied and stored, and every
 //! answer is encoded as a check.
 
 mod admin;
@@ -21,12 +21,11 @@ use bytes::Bytes;
 use super::{GroupConfig, Groups};
 use crate::caller::{Caller, Client};
 use crate::coordinator::GroupTopics;
-use crate::coordinator::{Coordinator, Decision, Fact, ShardLogs, TopicView};
+use crate::coordinator::{Coordinator, CoordinatorRecord, Decision, ShardLogs, TopicView};
 use crate::ids::TopicId;
 use crate::ids::{ConnId, ProducerId};
 use crate::time::{Instant, Now, Timestamp};
 use crate::wire::by_id::newest_version;
-use crate::wire::dialect::Dialect;
 use crate::wire::messages::heartbeat::HeartbeatRequest;
 use crate::wire::messages::join_group::{
     JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse,
@@ -37,6 +36,7 @@ use crate::wire::messages::offset_fetch as of;
 use crate::wire::messages::sync_group::{
     SyncGroupRequest, SyncGroupRequestAssignment, SyncGroupResponse,
 };
+use crate::wire::version_flags::VersionFlags;
 use crate::wire::{
     ApiKey, ErrorCode, Out, Request, RequestHeader, Response, decode_request, decode_response,
     encode_request, encode_response,
@@ -85,7 +85,7 @@ pub(super) struct World {
     pub groups: Groups,
     pub now: Now,
     pub topics: Topics,
-    pub log: Vec<(i32, Fact, Option<ProducerId>)>,
+    pub log: Vec<(i32, CoordinatorRecord, Option<ProducerId>)>,
     pub warnings: Vec<String>,
     answers: BTreeMap<u64, Response>,
     open: BTreeMap<u64, (ApiKey, i16)>,
@@ -142,22 +142,23 @@ impl World {
             advertised: ("h".into(), 9092),
             ..Client::default()
         };
-        let dialect = Dialect::of(request.key(), version);
+        let version_flags = VersionFlags::of(request.key(), version);
         self.open.insert(number, (request.key(), version));
         let request = through_the_wire(version, &request);
-        let decision = self.groups.handle(self.now, to, &from, dialect, request, &self.topics);
+        let decision =
+            self.groups.handle(self.now, to, &from, version_flags, request, &self.topics);
         self.absorb(decision);
         number
     }
 
-    /// Applies and stores the facts of a decision, and collects its answers. No request may be
+    /// Applies and stores the records of a decision, and collects its answers. No request may be
     /// answered twice.
     pub(super) fn absorb(&mut self, decision: Decision) {
         self.warnings.extend(decision.warnings);
         let transaction = decision.transaction.map(|(producer, _)| producer);
-        for (shard, fact) in decision.facts {
-            self.groups.shards.apply(shard, &fact, transaction);
-            self.log.push((shard, fact, transaction));
+        for (shard, record) in decision.records {
+            self.groups.shards.apply(shard, &record, transaction);
+            self.log.push((shard, record, transaction));
         }
         for answer in decision.replies {
             let number = answer.to.conn.0;
@@ -333,8 +334,8 @@ impl World {
         self.groups = Groups::new(GroupConfig { id_seed, ..config }, shards);
         for shard in 0..shards {
             self.groups.shards.lead(shard);
-            for (_, fact, transaction) in self.log.iter().filter(|(s, _, _)| *s == shard) {
-                self.groups.shards.replay(shard, fact, *transaction);
+            for (_, record, transaction) in self.log.iter().filter(|(s, _, _)| *s == shard) {
+                self.groups.shards.replay(shard, record, *transaction);
             }
             let decision = self.groups.loaded(self.now, shard, &self.topics);
             self.absorb(decision);

@@ -4,7 +4,7 @@
 use proptest::prelude::*;
 
 use super::super::coordinator_shard::Shard;
-use super::super::facts::{self, Id, StoredGroup};
+use super::super::records::{self, Id, StoredGroup};
 use super::super::state::State;
 use super::*;
 use crate::coordinator::Replicated;
@@ -146,10 +146,10 @@ impl Run {
 
     fn check(&mut self) {
         let shard = self.w.groups.shards.state(0);
-        assert_eq!(self.w.groups.shards.skipped(0), 0, "every fact that is written can be read");
+        assert_eq!(self.w.groups.shards.skipped(0), 0, "every record that is written can be read");
         let mut folded = Shard::default();
-        for (_, fact, transaction) in &self.w.log {
-            folded.apply(fact, *transaction).expect("every fact that is written can be read");
+        for (_, record, transaction) in &self.w.log {
+            folded.apply(record, *transaction).expect("every record that is written can be read");
         }
         for name in GROUPS {
             let live = shard.groups.get(name);
@@ -157,7 +157,8 @@ impl Run {
             assert_eq!(live.and_then(|g| g.stored.as_ref()), fold.and_then(|g| g.stored.as_ref()));
         }
         assert_eq!(shard.offsets, folded.offsets);
-        let owners = self.w.log.iter().filter_map(|(_, fact, _)| owner(fact)).collect::<Vec<_>>();
+        let owners =
+            self.w.log.iter().filter_map(|(_, record, _)| owner(record)).collect::<Vec<_>>();
         for (group, generation, owner) in owners {
             let known = self.owners.entry((group, generation)).or_insert_with(|| owner.clone());
             // A static member keeps its assignment under its new id. No other member takes it over
@@ -176,9 +177,9 @@ impl Run {
 
 /// Returns the owner of the topic in a stored generation. A deleted group starts again at the first
 /// generation, so its time distinguishes the two.
-fn owner(fact: &Fact) -> Option<(usize, i32, String)> {
-    let facts::Key::Group { group } = facts::read_key(&fact.key).ok()? else { return None };
-    let stored: StoredGroup = facts::read_group(fact.value.as_ref()?).ok()?;
+fn owner(record: &CoordinatorRecord) -> Option<(usize, i32, String)> {
+    let records::Key::Group { group } = records::read_key(&record.key).ok()? else { return None };
+    let stored: StoredGroup = records::read_group(record.value.as_ref()?).ok()?;
     let mut owners =
         stored.members.iter().filter(|(_, m)| m.assignment == "all").map(|(id, _)| id.to_string());
     let owner = owners.next()?;

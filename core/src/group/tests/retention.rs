@@ -109,7 +109,7 @@ fn the_check_for_expired_offsets_is_done_in_slices() {
     w.now.mono = w.now.mono.after_ms(CHECK as i64);
     w.now.wall.0 += 8 * DAY as i64;
     let decision = w.groups.on_wake(w.now);
-    let first = decision.facts.len();
+    let first = decision.records.len();
     w.absorb(decision);
     assert_eq!(first, 100);
     w.pass(1);
@@ -124,7 +124,7 @@ fn offsets_are_deleted_with_their_topic() {
     }
     w.topics.0.remove("t");
     let decision = w.groups.topic_deleted(w.now, "t");
-    assert_eq!(decision.facts.len(), 3);
+    assert_eq!(decision.records.len(), 3);
     w.absorb(decision);
     w.topics.0.insert("t".into(), 4);
     assert_eq!(

@@ -30,7 +30,7 @@ fn syncs_wait_for_the_assignment_of_the_leader() {
 }
 
 #[test]
-fn answers_wait_for_the_facts_of_their_shard() {
+fn answers_wait_for_the_records_of_their_shard() {
     let mut w =
         World::with_shards(GroupConfig { initial_rebalance_delay_ms: 0, ..Default::default() }, 50);
     let shard = w.groups.shard_of("g");
@@ -41,10 +41,10 @@ fn answers_wait_for_the_facts_of_their_shard() {
         ..Client::default()
     };
     let to = Caller { conn: ConnId(1), seq: 0 };
-    let dialect = Dialect::of(ApiKey::OffsetCommit, 8);
+    let version_flags = VersionFlags::of(ApiKey::OffsetCommit, 8);
     let decision =
-        w.groups.handle(w.now, to, &from, dialect, commit("g", "", -1).into(), &w.topics);
-    assert_eq!(decision.facts[0].0, shard);
+        w.groups.handle(w.now, to, &from, version_flags, commit("g", "", -1).into(), &w.topics);
+    assert_eq!(decision.records[0].0, shard);
     assert_eq!(decision.replies[0].after, [shard]);
 }
 
@@ -139,7 +139,7 @@ fn a_group_is_stored_as_empty_when_its_last_member_leaves() {
     assert_eq!(w.leave("g", &id, None), ErrorCode::NONE);
     assert_eq!(w.state("g"), "Empty");
     let stored =
-        super::super::facts::read_group(w.log.last().unwrap().1.value.as_ref().unwrap()).unwrap();
+        super::super::records::read_group(w.log.last().unwrap().1.value.as_ref().unwrap()).unwrap();
     assert_eq!((stored.generation, stored.members.len(), stored.leader), (generation + 1, 0, None));
     assert_eq!(stored.protocol_type.as_deref(), Some("consumer"));
     assert_eq!(w.leave("g", &id, None), ErrorCode::UNKNOWN_MEMBER_ID);

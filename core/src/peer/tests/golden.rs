@@ -8,7 +8,7 @@ use crate::cluster::log_comparison::{Condition, LogReport};
 use crate::ids::{LeaderEpoch, LogId, Offset, TopicId};
 use crate::peer::frame::decode;
 use crate::peer::message::{ForwardId, HandOver, Origin, PeerMessage, ToController};
-use crate::replica::divergence::Tip;
+use crate::replica::divergence::OffsetAndEpoch;
 use crate::replica::messages::{
     Incarnation, News, PartitionAnswer, ReplicaAnswer, ReplicaFetch, Window,
 };
@@ -101,7 +101,7 @@ fn compaction_reports_have_the_bytes_of_version_6() {
 #[test]
 fn windows_have_the_bytes_of_version_7() {
     let log = LogId { topic: TopicId([7; 16]), partition: 1 };
-    let about = Some(Tip { epoch: LeaderEpoch(2), end: Offset(3) });
+    let about = Some(OffsetAndEpoch { epoch: LeaderEpoch(2), end: Offset(3) });
     let news = PartitionAnswer { epoch: LeaderEpoch(2), news: News::Restart(Offset(4)), about };
 
     let fetch = ReplicaFetch {

@@ -13,11 +13,11 @@ use crate::peer::message::PeerMessage;
 use crate::quorum::messages::{Body, Fetch, Message, Question, QuorumAnswer, QuorumRefusal, Vote};
 use crate::quorum::voters::Voter;
 use crate::record::{Batch, BatchBuilder};
-use crate::replica::divergence::Tip;
+use crate::replica::divergence::OffsetAndEpoch;
 use crate::time::Timestamp;
 
 const VOTER: Voter = Voter { id: BrokerId(3), directory: [7; 16] };
-const TIP: Tip = Tip { epoch: LeaderEpoch(4), end: Offset(1000) };
+const TIP: OffsetAndEpoch = OffsetAndEpoch { epoch: LeaderEpoch(4), end: Offset(1000) };
 
 fn message(body: Body) -> PeerMessage {
     PeerMessage::Quorum(Message { correlation: 300, epoch: LeaderEpoch(5), body })

@@ -11,7 +11,7 @@ impl World {
     pub(super) fn commit(&mut self, id: i32, high: Offset) {
         let process = self.node(id).process.as_mut().expect("it runs");
         process.log.raise_high(high);
-        let mut there: Vec<(i32, Bytes)> = process.facts();
+        let mut there: Vec<(i32, Bytes)> = process.records();
         there.truncate(high.0 as usize);
         let both = there.len().min(self.committed.len());
         assert_eq!(

@@ -78,7 +78,7 @@ fn round(seed: u64, snapshots: bool) -> World {
     let end = world.process(leader).log.end();
     for id in 1..=nodes {
         let log = &world.process(id).log;
-        let marks = (log.end(), log.high(), log.flushed());
+        let marks = (log.end(), log.high_watermark(), log.flushed());
         assert_eq!(
             marks,
             (end, end, end),
@@ -89,7 +89,7 @@ fn round(seed: u64, snapshots: bool) -> World {
     assert_eq!(world.committed.len() as i64, end.0);
     for id in 1..=nodes {
         assert_eq!(
-            world.process(id).facts(),
+            world.process(id).records(),
             world.committed,
             "seed {seed}: {id} has another history"
         );

@@ -11,7 +11,7 @@ use crate::log::segments::Shape;
 use crate::log::tail::TailSpace;
 use crate::quorum::{ElectionState, Quorum, Voter, Voters, WriteId};
 use crate::record::{Batch, Records};
-use crate::replica::divergence::Tip;
+use crate::replica::divergence::OffsetAndEpoch;
 use crate::time::{Instant, Timestamp};
 
 pub(super) const SHAPE: Shape = Shape { bytes: 1 << 20, age_ms: i64::MAX };
@@ -23,14 +23,14 @@ pub(super) enum Write {
     Cut(Offset),
     Snapshot(NodeSnapshot),
     Trim(Offset),
-    Restart(Tip),
+    Restart(OffsetAndEpoch),
 }
 
 /// A snapshot: the epoch and the value of every record below an offset.
 #[derive(Clone)]
 pub(super) struct NodeSnapshot {
-    pub(super) of: Tip,
-    pub(super) facts: Vec<(i32, Bytes)>,
+    pub(super) of: OffsetAndEpoch,
+    pub(super) records: Vec<(i32, Bytes)>,
 }
 
 /// The batches of a log, with one record each, and the offset of the first.
@@ -75,16 +75,16 @@ pub(super) struct Process {
 
 impl NodeSnapshot {
     pub(super) fn encode(&self) -> Vec<u8> {
-        let facts: Vec<(i32, &[u8])> =
-            self.facts.iter().map(|(epoch, value)| (*epoch, value.as_ref())).collect();
-        postcard::to_allocvec(&facts).expect("it has a form")
+        let records: Vec<(i32, &[u8])> =
+            self.records.iter().map(|(epoch, value)| (*epoch, value.as_ref())).collect();
+        postcard::to_allocvec(&records).expect("it has a form")
     }
 
-    pub(super) fn decode(of: Tip, bytes: &[u8]) -> NodeSnapshot {
-        let facts: Vec<(i32, Vec<u8>)> = postcard::from_bytes(bytes).expect("it reads back");
+    pub(super) fn decode(of: OffsetAndEpoch, bytes: &[u8]) -> NodeSnapshot {
+        let records: Vec<(i32, Vec<u8>)> = postcard::from_bytes(bytes).expect("it reads back");
         NodeSnapshot {
             of,
-            facts: facts.into_iter().map(|(epoch, value)| (epoch, value.into())).collect(),
+            records: records.into_iter().map(|(epoch, value)| (epoch, value.into())).collect(),
         }
     }
 }
@@ -165,25 +165,25 @@ impl NodeDisk {
         log
     }
 
-    pub(super) fn facts(&self) -> Vec<(i32, Bytes)> {
-        facts(self.snapshot.as_ref(), &self.tail)
+    pub(super) fn records(&self) -> Vec<(i32, Bytes)> {
+        records(self.snapshot.as_ref(), &self.tail)
     }
 }
 
 impl Process {
     pub(super) fn store(&mut self, due: Instant, write: Write) {
         self.tail.write(&write);
-        self.writes.push_back((due, self.log.cuts(), write));
+        self.writes.push_back((due, self.log.truncations(), write));
     }
 
     /// Returns the records of the snapshot and of the log after it.
-    pub(super) fn facts(&self) -> Vec<(i32, Bytes)> {
-        facts(self.snapshot.as_ref(), &self.tail)
+    pub(super) fn records(&self) -> Vec<(i32, Bytes)> {
+        records(self.snapshot.as_ref(), &self.tail)
     }
 }
 
-fn facts(snapshot: Option<&NodeSnapshot>, tail: &NodeTail) -> Vec<(i32, Bytes)> {
-    let below = snapshot.map_or(&[][..], |s| &s.facts[..]);
+fn records(snapshot: Option<&NodeSnapshot>, tail: &NodeTail) -> Vec<(i32, Bytes)> {
+    let below = snapshot.map_or(&[][..], |s| &s.records[..]);
     assert!(below.len() as i64 >= tail.start, "there is a gap behind the snapshot");
     let below = below.iter().take(tail.start as usize).cloned();
     below.chain(tail.batches.iter().map(said)).collect()
@@ -196,8 +196,8 @@ pub(super) fn said(batch: &Batch) -> (i32, Bytes) {
 }
 
 /// Returns the voters of the newest record that lists them.
-pub(super) fn voters_in(facts: &[(i32, Bytes)], initial: &BTreeSet<BrokerId>) -> Voters {
-    let formed = facts.iter().rev().find_map(|(_, value)| {
+pub(super) fn voters_in(records: &[(i32, Bytes)], initial: &BTreeSet<BrokerId>) -> Voters {
+    let formed = records.iter().rev().find_map(|(_, value)| {
         postcard::from_bytes(value.strip_prefix(b"voters ")?).ok().map(Voters::Formed)
     });
     formed.unwrap_or_else(|| Voters::Forming(initial.clone()))

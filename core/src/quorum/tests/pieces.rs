@@ -6,15 +6,15 @@ use crate::quorum::conflict::Conflict;
 use crate::quorum::messages::{Body, Fetch, Message, Piece, Question, QuorumAnswer, SnapshotFetch};
 use crate::quorum::{ElectionState, Output};
 use crate::record::batch::crc32c;
-use crate::replica::divergence::Tip;
+use crate::replica::divergence::OffsetAndEpoch;
 
 const CONTENTS: &[u8] = b"what was decided";
 
-fn tip(epoch: i32, end: i64) -> Tip {
-    Tip { epoch: LeaderEpoch(epoch), end: Offset(end) }
+fn tip(epoch: i32, end: i64) -> OffsetAndEpoch {
+    OffsetAndEpoch { epoch: LeaderEpoch(epoch), end: Offset(end) }
 }
 
-fn piece(of: Tip, range: std::ops::Range<usize>) -> Piece {
+fn piece(of: OffsetAndEpoch, range: std::ops::Range<usize>) -> Piece {
     let from = range.start as u64;
     let whole = CONTENTS.len() as u64;
     Piece { of, from, whole, crc: crc32c(CONTENTS), bytes: CONTENTS[range].to_vec() }
@@ -22,7 +22,7 @@ fn piece(of: Tip, range: std::ops::Range<usize>) -> Piece {
 
 /// Returns a follower of node 2 in epoch 3 whose fetch was answered with a snapshot, and the number
 /// of its request for the first piece.
-fn gathers(of: Tip) -> (One, u64) {
+fn gathers(of: OffsetAndEpoch) -> (One, u64) {
     let mut one =
         One::new(&[1, 1], ElectionState { epoch: LeaderEpoch(1), ..ElectionState::default() });
     let out = one.hear(2, 3, 1, Body::Question(Question::Begin));
@@ -163,7 +163,7 @@ fn trimmed() -> One {
     one
 }
 
-fn fetch(tip: Tip) -> Body {
+fn fetch(tip: OffsetAndEpoch) -> Body {
     Body::Question(Question::Fetch(Fetch { by: voter(2), tip, flushed: tip.end }))
 }
 

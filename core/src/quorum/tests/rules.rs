@@ -13,7 +13,7 @@ use crate::quorum::conflict::Conflict;
 use crate::quorum::messages::{Body, Fetch, Message, Question, QuorumAnswer, Vote};
 use crate::quorum::{Config, ElectionState, Output, Quorum, Voter, Voters, WriteId};
 use crate::record::build::BatchBuilder;
-use crate::replica::divergence::Tip;
+use crate::replica::divergence::OffsetAndEpoch;
 use crate::time::{Instant, Timestamp};
 
 pub(super) fn voter(id: i32) -> Voter {
@@ -161,7 +161,7 @@ pub(super) fn votes(out: &[Output]) -> Vec<bool> {
 }
 
 fn ask_for_vote(candidate: i32, epoch: i32, end: i64, pre: bool) -> Body {
-    let tip = Tip { epoch: LeaderEpoch(epoch), end: Offset(end) };
+    let tip = OffsetAndEpoch { epoch: LeaderEpoch(epoch), end: Offset(end) };
     Body::Question(Question::Vote(Vote { pre, candidate: voter(candidate), tip }))
 }
 
@@ -222,7 +222,7 @@ fn restarted_node_keeps_its_vote() {
     );
     assert_eq!(votes(&one.hear(2, 5, 2, ask_for_vote(2, 1, 1, false))), [true], "the same again");
     let wiped = Voter { directory: [99; 16], ..voter(2) };
-    let tip = Tip { epoch: LeaderEpoch(4), end: Offset(9) };
+    let tip = OffsetAndEpoch { epoch: LeaderEpoch(4), end: Offset(9) };
     let again = Body::Question(Question::Vote(Vote { pre: false, candidate: wiped, tip }));
     assert_eq!(
         votes(&one.hear(2, 5, 3, again)),
@@ -237,7 +237,7 @@ fn requests_in_the_name_of_another_node_are_ignored() {
     let out = one.hear(3, 5, 1, ask_for_vote(2, 1, 1, false));
     assert!(votes(&one.kept(write(&out))).is_empty());
     let mut one = One::elected(&[1], 2);
-    let tip = Tip { epoch: LeaderEpoch(2), end: Offset(2) };
+    let tip = OffsetAndEpoch { epoch: LeaderEpoch(2), end: Offset(2) };
     let fetch = Fetch { by: voter(2), tip, flushed: Offset(2) };
     let out = one.hear(3, 2, 7, Body::Question(Question::Fetch(fetch)));
     assert!(committed(&out).is_none() && one.quorum.progress().next().is_none(), "{out:?}");
@@ -284,7 +284,7 @@ fn records_of_earlier_epochs_commit_with_first_record_of_this_one() {
     // by one of epoch 3.
     let mut one = One::elected(&[1, 2], 4);
     let fetch = |end: i64, epoch: i32| {
-        let tip = Tip { epoch: LeaderEpoch(epoch), end: Offset(end) };
+        let tip = OffsetAndEpoch { epoch: LeaderEpoch(epoch), end: Offset(end) };
         Body::Question(Question::Fetch(Fetch { by: voter(2), tip, flushed: Offset(end) }))
     };
     let out = one.hear(2, 4, 70, fetch(2, 2));
@@ -297,7 +297,7 @@ fn records_of_earlier_epochs_commit_with_first_record_of_this_one() {
 fn parked_fetch_is_answered_before_fetch_timeout() {
     let mut one = One::elected(&[1], 2);
     one.quorum.config.times.request = one.quorum.config.times.fetch * 4;
-    let tip = Tip { epoch: LeaderEpoch(2), end: Offset(2) };
+    let tip = OffsetAndEpoch { epoch: LeaderEpoch(2), end: Offset(2) };
     let fetch = || Body::Question(Question::Fetch(Fetch { by: voter(2), tip, flushed: Offset(2) }));
     let serves = |out: &[Output]| out.iter().any(|o| matches!(o, Output::Serve(_)));
     assert!(serves(&one.hear(2, 2, 70, fetch())), "the high watermark is news");
@@ -344,7 +344,8 @@ fn stale_diverging_answer_does_not_truncate() {
     let asked =
         out.iter().filter_map(|o| if let Output::Keep(w, _) = o { Some(*w) } else { None }).max();
     let fetch = questions(&one.kept(asked.expect("the epoch is kept")))[0].1;
-    let diverging = || QuorumAnswer::Diverging(Tip { epoch: LeaderEpoch(1), end: Offset(1) });
+    let diverging =
+        || QuorumAnswer::Diverging(OffsetAndEpoch { epoch: LeaderEpoch(1), end: Offset(1) });
     let cut = |out: &[Output]| out.iter().any(|o| matches!(o, Output::Cut(Offset(1))));
     assert!(
         !cut(&one.answer(2, 3, fetch.wrapping_sub(1), diverging())),
@@ -371,7 +372,7 @@ fn log_is_never_truncated_below_high_watermark() {
         2,
         3,
         fetch,
-        QuorumAnswer::Diverging(Tip { epoch: LeaderEpoch(1), end: Offset(1) }),
+        QuorumAnswer::Diverging(OffsetAndEpoch { epoch: LeaderEpoch(1), end: Offset(1) }),
     );
     let epoch = LeaderEpoch(3);
     let conflict = Conflict::CommittedDiffers { epoch, from: Offset(1), high: Offset(2) };
@@ -381,7 +382,7 @@ fn log_is_never_truncated_below_high_watermark() {
 #[test]
 fn flushed_offset_counts_only_up_to_fetched_offset() {
     let mut one = One::elected(&[1], 2);
-    let tip = Tip { epoch: LeaderEpoch(1), end: Offset(1) };
+    let tip = OffsetAndEpoch { epoch: LeaderEpoch(1), end: Offset(1) };
     one.hear(
         3,
         2,
@@ -426,8 +427,11 @@ fn caught_up_time_is_the_previous_fetch_while_log_grows() {
     let mut fetch = |one: &mut One, ms: u64, end: i64| {
         one.now = one.now + Duration::from_millis(ms);
         let epoch = LeaderEpoch(if end > 1 { 2 } else { 1 });
-        let fetch =
-            Fetch { by: voter(2), tip: Tip { epoch, end: Offset(end) }, flushed: Offset(end) };
+        let fetch = Fetch {
+            by: voter(2),
+            tip: OffsetAndEpoch { epoch, end: Offset(end) },
+            flushed: Offset(end),
+        };
         correlation += 1;
         one.hear(2, 2, correlation, Body::Question(Question::Fetch(fetch)));
         let (_, progress) = one.quorum.progress().next().expect("it has fetched");

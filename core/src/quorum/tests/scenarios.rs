@@ -68,7 +68,10 @@ fn leader_without_majority_steps_down_and_truncates() {
     world.cuts.clear();
     world.run(10_000);
     let end = world.process(next).log.end();
-    assert_eq!((world.process(leader).log.end(), world.process(leader).log.high()), (end, end));
+    assert_eq!(
+        (world.process(leader).log.end(), world.process(leader).log.high_watermark()),
+        (end, end)
+    );
     assert_eq!(world.truncations, 1);
 }
 
@@ -106,7 +109,7 @@ fn refused_connections_start_an_election_early() {
         world.propose(next);
         world.run(300);
         let log = &world.process(next).log;
-        assert_eq!((log.high(), next == leader), (log.end(), false));
+        assert_eq!((log.high_watermark(), next == leader), (log.end(), false));
     }
 }
 
@@ -173,7 +176,7 @@ fn record_commits_after_a_majority_has_flushed() {
         (log.end(), log.end()),
         "both have it, one of them not on disk"
     );
-    assert!(log.high() < log.end());
+    assert!(log.high_watermark() < log.end());
     world.run(2_200);
-    assert_eq!(world.process(leader).log.high(), world.process(leader).log.end());
+    assert_eq!(world.process(leader).log.high_watermark(), world.process(leader).log.end());
 }

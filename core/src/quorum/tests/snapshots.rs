@@ -8,7 +8,7 @@ use crate::quorum::ServingPiece;
 use crate::quorum::messages::{Body, Message, Piece, QuorumAnswer};
 use crate::quorum::role::QuorumRole;
 use crate::record::batch::crc32c;
-use crate::replica::divergence::Tip;
+use crate::replica::divergence::OffsetAndEpoch;
 
 /// The size of a piece in bytes.
 const PIECE: usize = 100;
@@ -18,15 +18,19 @@ impl World {
     /// the previous one.
     pub(super) fn keep_snapshot(&mut self, id: i32) {
         let Some(process) = &self.nodes[id as usize - 1].process else { return };
-        let high = process.log.high();
+        let high = process.log.high_watermark();
         let newest = process.snapshot.as_ref().map_or(Offset(0), |s| s.of.end);
         if high <= newest || process.on_its_way.is_some() {
             return;
         }
-        let mut facts = process.facts();
-        facts.truncate(high.0 as usize);
-        let epoch = LeaderEpoch(facts.last().expect("not empty").0);
-        self.store_snapshot(id, NodeSnapshot { of: Tip { epoch, end: high }, facts }, false);
+        let mut records = process.records();
+        records.truncate(high.0 as usize);
+        let epoch = LeaderEpoch(records.last().expect("not empty").0);
+        self.store_snapshot(
+            id,
+            NodeSnapshot { of: OffsetAndEpoch { epoch, end: high }, records },
+            false,
+        );
     }
 
     fn store_snapshot(&mut self, id: i32, snapshot: NodeSnapshot, fetched: bool) {
@@ -81,7 +85,7 @@ impl World {
         self.send(BrokerId(id), serving.to, message);
     }
 
-    pub(super) fn keep_fetched(&mut self, id: i32, of: Tip, bytes: &[u8]) {
+    pub(super) fn keep_fetched(&mut self, id: i32, of: OffsetAndEpoch, bytes: &[u8]) {
         if self.running(id).on_its_way.is_some() {
             return self
                 .step(id, |quorum, now, log, out| quorum.snapshot_kept(now, of, false, log, out));
@@ -91,7 +95,7 @@ impl World {
 
     /// Restarts a node's log at the end of another node's snapshot. The snapshot is durable and has
     /// only committed records.
-    pub(super) fn begin_at(&mut self, id: i32, of: Tip) {
+    pub(super) fn begin_at(&mut self, id: i32, of: OffsetAndEpoch) {
         let due = self.due(id);
         let node = self.node(id);
         let kept = node.disk.snapshot.as_ref().map(|s| s.of.end);
@@ -99,7 +103,7 @@ impl World {
         let from = process.log.end();
         let snapshot = process.taken.take().expect("it was handed over");
         assert_eq!(snapshot.of, of);
-        let facts = snapshot.facts.clone();
+        let records = snapshot.records.clone();
         process.snapshot = Some(snapshot);
         process.log.restart(of.end, Some(of.epoch), &mut process.space);
         process.store(due, Write::Restart(of));
@@ -110,10 +114,10 @@ impl World {
             "its disk could forget the snapshot\n{}",
             self.story.join("\n")
         );
-        let known = self.committed.get(..facts.len());
+        let known = self.committed.get(..records.len());
         assert_eq!(
             known,
-            Some(&facts[..]),
+            Some(&records[..]),
             "{id} takes over other records\n{}",
             self.story.join("\n")
         );
@@ -165,11 +169,11 @@ fn lagging_follower_catches_up_from_leaders_snapshot() {
         let mine = &world.process(away).log;
         let theirs = &world.process(leader).log;
         assert_eq!(
-            (mine.end(), mine.high(), mine.flushed()),
-            (theirs.end(), theirs.high(), theirs.end())
+            (mine.end(), mine.high_watermark(), mine.flushed()),
+            (theirs.end(), theirs.high_watermark(), theirs.end())
         );
         assert_eq!(world.caught_up, 1);
-        assert_eq!(world.process(away).facts(), world.process(leader).facts());
+        assert_eq!(world.process(away).records(), world.process(leader).records());
     }
 }
 
@@ -179,7 +183,7 @@ fn follower_with_empty_disk_catches_up_from_snapshot() {
     world.wipe(away);
     world.start(away);
     world.run(3_000);
-    assert_eq!(world.process(away).facts(), world.process(leader).facts());
+    assert_eq!(world.process(away).records(), world.process(leader).records());
     assert_eq!(world.caught_up, 1);
 }
 
@@ -199,7 +203,7 @@ fn fetch_restarts_if_snapshot_is_replaced() {
         }
         world.run(3_000);
         replaced += world.replaced;
-        assert_eq!(world.process(away).facts(), world.process(leader).facts());
+        assert_eq!(world.process(away).records(), world.process(leader).records());
     }
     assert!(replaced > 0);
 }
@@ -214,8 +218,8 @@ fn fetch_restarts_at_a_new_leader() {
     world.crash(leader);
     world.run(8_000);
     assert_eq!(world.leader(), Some(third), "the other one lacks what is committed");
-    assert_eq!(world.process(away).facts(), world.process(third).facts());
-    assert_eq!(world.process(away).log.end(), world.process(away).log.high());
+    assert_eq!(world.process(away).records(), world.process(third).records());
+    assert_eq!(world.process(away).log.end(), world.process(away).log.high_watermark());
 }
 
 #[test]
@@ -232,7 +236,7 @@ fn crash_after_storing_snapshot_recovers_from_it() {
         world.crash(away);
         world.start(away);
         world.run(5_000);
-        assert_eq!(world.process(away).facts(), world.process(leader).facts(), "seed {seed}");
+        assert_eq!(world.process(away).records(), world.process(leader).records(), "seed {seed}");
     }
     assert!(between > 30, "only {between} crashes in between");
 }

@@ -121,7 +121,7 @@ impl World {
         let disk = node.disk.clone();
         let mut space = TailSpace::new(1 << 20);
         let log = disk.log(&mut space);
-        let voters = voters_in(&disk.facts(), &initial);
+        let voters = voters_in(&disk.records(), &initial);
         let config =
             Config { me, times: TIMES, seed, listed: Vec::new(), leads_after: Duration::ZERO };
         let mut quorum = Quorum::new(config, voters, disk.election, now);
@@ -233,7 +233,7 @@ impl World {
             }
             let initial = self.initial.clone();
             let process = self.node(id).process.as_mut().expect("it runs");
-            process.quorum.set_voters(voters_in(&process.facts(), &initial));
+            process.quorum.set_voters(voters_in(&process.records(), &initial));
             process.quorum.settle(now, &process.log, &mut out);
         }
     }
@@ -387,8 +387,8 @@ impl World {
             let (_, cuts, write) = process.writes.pop_front().expect("there is one");
             let kept = if let Write::Keep(write, _) = &write { Some(*write) } else { None };
             let snapshot = matches!(write, Write::Snapshot(_));
-            let appended =
-                matches!(write, Write::Append(_) | Write::Restart(_)) && cuts == process.log.cuts();
+            let appended = matches!(write, Write::Append(_) | Write::Restart(_))
+                && cuts == process.log.truncations();
             self.node(id).disk.write(write);
             let durable = self.node(id).disk.tail.end();
             if snapshot {

@@ -183,7 +183,7 @@ impl World {
         let ReplicaRole::Leads(leading) = &mut replica.role else { return };
         let terms = LeaderTerms { lag_max: LAG_MAX, min_isr, retry: RETRY, alive: &image.alive };
         let low = leading.raise_low(now, &replica.log, &terms);
-        if replica.log.raise_high(leading.high(now, &replica.log, &terms)) {
+        if replica.log.raise_high(leading.high_watermark(now, &replica.log, &terms)) {
             serving.changed(log);
             self.check_committed(id, log);
             self.acknowledge(id, log);

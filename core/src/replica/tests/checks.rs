@@ -50,7 +50,7 @@ impl World {
     pub(super) fn check_committed(&mut self, id: i32, log: LogId) {
         let replica = self.replica(id, log);
         let start = replica.log.start();
-        let high = replica.log.high();
+        let high = replica.log.high_watermark();
         let there: Vec<(i32, Bytes)> =
             (start.0..high.0).map(|at| replica.kept.said(Offset(at))).collect();
         let known = &self.ghosts[&log].committed;
@@ -131,7 +131,7 @@ impl World {
         let replica = process.replicas.get_mut(&log).expect("it is kept here");
         let ReplicaRole::Leads(_) = &replica.role else { return };
         let done: Vec<Offset> =
-            replica.waiting.extract_if(.., |end| *end <= replica.log.high()).collect();
+            replica.waiting.extract_if(.., |end| *end <= replica.log.high_watermark()).collect();
         for end in done {
             let at = end + -1;
             let Some((_, value)) = self.ghosts[&log].committed.get(at.0 as usize).cloned() else {
@@ -159,7 +159,7 @@ impl World {
             let end = self.replica(leader, *log).log.end();
             for id in 1..=self.nodes.len() as i32 {
                 let here = &self.replica(id, *log).log;
-                let marks = (here.end(), here.flushed(), here.high());
+                let marks = (here.end(), here.flushed(), here.high_watermark());
                 assert_eq!(
                     marks,
                     (end, end, end),

@@ -4,12 +4,12 @@
 use super::rules::{Leads, on_disk, run};
 use crate::ids::{BrokerId, LeaderEpoch, Offset};
 use crate::log::Log;
-use crate::replica::divergence::Tip;
+use crate::replica::divergence::OffsetAndEpoch;
 use crate::replica::messages::{Follower, Position};
 
 /// Fetches as a follower that has the whole log, and this log start durable on its disk.
 fn fetch(one: &mut Leads, from: i32, start: i64) {
-    let tip = Tip::of(&one.kept.log);
+    let tip = OffsetAndEpoch::of(&one.kept.log);
     let flushed = one.kept.log.end();
     let at = Position { epoch: LeaderEpoch(5), tip, flushed, start: Offset(start) };
     one.leading.fetched(

@@ -9,7 +9,7 @@ use crate::ids::{BrokerId, LeaderEpoch, Offset};
 use crate::log::Log;
 use crate::mix::mix;
 use crate::record::build::BatchBuilder;
-use crate::replica::divergence::Tip;
+use crate::replica::divergence::OffsetAndEpoch;
 use crate::replica::follower::{FollowerStep, Following};
 use crate::replica::leader::{Leadership, Leading};
 use crate::replica::messages::{Follower, News, PartitionAnswer};
@@ -22,7 +22,7 @@ fn answer<R>(epoch: i32, news: News<R>) -> PartitionAnswer<R> {
 #[test]
 fn follower_ignores_answers_for_another_epoch_or_changed_log() {
     let mut kept = FollowerLog::of(&[1, 1, 2, 2]);
-    let parts = || News::Diverging(Tip { epoch: LeaderEpoch(1), end: Offset(2) });
+    let parts = || News::Diverging(OffsetAndEpoch { epoch: LeaderEpoch(1), end: Offset(2) });
     let mut following = Following::new(BrokerId(1), LeaderEpoch(5));
     assert!(following.answered(answer(5, parts()), &kept.log).is_empty(), "nothing was asked");
     following.ask(&kept.log);
@@ -72,7 +72,7 @@ fn log_is_never_truncated_below_high_watermark() {
     let mut kept = FollowerLog::of(&[1, 1, 2]);
     kept.log.raise_high(Offset(3));
     let mut following = Following::new(BrokerId(1), LeaderEpoch(5));
-    let diverging = News::Diverging(Tip { epoch: LeaderEpoch(1), end: Offset(2) });
+    let diverging = News::Diverging(OffsetAndEpoch { epoch: LeaderEpoch(1), end: Offset(2) });
     for (news, begins) in [(diverging, 0), (News::Restart(Offset(1)), 1)] {
         following.ask(&kept.log);
         let steps = following.answered(answer(5, news), &kept.log);
@@ -159,12 +159,12 @@ fn log_is_truncated_at_the_end_of_an_epoch_that_it_has() {
     following.ask(&kept.log);
     // The leader's epoch 2 ends at offset 3, which may be inside a batch of this log. No record
     // there is the same.
-    let tip = |epoch, end| Tip { epoch: LeaderEpoch(epoch), end: Offset(end) };
+    let tip = |epoch, end| OffsetAndEpoch { epoch: LeaderEpoch(epoch), end: Offset(end) };
     assert!(following.answered(answer(5, News::Diverging(tip(2, 3))), &kept.log).is_empty());
     assert_eq!(following.ask(&kept.log).tip, tip(1, 4), "it asks about what it has");
     let steps = following.answered(answer(5, News::Diverging(tip(1, 2))), &kept.log);
     assert!(matches!(steps[..], [FollowerStep::Cut(Offset(2))]), "{steps:?}");
-    assert_eq!(following.ask(&kept.log).tip, Tip::of(&kept.log));
+    assert_eq!(following.ask(&kept.log).tip, OffsetAndEpoch::of(&kept.log));
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::node::log_id;
 use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset};
-use crate::replica::divergence::Tip;
+use crate::replica::divergence::OffsetAndEpoch;
 use crate::replica::fetch_requests::{Asking, FetchLimits};
 use crate::replica::fetch_responses::{Received, Serving};
 use crate::replica::follower_read::{FollowerRead, Room, Share};
@@ -57,7 +57,7 @@ impl Link {
     fn ask(&mut self) -> Option<ReplicaFetch> {
         let here = &self.here;
         self.asking.ask(self.now, |log| {
-            let tip = Tip { epoch: LeaderEpoch(1), end: Offset(here[&log]) };
+            let tip = OffsetAndEpoch { epoch: LeaderEpoch(1), end: Offset(here[&log]) };
             Some(Position { epoch: LeaderEpoch(1), tip, flushed: tip.end, start: Offset(0) })
         })
     }

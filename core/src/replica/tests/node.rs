@@ -112,7 +112,7 @@ pub(super) struct Process {
 impl Process {
     pub(super) fn store(&mut self, due: Instant, log: LogId, write: Write) {
         self.replicas.get_mut(&log).expect("it is kept here").kept.write(write.clone());
-        let cuts = self.replicas[&log].log.cuts();
+        let cuts = self.replicas[&log].log.truncations();
         self.writes.push_back(UnderWay { due, log, cuts, write });
     }
 }

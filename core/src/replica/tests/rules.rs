@@ -12,7 +12,7 @@ use crate::log::tail::TailSpace;
 use crate::log::{AppendContext, Log};
 use crate::record::Batch;
 use crate::record::build::BatchBuilder;
-use crate::replica::divergence::Tip;
+use crate::replica::divergence::OffsetAndEpoch;
 use crate::replica::isr::NotChanged;
 use crate::replica::leader::{LeaderTerms, Leadership, Leading, RecordRange};
 use crate::replica::messages::{Follower, Incarnation, News, OnDisk, Position, ReplicaRefusal};
@@ -106,7 +106,7 @@ impl Leads {
         tip: (i32, i64),
         flushed: i64,
     ) -> News<RecordRange> {
-        let tip = Tip { epoch: LeaderEpoch(tip.0), end: Offset(tip.1) };
+        let tip = OffsetAndEpoch { epoch: LeaderEpoch(tip.0), end: Offset(tip.1) };
         let at =
             Position { epoch: LeaderEpoch(epoch), tip, flushed: Offset(flushed), start: Offset(0) };
         self.leading.fetched(
@@ -117,8 +117,8 @@ impl Leads {
         )
     }
 
-    pub(super) fn high(&self) -> i64 {
-        self.leading.high(self.now, &self.kept.log, &self.terms()).0
+    pub(super) fn high_watermark(&self) -> i64 {
+        self.leading.high_watermark(self.now, &self.kept.log, &self.terms()).0
     }
 
     pub(super) fn append(&mut self, count: usize) {
@@ -133,7 +133,7 @@ impl Leads {
     }
 
     pub(super) fn raise(&mut self) {
-        let high = Offset(self.high());
+        let high = Offset(self.high_watermark());
         self.kept.log.raise_high(high);
     }
 
@@ -172,8 +172,9 @@ impl Leads {
 #[test]
 fn fetch_answer_depends_on_where_logs_diverge() {
     let mut one = Leads::new(&[1, 1, 3, 3, 3], &[1, 2]);
-    let parts =
-        |epoch: i32, end: i64| News::Diverging(Tip { epoch: LeaderEpoch(epoch), end: Offset(end) });
+    let parts = |epoch: i32, end: i64| {
+        News::Diverging(OffsetAndEpoch { epoch: LeaderEpoch(epoch), end: Offset(end) })
+    };
     let from = Offset(4);
     let below = Offset(5);
     let records =
@@ -205,23 +206,23 @@ fn fetch_answer_depends_on_where_logs_diverge() {
 fn high_watermark_waits_for_all_in_sync_flushes() {
     let mut one = Leads::new(&[1, 1], &[1, 2, 3]);
     one.append(2);
-    assert_eq!(one.high(), 0, "nobody has said anything in this epoch");
+    assert_eq!(one.high_watermark(), 0, "nobody has said anything in this epoch");
     one.fetch(2, 5, (5, 4), 4);
-    assert_eq!(one.high(), 0, "the other has not");
+    assert_eq!(one.high_watermark(), 0, "the other has not");
     one.fetch(3, 5, (5, 4), 1);
-    assert_eq!(one.high(), 1, "what is not on its disk does not count");
+    assert_eq!(one.high_watermark(), 1, "what is not on its disk does not count");
     let from = Follower { id: BrokerId(3), run: run(3) };
     assert!(one.leading.flushed(one.now, from, &on_disk(5, 9, 0), &one.kept.log));
-    assert_eq!(one.high(), 2, "nor what is not on the leader's");
+    assert_eq!(one.high_watermark(), 2, "nor what is not on the leader's");
     one.flush();
-    assert_eq!(one.high(), 4, "of what it has flushed only what it has fetched");
+    assert_eq!(one.high_watermark(), 4, "of what it has flushed only what it has fetched");
 }
 
 #[test]
 fn diverging_or_outdated_fetch_is_no_progress() {
     let mut one = Leads::new(&[1, 1, 1], &[1, 2]);
     one.fetch(2, 5, (2, 3), 3);
-    assert_eq!(one.high(), 0, "KAFKA-13141");
+    assert_eq!(one.high_watermark(), 0, "KAFKA-13141");
     one.fetch(2, 5, (1, 3), 1);
     let log = &one.kept.log;
     let now = one.now;
@@ -238,7 +239,7 @@ fn diverging_or_outdated_fetch_is_no_progress() {
         &on_disk(5, 3, 0),
         log
     ));
-    assert_eq!(one.high(), 1);
+    assert_eq!(one.high_watermark(), 1);
 }
 
 #[test]
@@ -278,17 +279,17 @@ fn high_watermark_waits_for_maximal_isr() {
     one.append(2);
     one.flush();
     one.alive.remove(&BrokerId(2));
-    assert_eq!(one.high(), 3, "it may be in sync already");
+    assert_eq!(one.high_watermark(), 3, "it may be in sync already");
     one.leading.refused(one.now, 7, NotChanged::Ineligible, RETRY);
-    assert_eq!(one.high(), 3, "a copy of the proposal may still be under way");
+    assert_eq!(one.high_watermark(), 3, "a copy of the proposal may still be under way");
     assert_eq!(one.shrink(), None, "the refusal has only just come");
     one.wait(1);
     assert_eq!(one.shrink(), Some(vec![1]), "it is not alive any more, and this rules it out");
-    assert_eq!(one.high(), 3);
+    assert_eq!(one.high_watermark(), 3);
     assert!(one.decided(&[1], 8));
-    assert_eq!(one.high(), 5);
+    assert_eq!(one.high_watermark(), 5);
     assert!(!one.decided(&[1, 2, 3], 8) && !one.decided(&[1, 2, 3], 7), "no news");
-    assert_eq!(one.high(), 5);
+    assert_eq!(one.high_watermark(), 5);
 }
 
 #[test]
@@ -370,10 +371,10 @@ fn replica_with_stalled_flushes_leaves_isr() {
         one.wait(2);
         one.raise();
     }
-    assert_eq!(one.kept.log.high(), Offset(1), "everybody waits for 3");
+    assert_eq!(one.kept.log.high_watermark(), Offset(1), "everybody waits for 3");
     assert_eq!(one.shrink(), Some(vec![1, 2]));
     one.decided(&[1, 2], 8);
-    assert!(one.high() > 14);
+    assert!(one.high_watermark() > 14);
     assert_eq!(one.expand(), None, "and it is not let in again because it fetches");
 }
 
@@ -381,7 +382,7 @@ fn replica_with_stalled_flushes_leaves_isr() {
 fn nothing_commits_below_min_isr() {
     let mut one = Leads::new(&[1], &[1, 2]);
     one.min_isr = 9;
-    assert_eq!(one.high(), 0);
+    assert_eq!(one.high_watermark(), 0);
     one.min_isr = 2;
     assert_eq!(one.leading.check_isr(MinIsr::new(2)), Ok(()));
     one.append(1);
@@ -397,5 +398,5 @@ fn nothing_commits_below_min_isr() {
     );
     one.append(1);
     one.flush();
-    assert_eq!(one.high(), 2, "what it has alone is not committed (KIP-966)");
+    assert_eq!(one.high_watermark(), 2, "what it has alone is not committed (KIP-966)");
 }

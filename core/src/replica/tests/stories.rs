@@ -81,7 +81,7 @@ fn follower_with_old_high_watermark_keeps_its_records() {
     while committed(&world) < 2 {
         world.run(MS);
     }
-    assert!(world.replica(one, log()).log.high() < Offset(2), "it has not heard");
+    assert!(world.replica(one, log()).log.high_watermark() < Offset(2), "it has not heard");
     world.crash(one, true);
     world.start(one);
     world.run(2_000);

@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::node::log_id;
 use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset};
 use crate::mix::mix;
-use crate::replica::divergence::Tip;
+use crate::replica::divergence::OffsetAndEpoch;
 use crate::replica::fetch_requests::{Asking, FetchLimits};
 use crate::replica::fetch_responses::{Received, Serving};
 use crate::replica::follower_read::{FollowerRead, Share};
@@ -120,7 +120,7 @@ impl World {
             let there = &self.there;
             let asked = self.askings.get_mut(&id).expect("it asks").ask(self.now, |log| {
                 let end = Offset(there[&(id, log)]);
-                let tip = Tip { epoch: LeaderEpoch(1), end };
+                let tip = OffsetAndEpoch { epoch: LeaderEpoch(1), end };
                 Some(Position { epoch: LeaderEpoch(1), tip, flushed: end, start: Offset(0) })
             });
             if let Some(fetch) = asked {

@@ -7,7 +7,7 @@ use super::node::log_id;
 use crate::ids::{BrokerId, LeaderEpoch, Offset};
 use crate::record::Batch;
 use crate::record::build::BatchBuilder;
-use crate::replica::divergence::Tip;
+use crate::replica::divergence::OffsetAndEpoch;
 use crate::replica::fetch_requests::{Asking, FetchLimits};
 use crate::replica::fetch_responses::Serving;
 use crate::replica::follower_read::{FollowerRead, Share};
@@ -80,7 +80,7 @@ impl Link {
     }
 
     fn fetch(&mut self) -> ReplicaFetch {
-        let tip = Tip { epoch: EPOCH, end: Offset(self.follower_end) };
+        let tip = OffsetAndEpoch { epoch: EPOCH, end: Offset(self.follower_end) };
         let position = Position { epoch: EPOCH, tip, flushed: tip.end, start: Offset(0) };
         let fetch = self.asking.ask(self.now, |_| Some(position)).expect("a fetch is due");
 

@@ -210,7 +210,7 @@ impl World {
 
     /// Raises the start of a log to its high watermark, as DeleteRecords does.
     pub(super) fn trim(&mut self, id: i32, log: LogId) {
-        let to = self.replica(id, log).log.high();
+        let to = self.replica(id, log).log.high_watermark();
         self.raise_start(id, log, to);
         self.running(id).serving.changed(log);
         self.settle(id);
@@ -397,7 +397,7 @@ impl World {
             asking.values_mut().for_each(|asking| asking.changed(write.log));
             return;
         }
-        if replica.log.cuts() != write.cuts {
+        if replica.log.truncations() != write.cuts {
             return;
         }
         match write.write {

@@ -7,7 +7,7 @@ use crate::ids::Offset;
 /// The number of slots that a table begins with, at least and at most.
 const FIRST_SLOTS: (usize, usize) = (4, 1 << 10);
 /// The largest part of the slots that is used, in percent.
-const MOST_USED: usize = 75;
+const MAX_USED: usize = 75;
 
 /// A hash table from keys to offsets. It holds a hash of 128 bits in place of each key: that two
 /// keys of a log have the same one is less likely than an undetected memory error.
@@ -66,7 +66,7 @@ impl KeyOffsets {
     }
 
     fn must_grow(&self) -> bool {
-        self.used * 100 >= self.slots.len() * MOST_USED
+        self.used * 100 >= self.slots.len() * MAX_USED
     }
 
     /// Returns the next number of slots, or `None` if the memory is used up. The old slots are

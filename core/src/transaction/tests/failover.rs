@@ -1,10 +1,10 @@
-//! Leadership of a shard, the facts in its log, and the state that survives.
+//! Leadership of a shard, the records in its log, and the state that survives.
 
 use bytes::Bytes;
 
 use super::*;
 use crate::coordinator::Unreadable;
-use crate::transaction::facts::{read, read_key, removed, stored};
+use crate::transaction::records::{read, read_key, removed, stored};
 use crate::transaction::state::{Status, Transaction, Verdict};
 
 #[test]
@@ -47,8 +47,12 @@ fn a_request_that_waits_for_a_producer_id_is_sent_to_the_new_coordinator() {
         ..Default::default()
     };
     let to = w.caller();
-    let outcome =
-        w.transactions.init_producer_id(w.now, to, Dialect::of(ApiKey::InitProducerId, 5), request);
+    let outcome = w.transactions.init_producer_id(
+        w.now,
+        to,
+        VersionFlags::of(ApiKey::InitProducerId, 5),
+        request,
+    );
     assert!(outcome.decision.replies.is_empty());
     let answers = w.transactions.resign(0);
     let Response::InitProducerId(response) = &answers[0].response else { panic!() };
@@ -74,8 +78,8 @@ fn example() -> Transaction {
 
 #[test]
 fn a_transaction_is_stored_as_in_kafka() {
-    let fact = stored("x", &example());
-    assert_eq!(&fact.key[..], b"\0\0\0\x01x");
+    let record = stored("x", &example());
+    assert_eq!(&record.key[..], b"\0\0\0\x01x");
     let expected = [
         &b"\0\x01\0\0\0\0\0\0\0\x05\0\x03\0\0\xea\x60\x01"[..],
         b"\x02\x02t\x02\0\0\0\x01\0",
@@ -83,10 +87,10 @@ fn a_transaction_is_stored_as_in_kafka() {
         b"\x02\x00\x08\0\0\0\0\0\0\0\x04\x02\x02\0\x02",
     ]
     .concat();
-    assert_eq!(fact.value.as_deref(), Some(&expected[..]));
-    assert_eq!(read_key(&fact.key), Ok("x".into()));
-    assert_eq!(read(&fact.value.unwrap()), Ok(example()));
-    assert_eq!((removed("x").key, removed("x").value), (fact.key, None));
+    assert_eq!(record.value.as_deref(), Some(&expected[..]));
+    assert_eq!(read_key(&record.key), Ok("x".into()));
+    assert_eq!(read(&record.value.unwrap()), Ok(example()));
+    assert_eq!((removed("x").key, removed("x").value), (record.key, None));
 }
 
 #[test]

@@ -128,7 +128,7 @@ fn invalid_requests_are_refused() {
         let outcome = w.transactions.init_producer_id(
             w.now,
             to,
-            Dialect::of(ApiKey::InitProducerId, 5),
+            VersionFlags::of(ApiKey::InitProducerId, 5),
             request,
         );
         let Response::InitProducerId(response) = &outcome.decision.replies[0].response else {
@@ -149,12 +149,12 @@ fn ids_and_waiting_requests_are_limited() {
         transaction_timeout_ms: 1000,
         ..Default::default()
     };
-    let dialect = Dialect::of(ApiKey::InitProducerId, 5);
+    let version_flags = VersionFlags::of(ApiKey::InitProducerId, 5);
     let first = w.caller();
     let second = w.caller();
-    let outcome = w.transactions.init_producer_id(w.now, first, dialect, request("a"));
+    let outcome = w.transactions.init_producer_id(w.now, first, version_flags, request("a"));
     assert!(outcome.decision.replies.is_empty(), "it waits for a producer id");
-    let outcome = w.transactions.init_producer_id(w.now, second, dialect, request("b"));
+    let outcome = w.transactions.init_producer_id(w.now, second, version_flags, request("b"));
     assert_eq!(outcome.decision.replies.len(), 1);
     assert_eq!(w.transactions.no_producer_ids().len(), 1);
     w.producer("a");

@@ -1,4 +1,4 @@
-//! A coordinator with one shard, a clock and a log. Every fact is applied and stored, and no
+//! A coordinator with one shard, a clock and a log. Every record is applied and stored, and no
 //! request is answered twice.
 
 mod ending;
@@ -14,14 +14,14 @@ use super::shard::Markers;
 use super::state::{Partitions, Producer};
 use super::{Outcome, TransactionConfig, Transactions};
 use crate::caller::Caller;
-use crate::coordinator::{Coordinator, Fact, ShardLogs, TopicView};
+use crate::coordinator::{Coordinator, CoordinatorRecord, ShardLogs, TopicView};
 use crate::ids::{ConnId, ProducerId};
 use crate::time::{Instant, Now, Timestamp};
-use crate::wire::dialect::Dialect;
 use crate::wire::messages::add_partitions_to_txn as ap;
 use crate::wire::messages::describe_transactions::{DescribeTransactionsRequest, TransactionState};
 use crate::wire::messages::end_txn::{EndTxnRequest, EndTxnResponse};
 use crate::wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
+use crate::wire::version_flags::VersionFlags;
 use crate::wire::{ApiKey, ErrorCode, Response};
 
 /// Every topic has ten partitions, except `missing`.
@@ -36,7 +36,7 @@ impl TopicView for Topics {
 pub(super) struct World {
     pub transactions: Transactions,
     pub now: Now,
-    pub log: Vec<(Fact, Timestamp)>,
+    pub log: Vec<(CoordinatorRecord, Timestamp)>,
     /// The markers that were sent and not reported yet.
     pub markers: Vec<Markers>,
     answers: BTreeMap<u64, Response>,
@@ -69,12 +69,12 @@ impl World {
         world
     }
 
-    /// Applies and stores the facts of an outcome, and collects its answers and markers. Then gives
-    /// producer ids to the requests that wait for one.
+    /// Applies and stores the records of an outcome, and collects its answers and markers. Then
+    /// gives producer ids to the requests that wait for one.
     pub(super) fn absorb(&mut self, outcome: Outcome) {
-        for (shard, fact) in outcome.decision.facts {
-            self.transactions.shards.apply(shard, &fact, None);
-            self.log.push((fact, self.now.wall));
+        for (shard, record) in outcome.decision.records {
+            self.transactions.shards.apply(shard, &record, None);
+            self.log.push((record, self.now.wall));
         }
         for answer in outcome.decision.replies {
             let before = self.answers.insert(answer.to.conn.0, answer.response);
@@ -102,8 +102,8 @@ impl World {
             producer_epoch: sender.map_or(-1, |s| s.epoch),
         };
         let to = self.caller();
-        let dialect = Dialect::of(ApiKey::InitProducerId, 4);
-        let outcome = self.transactions.init_producer_id(self.now, to, dialect, request);
+        let version_flags = VersionFlags::of(ApiKey::InitProducerId, 4);
+        let outcome = self.transactions.init_producer_id(self.now, to, version_flags, request);
         self.absorb(outcome);
         match &self.answers[&to.conn.0] {
             Response::InitProducerId(response) => response.clone(),
@@ -137,9 +137,9 @@ impl World {
         request: ap::AddPartitionsToTxnRequest,
     ) -> ap::AddPartitionsToTxnResponse {
         let to = self.caller();
-        let dialect = Dialect::of(ApiKey::AddPartitionsToTxn, version);
+        let version_flags = VersionFlags::of(ApiKey::AddPartitionsToTxn, version);
         let outcome =
-            self.transactions.add_partitions_to_txn(self.now, to, dialect, request, &Topics);
+            self.transactions.add_partitions_to_txn(self.now, to, version_flags, request, &Topics);
         self.absorb(outcome);
         match &self.answers[&to.conn.0] {
             Response::AddPartitionsToTxn(response) => response.clone(),
@@ -161,8 +161,12 @@ impl World {
             committed,
         };
         let to = self.caller();
-        let outcome =
-            self.transactions.end_txn(self.now, to, Dialect::of(ApiKey::EndTxn, version), request);
+        let outcome = self.transactions.end_txn(
+            self.now,
+            to,
+            VersionFlags::of(ApiKey::EndTxn, version),
+            request,
+        );
         self.absorb(outcome);
         match &self.answers[&to.conn.0] {
             Response::EndTxn(response) => response.clone(),
@@ -211,8 +215,8 @@ impl World {
 
     fn load(&mut self) {
         self.transactions.shards.lead(0);
-        for (fact, _) in &self.log {
-            self.transactions.shards.replay(0, fact, None);
+        for (record, _) in &self.log {
+            self.transactions.shards.replay(0, record, None);
         }
         let decision = self.transactions.loaded(self.now, 0, &Topics);
         self.absorb(Outcome { decision, markers: Vec::new() });

@@ -93,7 +93,7 @@ fn no_partition_is_added_if_one_does_not_exist() {
 }
 
 #[test]
-fn a_partition_that_is_in_the_transaction_needs_no_further_fact() {
+fn a_partition_that_is_in_the_transaction_needs_no_further_record() {
     let mut w = World::new();
     let a = w.producer("x");
     w.add("x", a, &[0, 1]);
@@ -137,7 +137,7 @@ fn the_partition_of_a_groups_offsets_gets_a_marker() {
     let outcome = w.transactions.add_offsets_to_txn(
         w.now,
         to,
-        Dialect::of(ApiKey::AddOffsetsToTxn, 4),
+        VersionFlags::of(ApiKey::AddOffsetsToTxn, 4),
         &request,
         stored_in,
     );

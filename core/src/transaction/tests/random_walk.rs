@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use proptest::prelude::*;
 
 use super::*;
-use crate::transaction::facts::{read, read_key, stored};
+use crate::transaction::records::{read, read_key, stored};
 use crate::transaction::state::{LAST_EPOCH, Status, Transaction, Verdict};
 
 const IDS: [&str; 2] = ["x", "y"];
@@ -105,7 +105,7 @@ struct Run {
     late: Vec<(i32, Markers)>,
     coordinator: i32,
     given: BTreeSet<Producer>,
-    /// How many facts are checked, and the state that results from them.
+    /// How many records are checked, and the state that results from them.
     checked: (usize, BTreeMap<String, Transaction>),
 }
 
@@ -258,12 +258,12 @@ impl Run {
         }
     }
 
-    /// Checks the new facts, and that replaying all facts gives the current state.
+    /// Checks the new records, and that replaying all records gives the current state.
     fn check(&mut self) {
         let (from, known) = &mut self.checked;
-        for (fact, _) in &self.w.log[*from..] {
-            let id = read_key(&fact.key).unwrap();
-            let next = read(fact.value.as_ref().expect("no id expires here")).unwrap();
+        for (record, _) in &self.w.log[*from..] {
+            let id = read_key(&record.key).unwrap();
+            let next = read(record.value.as_ref().expect("no id expires here")).unwrap();
             match (known.get(&id).map(|before| before.status), next.status) {
                 (Some(Status::Prepared(decided)), Status::Complete(done)) => {
                     assert_eq!(decided, done)

@@ -83,7 +83,7 @@ fn one_wake_handles_a_bounded_number_of_transactions() {
     }
     w.now.mono = w.now.mono.after_ms(80_000);
     let outcome = w.transactions.on_wake(w.now);
-    assert_eq!(outcome.decision.facts.len(), 256);
+    assert_eq!(outcome.decision.records.len(), 256);
     w.absorb(outcome);
     w.pass(1);
     assert_eq!(w.markers.len(), 600);

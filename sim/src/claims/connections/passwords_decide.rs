@@ -105,15 +105,15 @@ impl ConnectionClaim for PasswordsDecide {
 mod tests {
     use quipu_core::exchange::sasl::Step;
     use quipu_core::security::scram::Scram;
-    use quipu_core::security::state::SecurityFact;
+    use quipu_core::security::state::SecurityRecord;
 
     use super::*;
     use crate::claims::connections::testing::{Bench, accepted, handshake, message, refused};
 
-    fn set(password: Option<&str>) -> SecurityFact {
+    fn set(password: Option<&str>) -> SecurityRecord {
         let credential =
             password.map(|it| Scram::Sha256.credential(b"salted", &accounts::salt(it), 4096));
-        SecurityFact::CredentialSet("alice".into(), Scram::Sha256, credential)
+        SecurityRecord::CredentialSet("alice".into(), Scram::Sha256, credential)
     }
 
     /// Judges a login with the password "old", which is replaced between the challenge and the

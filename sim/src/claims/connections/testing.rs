@@ -6,7 +6,7 @@ use quipu_core::exchange::replies::Ask;
 use quipu_core::exchange::sasl::Step;
 use quipu_core::ids::ConnId;
 use quipu_core::security::quotas::{Entity, Name, QuotaType, Rate};
-use quipu_core::security::state::{SecurityFact, SecurityState};
+use quipu_core::security::state::{SecurityRecord, SecurityState};
 use quipu_core::time::Instant;
 use quipu_core::wire::messages::fetch::{FetchResponse, FetchableTopicResponse, PartitionData};
 use quipu_core::wire::messages::sasl_authenticate::{
@@ -33,7 +33,7 @@ impl<C: ConnectionClaim> Bench<C> {
     /// Sets or removes a quota of the user alice.
     pub(super) fn set_quota(&mut self, kind: QuotaType, rate: Option<f64>) {
         let alice = Entity([Name::Exact("alice".into()), Name::Absent, Name::Absent]);
-        self.security.apply(&SecurityFact::QuotaSet(alice, kind, rate.map(Rate)));
+        self.security.apply(&SecurityRecord::QuotaSet(alice, kind, rate.map(Rate)));
     }
 
     pub(super) fn see(&mut self, traffic: &Traffic<'_>) -> Result<Finding, String> {

@@ -5,8 +5,8 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use quipu_core::broker::Broker;
-use quipu_core::broker::door::{Effect, Input};
-use quipu_core::ids::{LaneId, LogId, Mark};
+use quipu_core::broker::interface::{Effect, Input};
+use quipu_core::ids::{LaneId, LogId, WriteSequence};
 use quipu_core::storage::ops::StoreOp;
 use quipu_core::time::Instant;
 
@@ -28,7 +28,7 @@ pub(crate) struct MetadataDoesNotWait {
     /// For each broker, how long an operation may take.
     longest: Vec<Duration>,
     /// For each broker, the operations under way and when they were sent.
-    pending: Vec<VecDeque<(LaneId, Mark, Instant)>>,
+    pending: Vec<VecDeque<(LaneId, WriteSequence, Instant)>>,
 }
 
 impl MetadataDoesNotWait {

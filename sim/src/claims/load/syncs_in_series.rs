@@ -1,7 +1,7 @@
 //! B5: a round costs a constant number of syncs in series, however many logs it writes, rolls,
 //! trims, truncates or creates.
 
-use quipu_core::ids::Mark;
+use quipu_core::ids::WriteSequence;
 use quipu_core::storage::ops::StoreOp;
 
 use super::Named;
@@ -15,7 +15,7 @@ const SHARED: u64 = 20;
 const FOR_THE_DIRECTORY: u64 = 10;
 
 /// Returns the most syncs that a round may take.
-pub(crate) fn allowed(round: &[(Mark, StoreOp)]) -> u64 {
+pub(crate) fn allowed(round: &[(WriteSequence, StoreOp)]) -> u64 {
     SHARED + FOR_THE_DIRECTORY * round.iter().filter(|(_, op)| op.log().is_none()).count() as u64
 }
 

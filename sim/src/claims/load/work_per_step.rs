@@ -5,7 +5,7 @@
 //! so unused allowance is saved, up to a few passes over all partitions. A change of the metadata
 //! may concern all of them.
 
-use quipu_core::broker::door::{Effect, Input, Note, Request};
+use quipu_core::broker::interface::{Effect, Input, Note, Request};
 use quipu_core::ids::LogId;
 use quipu_core::peer::message::PeerMessage;
 

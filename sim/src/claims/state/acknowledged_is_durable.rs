@@ -1,7 +1,7 @@
 //! S10: when a produce request is acknowledged, its records would survive a power loss at that
 //! instant.
 
-use quipu_core::broker::door::Effect;
+use quipu_core::broker::interface::Effect;
 use quipu_core::ids::LogId;
 use quipu_core::wire::{ErrorCode, Response};
 
@@ -96,7 +96,11 @@ mod tests {
 
     fn append(batch: Batch) -> Effect {
         let op = StoreOp::Append { log: LOG, batches: vec![batch], roll: false };
-        Effect::Store { lane: quipu_core::ids::LaneId(0), mark: quipu_core::ids::Mark(1), op }
+        Effect::Store {
+            lane: quipu_core::ids::LaneId(0),
+            mark: quipu_core::ids::WriteSequence(1),
+            op,
+        }
     }
 
     #[test]

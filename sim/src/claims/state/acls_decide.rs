@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use quipu_core::broker::Broker;
-use quipu_core::broker::door::{Caller, Effect, Input, Request};
+use quipu_core::broker::interface::{Caller, Effect, Input, Request};
 use quipu_core::ids::Offset;
 use quipu_core::security::acl::Operation::{self, *};
 use quipu_core::security::acl::ResourceType::{self, *};

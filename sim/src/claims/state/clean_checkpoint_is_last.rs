@@ -1,7 +1,7 @@
 //! P13: no checkpoint follows the one of an orderly shutdown. It would make the next start recover
 //! logs again.
 
-use quipu_core::broker::door::Effect;
+use quipu_core::broker::interface::Effect;
 use quipu_core::ids::LaneId;
 use quipu_core::storage::ops::StoreOp;
 

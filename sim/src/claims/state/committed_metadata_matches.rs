@@ -1,6 +1,6 @@
 //! M1: the committed part of the metadata log is the same on all brokers, byte for byte.
 
-use quipu_core::broker::door::{Effect, Note};
+use quipu_core::broker::interface::{Effect, Note};
 use quipu_core::ids::LogId;
 
 use crate::claims::{Claim, Cluster, Verdict};

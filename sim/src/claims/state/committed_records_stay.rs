@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use quipu_core::broker::door::Effect;
+use quipu_core::broker::interface::Effect;
 use quipu_core::cluster::topic_names::CLUSTER_METADATA;
 use quipu_core::ids::LogId;
 use quipu_core::storage::ops::{Recovered, StoreOp};

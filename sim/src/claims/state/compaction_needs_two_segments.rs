@@ -1,6 +1,6 @@
 //! S29: compaction needs room for two segments at most, however large the log is.
 
-use quipu_core::broker::door::Effect;
+use quipu_core::broker::interface::Effect;
 use quipu_core::storage::compaction::progress::CleanerOrder;
 use quipu_core::storage::ops::StoreOp;
 

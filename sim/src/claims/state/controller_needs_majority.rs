@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use quipu_core::broker::Broker;
-use quipu_core::broker::door::Input;
+use quipu_core::broker::interface::Input;
 use quipu_core::ids::BrokerId;
 use quipu_core::peer::message::PeerMessage;
 use quipu_core::quorum::messages::{Body, Question};

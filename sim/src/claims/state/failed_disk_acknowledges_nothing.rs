@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_core::broker::Broker;
-use quipu_core::broker::door::{Caller, Effect, Input, Request};
+use quipu_core::broker::interface::{Caller, Effect, Input, Request};
 use quipu_core::ids::LogId;
 use quipu_core::storage::ops::StoreOp;
 use quipu_core::wire::Response;
@@ -53,8 +53,9 @@ impl Claim for FailedDiskAcknowledgesNothing {
         let life = &mut self.lives[server];
         match input {
             Input::Stored { result: Err(_), .. } => {
-                let marks =
-                    broker.logs().map(|(log, ..)| (log.id(), (log.high().0, log.flushed().0)));
+                let marks = broker
+                    .logs()
+                    .map(|(log, ..)| (log.id(), (log.high_watermark().0, log.flushed().0)));
                 life.failed = Some(marks.collect());
             }
             Input::Request { to, request: Request::Produce(produce), .. } if produce.acks == 1 => {

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use quipu_core::broker::Broker;
-use quipu_core::broker::door::{Caller, Effect, Input, Request};
+use quipu_core::broker::interface::{Caller, Effect, Input, Request};
 use quipu_core::wire::messages::fetch::{FetchResponse, PartitionData};
 use quipu_core::wire::records::Records;
 use quipu_core::wire::{self, Response};

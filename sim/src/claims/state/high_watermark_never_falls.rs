@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quipu_core::broker::door::Effect;
+use quipu_core::broker::interface::Effect;
 use quipu_core::ids::LogId;
 use quipu_core::storage::ops::StoreOp;
 
@@ -74,7 +74,7 @@ impl Claim for HighWatermarkNeverFalls {
         let several = self.seen.len() > 1;
         let (mut new, mut seen) = (Vec::new(), self.seen[scene.server].iter_mut().peekable());
         for (log, topic, _) in scene.logs() {
-            let now = (log.high().0, log.start().0);
+            let now = (log.high_watermark().0, log.start().0);
             // Both lists are sorted, so no search is needed.
             while seen.next_if(|(id, _)| **id < log.id()).is_some() {}
             let before = match seen.next_if(|(id, _)| **id == log.id()) {

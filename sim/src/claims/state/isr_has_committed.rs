@@ -1,7 +1,7 @@
 //! S5: every member of the ISR has all committed records on disk, when they are committed and when
 //! it joins the ISR (`StrongIsr` in Kafka's TLA+ specification).
 
-use quipu_core::broker::door::{Effect, Note};
+use quipu_core::broker::interface::{Effect, Note};
 use quipu_core::cluster::partition::PartitionState;
 use quipu_core::ids::LogId;
 

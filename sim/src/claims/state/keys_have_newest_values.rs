@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use quipu_core::broker::Broker;
-use quipu_core::broker::door::{Effect, Input};
-use quipu_core::ids::{LeaderEpoch, LogId, Mark, Offset};
+use quipu_core::broker::interface::{Effect, Input};
+use quipu_core::ids::{LeaderEpoch, LogId, Offset, WriteSequence};
 use quipu_core::storage::lanes::RECORDS_LANE;
 use quipu_core::storage::ops::{Recovered, StoreOp};
 
@@ -40,7 +40,7 @@ struct Ending {
     log: LogId,
     to: i64,
     /// The checkpoint that puts its segments in their places, once that is ordered.
-    checkpoint: Option<Mark>,
+    checkpoint: Option<WriteSequence>,
     is_in_place: bool,
 }
 
@@ -84,17 +84,17 @@ impl KeysHaveNewestValues {
         };
         let is_unclean = scene.broker.image().unclean_election(id).is_some();
         let is_lost = self.lost.contains(&id) || self.lost.contains(&LogId::METADATA);
-        if is_lost || is_unclean || log.flushed() < log.high() {
+        if is_lost || is_unclean || log.flushed() < log.high_watermark() {
             return Ok(());
         }
         sometimes("compaction: the newest values checked");
 
         // The log need not have the markers of what lies beyond, nor what another leader has
         // appended.
-        let decided = log.start().0..log.stable().0;
+        let decided = log.start().0..log.last_stable_offset().0;
         let is_in_log = |batch: &&KeyedBatch| {
             let epoch = log.epochs().of(Offset(batch.base).max(log.start()));
-            batch.base < log.high().0 && epoch == Some(LeaderEpoch(batch.epoch))
+            batch.base < log.high_watermark().0 && epoch == Some(LeaderEpoch(batch.epoch))
         };
         let mut written = Outcomes::of(appended.values().filter(is_in_log));
 
@@ -109,7 +109,8 @@ impl KeysHaveNewestValues {
         }
 
         let on_disk = read_log(scene.disk, id);
-        let found = Outcomes::of(on_disk.iter().filter(|batch| batch.base < log.high().0));
+        let found =
+            Outcomes::of(on_disk.iter().filter(|batch| batch.base < log.high_watermark().0));
 
         // A follower may have copied a record that its leader has compacted as committed, and lack
         // the marker yet.

@@ -73,12 +73,12 @@ impl Claim for LastStableOffset {
                 continue;
             }
             let found = self.found[scene.server].get(&log.id()).copied().unwrap_or(0);
-            let high = log.high().0;
+            let high = log.high_watermark().0;
             let [least, most] =
                 [0, found].map(|found| last_stable(&known.batches, high.max(found)).min(high));
             let least = least.min(first_awaiting_marker(&known.batches, high, known.compacted));
-            if !(least..=most).contains(&log.stable().0) {
-                let (at, told) = (log.id().partition, log.stable());
+            if !(least..=most).contains(&log.last_stable_offset().0) {
+                let (at, told) = (log.id().partition, log.last_stable_offset());
                 return Err(format!(
                     "{topic}-{at}: the last stable offset is {told}, and should be {least}"
                 ));

@@ -2,7 +2,7 @@
 //! (KIP-207).
 
 use quipu_core::broker::Broker;
-use quipu_core::broker::door::{Caller, Effect, Input, Request};
+use quipu_core::broker::interface::{Caller, Effect, Input, Request};
 use quipu_core::ids::LogId;
 use quipu_core::wire::messages::list_offsets::ListOffsetsRequest;
 use quipu_core::wire::{self, ErrorCode, Response};

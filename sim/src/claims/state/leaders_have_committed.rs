@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quipu_core::broker::door::{Effect, Note};
+use quipu_core::broker::interface::{Effect, Note};
 use quipu_core::ids::LogId;
 
 use crate::batch::Written;

@@ -42,8 +42,8 @@ impl Claim for LogOffsetsInOrder {
         scene.logs().try_for_each(|(log, topic, _)| {
             let marks = Marks {
                 start: log.start().0,
-                stable: log.stable().0,
-                high: log.high().0,
+                stable: log.last_stable_offset().0,
+                high: log.high_watermark().0,
                 flushed: log.flushed().0,
                 end: log.end().0,
             };

@@ -1,7 +1,7 @@
 //! M4: metadata is committed only once a majority has it on disk, up to a record of the leader's
 //! own epoch. It then stays committed.
 
-use quipu_core::broker::door::{Effect, Note};
+use quipu_core::broker::interface::{Effect, Note};
 use quipu_core::cluster::topic_names::CLUSTER_METADATA;
 use quipu_core::ids::LogId;
 use quipu_core::peer::message::PeerMessage;

@@ -3,14 +3,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quipu_core::broker::door::{Effect, Note};
-use quipu_core::cluster::facts::{ConfigOwner, Fact};
+use quipu_core::broker::interface::{Effect, Note};
 use quipu_core::cluster::image::MetadataImage;
+use quipu_core::cluster::records::{ConfigOwner, MetadataRecord};
 use quipu_core::ids::{BrokerId, LogId, TopicId};
 use quipu_core::record::{Batch, Records};
 use quipu_core::security::quotas::{Entity, QuotaType, Rate};
 use quipu_core::security::scram::{Credential, Scram};
-use quipu_core::security::state::SecurityFact;
+use quipu_core::security::state::SecurityRecord;
 use quipu_core::storage::ops::{Recovered, StoreOp};
 
 use crate::batch::{self, Written};
@@ -33,10 +33,10 @@ pub struct MetadataImageMatchesLog {
 struct Facts {
     fold: Fold,
     /// Facts that are appended and not committed, with their offsets.
-    pending: Vec<(i64, Fact)>,
+    pending: Vec<(i64, MetadataRecord)>,
     /// The same facts by the offset and hash of their batch. Truncated facts stay here: if the disk
     /// had no room for the truncation, the next start finds them.
-    written: BTreeMap<(i64, u64), Vec<(i64, Fact)>>,
+    written: BTreeMap<(i64, u64), Vec<(i64, MetadataRecord)>>,
     ready: bool,
     /// The offset up to which facts are in the fold.
     folded: i64,
@@ -140,7 +140,7 @@ impl Claim for MetadataImageMatchesLog {
         }
         facts.advance(cluster.metadata, to)?;
         same(&facts.fold, &of_image(scene.broker.image())).map_err(|why| {
-            let all: Vec<&(i64, Fact)> =
+            let all: Vec<&(i64, MetadataRecord)> =
                 cluster.metadata.batches.iter().flat_map(|b| cluster.metadata.facts(b)).collect();
             let last = &all[all.len().saturating_sub(LAST_SHOWN)..];
             format!("{why}; the last facts: {last:?}")
@@ -159,11 +159,11 @@ impl Claim for MetadataImageMatchesLog {
     }
 }
 
-fn read(batch: &Batch) -> Result<Vec<(i64, Fact)>, String> {
+fn read(batch: &Batch) -> Result<Vec<(i64, MetadataRecord)>, String> {
     let records = Records::read_all(batch, 1 << 20).map_err(|e| e.to_string())?;
     records
         .into_iter()
-        .map(|r| Ok((r.offset.0, Fact::decode(&r.value.unwrap_or_default())?)))
+        .map(|r| Ok((r.offset.0, MetadataRecord::decode(&r.value.unwrap_or_default())?)))
         .collect()
 }
 
@@ -215,39 +215,40 @@ impl Facts {
 }
 
 impl Fold {
-    fn take(&mut self, fact: Fact) {
+    fn take(&mut self, fact: MetadataRecord) {
         match fact {
-            Fact::BrokerStarted { broker, incarnation } => {
+            MetadataRecord::BrokerStarted { broker, incarnation } => {
                 self.incarnations.insert(broker.0, incarnation);
                 let led = self.topics.values_mut().flat_map(|t| &mut t.partitions);
                 led.filter(|(leader, _)| *leader == broker.0).for_each(|(_, epoch)| *epoch += 1);
             }
-            Fact::TopicCreated { id, name, replicas, configs } => {
+            MetadataRecord::TopicCreated { id, name, replicas, configs } => {
                 let partitions = replicas.iter().map(|r| (self.first(r), 0)).collect();
                 self.topics.insert(id, Topic { name, configs, partitions });
             }
-            Fact::PartitionsAdded { id, replicas } => {
+            MetadataRecord::PartitionsAdded { id, replicas } => {
                 let more: Vec<(i32, i32)> = replicas.iter().map(|r| (self.first(r), 0)).collect();
                 if let Some(topic) = self.topics.get_mut(&id) {
                     topic.partitions.extend(more);
                 }
             }
-            Fact::TopicDeleted { id } => drop(self.topics.remove(&id)),
-            Fact::ConfigSet { of: ConfigOwner::Topic(id), name, value } => {
+            MetadataRecord::TopicDeleted { id } => drop(self.topics.remove(&id)),
+            MetadataRecord::ConfigSet { of: ConfigOwner::Topic(id), name, value } => {
                 if let Some(topic) = self.topics.get_mut(&id) {
                     set(&mut topic.configs, name, value);
                 }
             }
-            Fact::ConfigSet { of, name, value } => {
+            MetadataRecord::ConfigSet { of, name, value } => {
                 set(self.configs.entry(of).or_default(), name, value)
             }
-            Fact::ProducerIdsAllocated { next: end } | Fact::ProducerIdsGranted { end, .. } => {
+            MetadataRecord::ProducerIdsAllocated { next: end }
+            | MetadataRecord::ProducerIdsGranted { end, .. } => {
                 self.next_producer_id = self.next_producer_id.max(end);
             }
-            Fact::Security(SecurityFact::CredentialSet(user, scram, credential)) => {
+            MetadataRecord::Security(SecurityRecord::CredentialSet(user, scram, credential)) => {
                 set(&mut self.credentials, (user, scram), credential);
             }
-            Fact::Security(SecurityFact::QuotaSet(entity, kind, rate)) => {
+            MetadataRecord::Security(SecurityRecord::QuotaSet(entity, kind, rate)) => {
                 set(&mut self.quotas, (kind, entity), rate)
             }
             other => self.take_of_several(other),
@@ -265,26 +266,30 @@ impl Fold {
     }
 
     /// Applies the facts that occur only in a cluster of several brokers.
-    fn take_of_several(&mut self, fact: Fact) {
+    fn take_of_several(&mut self, fact: MetadataRecord) {
         match fact {
-            Fact::BrokerRegistered { broker, incarnation, .. } => {
+            MetadataRecord::BrokerRegistered { broker, incarnation, .. } => {
                 self.incarnations.insert(broker.0, incarnation);
                 self.away.insert(broker.0);
             }
-            Fact::BrokerFenced { broker, incarnation }
-            | Fact::BrokerStopping { broker, incarnation }
+            MetadataRecord::BrokerFenced { broker, incarnation }
+            | MetadataRecord::BrokerStopping { broker, incarnation }
                 if self.is(broker, incarnation) =>
             {
                 self.away.insert(broker.0);
             }
-            Fact::BrokerUnfenced { broker, incarnation } if self.is(broker, incarnation) => {
+            MetadataRecord::BrokerUnfenced { broker, incarnation }
+                if self.is(broker, incarnation) =>
+            {
                 self.away.remove(&broker.0);
             }
-            Fact::BrokerUnregistered { broker, incarnation } if self.is(broker, incarnation) => {
+            MetadataRecord::BrokerUnregistered { broker, incarnation }
+                if self.is(broker, incarnation) =>
+            {
                 self.incarnations.remove(&broker.0);
                 self.away.remove(&broker.0);
             }
-            Fact::PartitionChanged { topic, partition, change } => {
+            MetadataRecord::PartitionChanged { topic, partition, change } => {
                 let known = self
                     .topics
                     .get_mut(&topic)
@@ -350,36 +355,37 @@ mod tests {
 
     use super::*;
 
-    fn facts() -> Vec<Fact> {
-        let topic = |id: u8| Fact::TopicCreated {
+    fn facts() -> Vec<MetadataRecord> {
+        let topic = |id: u8| MetadataRecord::TopicCreated {
             id: TopicId([id; 16]),
             name: format!("t{id}"),
             replicas: vec![vec![BrokerId(1)]; 2],
             configs: BTreeMap::new(),
         };
-        let started = |incarnation| Fact::BrokerStarted { broker: BrokerId(1), incarnation };
+        let started =
+            |incarnation| MetadataRecord::BrokerStarted { broker: BrokerId(1), incarnation };
         vec![
             started(5),
             topic(1),
             topic(2),
             started(6),
-            Fact::ConfigSet {
+            MetadataRecord::ConfigSet {
                 of: ConfigOwner::Cluster,
                 name: "log.retention.ms".into(),
                 value: Some("7".into()),
             },
-            Fact::TopicDeleted { id: TopicId([1; 16]) },
-            Fact::ProducerIdsAllocated { next: 1000 },
+            MetadataRecord::TopicDeleted { id: TopicId([1; 16]) },
+            MetadataRecord::ProducerIdsAllocated { next: 1000 },
         ]
     }
 
-    fn fold(facts: &[Fact]) -> Fold {
+    fn fold(facts: &[MetadataRecord]) -> Fold {
         let mut fold = Fold::default();
         facts.iter().for_each(|f| fold.take(f.clone()));
         fold
     }
 
-    fn image(facts: &[Fact]) -> Fold {
+    fn image(facts: &[MetadataRecord]) -> Fold {
         let mut image = MetadataImage::default();
         facts.iter().for_each(|f| image.apply(f));
         of_image(&image)
@@ -399,7 +405,7 @@ mod tests {
 
     #[test]
     fn truncated_facts_count_if_a_restart_finds_them() {
-        let ids = Fact::ProducerIdsAllocated { next: 1000 };
+        let ids = MetadataRecord::ProducerIdsAllocated { next: 1000 };
         let mut facts = Facts::default();
         let batch = BatchBuilder::plain(Timestamp(0), &[(None, Some(ids.encode().into()))]);
         facts.append(&batch).unwrap();
@@ -422,7 +428,7 @@ mod tests {
     #[test]
     fn image_of_all_facts_is_correct() {
         let mut all = facts();
-        all.push(Fact::TopicDeleted { id: TopicId([9; 16]) });
+        all.push(MetadataRecord::TopicDeleted { id: TopicId([9; 16]) });
         assert!(same(&fold(&all), &image(&all)).is_ok());
     }
 }

@@ -1,6 +1,6 @@
 //! S7: nothing is committed while the ISR is smaller than `min.insync.replicas` (KIP-966).
 
-use quipu_core::broker::door::{Effect, Note};
+use quipu_core::broker::interface::{Effect, Note};
 use quipu_core::ids::LogId;
 
 use crate::claims::{Claim, Cluster, Verdict};

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use quipu_core::broker::door::{Effect, Note};
+use quipu_core::broker::interface::{Effect, Note};
 use quipu_core::ids::BrokerId;
 use quipu_core::peer::message::PeerMessage;
 use quipu_core::replica::messages::News;

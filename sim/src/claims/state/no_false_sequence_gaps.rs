@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use quipu_core::broker::Broker;
-use quipu_core::broker::door::{Caller, Effect, Input, Produce, Request};
+use quipu_core::broker::interface::{Caller, Effect, Input, Produce, Request};
 use quipu_core::ids::{LogId, ProducerId};
 use quipu_core::storage::ops::StoreOp;
 use quipu_core::wire::messages::produce::ProduceResponse;

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use quipu_core::broker::Broker;
-use quipu_core::broker::door::{Caller, Effect, Input, Request};
+use quipu_core::broker::interface::{Caller, Effect, Input, Request};
 use quipu_core::group::GroupView;
 use quipu_core::wire::messages::offset_commit::OffsetCommitRequest;
 use quipu_core::wire::{self, ErrorCode, Response};

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_core::broker::Broker;
-use quipu_core::broker::door::{Caller, Effect, Input, Request};
+use quipu_core::broker::interface::{Caller, Effect, Input, Request};
 use quipu_core::cluster::topic_names::{CLUSTER_METADATA, GROUP_OFFSETS};
 use quipu_core::group::GroupView;
 use quipu_core::record::Records;

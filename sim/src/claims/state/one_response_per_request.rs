@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use quipu_core::broker::Broker;
-use quipu_core::broker::door::{Caller, Effect, Input, Request};
+use quipu_core::broker::interface::{Caller, Effect, Input, Request};
 use quipu_core::ids::ConnId;
 use quipu_core::wire::ApiKey;
 

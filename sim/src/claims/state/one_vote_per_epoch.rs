@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use quipu_core::broker::Broker;
-use quipu_core::broker::door::{Effect, Input};
+use quipu_core::broker::interface::{Effect, Input};
 use quipu_core::ids::BrokerId;
 use quipu_core::peer::message::PeerMessage;
 use quipu_core::quorum::ElectionState;
@@ -176,7 +176,7 @@ mod tests {
     use quipu_core::ids::{LeaderEpoch, Offset};
     use quipu_core::quorum::Voter;
     use quipu_core::quorum::messages::{Message, Vote};
-    use quipu_core::replica::divergence::Tip;
+    use quipu_core::replica::divergence::OffsetAndEpoch;
 
     use super::*;
 
@@ -189,7 +189,7 @@ mod tests {
 
     #[test]
     fn only_voters_may_ask_for_votes() {
-        let tip = Tip { epoch: LeaderEpoch(1), end: Offset(1) };
+        let tip = OffsetAndEpoch { epoch: LeaderEpoch(1), end: Offset(1) };
         let vote =
             Vote { pre: true, candidate: Voter { id: BrokerId(4), directory: [0; 16] }, tip };
         let body = Body::Question(Question::Vote(vote));

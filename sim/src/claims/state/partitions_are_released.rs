@@ -3,7 +3,7 @@
 //! has not left. The same holds for tasks.
 
 use quipu_core::broker::Broker;
-use quipu_core::broker::door::{Input, Request};
+use quipu_core::broker::interface::{Input, Request};
 use quipu_core::group::MemberView;
 use quipu_core::wire;
 

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use quipu_core::broker::door::Effect;
+use quipu_core::broker::interface::Effect;
 use quipu_core::peer::message::PeerMessage;
 
 use crate::claims::{Claim, Cluster, Verdict};

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_core::broker::Broker;
-use quipu_core::broker::door::{Effect, Input, Request};
+use quipu_core::broker::interface::{Effect, Input, Request};
 use quipu_core::cluster::topic_names::GROUP_OFFSETS;
 use quipu_core::ids::LogId;
 use quipu_core::storage::ops::StoreOp;

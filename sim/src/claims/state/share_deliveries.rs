@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_core::broker::Broker;
-use quipu_core::broker::door::{Caller, Effect, Input, Request};
+use quipu_core::broker::interface::{Caller, Effect, Input, Request};
 use quipu_core::cluster::topic_names::{
     CLUSTER_METADATA, GROUP_OFFSETS, SHARE_STATE, TRANSACTION_STATE,
 };
@@ -327,7 +327,7 @@ impl Claim for ShareDeliveries {
             let Some(log) = scene.broker.log(*id) else { continue };
             queue.checked = queue.checked.max(log.start().0);
             due.extend(
-                Some((*id, queue.start.min(log.high().0)))
+                Some((*id, queue.start.min(log.high_watermark().0)))
                     .filter(|(_, below)| queue.checked < *below),
             );
         }

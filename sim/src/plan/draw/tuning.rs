@@ -246,7 +246,7 @@ impl Tuner {
             fetch_from_disk_bytes: self.tiny(usual.fetch_from_disk_bytes, 30_000),
             share_read_bytes: self.tiny(usual.share_read_bytes, 30_000),
             session_partitions: self.tiny(usual.session_partitions, 16),
-            facts_in_a_batch: self.tiny(usual.facts_in_a_batch, 8),
+            records_in_a_batch: self.tiny(usual.records_in_a_batch, 8),
             logs_per_wake: self.tiny(usual.logs_per_wake, 8),
             elections_at_once: self.tiny(usual.elections_at_once, 4),
             extensions_at_once: self.tiny(usual.extensions_at_once, 2),

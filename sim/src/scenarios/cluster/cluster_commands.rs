@@ -37,7 +37,7 @@
 //! `quietly` before a line prints nothing of what happens, for example because another scenario
 //! already shows it.
 
-use quipu_core::broker::door::{Input, Request};
+use quipu_core::broker::interface::{Input, Request};
 use quipu_core::broker::startup_checks::StartOptions;
 use quipu_core::ids::BrokerId;
 use quipu_core::wire::{self, ApiKey};

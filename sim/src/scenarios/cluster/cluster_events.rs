@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use quipu_core::broker::Broker;
-use quipu_core::broker::door::{Effect, Note};
+use quipu_core::broker::interface::{Effect, Note};
 use quipu_core::broker::view::QuorumView;
 use quipu_core::cluster::partition::PartitionState;
 use quipu_core::ids::{BrokerId, LogId, Offset};

@@ -6,9 +6,9 @@
 
 use std::collections::BTreeSet;
 
-use quipu_core::broker::door::Input;
+use quipu_core::broker::interface::Input;
 use quipu_core::ids::BrokerId;
-use quipu_core::peer::handshake::{Me, Speaker};
+use quipu_core::peer::handshake::{Me, PeerIdentity};
 
 use super::Cluster;
 use super::network::Letter;
@@ -19,11 +19,11 @@ pub(super) type Met = BTreeSet<[(usize, u64); 2]>;
 
 impl Node {
     /// Returns what its broker says of itself in greetings.
-    fn speaker(&self) -> Option<Speaker> {
+    fn speaker(&self) -> Option<PeerIdentity> {
         let Me { id, directory, incarnation, runs, .. } = self.broker()?.me();
         let cluster = self.process.as_ref()?.cluster.clone();
         let protocol = self.supports.oldest_protocol();
-        Some(Speaker { id, cluster, directory, incarnation, protocol, runs })
+        Some(PeerIdentity { id, cluster, directory, incarnation, protocol, runs })
     }
 }
 
@@ -39,8 +39,8 @@ impl Cluster {
             return;
         }
         let protocol = one.protocol.min(other.protocol);
-        self.step(to, Input::Greeted { by: Speaker { protocol, ..one } });
-        self.step(from, Input::Greeted { by: Speaker { protocol, ..other } });
+        self.step(to, Input::Greeted { by: PeerIdentity { protocol, ..one } });
+        self.step(from, Input::Greeted { by: PeerIdentity { protocol, ..other } });
     }
 
     /// Returns true if the receiver's release can read a message. Other messages are not sent.

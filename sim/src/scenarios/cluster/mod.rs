@@ -19,13 +19,13 @@ mod status_table;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use quipu_core::broker::door::{Caller, Effect, Input, Note, Request};
+use quipu_core::broker::interface::{Caller, Effect, Input, Note, Request};
 use quipu_core::broker::startup_checks::StartOptions;
 use quipu_core::caller::Client;
 use quipu_core::exchange::records;
-use quipu_core::ids::{BrokerId, ConnId, LaneId, Mark};
+use quipu_core::ids::{BrokerId, ConnId, LaneId, WriteSequence};
 use quipu_core::storage::ops::StoreOp;
-use quipu_core::wire::dialect::Dialect;
+use quipu_core::wire::version_flags::VersionFlags;
 use quipu_core::wire::{ApiKey, Response};
 
 use super::difference::Difference;
@@ -127,8 +127,8 @@ impl Cluster {
     fn ask(&mut self, at: usize, request: Request, (key, version): (ApiKey, i16)) {
         self.asked += 1;
         let to = Caller { conn: ConnId(1), seq: self.asked };
-        let dialect = Dialect::of(key, version);
-        self.step(at, Input::Request { to, from: self.client(at), dialect, request });
+        let version_flags = VersionFlags::of(key, version);
+        self.step(at, Input::Request { to, from: self.client(at), version_flags, request });
     }
 
     /// Runs everything that takes no time and that nothing holds back.
@@ -161,7 +161,7 @@ impl Cluster {
         let node = &mut self.nodes[at];
         let Some(process) = &mut node.process else { return };
         let first = process.queue.len().min(most);
-        let mut round: Vec<(Mark, StoreOp)> = process.queue.drain(..first).collect();
+        let mut round: Vec<(WriteSequence, StoreOp)> = process.queue.drain(..first).collect();
         let result = process.store.run(&mut round);
         if node.is_stalled || result.as_ref().map_or(true, |stored| !stored.failed.is_empty()) {
             self.told.push(format!("{} | {}", at + 1, printed::round(&result)));

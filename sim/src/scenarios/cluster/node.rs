@@ -5,11 +5,11 @@ use std::sync::Arc;
 use crate::disk::SimDisk;
 use crate::watch::Scene;
 use quipu_core::broker::Broker;
-use quipu_core::broker::door::Client;
+use quipu_core::broker::interface::Client;
 use quipu_core::broker::startup_checks::StartOptions;
 use quipu_core::cluster::features::FeatureLevel;
 use quipu_core::config::{BrokerConfig, Settings};
-use quipu_core::ids::Mark;
+use quipu_core::ids::WriteSequence;
 use quipu_core::storage::compaction::cleaner::Cleaner;
 use quipu_core::storage::ops::{Recovered, StoreOp};
 use quipu_core::storage::{FreshIdentity, Store, StoreOptions};
@@ -48,7 +48,7 @@ pub(super) struct Process {
     pub(super) broker: Broker,
     pub(super) store: Store<SimDisk>,
     pub(super) cleaner: Cleaner<SimDisk>,
-    pub(super) queue: Vec<(Mark, StoreOp)>,
+    pub(super) queue: Vec<(WriteSequence, StoreOp)>,
     pub(super) is_stopped: bool,
     /// The id of its cluster, once the broker knows it.
     pub(super) cluster: Option<String>,

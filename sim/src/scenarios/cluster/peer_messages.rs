@@ -6,7 +6,7 @@ use quipu_core::peer::message::{
 };
 use quipu_core::quorum::messages::{Body, Question, QuorumAnswer};
 use quipu_core::record::Batch;
-use quipu_core::replica::divergence::Tip;
+use quipu_core::replica::divergence::OffsetAndEpoch;
 use quipu_core::replica::messages::{News, PartitionAnswer, ReplicaAnswer};
 
 /// Returns the kind of a message, by which lines of scenarios select it.
@@ -204,7 +204,7 @@ fn place(log: &LogId) -> String {
     }
 }
 
-fn tip(tip: Tip) -> String {
+fn tip(tip: OffsetAndEpoch) -> String {
     format!("log up to {} of epoch {}", tip.end, tip.epoch)
 }
 

@@ -2,7 +2,7 @@
 //! fuzz targets use it to try what a frame can do to a broker.
 
 use bytes::Bytes;
-use quipu_core::broker::door::{Caller, Input};
+use quipu_core::broker::interface::{Caller, Input};
 use quipu_core::broker::startup_checks::StartOptions;
 use quipu_core::exchange::replies::Replies;
 use quipu_core::exchange::request_decoding::{self, Entry};
@@ -105,10 +105,12 @@ impl Solo {
                 let seq = self.replies.open(ask);
                 self.replies.complete(seq, response);
             }
-            Ok(Entry::Ask { ask, dialect, request, .. }) => {
+            Ok(Entry::Ask { ask, version_flags, request, .. }) => {
                 let to = Caller { conn: ConnId(self.conn), seq: self.replies.open(ask) };
-                self.cluster
-                    .step(0, Input::Request { to, from: self.cluster.client(0), dialect, request });
+                self.cluster.step(
+                    0,
+                    Input::Request { to, from: self.cluster.client(0), version_flags, request },
+                );
                 self.cluster.settle();
             }
         }

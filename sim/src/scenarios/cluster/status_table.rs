@@ -72,5 +72,5 @@ fn log(log: &Log) -> String {
     let spans: Vec<String> =
         spans.iter().map(|(epoch, from, to)| format!("e{epoch} {from}..{to}")).collect();
     let spans = if spans.is_empty() { format!("empty at {}", log.end()) } else { spans.join(" ") };
-    format!("{spans}; flushed {}, high watermark {}", log.flushed(), log.high())
+    format!("{spans}; flushed {}, high watermark {}", log.flushed(), log.high_watermark())
 }

@@ -2,7 +2,7 @@
 //! from their connections.
 
 use bytes::Bytes;
-use quipu_core::broker::door::Backpressure;
+use quipu_core::broker::interface::Backpressure;
 use quipu_core::ids::ConnId;
 
 use super::{Around, Server};

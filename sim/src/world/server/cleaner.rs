@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use quipu_core::broker::door::Input;
+use quipu_core::broker::interface::Input;
 use quipu_core::record::{Batch, Records};
 use quipu_core::storage::compaction::progress::{CleanerOrder, Progress};
 use quipu_core::storage::ops::CleanedSegment;

@@ -2,7 +2,7 @@
 //! synced, as the real broker does under load.
 
 use quipu_core::broker::Broker;
-use quipu_core::broker::door::Input;
+use quipu_core::broker::interface::Input;
 use quipu_core::ids::LaneId;
 use quipu_core::storage::early_sync::EarlySync;
 use quipu_core::storage::lanes::round_length;

@@ -1,10 +1,10 @@
 //! Sends messages between brokers, as frames over simulated streams.
 
 use bytes::Bytes;
-use quipu_core::broker::door::Input;
+use quipu_core::broker::interface::Input;
 use quipu_core::ids::BrokerId;
 use quipu_core::peer::frame;
-use quipu_core::peer::handshake::Speaker;
+use quipu_core::peer::handshake::PeerIdentity;
 use quipu_core::peer::message::{Channel, PeerMessage};
 use quipu_core::quorum::messages::{Body, Message, QuorumAnswer};
 
@@ -67,7 +67,7 @@ impl Server {
                 }
                 // Both sides use the newest version that both support.
                 let protocol = by.protocol.min(process.greeting.protocol);
-                self.step(around, [Input::Greeted { by: Speaker { protocol, ..by } }]);
+                self.step(around, [Input::Greeted { by: PeerIdentity { protocol, ..by } }]);
             }
             Packet::Frame(frame) if process.streams.speaker(link) == Some(from) => {
                 if self.echo_rng.below(1000) < self.echoes_per_mille {

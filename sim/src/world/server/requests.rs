@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quipu_core::broker::door::{Backpressure, Caller, Client, Input};
+use quipu_core::broker::interface::{Backpressure, Caller, Client, Input};
 use quipu_core::exchange::quota_meter::REQUEST_WAIT_MS;
 use quipu_core::exchange::request_decoding::{self, Entry};
 use quipu_core::exchange::sasl::{Context, Step};
@@ -35,7 +35,7 @@ impl Server {
                 session.replies.complete(seq, response);
                 self.flush(around, conn);
             }
-            Ok(Entry::Ask { ask, client_id, dialect, mut request }) => {
+            Ok(Entry::Ask { ask, client_id, version_flags, mut request }) => {
                 if session.from.client_id != client_id {
                     let login = session.sasl.as_ref().and_then(|sasl| sasl.login());
                     let guest = client_id.starts_with(GUEST).then(|| client_id.clone());
@@ -52,7 +52,7 @@ impl Server {
                     &Traffic::Read { client: &client, frame, wait_ms },
                 );
 
-                let request = ReadRequest { ask, dialect, request };
+                let request = ReadRequest { ask, version_flags, request };
                 match wait_ms {
                     0 => self.admit(around, conn, request),
                     _ => self.delay(around.queue, conn, request, wait_ms),
@@ -97,7 +97,7 @@ impl Server {
         let Some(process) = &mut self.process else { return };
         let Some(session) = process.sessions.get_mut(&conn) else { return };
 
-        let ReadRequest { ask, dialect, request } = read;
+        let ReadRequest { ask, version_flags, request } = read;
         let to = Caller { conn, seq: session.replies.open(ask) };
         let from = Arc::clone(&session.from);
         let waits_at = request.waits_at().filter(|level| *level != Backpressure::Producers);
@@ -108,7 +108,7 @@ impl Server {
             &Traffic::Admitted,
         );
 
-        self.step(around, [Input::Request { to, from, dialect, request }]);
+        self.step(around, [Input::Request { to, from, version_flags, request }]);
         if let Some(level) = waits_at {
             self.pause_at(level, conn);
         }

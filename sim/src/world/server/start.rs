@@ -1,6 +1,6 @@
 //! Starts a broker, with its own configs or with a list of voters that lacks one.
 
-use quipu_core::broker::door::Input;
+use quipu_core::broker::interface::Input;
 use quipu_core::cluster::features::FeatureLevel;
 use quipu_core::config::{BrokerConfig, Durability};
 use quipu_core::storage::{FreshIdentity, Store, StoreOptions};

@@ -18,7 +18,7 @@ use crate::wire::error::ErrorCode;
 /// - JoinGroup 0, whose rebalance timeout is its session timeout.
 /// - Metadata 0-3, which always allow topics to be created.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Dialect {
+pub struct VersionFlags {
     /// Metadata 0: an empty list of topics means all topics. Since version 1, null means all topics
     /// and an empty list means none.
     pub metadata_empty_means_all: bool,
@@ -98,11 +98,11 @@ pub struct Dialect {
     pub refuses_mutations: bool,
 }
 
-impl Dialect {
+impl VersionFlags {
     /// Returns the meaning of `version` of the request `key`.
-    pub fn of(key: ApiKey, version: i16) -> Dialect {
+    pub fn of(key: ApiKey, version: i16) -> VersionFlags {
         let from = |of: ApiKey, first: i16| key == of && version >= first;
-        Dialect {
+        VersionFlags {
             metadata_empty_means_all: key == ApiKey::Metadata && version == 0,
             metadata_topic_ids: from(ApiKey::Metadata, 12),
             produce_zstd: from(ApiKey::Produce, 7),
@@ -160,27 +160,31 @@ fn lowest_timestamp(version: i16) -> i64 {
     }
 }
 
+/// The former name of [`VersionFlags`].
+#[deprecated(note = "renamed to `VersionFlags`")]
+pub type Dialect = VersionFlags;
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn special_timestamps_come_with_their_versions() {
-        let lowest = |version| Dialect::of(ApiKey::ListOffsets, version).list_offsets_lowest;
+        let lowest = |version| VersionFlags::of(ApiKey::ListOffsets, version).list_offsets_lowest;
         assert_eq!([1, 6, 7, 8, 9, 10, 11].map(lowest), [-2, -2, -3, -4, -5, -5, -6]);
     }
 
     #[test]
     fn only_version_0_of_metadata_takes_an_empty_list_for_all() {
-        assert!(Dialect::of(ApiKey::Metadata, 0).metadata_empty_means_all);
-        assert!(!Dialect::of(ApiKey::Metadata, 1).metadata_empty_means_all);
-        assert!(!Dialect::of(ApiKey::Fetch, 0).metadata_empty_means_all);
+        assert!(VersionFlags::of(ApiKey::Metadata, 0).metadata_empty_means_all);
+        assert!(!VersionFlags::of(ApiKey::Metadata, 1).metadata_empty_means_all);
+        assert!(!VersionFlags::of(ApiKey::Fetch, 0).metadata_empty_means_all);
     }
 
     #[test]
     fn topic_ids_may_be_used_in_metadata_from_version_12_on() {
         assert_eq!(
-            [9, 10, 11, 12, 13].map(|v| Dialect::of(ApiKey::Metadata, v).metadata_topic_ids),
+            [9, 10, 11, 12, 13].map(|v| VersionFlags::of(ApiKey::Metadata, v).metadata_topic_ids),
             [false, false, false, true, true]
         );
     }

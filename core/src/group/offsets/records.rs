@@ -1,11 +1,11 @@
-//! The facts about committed offsets, in the formats of Kafka's `OffsetCommitKey` and
+//! The records about committed offsets, in the formats of Kafka's `OffsetCommitKey` and
 //! `OffsetCommitValue`.
 
 use bytes::Bytes;
 
 use crate::coordinator::codec::Writer;
-use crate::coordinator::{Fact, Unreadable};
-use crate::group::facts::{OFFSET_KEY, open};
+use crate::coordinator::{CoordinatorRecord, Unreadable};
+use crate::group::records::{OFFSET_KEY, open};
 use crate::time::Timestamp;
 
 const OFFSET_VALUE: i16 = 3;
@@ -27,13 +27,13 @@ pub(crate) struct Committed {
     pub expires: Option<Timestamp>,
 }
 
-/// Returns the fact that a group has committed an offset.
+/// Returns the record that a group has committed an offset.
 pub(crate) fn offset_committed(
     group: &str,
     topic: &str,
     partition: i32,
     value: &Committed,
-) -> Fact {
+) -> CoordinatorRecord {
     let version = if value.expires.is_some() { OFFSET_VALUE_WITH_EXPIRY } else { OFFSET_VALUE };
     let mut w = Writer::new(version);
     w.i64(value.offset);
@@ -45,12 +45,12 @@ pub(crate) fn offset_committed(
     if let Some(expires) = value.expires {
         w.i64(expires.0);
     }
-    Fact { key: offset_key(group, topic, partition), value: Some(w.done()) }
+    CoordinatorRecord { key: offset_key(group, topic, partition), value: Some(w.done()) }
 }
 
 /// Returns the tombstone of a committed offset.
-pub(crate) fn offset_removed(group: &str, topic: &str, partition: i32) -> Fact {
-    Fact { key: offset_key(group, topic, partition), value: None }
+pub(crate) fn offset_removed(group: &str, topic: &str, partition: i32) -> CoordinatorRecord {
+    CoordinatorRecord { key: offset_key(group, topic, partition), value: None }
 }
 
 /// Parses the value of a committed offset.

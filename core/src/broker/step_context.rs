@@ -1,19 +1,19 @@
 //! One step of the state machine: its clocks and its effects.
 
-use crate::broker::door::{Caller, Effect, Note};
+use crate::broker::interface::{Caller, Effect, Note};
 use crate::ids::ConnId;
 use crate::time::Now;
 use crate::wire::Response;
 
 /// The context of a step: the current time, and the list that effects are appended to.
-pub(crate) struct Turn<'a> {
+pub(crate) struct StepContext<'a> {
     /// Both clocks.
     pub(crate) now: Now,
     /// The effects of this step so far.
     pub(crate) out: &'a mut Vec<Effect>,
 }
 
-impl Turn<'_> {
+impl StepContext<'_> {
     /// Answers a request.
     pub(crate) fn reply(&mut self, to: Caller, response: Response) {
         self.out.push(Effect::Reply { to, response });

@@ -1,6 +1,6 @@
-//! The facts of the transaction coordinator, as stored in `__transaction_state` in Kafka's formats
-//! `TransactionLogKey` and `TransactionLogValue`. Versions 0 and 1 of the value are read, and
-//! version 1 is written.
+//! The records of the transaction coordinator, as stored in `__transaction_state` in Kafka's
+//! formats `TransactionLogKey` and `TransactionLogValue`. Versions 0 and 1 of the value are read,
+//! and version 1 is written.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use super::state::{LAST_EPOCH, Partitions, Producer, Status, Transaction};
 use crate::coordinator::codec::{Reader, Writer};
-use crate::coordinator::{Fact, Unreadable};
+use crate::coordinator::{CoordinatorRecord, Unreadable};
 use crate::ids::ProducerId;
 use crate::time::Timestamp;
 
@@ -23,8 +23,8 @@ const PREVIOUS_PRODUCER_ID: u32 = 0;
 const NEXT_PRODUCER_ID: u32 = 1;
 const TRANSACTION_VERSION: u32 = 2;
 
-/// Returns the fact that stores a new state.
-pub(crate) fn stored(id: &str, value: &Transaction) -> Fact {
+/// Returns the record that stores a new state.
+pub(crate) fn stored(id: &str, value: &Transaction) -> CoordinatorRecord {
     let mut w = Writer::new(VALUE);
     w.i64(value.producer.id.0);
     w.i16(value.producer.epoch);
@@ -46,15 +46,15 @@ pub(crate) fn stored(id: &str, value: &Transaction) -> Fact {
     if value.version != 0 {
         w.tagged(TRANSACTION_VERSION, &value.version.to_be_bytes());
     }
-    Fact { key: key(id), value: Some(w.done()) }
+    CoordinatorRecord { key: key(id), value: Some(w.done()) }
 }
 
 /// Returns the tombstone of a transactional id.
-pub(crate) fn removed(id: &str) -> Fact {
-    Fact { key: key(id), value: None }
+pub(crate) fn removed(id: &str) -> CoordinatorRecord {
+    CoordinatorRecord { key: key(id), value: None }
 }
 
-/// Parses the key of a fact.
+/// Parses the key of a record.
 pub(crate) fn read_key(bytes: &Bytes) -> Result<String, Unreadable> {
     let mut r = Reader::new(bytes);
     match r.version()? {
@@ -63,7 +63,7 @@ pub(crate) fn read_key(bytes: &Bytes) -> Result<String, Unreadable> {
     }
 }
 
-/// Parses the value of a fact.
+/// Parses the value of a record.
 pub(crate) fn read(bytes: &Bytes) -> Result<Transaction, Unreadable> {
     let (mut r, _) = Reader::value(bytes, VALUE, FIRST_FLEXIBLE)?;
     let producer = Producer { id: ProducerId(r.i64()?), epoch: r.i16()? };

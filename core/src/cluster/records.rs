@@ -1,5 +1,5 @@
-//! The facts about the cluster. Each is a record in the metadata log, encoded with postcard after a
-//! format byte.
+//! The records about the cluster. Each is a record in the metadata log, encoded with postcard after
+//! a format byte.
 
 use std::collections::BTreeMap;
 
@@ -9,15 +9,15 @@ use crate::cluster::features::FeatureLevel;
 use crate::cluster::partition::PartitionChange;
 use crate::cluster::registration::{DirectoryId, Endpoint, PeerAddress};
 use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset, TopicId};
-use crate::security::state::SecurityFact;
+use crate::security::state::SecurityRecord;
 use crate::time::Instant;
 
-/// The format of an encoded fact. Later formats may only add variants at the end.
+/// The format of an encoded record. Later formats may only add variants at the end.
 const FORMAT: u8 = 1;
 
 /// One change of the cluster. It is already decided, so whoever reads it applies it without checks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Fact {
+pub enum MetadataRecord {
     /// A broker has started as a single broker. It leads its partitions again, in new leader
     /// epochs.
     BrokerStarted {
@@ -70,7 +70,7 @@ pub enum Fact {
         broker: BrokerId,
         /// The new run of its process, never used twice.
         incarnation: u64,
-        /// The offset in the metadata log where the facts of this registration begin.
+        /// The offset in the metadata log where the records of this registration begin.
         at: Offset,
         /// Its data directory.
         directory: DirectoryId,
@@ -171,7 +171,7 @@ pub enum Fact {
         mark: u64,
     },
     /// An ACL, a credential, a quota or a delegation token has changed.
-    Security(SecurityFact),
+    Security(SecurityRecord),
     /// A broker that reads this has all metadata that was committed before it asked.
     LeaseGranted {
         /// The broker.
@@ -208,14 +208,14 @@ pub enum ConfigOwner {
     Cluster,
 }
 
-impl Fact {
-    /// Encodes the fact as the value of a record.
+impl MetadataRecord {
+    /// Encodes the record as the value of a record.
     pub fn encode(&self) -> Vec<u8> {
-        postcard::to_extend(self, vec![FORMAT]).expect("a fact has a postcard form")
+        postcard::to_extend(self, vec![FORMAT]).expect("a record has a postcard form")
     }
 
     /// Decodes the value of a record.
-    pub fn decode(value: &[u8]) -> Result<Fact, String> {
+    pub fn decode(value: &[u8]) -> Result<MetadataRecord, String> {
         match value.split_first() {
             Some((&FORMAT, body)) => postcard::from_bytes(body)
                 .map_err(|e| format!("a metadata record cannot be read: {e}")),
@@ -227,72 +227,76 @@ impl Fact {
     }
 }
 
+/// The former name of [`MetadataRecord`].
+#[deprecated(note = "renamed to `MetadataRecord`")]
+pub type Fact = MetadataRecord;
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn fact_survives_encoding_and_unknown_format_is_refused() {
-        let fact = Fact::TopicDeleted { id: TopicId([3; 16]) };
-        let mut bytes = fact.encode();
-        assert_eq!(Fact::decode(&bytes), Ok(fact));
+    fn record_survives_encoding_and_unknown_format_is_refused() {
+        let record = MetadataRecord::TopicDeleted { id: TopicId([3; 16]) };
+        let mut bytes = record.encode();
+        assert_eq!(MetadataRecord::decode(&bytes), Ok(record));
         bytes[0] = 9;
-        assert!(Fact::decode(&bytes).unwrap_err().contains("format 9"));
-        assert!(Fact::decode(&[FORMAT, 200]).is_err());
+        assert!(MetadataRecord::decode(&bytes).unwrap_err().contains("format 9"));
+        assert!(MetadataRecord::decode(&[FORMAT, 200]).is_err());
     }
 
     #[test]
-    fn facts_of_first_version_are_still_readable() {
+    fn records_of_first_version_are_still_readable() {
         let golden = [
-            ("01000205", Fact::BrokerStarted { broker: BrokerId(1), incarnation: 5 }),
+            ("01000205", MetadataRecord::BrokerStarted { broker: BrokerId(1), incarnation: 5 }),
             (
                 "0104020178010137",
-                Fact::ConfigSet {
+                MetadataRecord::ConfigSet {
                     of: ConfigOwner::Cluster,
                     name: "x".into(),
                     value: Some("7".into()),
                 },
             ),
-            ("0105d00f", Fact::ProducerIdsAllocated { next: 1000 }),
+            ("0105d00f", MetadataRecord::ProducerIdsAllocated { next: 1000 }),
         ];
-        for (hex, fact) in golden {
+        for (hex, record) in golden {
             let bytes: Vec<u8> = (0..hex.len())
                 .step_by(2)
                 .map(|i| u8::from_str_radix(&hex[i..i + 2], 16).unwrap())
                 .collect();
-            assert_eq!(Fact::decode(&bytes).as_ref(), Ok(&fact));
-            assert_eq!(fact.encode(), bytes);
+            assert_eq!(MetadataRecord::decode(&bytes).as_ref(), Ok(&record));
+            assert_eq!(record.encode(), bytes);
         }
     }
 
     #[test]
-    fn newer_facts_keep_their_encoding() {
+    fn newer_records_keep_their_encoding() {
         let broker = BrokerId(1);
         let incarnation = 5;
-        let facts = [
-            Fact::BrokerFenced { broker, incarnation },
-            Fact::BrokerUnfenced { broker, incarnation },
-            Fact::BrokerStopping { broker, incarnation },
-            Fact::BrokerUnregistered { broker, incarnation },
-            Fact::PartitionChanged {
+        let records = [
+            MetadataRecord::BrokerFenced { broker, incarnation },
+            MetadataRecord::BrokerUnfenced { broker, incarnation },
+            MetadataRecord::BrokerStopping { broker, incarnation },
+            MetadataRecord::BrokerUnregistered { broker, incarnation },
+            MetadataRecord::PartitionChanged {
                 topic: TopicId([1; 16]),
                 partition: 0,
                 change: PartitionChange { leader: Some(None), ..PartitionChange::default() },
             },
-            Fact::QuorumFormed {
+            MetadataRecord::QuorumFormed {
                 cluster_id: "c".into(),
                 voters: BTreeMap::from([(broker, [7; 16])]),
             },
-            Fact::LeaderElected { leader: broker, epoch: LeaderEpoch(3) },
-            Fact::ProducerIdsGranted { broker, incarnation, first: 0, end: 1000 },
-            Fact::FeatureLevelRaised { level: FeatureLevel(2) },
-            Fact::VoterRemoved { broker },
-            Fact::VoterAllowed { broker },
+            MetadataRecord::LeaderElected { leader: broker, epoch: LeaderEpoch(3) },
+            MetadataRecord::ProducerIdsGranted { broker, incarnation, first: 0, end: 1000 },
+            MetadataRecord::FeatureLevelRaised { level: FeatureLevel(2) },
+            MetadataRecord::VoterRemoved { broker },
+            MetadataRecord::VoterAllowed { broker },
         ];
-        for (at, fact) in facts.iter().enumerate() {
-            let bytes = fact.encode();
-            assert_eq!(usize::from(bytes[1]), at + 7, "{fact:?}");
-            assert_eq!(Fact::decode(&bytes).as_ref(), Ok(fact));
+        for (at, record) in records.iter().enumerate() {
+            let bytes = record.encode();
+            assert_eq!(usize::from(bytes[1]), at + 7, "{record:?}");
+            assert_eq!(MetadataRecord::decode(&bytes).as_ref(), Ok(record));
         }
     }
 }

@@ -8,8 +8,10 @@ pub use crate::caller::{Caller, Client};
 use crate::cluster::registration::DirectoryId;
 use crate::config::listener_security::StoreConfigs;
 use crate::ids::LogRange;
-use crate::ids::{BrokerId, ConnId, LaneId, LoadId, LogId, LookupId, Mark, Offset, TopicId};
-use crate::peer::handshake::Speaker;
+use crate::ids::{
+    BrokerId, ConnId, LaneId, LoadId, LogId, LookupId, Offset, TopicId, WriteSequence,
+};
+use crate::peer::handshake::PeerIdentity;
 use crate::peer::message::PeerMessage;
 use crate::quorum::conflict::Conflict;
 use crate::record::Batch;
@@ -19,7 +21,7 @@ use crate::storage::compaction::progress::{CleanerError, CleanerOrder, Progress}
 use crate::storage::error::ReadError;
 use crate::storage::ops::{Found, Lookup, StoreOp, Stored};
 use crate::storage::reader::Chunks;
-use crate::wire::{self, dialect::Dialect};
+use crate::wire::{self, version_flags::VersionFlags};
 
 /// An input of the state machine.
 #[derive(Debug)]
@@ -32,7 +34,7 @@ pub enum Input {
         /// The client.
         from: Arc<Client>,
         /// What an older version of the request means.
-        dialect: Dialect,
+        version_flags: VersionFlags,
         /// The request.
         request: Request,
     },
@@ -40,7 +42,7 @@ pub enum Input {
     /// any message of the same run.
     Greeted {
         /// The content of the greeting.
-        by: Speaker,
+        by: PeerIdentity,
     },
     /// A message from another broker. It may arrive late, twice or never.
     Peer {
@@ -152,7 +154,7 @@ pub enum Effect {
         /// The lane.
         lane: LaneId,
         /// The operation's mark.
-        mark: Mark,
+        mark: WriteSequence,
         /// The operation.
         op: StoreOp,
     },

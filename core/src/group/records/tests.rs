@@ -1,4 +1,5 @@
-//! The encoding of facts about groups, compared with bytes from Kafka and tested with damaged ones.
+//! The encoding of records about groups, compared with bytes from Kafka and tested with damaged
+//! ones.
 
 use super::*;
 
@@ -29,27 +30,27 @@ fn group() -> StoredGroup {
 fn a_group_is_stored_as_in_kafka() {
     let mut stored = group();
     stored.members.remove("m");
-    let fact = group_stored("g", &stored);
-    assert_eq!(&fact.key[..], b"\0\x02\0\x01g");
+    let record = group_stored("g", &stored);
+    assert_eq!(&record.key[..], b"\0\x02\0\x01g");
     let expected = [
         &b"\0\x03\0\x08consumer\0\0\0\x07\0\x05range\0\x01m\0\0\0\0\0\0\0\x09\0\0\0\x01"[..],
         b"\0\x01n\xff\xff\0\x01c\0\x02/h\0\x04\x93\xe0\0\0\xaf\xc8\0\0\0\x02\x01\x02\0\0\0\x01\x03",
     ]
     .concat();
-    assert_eq!(fact.value.unwrap(), expected);
+    assert_eq!(record.value.unwrap(), expected);
 }
 
 #[test]
 fn a_stored_group_is_read_back() {
-    let fact = group_stored("g", &group());
-    assert_eq!(read_key(&fact.key), Ok(Key::Group { group: "g".into() }));
-    assert_eq!(read_group(&fact.value.unwrap()), Ok(group()));
+    let record = group_stored("g", &group());
+    assert_eq!(read_key(&record.key), Ok(Key::Group { group: "g".into() }));
+    assert_eq!(read_group(&record.value.unwrap()), Ok(group()));
 }
 
 #[test]
 fn the_tombstone_of_a_group_has_its_key() {
-    let fact = group_removed("g");
-    assert_eq!((fact.key, fact.value), (group_stored("g", &group()).key, None));
+    let record = group_removed("g");
+    assert_eq!((record.key, record.value), (group_stored("g", &group()).key, None));
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The facts of consumer groups, as stored in `__consumer_offsets` in Kafka's key and value
+//! The records of consumer groups, as stored in `__consumer_offsets` in Kafka's key and value
 //! formats.
 //!
 //! Keys begin with an int16 for their type: 0 and 1 for a committed offset, 2 for a classic group.
@@ -11,7 +11,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::coordinator::codec::{Reader, Writer};
-use crate::coordinator::{Fact, Unreadable};
+use crate::coordinator::{CoordinatorRecord, Unreadable};
 use crate::time::Timestamp;
 
 /// A group id or member id, which is shared by many structures.
@@ -23,7 +23,7 @@ const GROUP_VALUE: i16 = 3;
 const NEWEST_VALUE: i16 = 4;
 const FIRST_FLEXIBLE: i16 = 4;
 
-/// The key of a fact.
+/// The key of a record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Key {
     /// The committed offset of a group in a partition (`OffsetCommitKey`).
@@ -70,8 +70,8 @@ pub(crate) struct StoredMember {
     pub assignment: Bytes,
 }
 
-/// Returns the fact that stores a generation of a group.
-pub(crate) fn group_stored(group: &str, value: &StoredGroup) -> Fact {
+/// Returns the record that stores a generation of a group.
+pub(crate) fn group_stored(group: &str, value: &StoredGroup) -> CoordinatorRecord {
     let mut w = Writer::new(GROUP_VALUE);
     w.string(value.protocol_type.as_deref().unwrap_or(""));
     w.i32(value.generation);
@@ -89,15 +89,15 @@ pub(crate) fn group_stored(group: &str, value: &StoredGroup) -> Fact {
         w.bytes(&member.subscription);
         w.bytes(&member.assignment);
     }
-    Fact { key: group_key(group), value: Some(w.done()) }
+    CoordinatorRecord { key: group_key(group), value: Some(w.done()) }
 }
 
 /// Returns the tombstone of a group.
-pub(crate) fn group_removed(group: &str) -> Fact {
-    Fact { key: group_key(group), value: None }
+pub(crate) fn group_removed(group: &str) -> CoordinatorRecord {
+    CoordinatorRecord { key: group_key(group), value: None }
 }
 
-/// Parses the key of a fact.
+/// Parses the key of a record.
 pub(crate) fn read_key(bytes: &Bytes) -> Result<Key, Unreadable> {
     let mut r = Reader::new(bytes);
     match r.version()? {
