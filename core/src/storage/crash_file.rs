@@ -83,6 +83,13 @@ fn load<D: Disk>(disk: &D) -> DiskResult<Option<Crash>> {
 /// Returns the last epoch and the end offset of the metadata log in a recovery point.
 fn metadata_end(point: &RecoveryPoint) -> Option<(LeaderEpoch, Offset)> {
     let metadata = point.logs.iter().find(|log| log.log == LogId::METADATA)?;
+
+    // A log that restarts at a fetched snapshot enters the recovery point before the broker has
+    // applied that snapshot, so its end says nothing about the records in other logs.
+    if metadata.start == metadata.end {
+        return None;
+    }
+
     let of_records = metadata.epochs.last().map(|last| last.epoch);
     let of_snapshot = metadata.snapshot.map(|(_, epoch)| epoch);
 

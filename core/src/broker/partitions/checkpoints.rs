@@ -166,6 +166,8 @@ impl Logs {
     /// leaders wait for that. Only one such checkpoint is under way at a time. The next one stores
     /// what is trimmed in the meantime.
     pub(crate) fn keep_starts(&mut self, step: &mut StepContext) {
+        self.tasks.checkpoints.is_wanted |= self.lanes.take_owed_checkpoint();
+
         let ready = self.is_ready();
         if self.tasks.checkpoints.is_wanted && !self.tasks.checkpoints.keeping_starts && ready {
             self.tasks.checkpoints.keeping_starts = true;

@@ -44,6 +44,7 @@ impl Logs {
         self.tasks.checkpoints.appended(log, batch.size());
         if log == LogId::METADATA {
             self.tasks.metadata_appended(batch.size());
+            self.lanes.metadata_appended();
         }
         let op = StoreOp::Append { log, batches: vec![batch], roll: appended.roll };
         self.lanes.append(step, op, appended.end, cuts);
@@ -309,6 +310,11 @@ impl Broker {
     fn metadata_committed(&mut self, step: &mut StepContext, high: Offset) {
         while let Some(records) = self.cluster.controller.commit(high) {
             records.iter().for_each(|record| self.apply_committed(step, record));
+        }
+
+        let metadata = self.logs.partitions.get(&LogId::METADATA);
+        if metadata.is_some_and(|metadata| metadata.log.end() <= high) {
+            self.logs.lanes.metadata_applied();
         }
     }
 }

@@ -2,7 +2,9 @@
 //!
 //! Elections after a crash rely on one order between lanes. The metadata in the recovery point must
 //! not be newer than the partitions in it, so a checkpoint reaches the metadata's lane only after
-//! that of the records has completed it.
+//! that of the records has completed it. Nor may it contain metadata that was not applied when the
+//! records' checkpoint began: until a broker applies the fencing of another one, it goes on
+//! committing records with that broker.
 
 use crate::broker::partitions::backlog::Backlog;
 use crate::broker::partitions::disk_speed::DiskSpeed;
@@ -24,6 +26,11 @@ pub(crate) struct Lanes {
     pub(crate) fetched: Backlog,
     pub(crate) fetched_in_sync: Backlog,
     pub(crate) speed: DiskSpeed,
+    /// The last operation before the whole metadata log was applied. `None` while a part of it is
+    /// not applied.
+    metadata_applied_after: Option<WriteSequence>,
+    /// True if a checkpoint has left out the metadata, because it was applied too late.
+    owes_metadata_checkpoint: bool,
     /// True once the checkpoint of an orderly shutdown was sent.
     closed: bool,
     /// True once a lane has reported that the disk has failed. No later result of any lane counts.
@@ -39,6 +46,8 @@ impl Lanes {
             fetched: Backlog::default(),
             fetched_in_sync: Backlog::default(),
             speed: DiskSpeed::default(),
+            metadata_applied_after: Some(WriteSequence(0)),
+            owes_metadata_checkpoint: false,
             closed: false,
             has_failed: false,
         }
@@ -146,10 +155,29 @@ impl Lanes {
         // Metadata that has changed since waits for the next checkpoint.
         let metadata = self.layout.metadata();
         if lane != metadata && self.get(metadata).has_changes_only_before(checkpoint) {
-            self.store_in(step, metadata, StoreOp::Checkpoint { clean: false });
+            let was_applied = self.metadata_applied_after.is_some_and(|last| last < checkpoint);
+            if was_applied {
+                self.store_in(step, metadata, StoreOp::Checkpoint { clean: false });
+            }
+            self.owes_metadata_checkpoint = !was_applied;
         }
 
         self.get(lane).take_starts(checkpoint)
+    }
+
+    /// Notes that the metadata log has records that are not applied yet.
+    pub(crate) fn metadata_appended(&mut self) {
+        self.metadata_applied_after = None;
+    }
+
+    /// Notes that the whole metadata log is applied.
+    pub(crate) fn metadata_applied(&mut self) {
+        self.metadata_applied_after.get_or_insert(self.last);
+    }
+
+    /// Returns true once if a checkpoint has left out metadata that is applied by now.
+    pub(crate) fn take_owed_checkpoint(&mut self) -> bool {
+        self.metadata_applied_after.is_some() && std::mem::take(&mut self.owes_metadata_checkpoint)
     }
 
     /// Notes that the operations sent last carry so many bytes from a leader.
@@ -267,5 +295,38 @@ mod tests {
         assert!(!reaches_metadata(false, false), "the disk is full");
         assert!(reaches_metadata(false, true));
         assert!(!reaches_metadata(false, true), "nothing has changed");
+    }
+
+    #[test]
+    fn checkpoint_covers_no_metadata_that_was_applied_after_it_began() {
+        let mut lanes = Lanes::new(LaneLayout::SeparateMetadata);
+        let step = &mut StepContext { now: NOW, out: &mut Vec::new() };
+        let begin = |lanes: &mut Lanes, step: &mut StepContext| {
+            lanes.store(step, StoreOp::Checkpoint { clean: false })
+        };
+        let reaches_metadata = |lanes: &mut Lanes, step: &mut StepContext, done| {
+            step.out.clear();
+            lanes.checkpoints_done(
+                step,
+                RECORDS_LANE,
+                &Stored { done, kept: true, ..Stored::default() },
+            );
+            !step.out.is_empty()
+        };
+
+        truncate(&mut lanes, step, LogId::METADATA);
+        lanes.metadata_appended();
+        let done = begin(&mut lanes, step);
+        assert!(!reaches_metadata(&mut lanes, step, done), "it is not committed");
+        assert!(!lanes.take_owed_checkpoint());
+
+        let done = begin(&mut lanes, step);
+        lanes.metadata_applied();
+        assert!(!reaches_metadata(&mut lanes, step, done), "records may have arrived in between");
+        assert!(lanes.take_owed_checkpoint());
+
+        let done = begin(&mut lanes, step);
+        assert!(reaches_metadata(&mut lanes, step, done));
+        assert!(!lanes.take_owed_checkpoint());
     }
 }
