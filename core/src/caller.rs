@@ -1,6 +1,8 @@
 //! The sender of a request and the place of its answer. Every module that lets requests wait needs
 //! both.
 
+use std::ops::RangeInclusive;
+
 use serde::{Deserialize, Serialize};
 
 use crate::ids::ConnId;
@@ -12,6 +14,59 @@ pub struct Caller {
     pub conn: ConnId,
     /// The number of the request on that connection, counted from 0.
     pub seq: u64,
+}
+
+/// Where the response to a request goes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ReplyTo {
+    /// To a client of this broker.
+    Client(Caller),
+    /// To the broker that has forwarded its client's request, by this broker's number for it.
+    Forwarded(u64),
+    /// To a broker that has sent a request of its own, by this broker's number for it.
+    Broker(u64),
+    /// To the group coordinator of this broker, by its number for the request.
+    Internal(u64),
+}
+
+impl ReplyTo {
+    /// Returns all requests of a connection, as a range of keys.
+    pub fn all_on(conn: ConnId) -> RangeInclusive<ReplyTo> {
+        ReplyTo::Client(Caller { conn, seq: 0 })..=ReplyTo::Client(Caller { conn, seq: u64::MAX })
+    }
+
+    /// Returns whether a client of this broker waits for the response.
+    pub fn is_client(self) -> bool {
+        matches!(self, ReplyTo::Client(_))
+    }
+
+    /// Returns whether another broker has forwarded the request.
+    pub fn is_forwarded(self) -> bool {
+        matches!(self, ReplyTo::Forwarded(_))
+    }
+
+    /// Returns whether the request has arrived on this connection.
+    pub fn is_on(self, conn: ConnId) -> bool {
+        matches!(self, ReplyTo::Client(caller) if caller.conn == conn)
+    }
+
+    /// Returns the connection of a request that only clients send, such as a fetch.
+    ///
+    /// # Panics
+    ///
+    /// Panics for any other sender. The requests of brokers are checked against a list first.
+    pub fn connection(self) -> ConnId {
+        match self {
+            ReplyTo::Client(caller) => caller.conn,
+            other => panic!("only clients send this request, not {other:?}"),
+        }
+    }
+}
+
+impl From<Caller> for ReplyTo {
+    fn from(caller: Caller) -> ReplyTo {
+        ReplyTo::Client(caller)
+    }
 }
 
 /// The client of a connection. It is the same for all requests of a connection, except for the

@@ -8,27 +8,27 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::broker::Broker;
-use crate::broker::interface::{Caller, Client, Effect, Note};
-use crate::broker::step_context::StepContext;
+use crate::broker::interface::{Effect, Note};
+use crate::caller::{Client, ReplyTo};
 use crate::config::AlterOp;
 use crate::config::broker_table::broker_def;
 use crate::ids::ConnId;
 use crate::quoted::quoted;
 use crate::time::Instant;
-use crate::wire::Request as Api;
-use crate::wire::error::ErrorCode;
 use crate::wire::resource_type::{BROKER, GROUP, TOPIC};
-use crate::wire::{ApiKey, Response};
+use crate::wire::{ApiKey, ErrorCode, Request as Api, Response};
 
 /// The most requests that are tracked until they are answered. Further ones are logged without
 /// their result.
 const MAX_ASKED: usize = 1_000;
+
 /// The most lines within [`WHILE`], so that a client that makes many changes cannot fill the disk
 /// with them.
 const MAX_LINES: usize = 1_000;
+
 /// The period that [`MAX_LINES`] applies to.
 const WHILE: Duration = Duration::from_secs(10);
+
 /// The most configs that one line names.
 const MAX_CONFIGS: usize = 20;
 
@@ -38,7 +38,7 @@ type Thing = (i8, String);
 /// The changes that clients have requested and that are not answered yet.
 #[derive(Debug, Default)]
 pub(super) struct AuditLog {
-    asked: BTreeMap<Caller, Asked>,
+    asked: BTreeMap<ReplyTo, AuditedRequest>,
     /// The client whose request caused a topic to be created automatically, by topic name.
     first_users: BTreeMap<String, Arc<Client>>,
     /// The group for which a connection last committed offsets without being a member of it.
@@ -58,163 +58,174 @@ struct Allowance {
 }
 
 #[derive(Debug)]
-struct Asked {
+struct AuditedRequest {
     from: Arc<Client>,
     key: ApiKey,
     /// Descriptions of the changes, where the response does not contain them.
     words: BTreeMap<Thing, String>,
 }
 
+/// The audit log during one step.
+pub(crate) struct Audit<'a> {
+    log: &'a mut AuditLog,
+    now: Instant,
+    out: &'a mut Vec<Effect>,
+}
+
+/// The changes that a response reports as done, and their client.
+pub(crate) struct Changes {
+    lines: Vec<String>,
+    from: Arc<Client>,
+}
+
 impl AuditLog {
-    /// Remembers the client of a request that changes something.
-    pub(super) fn ask(
-        &mut self,
-        step: &mut StepContext,
-        to: Caller,
-        from: &Arc<Client>,
-        api: &Api,
-    ) {
-        if let Api::CreateTopics(create) = api {
-            create.topics.iter().for_each(|topic| drop(self.first_users.remove(&topic.name)));
+    /// Returns the log for a step at `now`, whose lines are appended to `out`.
+    pub(crate) fn at<'a>(&'a mut self, now: Instant, out: &'a mut Vec<Effect>) -> Audit<'a> {
+        Audit { log: self, now, out }
+    }
+}
+
+impl Audit<'_> {
+    /// Ends a request that was remembered, and returns what its response reports as done.
+    pub(crate) fn answered(&mut self, to: ReplyTo, response: &Response) -> Option<Changes> {
+        let AuditedRequest { from, words, .. } = self.log.asked.remove(&to)?;
+        let lines = done(response, &words);
+
+        if matches!(response, Response::OffsetCommit(_))
+            && !lines.is_empty()
+            && let Some((_, group)) = words.keys().next()
+        {
+            self.log.set_by.insert(to.connection(), quoted(group));
         }
+
+        Some(Changes { lines, from })
+    }
+
+    /// Logs changes that are done.
+    pub(crate) fn changed(&mut self, changes: &Changes) {
+        for what in &changes.lines {
+            self.tell(what, &changes.from);
+        }
+    }
+
+    /// Logs a request that gets no response, if it was remembered.
+    pub(crate) fn abandoned(&mut self, to: ReplyTo) {
+        if let Some(asked) = self.log.asked.remove(&to) {
+            self.tell_unanswered(&asked);
+        }
+    }
+
+    /// Logs the creation of a topic if a client caused it by using the topic.
+    pub(crate) fn topic_created(&mut self, topic: &str) {
+        if let Some(from) = self.log.first_users.remove(topic) {
+            self.tell(&format!("topic '{}' created on first use", quoted(topic)), &from);
+        }
+    }
+
+    /// Logs a group that a client has created by joining it.
+    pub(crate) fn group_created(&mut self, group: &str, from: &Client) {
+        self.tell(&format!("group '{}' created", quoted(group)), from);
+    }
+
+    /// Remembers the client of a request that changes something.
+    pub(super) fn ask(&mut self, to: ReplyTo, from: &Arc<Client>, api: &Api) {
+        if let Api::CreateTopics(create) = api {
+            create.topics.iter().for_each(|topic| drop(self.log.first_users.remove(&topic.name)));
+        }
+
         if let Api::OffsetCommit(commit) = api {
             let by_member = commit.generation_id_or_member_epoch >= 0;
             if by_member
-                || self.set_by.get(&to.conn).is_some_and(|group| *group == quoted(&commit.group_id))
+                || self
+                    .log
+                    .set_by
+                    .get(&to.connection())
+                    .is_some_and(|group| *group == quoted(&commit.group_id))
             {
                 return;
             }
         }
+
         let Some(words) = intended(api) else { return };
-        let asked = Asked { from: Arc::clone(from), key: api.key(), words };
-        match self.asked.len() < MAX_ASKED {
-            true => drop(self.asked.insert(to, asked)),
-            false => self.tell_unanswered(step, &asked),
+        let asked = AuditedRequest { from: Arc::clone(from), key: api.key(), words };
+        match self.log.asked.len() < MAX_ASKED {
+            true => drop(self.log.asked.insert(to, asked)),
+            false => self.tell_unanswered(&asked),
         }
     }
 
     /// Logs a request whose result will not be seen. Otherwise a client could hide a change by
     /// closing its connection.
-    fn tell_unanswered(&mut self, step: &mut StepContext, Asked { from, key, words }: &Asked) {
+    fn tell_unanswered(&mut self, AuditedRequest { from, key, words }: &AuditedRequest) {
         let names: String = words
             .keys()
             .take(MAX_CONFIGS)
             .map(|(_, name)| format!(" '{}'", quoted(name)))
             .collect();
-        self.tell(step, &format!("{key}{names} requested, with unknown result,"), from);
+        self.tell(&format!("{key}{names} requested, with unknown result,"), from);
     }
 
     /// Remembers the client whose request causes a topic to be created automatically.
     pub(super) fn ask_first(&mut self, topic: &str, from: &Client) {
-        if self.first_users.len() >= MAX_ASKED {
-            self.first_users.clear();
+        if self.log.first_users.len() >= MAX_ASKED {
+            self.log.first_users.clear();
         }
-        self.first_users.insert(topic.to_owned(), Arc::new(from.clone()));
+        self.log.first_users.insert(topic.to_owned(), Arc::new(from.clone()));
     }
 
     /// Forgets a closed connection.
-    pub(super) fn gone(&mut self, step: &mut StepContext, conn: ConnId) {
-        let open: Vec<_> = self.asked.extract_if(.., |to, _| to.conn == conn).collect();
-        open.iter().for_each(|(_, asked)| self.tell_unanswered(step, asked));
-        self.set_by.remove(&conn);
+    pub(super) fn gone(&mut self, conn: ConnId) {
+        let open: Vec<_> = self.log.asked.extract_if(ReplyTo::all_on(conn), |_, _| true).collect();
+        open.iter().for_each(|(_, asked)| self.tell_unanswered(asked));
+        self.log.set_by.remove(&conn);
     }
 
-    fn tell(&mut self, step: &mut StepContext, what: &str, from: &Client) {
-        self.changes.write(step, "changes", format!("{what} {}", by(from)));
+    fn tell(&mut self, what: &str, from: &Client) {
+        self.log.changes.write(self.now, self.out, "changes", format!("{what} {}", by(from)));
     }
 
     /// Logs a denial. A flood of them does not displace the changes.
-    pub(super) fn denied(&mut self, step: &mut StepContext, what: &str, from: &Client) {
-        self.denials.write(step, "denied requests", format!("{what} {}", by(from)));
+    pub(super) fn denied(&mut self, what: &str, from: &Client) {
+        self.log.denials.write(
+            self.now,
+            self.out,
+            "denied requests",
+            format!("{what} {}", by(from)),
+        );
     }
 
     /// Logs records that a share group has delivered too often.
-    pub(super) fn gave_up(&mut self, step: &mut StepContext, line: String) {
-        self.given_up.write(step, "last deliveries", line);
+    pub(super) fn gave_up(&mut self, line: String) {
+        self.log.given_up.write(self.now, self.out, "last deliveries", line);
     }
 
     /// Logs a rebalance with its causes.
-    pub(super) fn rebalanced(&mut self, step: &mut StepContext, line: String) {
-        self.rebalances.write(step, "rebalances", line);
+    pub(super) fn rebalanced(&mut self, line: String) {
+        self.log.rebalances.write(self.now, self.out, "rebalances", line);
     }
 }
 
 impl Allowance {
-    fn write(&mut self, step: &mut StepContext, kind: &str, line: String) {
-        let now = step.now.mono;
+    fn write(&mut self, now: Instant, out: &mut Vec<Effect>, kind: &str, line: String) {
         if now.since(self.since) >= WHILE {
             (self.since, self.lines) = (now, 0);
         }
+
         self.lines += 1;
         if self.lines <= MAX_LINES {
-            step.out.push(Effect::Note(Note::Audit(line)));
+            out.push(Effect::Note(Note::Audit(line)));
         } else if self.lines == MAX_LINES + 1 {
-            step.info(format!(
-                "clients make more than {MAX_LINES} {kind} in {} s: further {kind} are not logged",
-                WHILE.as_secs()
-            ));
-        }
-    }
-}
-
-impl Broker {
-    /// Logs the changes that the replies of this step report as done. `first` is the index of the
-    /// step's first effect.
-    pub(super) fn write_audit_log(&mut self, step: &mut StepContext, first: usize) {
-        if self.audit_log.asked.is_empty() {
-            return;
-        }
-        let mut told = Vec::new();
-        for effect in &step.out[first..] {
-            let Effect::Reply { to, response } = effect else { continue };
-            let Some(Asked { from, words, .. }) = self.audit_log.asked.remove(to) else { continue };
-            let lines = done(response, &words);
-            if let (Response::OffsetCommit(_), Some((_, group)), false) =
-                (response, words.keys().next(), lines.is_empty())
-            {
-                self.audit_log.set_by.insert(to.conn, quoted(group));
-            }
-            told.extend(lines.into_iter().map(|what| (what, Arc::clone(&from))));
-        }
-        told.into_iter().for_each(|(what, from)| self.audit_log.tell(step, &what, &from));
-    }
-
-    /// Logs the creation of a topic if a client caused it by using the topic.
-    pub(super) fn tell_first_user(&mut self, step: &mut StepContext, topic: &str) {
-        if let Some(from) = self.audit_log.first_users.remove(topic) {
-            self.audit_log.tell(
-                step,
-                &format!("topic '{}' created on first use", quoted(topic)),
-                &from,
-            );
-        }
-    }
-
-    /// Handles a group request, and logs the group if the request creates it.
-    pub(super) fn watch_groups(
-        &mut self,
-        step: &mut StepContext,
-        from: &Client,
-        api: Api,
-        handle: impl FnOnce(&mut Broker, &mut StepContext, Api),
-    ) {
-        let joined = match &api {
-            Api::JoinGroup(join) => Some(&join.group_id),
-            Api::ConsumerGroupHeartbeat(beat) => Some(&beat.group_id),
-            Api::ShareGroupHeartbeat(beat) => Some(&beat.group_id),
-            Api::StreamsGroupHeartbeat(beat) => Some(&beat.group_id),
-            _ => None,
-        };
-        let joined = joined.filter(|group| !self.coordinators.groups.has(group)).cloned();
-        handle(self, step, api);
-        if let Some(group) = joined.filter(|group| self.coordinators.groups.has(group)) {
-            self.audit_log.tell(step, &format!("group '{}' created", quoted(&group)), from);
+            let seconds = WHILE.as_secs();
+            out.push(Effect::Note(Note::Info(format!(
+                "clients make more than {MAX_LINES} {kind} in {seconds} s: further {kind} are not \
+                 logged"
+            ))));
         }
     }
 }
 
 /// Returns the end of a line: who it was.
-pub(super) fn by(Client { client_id, host, user, .. }: &Client) -> String {
+pub(crate) fn by(Client { client_id, host, user, .. }: &Client) -> String {
     let user = user.as_ref().map(|user| format!(" as user '{}'", quoted(user))).unwrap_or_default();
     // Kafka writes client addresses with a leading slash.
     format!("by client '{}' at {}{user}", quoted(client_id), host.trim_start_matches('/'))
@@ -238,26 +249,29 @@ fn intended(api: &Api) -> Option<BTreeMap<Thing, String>> {
                 let set = r
                     .configs
                     .iter()
-                    .map(|c| altered(r.resource_type, (&c.name, c.value.as_deref()), AlterOp::Set));
+                    .map(|c| altered(r.resource_type, &c.name, c.value.as_deref(), AlterOp::Set));
                 ((r.resource_type, r.resource_name.clone()), format!("replaced ({})", listed(set)))
             });
+
             resources.collect()
         }
         Api::IncrementalAlterConfigs(r) if !r.validate_only => {
             let resources = r.resources.iter().map(|r| {
                 let changed = r.configs.iter().filter_map(|c| {
                     let op = AlterOp::from_code(c.config_operation)?;
-                    Some(altered(r.resource_type, (&c.name, c.value.as_deref()), op))
+                    Some(altered(r.resource_type, &c.name, c.value.as_deref(), op))
                 });
                 (
                     (r.resource_type, r.resource_name.clone()),
                     format!("changed ({})", listed(changed)),
                 )
             });
+
             resources.collect()
         }
         other => named(other)?.into_iter().map(|name| ((TOPIC, name), String::new())).collect(),
     };
+
     Some(words)
 }
 
@@ -282,11 +296,12 @@ fn named(api: &Api) -> Option<Vec<String>> {
 }
 
 /// Formats one altered config for a log line, and hides values that may be secrets.
-fn altered(kind: i8, (name, value): (&str, Option<&str>), op: AlterOp) -> String {
+fn altered(kind: i8, name: &str, value: Option<&str>, op: AlterOp) -> String {
     let is_secret =
         kind != TOPIC && kind != GROUP && broker_def(name).is_none_or(|def| def.is_sensitive());
     let name = quoted(name);
     let value = if is_secret { "[hidden]".to_owned() } else { quoted(value.unwrap_or_default()) };
+
     match op {
         AlterOp::Set => format!("{name}={value}"),
         AlterOp::Delete => format!("{name} deleted"),
@@ -307,7 +322,7 @@ fn topic(name: &str) -> String {
     format!("topic '{}'", quoted(name))
 }
 
-fn configs((kind, name): (i8, &str), words: &BTreeMap<Thing, String>) -> String {
+fn configs(kind: i8, name: &str, words: &BTreeMap<Thing, String>) -> String {
     let how = words.get(&(kind, name.to_owned())).map_or("changed", String::as_str);
     let of = match (kind, name) {
         (BROKER, "") => "all brokers".to_owned(),
@@ -315,6 +330,7 @@ fn configs((kind, name): (i8, &str), words: &BTreeMap<Thing, String>) -> String 
         (GROUP, id) => format!("group '{}'", quoted(id)),
         (_, name) => topic(name),
     };
+
     format!("configs of {of} {how}")
 }
 
@@ -367,11 +383,11 @@ fn done_to_others(response: &Response, words: &BTreeMap<Thing, String>) -> Vec<S
     match response {
         Response::AlterConfigs(r) => {
             let done = r.responses.iter().filter(|c| ok(c.error_code));
-            done.map(|c| configs((c.resource_type, &c.resource_name), words)).collect()
+            done.map(|c| configs(c.resource_type, &c.resource_name, words)).collect()
         }
         Response::IncrementalAlterConfigs(r) => {
             let done = r.responses.iter().filter(|c| ok(c.error_code));
-            done.map(|c| configs((c.resource_type, &c.resource_name), words)).collect()
+            done.map(|c| configs(c.resource_type, &c.resource_name, words)).collect()
         }
         Response::DeleteGroups(r) => {
             let deleted = r.results.iter().filter(|g| ok(g.error_code));

@@ -4,12 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use crate::caller::{Caller, Client};
 use crate::cluster::registration::DirectoryId;
 use crate::config::listener_security::StoreConfigs;
-use crate::ids::LogRange;
 use crate::ids::{
-    BrokerId, ConnId, LaneId, LoadId, LogId, LookupId, Offset, TopicId, WriteSequence,
+    BrokerId, ConnId, LaneId, LoadId, LogId, LogRange, LookupId, Offset, TopicId, WriteSequence,
 };
 use crate::peer::handshake::PeerIdentity;
 use crate::peer::message::PeerMessage;
@@ -21,7 +19,10 @@ use crate::storage::compaction::progress::{CleanerError, CleanerOrder, Progress}
 use crate::storage::error::ReadError;
 use crate::storage::ops::{Found, Lookup, StoreOp, Stored};
 use crate::storage::reader::Chunks;
-use crate::wire::{self, version_flags::VersionFlags};
+use crate::wire;
+use crate::wire::version_flags::VersionFlags;
+
+pub use crate::caller::{Caller, Client};
 
 /// An input of the state machine.
 #[derive(Debug)]
@@ -296,4 +297,20 @@ pub enum Note {
     /// The broker refuses to run with the options that it was started with, for this reason.
     /// Nothing was changed.
     Refused(String),
+}
+
+impl Request {
+    /// Returns the least back-pressure at which the connection of this request waits. Requests for
+    /// the state of the cluster never do: clients and operators need them most when a disk hangs.
+    pub fn waits_at(&self) -> Option<Backpressure> {
+        use crate::wire::Request::{DescribeCluster, DescribeConfigs, DescribeQuorum, Metadata};
+
+        match self {
+            Request::Produce(_) => Some(Backpressure::Producers),
+            Request::Api(
+                Metadata(_) | DescribeCluster(_) | DescribeConfigs(_) | DescribeQuorum(_),
+            ) => None,
+            Request::Api(_) => Some(Backpressure::Writers),
+        }
+    }
 }

@@ -4,12 +4,13 @@
 use std::sync::Arc;
 
 use crate::broker::Broker;
-pub use crate::broker::counters::{Produced, ReplicaChanges};
 use crate::broker::view::QuorumView;
 use crate::cluster::partition::PartitionState;
 use crate::group::{GroupCursor, GroupOffsets};
 use crate::ids::{BrokerId, LogId, Offset, TopicId};
 use crate::quorum::Quorum;
+
+pub use crate::broker::counters::{Produced, ReplicaChanges};
 
 /// The figures of the broker as a whole.
 #[derive(Clone, Debug)]
@@ -119,32 +120,33 @@ impl Broker {
     pub fn summary(&self) -> Summary {
         let brokers = self.image().brokers().values().filter(|node| !node.is_controller_only());
         Summary {
-            id: self.cluster.me,
+            id: self.parts.metadata.me(),
             // A voter without a majority goes on naming the leader that it has given up.
             quorum: self.quorum().map(|view| QuorumView {
                 leader: view
                     .leader
-                    .filter(|_| self.cluster.quorum.as_ref().is_some_and(Quorum::has_leader)),
+                    .filter(|_| self.parts.metadata_log.quorum().is_some_and(Quorum::has_leader)),
                 ..view
             }),
             metadata: self
                 .log(LogId::METADATA)
                 .map(|log| (log.high_watermark(), log.end()))
                 .unwrap_or_default(),
-            takes_part: self.cluster.is_alone() || self.cluster.takes_part(),
-            lost_votes: self.cluster.lost_votes.report().map(str::to_string),
-            refusal: if self.cluster.is_registered() {
+            takes_part: self.parts.metadata.is_alone()
+                || self.parts.lifecycle.takes_part(&self.parts.metadata),
+            lost_votes: self.parts.metadata_log.lost_votes().report().map(str::to_string),
+            refusal: if self.parts.lifecycle.is_registered(&self.parts.metadata) {
                 String::new()
             } else {
-                self.cluster.member.refused.clone()
+                self.parts.lifecycle.refused().to_owned()
             },
             active_brokers: brokers.clone().filter(|broker| !broker.fenced).count(),
             fenced_brokers: brokers.filter(|broker| broker.fenced).count(),
-            changes: self.logs.counters.changes,
-            tail_bytes: self.logs.tails.used(),
-            disk: (self.logs.space.free, self.logs.space.total),
-            is_disk_stalled: self.logs.stall.is_stalled(),
-            failing_logs: self.logs.failing.lasting().len(),
+            changes: self.parts.logs.counters.changes,
+            tail_bytes: self.parts.logs.tails.used(),
+            disk: (self.parts.logs.space.free, self.parts.logs.space.total),
+            is_disk_stalled: self.parts.logs.stall.is_stalled(),
+            failing_logs: self.parts.logs.failing.lasting().len(),
         }
     }
 
@@ -161,23 +163,34 @@ impl Broker {
             let shared = Arc::new(TopicMetrics {
                 name: topic.name.clone(),
                 id: topic.id,
-                produced: self.logs.counters.produced.get(&topic.id).copied().unwrap_or_default(),
-                min_in_sync: self.cluster.topic_config(topic.id).min_insync_replicas as usize,
+                produced: self
+                    .parts
+                    .logs
+                    .counters
+                    .produced
+                    .get(&topic.id)
+                    .copied()
+                    .unwrap_or_default(),
+                min_in_sync: self.parts.metadata.topic_config(topic.id).min_insync_replicas
+                    as usize,
             });
+
             let states = topic.partitions.iter().enumerate().skip(if topic.name == first {
                 next
             } else {
                 0
             });
+
             states.map(move |(index, state)| self.of_partition(&shared, index as i32, state))
         });
+
         all.take(most).collect()
     }
 
     /// Returns the next groups that this broker coordinates. See
     /// [`crate::group::Groups::offsets_page`].
     pub fn group_offsets(&self, cursor: &mut GroupCursor, most: usize) -> Vec<GroupOffsets> {
-        self.coordinators.groups.offsets_page(cursor, most)
+        self.parts.coordinators.groups.offsets_page(cursor, most)
     }
 
     fn of_partition(
@@ -186,7 +199,7 @@ impl Broker {
         index: i32,
         state: &PartitionState,
     ) -> PartitionMetrics {
-        let replica = self.logs.partitions.get(&LogId { topic: topic.id, partition: index });
+        let replica = self.parts.logs.partitions.get(&LogId { topic: topic.id, partition: index });
         PartitionMetrics {
             topic: Arc::clone(topic),
             index,
@@ -199,8 +212,8 @@ impl Broker {
                 high: replica.log.high_watermark(),
                 end: replica.log.end(),
                 bytes: replica.log.segments().bytes(),
-                is_in_sync: state.isr.contains(&self.cluster.me),
-                is_new: state.adding.contains(&self.cluster.me),
+                is_in_sync: state.isr.contains(&self.parts.metadata.me()),
+                is_new: state.adding.contains(&self.parts.metadata.me()),
                 is_offline: replica.offline.is_some(),
             }),
         }

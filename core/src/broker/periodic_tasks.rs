@@ -1,328 +1,184 @@
-//! Periodic tasks: retention, checkpoints, expiry of producers and time-outs. Long tasks run in
-//! slices.
+//! Periodic tasks: retention, checkpoints, compaction and the expiry of producers. Long tasks run
+//! in slices.
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use crate::broker::Broker;
-use crate::broker::cluster::Cluster;
-use crate::broker::coordinators::taken_back;
-use crate::broker::logs::Logs;
-use crate::broker::partitions::checkpoints::Checkpoints;
-use crate::broker::start::Phase;
+use crate::broker::controller::leader_balance;
+use crate::broker::metadata::state::Metadata;
+use crate::broker::metadata_log;
+use crate::broker::metadata_log::state::MetadataLog;
+use crate::broker::partitions::checkpoint_progress::Stage;
+use crate::broker::partitions::compaction_reports;
+use crate::broker::partitions::lane::Completion;
+use crate::broker::partitions::logs::Logs;
+use crate::broker::partitions::task_schedule::PeriodicTask;
+use crate::broker::parts::Parts;
 use crate::broker::step_context::StepContext;
-use crate::ids::{LogId, Offset};
-use crate::replica::log_copy::LogCopy;
-use crate::storage::ops::StoreOp;
-use crate::time::{Instant, Timestamp};
-use crate::wire::Response;
-use crate::wire::error::ErrorCode;
+use crate::ids::LogId;
+use crate::time::Timestamp;
 
-/// The timers of the periodic tasks, and what has changed since they last ran.
-#[derive(Debug, Default)]
-pub(super) struct PeriodicTasks {
-    timers: BTreeSet<(Instant, PeriodicTask)>,
-    pub(super) checkpoints: Checkpoints,
-    snapshot_bytes: u64,
-    /// True if a high watermark has advanced since the high watermarks were last stored.
-    marks_moved: bool,
-    /// The last log that a task over all logs has handled, while the task is not finished.
-    cursors: BTreeMap<PeriodicTask, LogId>,
-}
+/// Starts the timers.
+pub(crate) fn start_timers(metadata: &Metadata, logs: &mut Logs, step: &mut StepContext) {
+    let shared: &[PeriodicTask] = match metadata.is_alone() {
+        true => &[],
+        false => &[
+            PeriodicTask::Followers,
+            PeriodicTask::Leaders,
+            PeriodicTask::HighWatermarks,
+            PeriodicTask::CompactionReports,
+        ],
+    };
 
-/// A periodic task.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum PeriodicTask {
-    /// When records may exceed the retention time or size of their topic.
-    Retention,
-    /// When the recovery point should advance.
-    Checkpoint,
-    /// When idempotent producers may have expired.
-    ExpireProducers,
-    /// When followers may lag.
-    Followers,
-    /// When partitions may be led by a replica that is not the preferred one.
-    Leaders,
-    /// When the high watermarks should be stored.
-    HighWatermarks,
-    /// When logs may need to be compacted.
-    Compaction,
-    /// When the active controller should learn how far logs are compacted, and copies of outdated
-    /// logs may be finished.
-    CompactionReports,
-}
+    let all = [
+        PeriodicTask::Retention,
+        PeriodicTask::Checkpoint,
+        PeriodicTask::ExpireProducers,
+        PeriodicTask::Compaction,
+    ];
 
-impl PeriodicTasks {
-    /// Counts the bytes that are appended to the metadata log.
-    pub(super) fn metadata_appended(&mut self, bytes: usize) {
-        self.snapshot_bytes += bytes as u64;
-    }
-
-    /// Restarts the count of bytes after a snapshot of the current metadata.
-    pub(super) fn snapshot_made(&mut self) {
-        self.snapshot_bytes = 0;
-    }
-
-    /// Notes that a high watermark has advanced.
-    pub(super) fn mark_moved(&mut self) {
-        self.marks_moved = true;
-    }
-
-    /// Returns when the next task is due.
-    pub(super) fn next(&self) -> Option<Instant> {
-        self.timers.first().map(|(at, _)| *at)
-    }
-
-    fn due(&mut self, now: Instant) -> Option<PeriodicTask> {
-        let (at, task) = *self.timers.first()?;
-        (at <= now && self.timers.remove(&(at, task))).then_some(task)
-    }
-
-    /// Looks for logs to compact at once, because the last one is done.
-    pub(super) fn compact_soon(&mut self, now: Instant) {
-        self.timers.retain(|(_, task)| *task != PeriodicTask::Compaction);
-        self.again(now.after_ms(1), PeriodicTask::Compaction);
-    }
-
-    fn again(&mut self, at: Instant, task: PeriodicTask) {
-        self.timers.insert((at, task));
+    for task in all.iter().chain(shared) {
+        logs.tasks.again(step.now.mono.after_ms(period_ms(metadata, *task)), *task);
     }
 }
 
-impl Cluster {
-    fn period_ms(&self, task: PeriodicTask) -> i64 {
+/// Begins a checkpoint early if much was appended. While a checkpoint that has many logs to
+/// handle is under way, only the recovery point advances.
+pub(crate) fn checkpoint_when_much(
+    metadata: &Metadata,
+    metadata_log: &mut MetadataLog,
+    logs: &mut Logs,
+    step: &mut StepContext,
+) {
+    if logs.tasks.checkpoints.bytes < metadata.bounds().checkpoint_bytes as u64 || !logs.is_ready()
+    {
+        return;
+    }
+
+    match logs.tasks.checkpoints.step {
+        Stage::None => checkpoint(metadata, metadata_log, logs, step),
+        Stage::Tidying(_) => logs.move_recovery_point(step, Completion::Nothing),
+        Stage::Moving => {}
+    }
+}
+
+fn period_ms(metadata: &Metadata, task: PeriodicTask) -> i64 {
+    match task {
+        PeriodicTask::Retention => metadata.config().retention_check_interval_ms,
+        PeriodicTask::Checkpoint => metadata.config().checkpoint_interval_ms,
+        PeriodicTask::ExpireProducers => metadata.config().producer_expiration_check_ms,
+        PeriodicTask::Followers => {
+            (metadata.config().cluster.lag_max.as_millis() as i64 / 2).min(500)
+        }
+        PeriodicTask::Leaders => metadata.config().cluster.balance_ms,
+        PeriodicTask::HighWatermarks => metadata.config().cluster.keep_marks_ms,
+        PeriodicTask::Compaction => metadata.config().cleaner.backoff_ms,
+        PeriodicTask::CompactionReports => metadata.config().cleaner.backoff_ms.clamp(250, 15_000),
+    }
+    .max(1)
+}
+
+fn expire_producers(metadata: &Metadata, logs: &mut Logs, now: Timestamp, log: LogId) {
+    let before = Timestamp(now.0.saturating_sub(metadata.config().producer_expiration_ms));
+    if let Some(partition) = logs.partitions.get_mut(&log)
+        && partition.log.expire_producers(before) > 0
+    {
+        logs.tasks.checkpoints.producers_expired(log);
+    }
+}
+
+/// Runs a task, or a slice of it. Returns whether there is more to do.
+fn run(parts: &mut Parts, step: &mut StepContext, task: PeriodicTask) -> bool {
+    let Parts { metadata, metadata_log, controller, lifecycle, logs, replication, .. } = parts;
+
+    match task {
+        PeriodicTask::Checkpoint => {
+            checkpoint(metadata, metadata_log, logs, step);
+            return false;
+        }
+        PeriodicTask::Leaders => {
+            return leader_balance::look_at_leaders(metadata, controller, logs, step);
+        }
+        PeriodicTask::HighWatermarks => {
+            logs.keep_high_watermarks(metadata, step);
+            return false;
+        }
+        PeriodicTask::Followers
+        | PeriodicTask::Retention
+        | PeriodicTask::ExpireProducers
+        | PeriodicTask::Compaction
+        | PeriodicTask::CompactionReports => {}
+    }
+
+    let from = logs.tasks.cursors.remove(&task);
+    let after = from.map_or(std::ops::Bound::Unbounded, std::ops::Bound::Excluded);
+    let rest = (after, std::ops::Bound::Unbounded);
+    let at_once = metadata.bounds().logs_per_wake;
+    let slice: Vec<LogId> = match task {
+        PeriodicTask::Followers => replication.watched(rest).take(at_once).collect(),
+        _ => logs.partitions.range(rest).map(|(log, _)| *log).take(at_once).collect(),
+    };
+
+    for log in &slice {
         match task {
-            PeriodicTask::Retention => self.config.retention_check_interval_ms,
-            PeriodicTask::Checkpoint => self.config.checkpoint_interval_ms,
-            PeriodicTask::ExpireProducers => self.config.producer_expiration_check_ms,
-            PeriodicTask::Followers => {
-                (self.config.cluster.lag_max.as_millis() as i64 / 2).min(500)
+            PeriodicTask::Followers => logs.touched.extend([*log]),
+            PeriodicTask::Retention => logs.retain(metadata, lifecycle, step, *log),
+            PeriodicTask::Compaction => logs.consider_compaction(metadata, step, *log),
+            PeriodicTask::CompactionReports => logs.finish_copy(step, *log),
+            _ if lifecycle.clock_is_trusted(metadata, step.now) => {
+                expire_producers(metadata, logs, step.now.wall, *log)
             }
-            PeriodicTask::Leaders => self.config.cluster.balance_ms,
-            PeriodicTask::HighWatermarks => self.config.cluster.keep_marks_ms,
-            PeriodicTask::Compaction => self.config.cleaner.backoff_ms,
-            PeriodicTask::CompactionReports => self.config.cleaner.backoff_ms.clamp(250, 15_000),
+            _ => {}
         }
-        .max(1)
     }
 
-    /// Stores a snapshot of the metadata if enough was written since the last one.
-    pub(super) fn keep_snapshot_when_much(&mut self, logs: &mut Logs, step: &mut StepContext) {
-        if logs.tasks.snapshot_bytes >= self.config.snapshot_bytes {
-            if self.is_alone() {
-                logs.keep_snapshot(self, step)
-            } else {
-                self.keep_own_snapshot(logs, step)
-            }
-        }
+    if task == PeriodicTask::CompactionReports {
+        compaction_reports::report_compactions(
+            metadata,
+            metadata_log,
+            lifecycle,
+            logs,
+            step,
+            &slice,
+        );
+    }
+
+    let more = slice.len() == at_once;
+    if let Some(last) = slice.last().filter(|_| more) {
+        logs.tasks.cursors.insert(task, *last);
+    } else if task == PeriodicTask::Compaction {
+        logs.begin_compaction(metadata, lifecycle, step);
+    }
+
+    more
+}
+
+/// Runs the tasks that are due, or a slice of each.
+pub(crate) fn run_due(parts: &mut Parts, step: &mut StepContext) {
+    if !parts.logs.is_ready() {
+        return parts.logs.tasks.timers.clear();
+    }
+
+    while let Some(task) = parts.logs.tasks.due(step.now.mono) {
+        let has_more = run(parts, step, task);
+        let wait_ms = if has_more { 1 } else { period_ms(&parts.metadata, task) };
+        parts.logs.tasks.again(step.now.mono.after_ms(wait_ms), task);
     }
 }
 
-impl Logs {
-    /// Starts the timers.
-    pub(super) fn begin_upkeep(&mut self, cluster: &Cluster, step: &mut StepContext) {
-        let shared: &[PeriodicTask] = match cluster.is_alone() {
-            true => &[],
-            false => &[
-                PeriodicTask::Followers,
-                PeriodicTask::Leaders,
-                PeriodicTask::HighWatermarks,
-                PeriodicTask::CompactionReports,
-            ],
-        };
-        let all = [
-            PeriodicTask::Retention,
-            PeriodicTask::Checkpoint,
-            PeriodicTask::ExpireProducers,
-            PeriodicTask::Compaction,
-        ];
-        for task in all.iter().chain(shared) {
-            self.tasks.again(step.now.mono.after_ms(cluster.period_ms(*task)), *task);
-        }
+/// Begins a checkpoint, if anything was appended since the last one or a log start offset is
+/// not stored yet.
+fn checkpoint(
+    metadata: &Metadata,
+    metadata_log: &mut MetadataLog,
+    logs: &mut Logs,
+    step: &mut StepContext,
+) {
+    // On a standalone broker, nobody waits for a start offset to be stored.
+    let unkept = !metadata.is_alone() && logs.lanes.has_trims();
+    if logs.tasks.checkpoints.step != Stage::None
+        || logs.tasks.checkpoints.busy.is_empty() && !unkept
+    {
+        return;
     }
 
-    /// Stores the high watermarks if any has advanced: after a restart, the log must not be
-    /// truncated below them. A standalone broker does not need this, since everything on its disk
-    /// is committed.
-    pub(super) fn keep_high_watermarks(&mut self, cluster: &Cluster, step: &mut StepContext) {
-        if cluster.is_alone() || !std::mem::take(&mut self.tasks.marks_moved) {
-            return;
-        }
-        // A start would find the outdated log of a copy that is incomplete.
-        let logs = self
-            .partitions
-            .values()
-            .map(|p| p.copy.as_ref().and_then(LogCopy::outdated).unwrap_or(&p.log));
-
-        let mut marks = self.marks.clone();
-        for log in logs.filter(|log| log.id() != LogId::METADATA) {
-            let mark = marks.entry(log.id()).or_default();
-            *mark = log.high_watermark().max(*mark);
-        }
-
-        self.lanes.store(step, StoreOp::HighWatermarks { marks: marks.into_iter().collect() });
-    }
-
-    fn expire_producers(&mut self, cluster: &Cluster, now: Timestamp, log: LogId) {
-        let before = Timestamp(now.0.saturating_sub(cluster.config.producer_expiration_ms));
-        if let Some(partition) = self.partitions.get_mut(&log)
-            && partition.log.expire_producers(before) > 0
-        {
-            self.tasks.checkpoints.producers_expired(log);
-        }
-    }
-
-    /// Stores the metadata image of a standalone broker as a snapshot, and trims the metadata log
-    /// up to it.
-    pub(super) fn keep_snapshot(&mut self, cluster: &Cluster, step: &mut StepContext) {
-        let (at, epoch) = cluster.controller.position();
-        let metadata = self.partitions.get_mut(&LogId::METADATA).expect("the metadata log is open");
-        if at <= metadata.log.start() || at == Offset(0) {
-            return;
-        }
-        let bytes = cluster.image().encode().into();
-        self.lanes.store(step, StoreOp::Snapshot { log: LogId::METADATA, at, epoch, bytes });
-        metadata.log.raise_start(at);
-        metadata.log.trim_tail(&mut self.tails);
-        self.lanes.store(step, StoreOp::Trim { log: LogId::METADATA, start: at });
-        self.tasks.snapshot_made();
-    }
-
-    /// Completes a response that has timed out. Responses to produce and DeleteRecords requests
-    /// name the partitions that timed out. Clients of a coordinator are told to retry (Kafka:
-    /// `CoordinatorOperationExceptionHelper`), and a coordinator sends its markers again. Nothing
-    /// else has a deadline.
-    fn timed_out(&self, cluster: &Cluster, mut response: Response) -> Option<Response> {
-        if let Response::Produce(produce) = &mut response {
-            for topic in &mut produce.responses {
-                for slot in &mut topic.partition_responses {
-                    let log = cluster
-                        .log_of(&topic.name, slot.index)
-                        .ok()
-                        .and_then(|log| self.partitions.get(&log));
-                    let missing = log.is_none_or(|p| p.log.high_watermark().0 <= slot.base_offset);
-                    if slot.error_code == ErrorCode::NONE && missing {
-                        slot.error_code = ErrorCode::REQUEST_TIMED_OUT;
-                        slot.error_message =
-                            Some("the record was appended, but not committed in time".into());
-                        slot.base_offset = -1;
-                    }
-                }
-            }
-        } else if let Response::DeleteRecords(deletion) = &mut response {
-            self.deletion_timed_out(cluster, deletion);
-        } else {
-            return taken_back(response, ErrorCode::COORDINATOR_NOT_AVAILABLE);
-        }
-        Some(response)
-    }
-}
-
-impl Broker {
-    /// Handles everything that is due.
-    pub(super) fn wake(&mut self, step: &mut StepContext) {
-        if matches!(self.logs.phase, Phase::Found { .. }) {
-            return self.begin(step);
-        }
-        self.time_disk(step);
-        self.cluster.end_grace(step.now.mono);
-
-        if self.cluster.next_quorum_deadline().is_some_and(|at| at <= step.now.mono) {
-            self.drive_quorum(step, |quorum, now, log, out| quorum.tick(now, log, out));
-        }
-        if !self.cluster.is_alone() {
-            self.wake_member(step);
-            // This broker's own heartbeat or registration counts before silent brokers are fenced.
-            self.settle_queues(step);
-            self.cluster.wake_active(&mut self.logs, step);
-            self.cluster.wake_forwards(step);
-        }
-        self.logs.retry_truncations(step);
-        self.logs.measure_space(step);
-        self.logs.failing.forget_old(step.now.mono);
-        self.retry_shard_loads(step);
-        self.logs.resume_compaction(step);
-        self.answer_overdue(step);
-        self.wake_shares(step);
-        if !self.logs.is_ready() {
-            return self.logs.tasks.timers.clear();
-        }
-        while let Some(task) = self.logs.tasks.due(step.now.mono) {
-            let more = self.task(step, task);
-            let wait = if more { 1 } else { self.cluster.period_ms(task) };
-            self.logs.tasks.again(step.now.mono.after_ms(wait), task);
-        }
-        self.wake_groups(step);
-        self.wake_transactions(step);
-        self.wake_broker_requests(step);
-        self.wake_unverified_writes(step);
-    }
-
-    /// Answers the requests that have waited as long as they may.
-    fn answer_overdue(&mut self, step: &mut StepContext) {
-        while let Some(pending) = self.waiting.answers.expired(step.now.mono) {
-            let key = pending.response.key();
-            match self.logs.timed_out(&self.cluster, pending.response) {
-                Some(response) => step.reply(pending.to, response),
-                None => step.close(
-                    pending.to.conn,
-                    format!("a {} request was not answered in time", key.name()),
-                ),
-            }
-        }
-        while let Some(id) = self.waiting.fetches.expired(step.now.mono) {
-            self.waiting.answer_fetch_now(&self.cluster, &mut self.logs, step, id);
-        }
-    }
-
-    /// Runs a task, or a slice of it. Returns whether there is more to do.
-    fn task(&mut self, step: &mut StepContext, task: PeriodicTask) -> bool {
-        match task {
-            PeriodicTask::Checkpoint => {
-                self.cluster.checkpoint(&mut self.logs, step);
-                return false;
-            }
-            PeriodicTask::Leaders => return self.cluster.look_at_leaders(&mut self.logs, step),
-            PeriodicTask::HighWatermarks => {
-                self.logs.keep_high_watermarks(&self.cluster, step);
-                return false;
-            }
-            PeriodicTask::Followers
-            | PeriodicTask::Retention
-            | PeriodicTask::ExpireProducers
-            | PeriodicTask::Compaction
-            | PeriodicTask::CompactionReports => {}
-        }
-        let from = self.logs.tasks.cursors.remove(&task);
-        let after = from.map_or(std::ops::Bound::Unbounded, std::ops::Bound::Excluded);
-        let rest = (after, std::ops::Bound::Unbounded);
-        let at_once = self.cluster.bounds.logs_per_wake;
-        let slice: Vec<LogId> = match task {
-            PeriodicTask::Followers => self.replication.watched(rest).take(at_once).collect(),
-            _ => self.logs.partitions.range(rest).map(|(log, _)| *log).take(at_once).collect(),
-        };
-        for log in &slice {
-            match task {
-                PeriodicTask::Followers => self.logs.touched.extend([*log]),
-                PeriodicTask::Retention => self.logs.retain(&self.cluster, step, *log),
-                PeriodicTask::Compaction => {
-                    self.logs.consider_compaction(&self.cluster, step, *log)
-                }
-                PeriodicTask::CompactionReports => self.logs.finish_copy(step, *log),
-                _ if self.cluster.clock_is_trusted(step.now) => {
-                    self.logs.expire_producers(&self.cluster, step.now.wall, *log)
-                }
-                _ => {}
-            }
-        }
-        if task == PeriodicTask::CompactionReports {
-            self.cluster.report_compactions(&self.logs, step, &slice);
-        }
-        let more = slice.len() == at_once;
-        if let Some(last) = slice.last().filter(|_| more) {
-            self.logs.tasks.cursors.insert(task, *last);
-        } else if task == PeriodicTask::Compaction {
-            self.logs.begin_compaction(&self.cluster, step);
-        }
-        more
-    }
+    metadata_log::snapshots::keep_snapshot_when_much(metadata, metadata_log, logs, step);
+    logs.checkpoint_next_logs(step);
 }

@@ -7,7 +7,7 @@ pub(crate) mod timers;
 
 use bytes::Bytes;
 
-use crate::caller::Caller;
+use crate::caller::ReplyTo;
 use crate::ids::{ProducerId, TopicId};
 use crate::time::Now;
 use crate::wire::Response;
@@ -35,7 +35,7 @@ impl CoordinatorRecord {
 #[derive(Debug)]
 pub struct Answer {
     /// The request to answer.
-    pub to: Caller,
+    pub to: ReplyTo,
     /// The response.
     pub response: Response,
     /// Coordinator partitions that the response depends on. It is sent after their current log

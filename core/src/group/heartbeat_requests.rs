@@ -9,7 +9,7 @@ use super::groups::Groups;
 use super::records::Id;
 use super::share_members;
 use super::state::Group;
-use crate::caller::{Caller, Client};
+use crate::caller::{Client, ReplyTo};
 use crate::config::consumer_groups::Protocol;
 use crate::coordinator::{Answer, Decision, GroupTopics};
 use crate::quoted::quoted;
@@ -88,7 +88,7 @@ impl Groups {
     /// Handles one of the three descriptions.
     pub(super) fn describe_by_kind(
         &self,
-        to: Caller,
+        to: ReplyTo,
         request: Request,
         topics: &dyn GroupTopics,
     ) -> Answer {

@@ -8,7 +8,7 @@ use super::records::Id;
 use super::state::{Group, State};
 use super::timers::Alarm;
 use super::turn::Turn;
-use crate::caller::{Caller, Client};
+use crate::caller::{Client, ReplyTo};
 use crate::wire::ErrorCode;
 use crate::wire::messages::join_group::JoinGroupRequest;
 use crate::wire::version_flags::VersionFlags;
@@ -18,7 +18,7 @@ const CLIENT_MAX: usize = 255;
 
 /// A JoinGroup request with its context.
 pub(crate) struct Join {
-    pub to: Caller,
+    pub to: ReplyTo,
     pub version_flags: VersionFlags,
     pub client_id: String,
     pub client_host: String,
@@ -34,7 +34,7 @@ pub(crate) struct Join {
 
 impl Join {
     pub(crate) fn new(
-        to: Caller,
+        to: ReplyTo,
         from: &Client,
         version_flags: VersionFlags,
         request: JoinGroupRequest,

@@ -11,7 +11,7 @@ use super::join::Join;
 use super::offsets;
 use super::records::Id;
 use super::state::Group;
-use crate::caller::{Caller, Client};
+use crate::caller::{Client, ReplyTo};
 use crate::coordinator::{Answer, Decision, GroupTopics};
 use crate::ids::ProducerId;
 use crate::time::Now;
@@ -23,7 +23,7 @@ use crate::wire::{ErrorCode, Request, Response};
 #[derive(Clone, Copy)]
 struct Asker<'a> {
     now: Now,
-    to: Caller,
+    to: ReplyTo,
     from: &'a Client,
     version_flags: VersionFlags,
     topics: &'a dyn GroupTopics,
@@ -39,12 +39,13 @@ impl Groups {
     pub fn handle(
         &mut self,
         now: Now,
-        to: Caller,
+        to: impl Into<ReplyTo>,
         from: &Client,
         version_flags: VersionFlags,
         request: Request,
         topics: &dyn GroupTopics,
     ) -> Decision {
+        let to = to.into();
         let mut out = Decision::default();
         let asker = Asker { now, to, from, version_flags, topics };
         match request {

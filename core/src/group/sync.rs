@@ -8,7 +8,7 @@ use super::answers::{sync_refused, synced};
 use super::records::{Id, group_stored};
 use super::state::{Group, State};
 use super::turn::Turn;
-use crate::caller::Caller;
+use crate::caller::ReplyTo;
 use crate::wire::ErrorCode;
 use crate::wire::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment};
 use crate::wire::version_flags::VersionFlags;
@@ -18,7 +18,7 @@ impl Group {
     pub(crate) fn sync(
         &mut self,
         turn: &mut Turn<'_>,
-        to: Caller,
+        to: ReplyTo,
         version_flags: VersionFlags,
         request: SyncGroupRequest,
     ) {
@@ -66,7 +66,7 @@ impl Group {
         Ok(())
     }
 
-    fn wait_for_sync(&mut self, turn: &mut Turn<'_>, to: Caller, id: &Id) {
+    fn wait_for_sync(&mut self, turn: &mut Turn<'_>, to: ReplyTo, id: &Id) {
         self.has_synced(turn, id);
         let parked = turn.park(to, &self.id, id);
         let member = self.roster.members.get_mut(id).expect("checked by the caller");

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::caller::Caller;
+use crate::caller::ReplyTo;
 use crate::coordinator::{Answer, CoordinatorRecord, Decision};
 use crate::ids::ConnId;
 use crate::quoted::quoted;
@@ -30,7 +30,7 @@ pub(crate) struct Turn<'a> {
 
 impl Turn<'_> {
     /// Adds an answer. It is sent once all records decided so far in this shard are committed.
-    pub(crate) fn answer(&mut self, to: Caller, response: impl Into<Response>) {
+    pub(crate) fn answer(&mut self, to: ReplyTo, response: impl Into<Response>) {
         self.out.replies.push(Answer { to, response: response.into(), after: vec![self.shard] });
     }
 
@@ -62,7 +62,7 @@ impl Turn<'_> {
     }
 
     /// Parks a request of a member.
-    pub(crate) fn park(&mut self, to: Caller, group: &Id, member: &Id) -> Parked {
+    pub(crate) fn park(&mut self, to: ReplyTo, group: &Id, member: &Id) -> Parked {
         let place = Place { shard: self.shard, group: group.clone(), member: member.clone() };
         let before = self.parks.0.insert(to, place);
         assert!(before.is_none(), "{to:?} waits already: a request was taken twice");
@@ -83,12 +83,12 @@ impl Turn<'_> {
 pub(crate) struct Parked {
     /// The request to answer, or `None` if its connection is closed. The member still counts as
     /// waiting, as in Kafka.
-    pub to: Option<Caller>,
+    pub to: Option<ReplyTo>,
 }
 
 /// All parked requests by connection, to find them when one is closed.
 #[derive(Debug, Default)]
-pub(crate) struct Parks(BTreeMap<Caller, Place>);
+pub(crate) struct Parks(BTreeMap<ReplyTo, Place>);
 
 /// The member that a parked request belongs to.
 #[derive(Debug)]
@@ -100,14 +100,12 @@ pub(crate) struct Place {
 
 impl Parks {
     /// Removes and returns all requests of a connection.
-    pub(crate) fn gone(&mut self, conn: ConnId) -> Vec<(Caller, Place)> {
-        self.0
-            .extract_if(Caller { conn, seq: 0 }..=Caller { conn, seq: u64::MAX }, |_, _| true)
-            .collect()
+    pub(crate) fn gone(&mut self, conn: ConnId) -> Vec<(ReplyTo, Place)> {
+        self.0.extract_if(ReplyTo::all_on(conn), |_, _| true).collect()
     }
 
     /// Removes and returns all requests of a shard.
-    pub(crate) fn leave_shard(&mut self, shard: i32) -> Vec<(Caller, Place)> {
+    pub(crate) fn leave_shard(&mut self, shard: i32) -> Vec<(ReplyTo, Place)> {
         self.0.extract_if(.., |_, place| place.shard == shard).collect()
     }
 

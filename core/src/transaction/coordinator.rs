@@ -156,7 +156,7 @@ impl Transactions {
 
     /// Drops the waiting requests of a closed connection.
     pub fn gone(&mut self, conn: ConnId) {
-        self.waiting.retain(|waiting| waiting.to.conn != conn);
+        self.waiting.retain(|waiting| !waiting.to.is_on(conn));
     }
 
     /// Returns the context for handling one input in a shard.

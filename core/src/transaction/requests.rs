@@ -10,7 +10,7 @@ use super::list;
 use super::state::{Partitions, Producer};
 use super::turn::Outcome;
 use super::waiting::{Request, Waiting};
-use crate::caller::Caller;
+use crate::caller::ReplyTo;
 use crate::coordinator::TopicView;
 use crate::ids::ProducerId;
 use crate::time::Now;
@@ -30,10 +30,11 @@ impl Transactions {
     pub fn init_producer_id(
         &mut self,
         now: Now,
-        to: Caller,
+        to: impl Into<ReplyTo>,
         version_flags: VersionFlags,
         request: InitProducerIdRequest,
     ) -> Outcome {
+        let to = to.into();
         let mut out = Outcome::default();
         self.decide(
             now,
@@ -48,10 +49,11 @@ impl Transactions {
     pub fn end_txn(
         &mut self,
         now: Now,
-        to: Caller,
+        to: impl Into<ReplyTo>,
         version_flags: VersionFlags,
         request: EndTxnRequest,
     ) -> Outcome {
+        let to = to.into();
         let mut out = Outcome::default();
         self.decide(
             now,
@@ -104,11 +106,12 @@ impl Transactions {
     pub fn add_partitions_to_txn(
         &mut self,
         now: Now,
-        to: Caller,
+        to: impl Into<ReplyTo>,
         version_flags: VersionFlags,
         request: ap::AddPartitionsToTxnRequest,
         topics: &dyn TopicView,
     ) -> Outcome {
+        let to = to.into();
         let mut out = Outcome::default();
         let mut after = BTreeSet::new();
         let mut seen = BTreeSet::new();
@@ -157,11 +160,12 @@ impl Transactions {
     pub fn add_offsets_to_txn(
         &mut self,
         now: Now,
-        to: Caller,
+        to: impl Into<ReplyTo>,
         version_flags: VersionFlags,
         request: &AddOffsetsToTxnRequest,
         stored_in: (&str, i32),
     ) -> Outcome {
+        let to = to.into();
         let mut out = Outcome::default();
         let mut after = None;
         let addition = Addition {
@@ -181,7 +185,12 @@ impl Transactions {
     }
 
     /// Handles DescribeTransactions.
-    pub fn describe(&self, to: Caller, request: DescribeTransactionsRequest) -> Outcome {
+    pub fn describe(
+        &self,
+        to: impl Into<ReplyTo>,
+        request: DescribeTransactionsRequest,
+    ) -> Outcome {
+        let to = to.into();
         let mut out = Outcome::default();
         let mut after = BTreeSet::new();
         let states = request.transactional_ids.into_iter().map(|id| match self.check(&id) {
@@ -201,7 +210,13 @@ impl Transactions {
     }
 
     /// Handles ListTransactions. While a shard is loading, the list would be incomplete.
-    pub fn list(&self, now: Now, to: Caller, request: &ListTransactionsRequest) -> Outcome {
+    pub fn list(
+        &self,
+        now: Now,
+        to: impl Into<ReplyTo>,
+        request: &ListTransactionsRequest,
+    ) -> Outcome {
+        let to = to.into();
         let mut response = ListTransactionsResponse::default();
         let pattern = IdPattern::parse(request.transactional_id_pattern.as_deref().unwrap_or(".*"));
         if self.shards.any_loading() {

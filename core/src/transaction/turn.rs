@@ -6,7 +6,7 @@ use super::config::TransactionConfig;
 use super::records::{Id, stored};
 use super::shard::{Alarm, Ending, Markers, Shard};
 use super::state::{EndedBy, Transaction, Verdict};
-use crate::caller::Caller;
+use crate::caller::ReplyTo;
 use crate::coordinator::timers::Alarms;
 use crate::coordinator::{Answer, Decision};
 use crate::ids::ProducerId;
@@ -27,7 +27,7 @@ impl Outcome {
     /// Adds an answer. It is sent once the records of these shards are committed.
     pub(crate) fn answer(
         &mut self,
-        to: Caller,
+        to: ReplyTo,
         response: impl Into<Response>,
         after: impl IntoIterator<Item = i32>,
     ) {

@@ -1,7 +1,7 @@
 //! Requests that may have to wait for a producer id.
 
 use super::error_responses::{end_failed, init_failed};
-use crate::caller::Caller;
+use crate::caller::ReplyTo;
 use crate::coordinator::Answer;
 use crate::wire::ErrorCode;
 use crate::wire::messages::end_txn::EndTxnRequest;
@@ -11,7 +11,7 @@ use crate::wire::version_flags::VersionFlags;
 /// A request that may have to wait for a producer id.
 #[derive(Debug)]
 pub(crate) struct Waiting {
-    pub to: Caller,
+    pub to: ReplyTo,
     pub version_flags: VersionFlags,
     pub request: Request,
 }

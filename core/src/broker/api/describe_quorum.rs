@@ -1,192 +1,204 @@
 //! DescribeQuorum: the leader of the metadata quorum and the progress of the other nodes, which
 //! only the leader knows.
 
-use crate::broker::cluster::Cluster;
-use crate::broker::interface::{Caller, Request};
-use crate::broker::logs::Logs;
+use crate::broker::interface::Request;
+use crate::broker::lifecycle::state::Lifecycle;
+use crate::broker::metadata::state::Metadata;
+use crate::broker::metadata_log::state::MetadataLog;
+use crate::broker::partitions::logs::Logs;
+use crate::broker::reply::reply;
+use crate::broker::request_context::RequestContext;
 use crate::broker::step_context::StepContext;
-use crate::broker::waiting::HeldRequest;
+use crate::broker::waiting::held_request::HeldRequest;
 use crate::cluster::registration::Endpoint;
 use crate::cluster::topic_names::CLUSTER_METADATA;
 use crate::ids::{BrokerId, LogId, Offset};
 use crate::quorum::{NodeProgress, Quorum, Voter};
 use crate::time::{Instant, Now};
-use crate::wire::Request as Api;
-use crate::wire::error::ErrorCode;
 use crate::wire::messages::describe_quorum::{
     DescribeQuorumRequest, DescribeQuorumRequestTopic, DescribeQuorumResponse,
     DescribeQuorumResponseListener, DescribeQuorumResponseNode, DescribeQuorumResponsePartition,
     DescribeQuorumResponseTopic, ReplicaState,
 };
+use crate::wire::{ErrorCode, Request as Api};
 
 /// Kafka's value for an unknown number.
 const UNKNOWN: i64 = -1;
 
-impl Cluster {
-    /// Returns the error message of a broker that knows no leader of the quorum.
-    fn leaderless(&self) -> String {
-        if let Some(report) = self.lost_votes.report() {
-            return report.to_string();
-        }
-
-        let epoch = self.quorum.as_ref().map(|quorum| quorum.epoch().0);
-        let epoch = epoch.map_or(String::new(), |epoch| format!(" in epoch {epoch}"));
-        let me = self.me;
-        format!(
-            "broker {me} knows no leader of the metadata quorum{epoch}: check that a majority of \
-             the voters runs and that they reach each other"
-        )
-    }
-
-    /// Answers DescribeQuorum at a broker that cannot start without an operator, and returns any
-    /// other request. ACLs are not known yet, so only clients that they do not apply to get the
-    /// answer.
-    pub(crate) fn explain_lost_votes(
-        &self,
-        step: &mut StepContext,
-        held: HeldRequest,
-    ) -> Option<HeldRequest> {
-        // The records were checked without the configs of their topics, so they must not wait to be
-        // appended.
-        if self.lost_votes.was_reported && matches!(held.request, Request::Produce(_)) {
-            step.close(held.to.conn, "the broker is starting");
-            return None;
-        }
-
-        let may_know = !self.access(&held.from).is_restricted();
-        let asks = matches!(held.request, Request::Api(Api::DescribeQuorum(_)));
-        let Some(report) = self.lost_votes.report().filter(|_| asks && may_know) else {
-            return Some(held);
-        };
-
-        let response = DescribeQuorumResponse {
-            error_code: ErrorCode::BROKER_NOT_AVAILABLE,
-            error_message: Some(report.to_string()),
-            ..Default::default()
-        };
-        step.reply(held.to, response.into());
-        None
-    }
-
-    /// Returns a voter with its client endpoints: brokers accept what controllers decide, and
-    /// controllers have no listeners of their own.
-    fn quorum_node(&self, id: BrokerId) -> DescribeQuorumResponseNode {
-        let registered = self.controller.image().brokers().get(&id).map(|r| r.endpoints.as_slice());
-        let endpoints = if id == self.me { Some(self.member.endpoints()) } else { registered };
-        let listener = |at: &Endpoint| DescribeQuorumResponseListener {
-            name: at.listener.clone(),
-            host: at.host.clone(),
-            port: at.port,
-        };
-        let listeners = endpoints.unwrap_or_default().iter().map(listener).collect();
-        DescribeQuorumResponseNode { node_id: id.0, listeners }
-    }
-
-    /// Handles DescribeQuorum. A broker that does not lead the quorum returns an error for the
-    /// whole request, as Kafka does (`KafkaRaftClient.handleDescribeQuorumRequest`).
-    pub(crate) fn describe_quorum(
-        &self,
-        logs: &Logs,
-        step: &mut StepContext,
-        to: Caller,
-        request: &DescribeQuorumRequest,
-    ) {
-        let response = match self.quorum.as_ref().filter(|quorum| quorum.is_leader()) {
-            Some(quorum) => DescribeQuorumResponse {
-                topics: request
-                    .topics
-                    .iter()
-                    .map(|t| self.quorums_of(logs, step.now, quorum, t))
-                    .collect(),
-                nodes: quorum.voters().ids().into_iter().map(|id| self.quorum_node(id)).collect(),
-                error_message: None,
-                ..Default::default()
-            },
-            None => DescribeQuorumResponse {
-                error_code: ErrorCode::NOT_LEADER_OR_FOLLOWER,
-                error_message: Some(self.leaderless()),
-                ..Default::default()
-            },
-        };
-        step.reply(to, response.into());
-    }
-
-    fn quorums_of(
-        &self,
-        logs: &Logs,
-        now: Now,
-        quorum: &Quorum,
-        asked: &DescribeQuorumRequestTopic,
-    ) -> DescribeQuorumResponseTopic {
-        let partition = |index: i32| {
-            if (asked.topic_name.as_str(), index) == (CLUSTER_METADATA, LogId::METADATA.partition) {
-                return self.metadata_quorum(logs, now, quorum);
-            }
-            DescribeQuorumResponsePartition {
-                partition_index: index,
-                error_code: ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
-                error_message: Some(format!(
-                    "only partition 0 of {CLUSTER_METADATA} is replicated by a quorum"
-                )),
-                leader_id: -1,
-                ..Default::default()
-            }
-        };
-        DescribeQuorumResponseTopic {
-            topic_name: asked.topic_name.clone(),
-            partitions: asked.partitions.iter().map(|p| partition(p.partition_index)).collect(),
-        }
-    }
-
-    /// Returns the state of the quorum, as its leader sees it.
-    fn metadata_quorum(
-        &self,
-        logs: &Logs,
-        now: Now,
-        quorum: &Quorum,
-    ) -> DescribeQuorumResponsePartition {
-        let log = &logs.partitions[&LogId::METADATA].log;
-        let votes =
-            |id, p: &NodeProgress| quorum.voters().holds(Voter { id, directory: p.directory });
-        let voter = |id: BrokerId| {
-            if id == self.me {
-                return state(id, self.identity.directory_id, log.end(), (now.wall.0, now.wall.0));
-            }
-            match quorum.progress().find(|(of, p)| *of == id && votes(id, p)) {
-                Some((_, p)) => replica(now, id, p),
-                None => {
-                    let directory = quorum.voters().directory(id).unwrap_or_default();
-                    state(id, directory, Offset(UNKNOWN), (UNKNOWN, UNKNOWN))
-                }
-            }
-        };
-        // A node whose vote belongs to another directory has no vote: it is an observer.
-        let observers = quorum.progress().filter(|(id, p)| !votes(*id, p));
-        DescribeQuorumResponsePartition {
-            partition_index: LogId::METADATA.partition,
+/// Handles DescribeQuorum. A broker that does not lead the quorum returns an error for the
+/// whole request, as Kafka does (`KafkaRaftClient.handleDescribeQuorumRequest`).
+pub(crate) fn handle(
+    context: RequestContext,
+    metadata: &Metadata,
+    metadata_log: &MetadataLog,
+    lifecycle: &Lifecycle,
+    logs: &Logs,
+    request: &DescribeQuorumRequest,
+) {
+    let response = match metadata_log.quorum().filter(|quorum| quorum.is_leader()) {
+        Some(quorum) => DescribeQuorumResponse {
+            topics: request
+                .topics
+                .iter()
+                .map(|t| quorums_of(metadata, lifecycle, logs, context.step.now, quorum, t))
+                .collect(),
+            nodes: quorum.voters().ids().into_iter().map(|id| quorum_node(metadata, id)).collect(),
             error_message: None,
-            leader_id: self.me.0,
-            leader_epoch: quorum.epoch().0,
-            high_watermark: log.high_watermark().0,
-            observers: observers.map(|(id, p)| replica(now, id, p)).collect(),
-            current_voters: quorum.voters().ids().into_iter().map(voter).collect(),
+            ..Default::default()
+        },
+        None => DescribeQuorumResponse {
+            error_code: ErrorCode::NOT_LEADER_OR_FOLLOWER,
+            error_message: Some(leaderless(metadata, metadata_log)),
+            ..Default::default()
+        },
+    };
+
+    context.reply(metadata, response.into());
+}
+
+/// Answers DescribeQuorum at a broker that cannot start without an operator, and returns any
+/// other request. ACLs are not known yet, so only clients that they do not apply to get the
+/// answer.
+pub(crate) fn explain_lost_votes(
+    metadata: &Metadata,
+    metadata_log: &MetadataLog,
+    step: &mut StepContext,
+    held: HeldRequest,
+) -> Option<HeldRequest> {
+    // The records were checked without the configs of their topics, so they must not wait to be
+    // appended.
+    if metadata_log.lost_votes().was_reported && matches!(held.request, Request::Produce(_)) {
+        step.close(held.to, "the broker is starting");
+        return None;
+    }
+
+    let may_know = !metadata.access(&held.from).is_restricted();
+    let asks = matches!(held.request, Request::Api(Api::DescribeQuorum(_)));
+    let Some(report) = metadata_log.lost_votes().report().filter(|_| asks && may_know) else {
+        return Some(held);
+    };
+
+    let response = DescribeQuorumResponse {
+        error_code: ErrorCode::BROKER_NOT_AVAILABLE,
+        error_message: Some(report.to_string()),
+        ..Default::default()
+    };
+    reply(metadata, step, held.to, response.into());
+    None
+}
+
+/// Returns the error message of a broker that knows no leader of the quorum.
+fn leaderless(metadata: &Metadata, metadata_log: &MetadataLog) -> String {
+    if let Some(report) = metadata_log.lost_votes().report() {
+        return report.to_string();
+    }
+
+    let epoch = metadata_log.quorum().map(|quorum| quorum.epoch().0);
+    let epoch = epoch.map_or(String::new(), |epoch| format!(" in epoch {epoch}"));
+    let me = metadata.me();
+    format!(
+        "broker {me} knows no leader of the metadata quorum{epoch}: check that a majority of the \
+         voters runs and that they reach each other"
+    )
+}
+
+/// Returns a voter with its client endpoints: brokers accept what controllers decide, and
+/// controllers have no listeners of their own.
+fn quorum_node(metadata: &Metadata, id: BrokerId) -> DescribeQuorumResponseNode {
+    let registered = metadata.image().brokers().get(&id).map(|r| r.endpoints.as_slice());
+    let endpoints = if id == metadata.me() { Some(metadata.endpoints()) } else { registered };
+    let listener = |at: &Endpoint| DescribeQuorumResponseListener {
+        name: at.listener.clone(),
+        host: at.host.clone(),
+        port: at.port,
+    };
+
+    let listeners = endpoints.unwrap_or_default().iter().map(listener).collect();
+    DescribeQuorumResponseNode { node_id: id.0, listeners }
+}
+
+fn quorums_of(
+    metadata: &Metadata,
+    lifecycle: &Lifecycle,
+    logs: &Logs,
+    now: Now,
+    quorum: &Quorum,
+    asked: &DescribeQuorumRequestTopic,
+) -> DescribeQuorumResponseTopic {
+    let partition = |index: i32| {
+        if (asked.topic_name.as_str(), index) == (CLUSTER_METADATA, LogId::METADATA.partition) {
+            return metadata_quorum(metadata, lifecycle, logs, now, quorum);
+        }
+
+        DescribeQuorumResponsePartition {
+            partition_index: index,
+            error_code: ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+            error_message: Some(format!(
+                "only partition 0 of {CLUSTER_METADATA} is replicated by a quorum"
+            )),
+            leader_id: -1,
             ..Default::default()
         }
+    };
+
+    DescribeQuorumResponseTopic {
+        topic_name: asked.topic_name.clone(),
+        partitions: asked.partitions.iter().map(|p| partition(p.partition_index)).collect(),
+    }
+}
+
+/// Returns the state of the quorum, as its leader sees it.
+fn metadata_quorum(
+    metadata: &Metadata,
+    lifecycle: &Lifecycle,
+    logs: &Logs,
+    now: Now,
+    quorum: &Quorum,
+) -> DescribeQuorumResponsePartition {
+    let log = &logs.partitions[&LogId::METADATA].log;
+    let votes = |id, p: &NodeProgress| quorum.voters().holds(Voter { id, directory: p.directory });
+    let voter = |id: BrokerId| {
+        if id == metadata.me() {
+            return state(id, lifecycle.identity().directory_id, log.end(), now.wall.0, now.wall.0);
+        }
+
+        match quorum.progress().find(|(of, p)| *of == id && votes(id, p)) {
+            Some((_, p)) => replica(now, id, p),
+            None => {
+                let directory = quorum.voters().directory(id).unwrap_or_default();
+                state(id, directory, Offset(UNKNOWN), UNKNOWN, UNKNOWN)
+            }
+        }
+    };
+
+    // A node whose vote belongs to another directory has no vote: it is an observer.
+    let observers = quorum.progress().filter(|(id, p)| !votes(*id, p));
+    DescribeQuorumResponsePartition {
+        partition_index: LogId::METADATA.partition,
+        error_message: None,
+        leader_id: metadata.me().0,
+        leader_epoch: quorum.epoch().0,
+        high_watermark: log.high_watermark().0,
+        observers: observers.map(|(id, p)| replica(now, id, p)).collect(),
+        current_voters: quorum.voters().ids().into_iter().map(voter).collect(),
+        ..Default::default()
     }
 }
 
 /// Returns the state of another node, as the leader knows it.
 fn replica(now: Now, id: BrokerId, progress: &NodeProgress) -> ReplicaState {
     let wall = |then: Instant| now.wall.0 - now.mono.since(then).as_millis() as i64;
-    let times = (wall(progress.fetched), progress.caught_up.map_or(UNKNOWN, wall));
-    state(id, progress.directory, progress.end, times)
+    let caught_up = progress.caught_up.map_or(UNKNOWN, wall);
+
+    state(id, progress.directory, progress.end, wall(progress.fetched), caught_up)
 }
 
 fn state(
     id: BrokerId,
     directory: [u8; 16],
     end: Offset,
-    (fetched, caught_up): (i64, i64),
+    fetched: i64,
+    caught_up: i64,
 ) -> ReplicaState {
     ReplicaState {
         replica_id: id.0,

@@ -2,133 +2,141 @@
 
 use std::collections::BTreeSet;
 
+use crate::broker::api::metadata;
 use crate::broker::api::metadata::TOPIC_OPERATIONS;
-use crate::broker::cluster::Cluster;
-use crate::broker::interface::{Caller, Client};
-use crate::broker::logs::Logs;
-use crate::broker::step_context::StepContext;
+use crate::broker::metadata::state::Metadata;
+use crate::broker::partitions::logs::Logs;
+use crate::broker::request_context::RequestContext;
+use crate::caller::Client;
 use crate::cluster::image::Topic;
 use crate::cluster::topic_names;
 use crate::ids::BrokerId;
 use crate::security::acl::{Operation, ResourceType};
-use crate::wire::error::ErrorCode;
+use crate::wire::ErrorCode;
 use crate::wire::messages::describe_topic_partitions::{
     DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse,
     DescribeTopicPartitionsResponseCursor as Cursor, DescribeTopicPartitionsResponsePartition,
     DescribeTopicPartitionsResponseTopic, TopicRequest,
 };
 
-impl Logs {
-    /// Handles DescribeTopicPartitions.
-    pub(crate) fn describe_topic_partitions(
-        &mut self,
-        cluster: &Cluster,
-        step: &mut StepContext,
-        (to, from): (Caller, &Client),
-        request: DescribeTopicPartitionsRequest,
-    ) {
-        if let Some(response) = refused(&request) {
-            return step.reply(to, response.into());
-        }
-        let limit = request
-            .response_partition_limit
-            .clamp(1, cluster.config.partitions_per_page.max(1)) as usize;
-        let (first, from_partition) = request
-            .cursor
-            .map_or((String::new(), 0), |c| (c.topic_name, c.partition_index.max(0) as usize));
-        let names = names(cluster, from, request.topics, (&first, limit));
-        let mut response = DescribeTopicPartitionsResponse::default();
-        let mut left = limit;
-        for name in names {
-            if left == 0 {
-                response.next_cursor = Some(Cursor { topic_name: name, partition_index: 0 });
-                break;
-            }
-            let skip = if name == first { from_partition } else { 0 };
-            let (topic, more) = self.page(cluster, &name, skip, left);
-            // A topic without partitions to show still counts as one, so that a page always ends.
-            left -= topic.partitions.len().clamp(1, left);
-            response.topics.push(topic);
-            if let Some(partition_index) = more {
-                response.next_cursor = Some(Cursor { topic_name: name, partition_index });
-                break;
-            }
-        }
-        step.reply(to, response.into());
+/// Handles DescribeTopicPartitions.
+pub(crate) fn handle(
+    context: RequestContext,
+    metadata: &Metadata,
+    logs: &Logs,
+    request: DescribeTopicPartitionsRequest,
+) {
+    if let Some(response) = refused(&request) {
+        return context.reply(metadata, response.into());
     }
 
-    /// Returns up to `limit` partitions of a topic from `skip` on, and the index of the first
-    /// partition that is left out.
-    fn page(
-        &self,
-        cluster: &Cluster,
-        name: &str,
-        skip: usize,
-        limit: usize,
-    ) -> (DescribeTopicPartitionsResponseTopic, Option<i32>) {
-        let Some(topic) = cluster.image().topic(name) else {
-            let error_code = match topic_names::refuse(name) {
-                Some(_) => ErrorCode::INVALID_TOPIC_EXCEPTION,
-                None => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
-            };
-            let name = Some(name.to_string());
-            let refused = DescribeTopicPartitionsResponseTopic {
-                error_code,
-                name,
-                topic_authorized_operations: TOPIC_OPERATIONS,
-                ..Default::default()
-            };
-            return (refused, None);
+    let limit = request
+        .response_partition_limit
+        .clamp(1, metadata.config().partitions_per_page.max(1)) as usize;
+    let (first, from_partition) = request
+        .cursor
+        .map_or((String::new(), 0), |c| (c.topic_name, c.partition_index.max(0) as usize));
+    let names = topic_names_from(metadata, context.client, request.topics, &first, limit);
+    let mut response = DescribeTopicPartitionsResponse::default();
+    let mut left = limit;
+
+    for name in names {
+        if left == 0 {
+            response.next_cursor = Some(Cursor { topic_name: name, partition_index: 0 });
+            break;
+        }
+
+        let skip = if name == first { from_partition } else { 0 };
+        let (topic, more) = page(metadata, logs, &name, skip, left);
+
+        // A topic without partitions to show still counts as one, so that a page always ends.
+        left -= topic.partitions.len().clamp(1, left);
+        response.topics.push(topic);
+        if let Some(partition_index) = more {
+            response.next_cursor = Some(Cursor { topic_name: name, partition_index });
+            break;
+        }
+    }
+
+    context.reply(metadata, response.into());
+}
+
+/// Returns up to `limit` partitions of a topic from `skip` on, and the index of the first
+/// partition that is left out.
+fn page(
+    metadata: &Metadata,
+    logs: &Logs,
+    name: &str,
+    skip: usize,
+    limit: usize,
+) -> (DescribeTopicPartitionsResponseTopic, Option<i32>) {
+    let Some(topic) = metadata.image().topic(name) else {
+        let error_code = match topic_names::refuse(name) {
+            Some(_) => ErrorCode::INVALID_TOPIC_EXCEPTION,
+            None => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
         };
-        let until = topic.partitions.len().min(skip.saturating_add(limit));
-        let entry = DescribeTopicPartitionsResponseTopic {
-            name: Some(topic.name.clone()),
-            topic_id: topic.id,
-            is_internal: topic_names::is_internal(&topic.name),
-            partitions: (skip..until).map(|index| self.page_entry(cluster, topic, index)).collect(),
+        let name = Some(name.to_string());
+        let refused = DescribeTopicPartitionsResponseTopic {
+            error_code,
+            name,
             topic_authorized_operations: TOPIC_OPERATIONS,
             ..Default::default()
         };
-        (entry, (until < topic.partitions.len()).then_some(until as i32))
-    }
 
-    /// Returns the entry of a partition. A partition without a leader has no error code here: its
-    /// leader id of -1 shows it (Kafka:
-    /// `KRaftMetadataCache.partitionMetadataForDescribeTopicResponse`).
-    fn page_entry(
-        &self,
-        cluster: &Cluster,
-        topic: &Topic,
-        index: usize,
-    ) -> DescribeTopicPartitionsResponsePartition {
-        let told = cluster.partition_entry(self, topic, index);
-        DescribeTopicPartitionsResponsePartition {
-            error_code: ErrorCode::NONE,
-            partition_index: told.partition_index,
-            leader_id: told.leader_id,
-            leader_epoch: told.leader_epoch,
-            replica_nodes: told.replica_nodes,
-            isr_nodes: told.isr_nodes,
-            eligible_leader_replicas: Some(ids(&topic.partitions[index].elr)),
-            last_known_elr: Some(ids(&topic.partitions[index].last_known_elr)),
-            offline_replicas: told.offline_replicas,
-        }
+        return (refused, None);
+    };
+
+    let until = topic.partitions.len().min(skip.saturating_add(limit));
+    let entry = DescribeTopicPartitionsResponseTopic {
+        name: Some(topic.name.clone()),
+        topic_id: topic.id,
+        is_internal: topic_names::is_internal(&topic.name),
+        partitions: (skip..until).map(|index| page_entry(metadata, logs, topic, index)).collect(),
+        topic_authorized_operations: TOPIC_OPERATIONS,
+        ..Default::default()
+    };
+
+    (entry, (until < topic.partitions.len()).then_some(until as i32))
+}
+
+/// Returns the entry of a partition. A partition without a leader has no error code here: its
+/// leader id of -1 shows it (Kafka:
+/// `KRaftMetadataCache.partitionMetadataForDescribeTopicResponse`).
+fn page_entry(
+    metadata: &Metadata,
+    logs: &Logs,
+    topic: &Topic,
+    index: usize,
+) -> DescribeTopicPartitionsResponsePartition {
+    let told = metadata::partition_entry(metadata, logs, topic, index);
+    DescribeTopicPartitionsResponsePartition {
+        error_code: ErrorCode::NONE,
+        partition_index: told.partition_index,
+        leader_id: told.leader_id,
+        leader_epoch: told.leader_epoch,
+        replica_nodes: told.replica_nodes,
+        isr_nodes: told.isr_nodes,
+        eligible_leader_replicas: Some(ids(&topic.partitions[index].elr)),
+        last_known_elr: Some(ids(&topic.partitions[index].last_known_elr)),
+        offline_replicas: told.offline_replicas,
     }
 }
 
 /// Returns the sorted names of the topics from `first` on: those of the request, or else a page of
 /// all visible ones.
-fn names(
-    cluster: &Cluster,
+fn topic_names_from(
+    metadata: &Metadata,
     from: &Client,
     asked: Vec<TopicRequest>,
-    (first, limit): (&str, usize),
+    first: &str,
+    limit: usize,
 ) -> BTreeSet<String> {
     if !asked.is_empty() {
         return asked.into_iter().map(|t| t.name).filter(|name| name.as_str() >= first).collect();
     }
-    let access = cluster.access(from);
-    let all = cluster.image().topics_from(first).map(|t| &t.name);
+
+    let access = metadata.access(from);
+    let all = metadata.image().topics_from(first).map(|t| &t.name);
     all.filter(|name| access.allows(Operation::Describe, ResourceType::Topic, name))
         .take(limit + 1)
         .cloned()
@@ -147,10 +155,12 @@ fn refused(request: &DescribeTopicPartitionsRequest) -> Option<DescribeTopicPart
     if cursor.partition_index >= 0 && is_asked(&cursor.topic_name) {
         return None;
     }
+
     let refused = request.topics.iter().map(|topic| DescribeTopicPartitionsResponseTopic {
         error_code: ErrorCode::INVALID_REQUEST,
         name: Some(topic.name.clone()),
         ..Default::default()
     });
+
     Some(DescribeTopicPartitionsResponse { topics: refused.collect(), ..Default::default() })
 }

@@ -1,105 +1,111 @@
 //! FindCoordinator: the coordinator of a group or a transactional id is the leader of the partition
 //! that stores it.
 
-use crate::broker::Broker;
-use crate::broker::coordinators::state_topics::StateTopic;
-use crate::broker::interface::{Caller, Client};
-use crate::broker::step_context::StepContext;
+use crate::broker::controller::{decide, topic_creation};
+use crate::broker::coordinators::state::Coordinators;
+use crate::broker::coordinators::state_topic::StateTopic;
+use crate::broker::coordinators::state_topics;
+use crate::broker::metadata::state::Metadata;
+use crate::broker::parts::Parts;
+use crate::broker::peers::forwarding;
+use crate::broker::request_context::RequestContext;
+use crate::caller::Client;
 use crate::cluster::api_error::ApiError;
 use crate::cluster::creation_limits::Additions;
-use crate::ids::BrokerId;
-use crate::wire::error::ErrorCode;
+use crate::wire::ErrorCode;
 use crate::wire::messages::find_coordinator::{
     Coordinator, FindCoordinatorRequest, FindCoordinatorResponse,
 };
 
 /// The key types of groups and of transactional ids.
 const GROUP_KEY: i8 = 0;
+
 const TRANSACTION_KEY: i8 = 1;
 
-impl Broker {
-    /// Handles FindCoordinator. The first request creates the topic of the coordinators.
-    pub(crate) fn find_coordinator(
-        &mut self,
-        step: &mut StepContext,
-        to: Caller,
-        from: &Client,
-        request: FindCoordinatorRequest,
-    ) {
-        let mut additions = Additions::default();
-        let topic = match request.key_type {
-            GROUP_KEY => Ok(StateTopic::GroupOffsets),
-            TRANSACTION_KEY => self.cluster.check_transactions().map(|()| StateTopic::Transactions),
-            other => Err((
-                ErrorCode::INVALID_REQUEST,
-                format!("coordinators of key type {other} are not supported"),
-            )),
-        };
-        let topic = topic
-            .and_then(|topic| self.cluster.need_state_topic(topic, &mut additions).map(|()| topic));
-        let coordinators = request
-            .coordinator_keys
-            .into_iter()
-            .map(|key| self.coordinator(key, from, &topic))
-            .collect();
-        let response = FindCoordinatorResponse { coordinators, ..Default::default() };
-        self.cluster.ask_for_topics(step);
-        self.cluster.decide_and_answer(
-            &mut self.logs,
-            step,
-            additions.into_records(),
-            to,
-            response.into(),
-        );
-    }
+/// Handles FindCoordinator. The first request creates the topic of the coordinators.
+pub(crate) fn handle(context: RequestContext, parts: &mut Parts, request: FindCoordinatorRequest) {
+    let Parts { metadata, metadata_log, controller, forwards, logs, .. } = parts;
 
-    fn coordinator(
-        &self,
-        key: String,
-        from: &Client,
-        topic: &Result<StateTopic, ApiError>,
-    ) -> Coordinator {
-        let found = topic.clone().and_then(|topic| {
-            let reached = if self.cluster.is_alone() {
-                self.cluster.reached_by(from).pop()
-            } else {
-                let leader = self.coordinator_of(topic, &key);
-                self.cluster.reached_by(from).into_iter().find(|(id, ..)| Some(*id) == leader)
-            };
-            let name = topic.name();
-            reached.ok_or_else(|| {
-                let why = format!("the partition of {name} that stores it has no leader yet");
-                (ErrorCode::COORDINATOR_NOT_AVAILABLE, why)
-            })
-        });
-        match found {
-            Ok((id, host, port, _)) => Coordinator {
-                key,
-                node_id: id.0,
-                host,
-                port: i32::from(port),
-                error_message: None,
-                ..Default::default()
-            },
-            Err((error_code, why)) => Coordinator {
-                key,
-                node_id: -1,
-                port: -1,
-                error_code,
-                error_message: Some(why),
-                ..Default::default()
-            },
-        }
-    }
+    let mut additions = Additions::default();
+    let topic = match request.key_type {
+        GROUP_KEY => Ok(StateTopic::GroupOffsets),
+        TRANSACTION_KEY => metadata.check_transactions().map(|()| StateTopic::Transactions),
+        other => Err((
+            ErrorCode::INVALID_REQUEST,
+            format!("coordinators of key type {other} are not supported"),
+        )),
+    };
 
-    /// Returns the broker that coordinates a group or a transactional id, or `None` while there is
-    /// none.
-    pub(crate) fn coordinator_of(&self, topic: StateTopic, key: &str) -> Option<BrokerId> {
-        let shard = match topic {
-            StateTopic::GroupOffsets => self.coordinators.groups.shard_of(key),
-            StateTopic::ShareState => self.coordinators.shares.shard_of(key),
-            StateTopic::Transactions => self.coordinators.transactions.shard_of(key),
+    let topic = topic.and_then(|topic| {
+        topic_creation::need_state_topic(
+            metadata,
+            metadata_log,
+            controller,
+            forwards,
+            context.step,
+            topic,
+            &mut additions,
+        )
+        .map(|()| topic)
+    });
+
+    let coordinators = request
+        .coordinator_keys
+        .into_iter()
+        .map(|key| coordinator(metadata, &parts.coordinators, key, context.client, &topic))
+        .collect();
+
+    let response = FindCoordinatorResponse { coordinators, ..Default::default() };
+    forwarding::ask_for_topics(metadata, metadata_log, forwards, context.step);
+
+    decide::decide_and_answer(
+        context,
+        metadata,
+        controller,
+        logs,
+        additions.into_records(),
+        response.into(),
+    );
+}
+
+fn coordinator(
+    metadata: &Metadata,
+    coordinators: &Coordinators,
+    key: String,
+    from: &Client,
+    topic: &Result<StateTopic, ApiError>,
+) -> Coordinator {
+    let found = topic.clone().and_then(|topic| {
+        let reached = if metadata.is_alone() {
+            metadata.reached_by(from).pop()
+        } else {
+            let leader = state_topics::coordinator_of(metadata, coordinators, topic, &key);
+            metadata.reached_by(from).into_iter().find(|(id, ..)| Some(*id) == leader)
         };
-        self.cluster.image().partition(self.cluster.shard_log(topic, shard)?)?.leader
+
+        let name = topic.name();
+        reached.ok_or_else(|| {
+            let why = format!("the partition of {name} that stores it has no leader yet");
+            (ErrorCode::COORDINATOR_NOT_AVAILABLE, why)
+        })
+    });
+
+    match found {
+        Ok((id, host, port, _)) => Coordinator {
+            key,
+            node_id: id.0,
+            host,
+            port: i32::from(port),
+            error_message: None,
+            ..Default::default()
+        },
+        Err((error_code, why)) => Coordinator {
+            key,
+            node_id: -1,
+            port: -1,
+            error_code,
+            error_message: Some(why),
+            ..Default::default()
+        },
     }
 }

@@ -1,41 +1,48 @@
-//! ListOffsets and OffsetForLeaderEpoch: find offsets by timestamp and by leader epoch.
+//! ListOffsets: the offsets at a timestamp, and at the start and the end of a log.
 
 use std::collections::BTreeSet;
 
-use crate::broker::Replica;
-use crate::broker::api::fetch::check_epoch;
-use crate::broker::api::repeated_names::repeated;
-use crate::broker::cluster::Cluster;
-use crate::broker::interface::{Caller, Effect};
-use crate::broker::logs::Logs;
+use crate::broker::interface::Effect;
+use crate::broker::lifecycle::state::Lifecycle;
+use crate::broker::metadata::state::Metadata;
+use crate::broker::partitions::fetch_reads;
+use crate::broker::partitions::logs::Logs;
+use crate::broker::partitions::replica::Replica;
+use crate::broker::repeated_names;
+use crate::broker::reply::reply;
+use crate::broker::request_context::RequestContext;
 use crate::broker::step_context::StepContext;
-use crate::broker::waiting::DelayedRequests;
-use crate::broker::waiting::delayed_answers::{AnswerId, Part};
-use crate::broker::waiting::offset_lookups::AskedOffset;
+use crate::broker::waiting::delayed_answers::{AnswerId, AnswerPart};
+use crate::broker::waiting::offset_lookups::OffsetLookup;
+use crate::broker::waiting::state::DelayedRequests;
+use crate::caller::ReplyTo;
 use crate::ids::{LeaderEpoch, LogId, LookupId, Offset};
 use crate::storage::error::ReadError;
 use crate::storage::ops::{Found, Lookup};
 use crate::time::Timestamp;
-use crate::wire::Response;
-use crate::wire::error::ErrorCode;
 use crate::wire::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsRequest, ListOffsetsResponse,
     ListOffsetsTopicResponse,
 };
-use crate::wire::messages::offset_for_leader_epoch::{
-    EpochEndOffset, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse,
-    OffsetForLeaderPartition, OffsetForLeaderTopicResult,
-};
 use crate::wire::version_flags::VersionFlags;
+use crate::wire::{ErrorCode, Response};
 
 const LATEST: i64 = -1;
+
 const EARLIEST: i64 = -2;
+
 const MAX_TIMESTAMP: i64 = -3;
+
 const EARLIEST_LOCAL: i64 = -4;
+
 const LATEST_TIERED: i64 = -5;
+
 const EARLIEST_PENDING_UPLOAD: i64 = -6;
+
 /// The timestamps that are answered even if the high watermark is not known.
 const BEHIND_THE_END: [i64; 4] = [EARLIEST, EARLIEST_LOCAL, LATEST_TIERED, EARLIEST_PENDING_UPLOAD];
+
+const NO_MATCH: Answer = Answer::Now { timestamp: -1, offset: -1, epoch: -1 };
 
 /// The answer for one partition: known now, or after a lookup in the time index.
 enum Answer {
@@ -48,205 +55,151 @@ enum Answer {
     Look(Lookup, Offset, LeaderEpoch),
 }
 
-const NO_MATCH: Answer = Answer::Now { timestamp: -1, offset: -1, epoch: -1 };
+/// Handles ListOffsets.
+pub(crate) fn handle(
+    context: RequestContext,
+    metadata: &Metadata,
+    logs: &Logs,
+    waiting: &mut DelayedRequests,
+    request: ListOffsetsRequest,
+) {
+    let answer = waiting.answers.reserve();
+    let mut looks = 0;
+    let twice = asked_twice(&request);
+    let mut response = ListOffsetsResponse::default();
+    let committed = request.isolation_level == 1;
 
-impl Cluster {
-    /// Returns the log of a partition by its topic's name.
-    pub(crate) fn log_of(&self, topic: &str, partition: i32) -> Result<LogId, ErrorCode> {
-        let state =
-            self.controller.image().topic(topic).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
-        let exists = usize::try_from(partition).is_ok_and(|i| i < state.partitions.len());
-        if exists {
-            Ok(LogId { topic: state.id, partition })
-        } else {
-            Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
-        }
-    }
-}
-
-impl DelayedRequests {
-    fn answer_part(&mut self, step: &mut StepContext, to: Caller, answer: AnswerId) {
-        if let Some(pending) = self.answers.part_is_done(answer) {
-            step.reply(to, pending.response);
-        }
-    }
-
-    /// Handles ListOffsets.
-    pub(crate) fn list_offsets(
-        &mut self,
-        cluster: &Cluster,
-        logs: &mut Logs,
-        step: &mut StepContext,
-        to: Caller,
-        version_flags: VersionFlags,
-        request: ListOffsetsRequest,
-    ) {
-        let answer = self.answers.reserve();
-        let mut looks = 0;
-        let twice = asked_twice(&request);
-        let mut response = ListOffsetsResponse::default();
-        let committed = request.isolation_level == 1;
-        for (t, topic) in request.topics.into_iter().enumerate() {
-            let mut partitions = Vec::with_capacity(topic.partitions.len());
-            for (p, asked) in topic.partitions.iter().enumerate() {
-                let again = !twice.is_empty()
-                    && twice.contains(&(topic.name.clone(), asked.partition_index));
-                let result = if again {
-                    Err(ErrorCode::INVALID_REQUEST)
-                } else {
-                    logs.list_one(cluster, &topic.name, asked, version_flags, committed)
-                };
-                if let Ok((log, Answer::Look(what, below, epoch))) = result {
-                    let part = Part { answer, topic: t, partition: p };
-                    let lookup = self.lookups.begin(AskedOffset { to, part, log, epoch });
-                    step.out.push(Effect::Look { lookup, log, what, below });
-                    looks += 1;
-                }
-                partitions.push(listed(asked.partition_index, result.map(|(_, a)| a)));
-            }
-            response.topics.push(ListOffsetsTopicResponse { name: topic.name, partitions });
-        }
-        match looks {
-            0 => step.reply(to, response.into()),
-            parts => self.answers.wait(answer, to, response.into(), parts, None),
-        }
-    }
-
-    /// Handles the result of an index lookup.
-    pub(crate) fn looked(
-        &mut self,
-        cluster: &mut Cluster,
-        logs: &mut Logs,
-        step: &mut StepContext,
-        lookup: LookupId,
-        result: Result<Option<Found>, ReadError>,
-    ) {
-        let Some(asked) = self.lookups.end(lookup) else { return };
-        let AskedOffset { to, part, log, .. } = asked;
-        if let Err(ReadError::Damaged(why)) = &result {
-            logs.log_damaged(cluster, step, log, why);
-        }
-        let leads = logs.still_leads(cluster, &asked);
-        if let Some(pending) = self.answers.get_mut(part.answer)
-            && let Response::ListOffsets(response) = &mut pending.response
-        {
-            let slot = &mut response.topics[part.topic].partitions[part.partition];
-            match leads.map(|()| result) {
-                Err(code) => slot.error_code = code,
-                Ok(Ok(Some(found))) => {
-                    (slot.timestamp, slot.offset, slot.leader_epoch) =
-                        (found.timestamp.0, found.offset.0, found.epoch.0);
-                }
-                Ok(Ok(None)) => {}
-                Ok(Err(why)) => {
-                    step.warn(format!("a time index cannot be read: {why}"));
-                    slot.error_code = ErrorCode::KAFKA_STORAGE_ERROR;
-                }
-            }
-        }
-        self.answer_part(step, to, part.answer);
-    }
-}
-
-impl Logs {
-    fn list_one(
-        &self,
-        cluster: &Cluster,
-        topic: &str,
-        asked: &ListOffsetsPartition,
-        version_flags: VersionFlags,
-        committed: bool,
-    ) -> Result<(LogId, Answer), ErrorCode> {
-        let log = cluster.log_of(topic, asked.partition_index)?;
-        let partition = self.usable(cluster, log).map_err(|(code, _)| code)?;
-        check_epoch(partition, asked.current_leader_epoch)?;
-        let end = if committed {
-            partition.log.last_stable_offset()
-        } else {
-            partition.log.high_watermark()
-        };
-        if !partition.knows_end() && !BEHIND_THE_END.contains(&asked.timestamp) {
-            // A new leader may not know the high watermark yet. Offsets that clients have seen must
-            // not seem to go back (KIP-207).
-            return Err(if version_flags.list_offsets_knows_new_leaders {
-                ErrorCode::OFFSET_NOT_AVAILABLE
+    for (t, topic) in request.topics.into_iter().enumerate() {
+        let mut partitions = Vec::with_capacity(topic.partitions.len());
+        for (p, asked) in topic.partitions.iter().enumerate() {
+            let again =
+                !twice.is_empty() && twice.contains(&(topic.name.clone(), asked.partition_index));
+            let result = if again {
+                Err(ErrorCode::INVALID_REQUEST)
             } else {
-                ErrorCode::LEADER_NOT_AVAILABLE
-            });
-        }
-        let epoch = |offset| epoch_at(partition, offset);
-        let at =
-            |offset: Offset| Answer::Now { timestamp: -1, offset: offset.0, epoch: epoch(offset) };
-        let answer = match asked.timestamp {
-            LATEST => at(end),
-            EARLIEST => at(partition.log.start()),
-            special if special < 0 && special < version_flags.list_offsets_lowest => {
-                return Err(ErrorCode::UNSUPPORTED_VERSION);
+                list_one(metadata, logs, &topic.name, asked, context.version_flags, committed)
+            };
+
+            if let Ok((log, Answer::Look(what, below, epoch))) = result {
+                let part = AnswerPart { answer, topic: t, partition: p };
+                let lookup =
+                    waiting.lookups.begin(OffsetLookup { to: context.to, part, log, epoch });
+                context.step.emit(Effect::Look { lookup, log, what, below });
+                looks += 1;
             }
-            MAX_TIMESTAMP => Answer::Look(Lookup::MaxTimestamp, end, partition.epoch),
-            EARLIEST_LOCAL => at(partition.log.start()),
-            // There is no tiered storage, so nothing matches (Kafka:
-            // `UnifiedLog.fetchOffsetByTimestamp`).
-            LATEST_TIERED | EARLIEST_PENDING_UPLOAD => NO_MATCH,
-            unknown if unknown < 0 => return Err(ErrorCode::UNSUPPORTED_VERSION),
-            timestamp => {
-                Answer::Look(Lookup::AtOrAfter(Timestamp(timestamp)), end, partition.epoch)
-            }
-        };
-        Ok((log, answer))
-    }
 
-    /// Checks that this broker still leads the partition in the epoch of the lookup. Otherwise
-    /// another leader may have committed records that the index did not have, and offsets would
-    /// seem to go back.
-    fn still_leads(&self, cluster: &Cluster, asked: &AskedOffset) -> Result<(), ErrorCode> {
-        let partition = self.usable(cluster, asked.log).map_err(|(code, _)| code)?;
-        if partition.epoch == asked.epoch { Ok(()) } else { Err(ErrorCode::NOT_LEADER_OR_FOLLOWER) }
-    }
-
-    /// Handles OffsetForLeaderEpoch (KIP-320).
-    pub(crate) fn offset_for_leader_epoch(
-        &mut self,
-        cluster: &Cluster,
-        step: &mut StepContext,
-        to: Caller,
-        request: OffsetForLeaderEpochRequest,
-    ) {
-        let mut response = OffsetForLeaderEpochResponse::default();
-        for topic in request.topics {
-            let partitions = topic
-                .partitions
-                .iter()
-                .map(|asked| self.epoch_end(cluster, &topic.topic, asked))
-                .collect();
-            response.topics.push(OffsetForLeaderTopicResult { topic: topic.topic, partitions });
+            partitions.push(listed(asked.partition_index, result.map(|(_, a)| a)));
         }
-        step.reply(to, response.into());
+
+        response.topics.push(ListOffsetsTopicResponse { name: topic.name, partitions });
     }
 
-    fn epoch_end(
-        &self,
-        cluster: &Cluster,
-        topic: &str,
-        asked: &OffsetForLeaderPartition,
-    ) -> EpochEndOffset {
-        let found = cluster.log_of(topic, asked.partition).and_then(|log| {
-            let partition = self.usable(cluster, log).map_err(|(code, _)| code)?;
-            check_epoch(partition, asked.current_leader_epoch)?;
-            // This is the log end offset and not the high watermark, as in Kafka: a new leader may
-            // not know yet what was committed, and would tell a consumer that records it has read
-            // are gone.
-            let end = partition.log.end();
-            Ok(partition.log.epochs().end_of(LeaderEpoch(asked.leader_epoch), partition.epoch, end))
+    match looks {
+        0 => context.reply(metadata, response.into()),
+        parts => waiting.answers.wait(answer, context.to, response.into(), parts, None),
+    }
+}
+
+/// Handles the result of an index lookup.
+pub(crate) fn offset_found(
+    metadata: &Metadata,
+    lifecycle: &mut Lifecycle,
+    logs: &mut Logs,
+    waiting: &mut DelayedRequests,
+    step: &mut StepContext,
+    lookup: LookupId,
+    result: Result<Option<Found>, ReadError>,
+) {
+    let Some(asked) = waiting.lookups.end(lookup) else { return };
+    let OffsetLookup { to, part, log, .. } = asked;
+    if let Err(ReadError::Damaged(why)) = &result {
+        logs.log_damaged(lifecycle, step, log, why);
+    }
+
+    let leads = still_leads(metadata, logs, &asked);
+    if let Some(pending) = waiting.answers.get_mut(part.answer)
+        && let Response::ListOffsets(response) = &mut pending.response
+    {
+        let slot = &mut response.topics[part.topic].partitions[part.partition];
+        match leads.map(|()| result) {
+            Err(code) => slot.error_code = code,
+            Ok(Ok(Some(found))) => {
+                (slot.timestamp, slot.offset, slot.leader_epoch) =
+                    (found.timestamp.0, found.offset.0, found.epoch.0);
+            }
+            Ok(Ok(None)) => {}
+            Ok(Err(why)) => {
+                step.warn(format!("a time index cannot be read: {why}"));
+                slot.error_code = ErrorCode::KAFKA_STORAGE_ERROR;
+            }
+        }
+    }
+
+    answer_part(metadata, waiting, step, to, part.answer);
+}
+
+fn answer_part(
+    metadata: &Metadata,
+    waiting: &mut DelayedRequests,
+    step: &mut StepContext,
+    to: ReplyTo,
+    answer: AnswerId,
+) {
+    if let Some(pending) = waiting.answers.part_is_done(answer) {
+        reply(metadata, step, to, pending.response);
+    }
+}
+
+fn list_one(
+    metadata: &Metadata,
+    logs: &Logs,
+    topic: &str,
+    asked: &ListOffsetsPartition,
+    version_flags: VersionFlags,
+    committed: bool,
+) -> Result<(LogId, Answer), ErrorCode> {
+    let log = metadata.log_of(topic, asked.partition_index)?;
+    let partition = logs.usable(metadata, log).map_err(|(code, _)| code)?;
+    fetch_reads::check_epoch(partition, asked.current_leader_epoch)?;
+
+    let end =
+        if committed { partition.log.last_stable_offset() } else { partition.log.high_watermark() };
+    if !partition.knows_end() && !BEHIND_THE_END.contains(&asked.timestamp) {
+        // A new leader may not know the high watermark yet. Offsets that clients have seen must
+        // not seem to go back (KIP-207).
+        return Err(if version_flags.list_offsets_knows_new_leaders {
+            ErrorCode::OFFSET_NOT_AVAILABLE
+        } else {
+            ErrorCode::LEADER_NOT_AVAILABLE
         });
-        let (error_code, end) = match found {
-            Ok(end) => (ErrorCode::NONE, end),
-            Err(code) => (code, None),
-        };
-        let (leader_epoch, end_offset) =
-            end.map_or((-1, -1), |(epoch, offset)| (epoch.0, offset.0));
-        EpochEndOffset { error_code, partition: asked.partition, leader_epoch, end_offset }
     }
+
+    let epoch = |offset| epoch_at(partition, offset);
+    let at = |offset: Offset| Answer::Now { timestamp: -1, offset: offset.0, epoch: epoch(offset) };
+    let answer = match asked.timestamp {
+        LATEST => at(end),
+        EARLIEST => at(partition.log.start()),
+        special if special < 0 && special < version_flags.list_offsets_lowest => {
+            return Err(ErrorCode::UNSUPPORTED_VERSION);
+        }
+        MAX_TIMESTAMP => Answer::Look(Lookup::MaxTimestamp, end, partition.epoch),
+        EARLIEST_LOCAL => at(partition.log.start()),
+        // There is no tiered storage, so nothing matches (Kafka:
+        // `UnifiedLog.fetchOffsetByTimestamp`).
+        LATEST_TIERED | EARLIEST_PENDING_UPLOAD => NO_MATCH,
+        unknown if unknown < 0 => return Err(ErrorCode::UNSUPPORTED_VERSION),
+        timestamp => Answer::Look(Lookup::AtOrAfter(Timestamp(timestamp)), end, partition.epoch),
+    };
+
+    Ok((log, answer))
+}
+
+/// Checks that this broker still leads the partition in the epoch of the lookup. Otherwise
+/// another leader may have committed records that the index did not have, and offsets would
+/// seem to go back.
+fn still_leads(metadata: &Metadata, logs: &Logs, asked: &OffsetLookup) -> Result<(), ErrorCode> {
+    let partition = logs.usable(metadata, asked.log).map_err(|(code, _)| code)?;
+    if partition.epoch == asked.epoch { Ok(()) } else { Err(ErrorCode::NOT_LEADER_OR_FOLLOWER) }
 }
 
 /// Returns the partitions that a request names more than once. All their entries get an error.
@@ -255,7 +208,7 @@ fn asked_twice(request: &ListOffsetsRequest) -> BTreeSet<(String, i32)> {
         .topics
         .iter()
         .flat_map(|t| t.partitions.iter().map(|p| (&t.name, p.partition_index)));
-    repeated(all).into_iter().map(|(name, index)| (name.clone(), index)).collect()
+    repeated_names::repeated(all).into_iter().map(|(name, index)| (name.clone(), index)).collect()
 }
 
 fn listed(partition_index: i32, result: Result<Answer, ErrorCode>) -> ListOffsetsPartitionResponse {
@@ -266,6 +219,7 @@ fn listed(partition_index: i32, result: Result<Answer, ErrorCode>) -> ListOffset
         Ok(Answer::Look(..)) => (ErrorCode::NONE, (-1, -1, -1)),
         Err(code) => (code, (-1, -1, -1)),
     };
+
     ListOffsetsPartitionResponse { partition_index, error_code, timestamp, offset, leader_epoch }
 }
 

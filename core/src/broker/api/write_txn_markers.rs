@@ -1,12 +1,12 @@
 //! WriteTxnMarkers: the end of a transaction is written to its partitions. The request comes from
 //! the transaction's coordinator, or from an operator who aborts a transaction that hangs.
 
-use crate::broker::Broker;
-use crate::broker::coordinators::state_topics::StateTopic;
-use crate::broker::interface::Caller;
-use crate::broker::membership::pending_requests::PATIENCE_MS;
+use crate::broker::coordinators::state_topic::StateTopic;
+use crate::broker::parts::Parts;
+use crate::broker::peers::pending_requests::PATIENCE_MS;
+use crate::broker::request_context::RequestContext;
 use crate::broker::step_context::StepContext;
-use crate::broker::waiting::delayed_answers::Part;
+use crate::broker::waiting::delayed_answers::AnswerPart;
 use crate::ids::{LogId, Offset, ProducerId};
 use crate::producer_state::transactions::MarkerCheck;
 use crate::record::control::{Marker, Outcome};
@@ -17,85 +17,91 @@ use crate::wire::messages::write_txn_markers::{
     WritableTxnMarkerTopicResult, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
 };
 
-impl Broker {
-    /// Handles WriteTxnMarkers. The response waits until the markers are committed.
-    pub(crate) fn write_txn_markers(
-        &mut self,
-        step: &mut StepContext,
-        to: Caller,
-        request: WriteTxnMarkersRequest,
-    ) {
-        let answer = self.waiting.answers.reserve();
-        let mut response = WriteTxnMarkersResponse::default();
-        let mut waits = Vec::new();
-        for marker in request.markers {
-            let parsed = parse(&marker);
-            let raises_epoch = marker.transaction_version >= 2;
-            let mut topics = Vec::new();
-            for topic in marker.topics {
-                let write = |index: i32| {
-                    let written =
-                        self.write_marker(step, (&topic.name, index), parsed, raises_epoch);
-                    waits.extend(written.ok());
-                    let error_code = written.err().unwrap_or(ErrorCode::NONE);
-                    WritableTxnMarkerPartitionResult { partition_index: index, error_code }
-                };
-                let partitions = topic.partition_indexes.into_iter().map(write).collect();
-                topics.push(WritableTxnMarkerTopicResult { name: topic.name, partitions });
-            }
-            response
-                .markers
-                .push(WritableTxnMarkerResult { producer_id: marker.producer_id, topics });
+/// Handles WriteTxnMarkers. The response waits until the markers are committed.
+pub(crate) fn handle(context: RequestContext, parts: &mut Parts, request: WriteTxnMarkersRequest) {
+    let answer = parts.waiting.answers.reserve();
+    let mut response = WriteTxnMarkersResponse::default();
+    let mut waits = Vec::new();
+
+    for marker in request.markers {
+        let parsed = parse(&marker);
+        let raises_epoch = marker.transaction_version >= 2;
+        let mut topics = Vec::new();
+
+        for topic in marker.topics {
+            let write = |index: i32| {
+                let written =
+                    write_marker(parts, context.step, &topic.name, index, parsed, raises_epoch);
+                waits.extend(written.ok());
+                let error_code = written.err().unwrap_or(ErrorCode::NONE);
+                WritableTxnMarkerPartitionResult { partition_index: index, error_code }
+            };
+
+            let partitions = topic.partition_indexes.into_iter().map(write).collect();
+            topics.push(WritableTxnMarkerTopicResult { name: topic.name, partitions });
         }
-        waits.retain(|(log, end)| self.logs.partitions[log].log.high_watermark() < *end);
-        if waits.is_empty() {
-            return step.reply(to, response.into());
-        }
-        let deadline = step.now.mono.after_ms(PATIENCE_MS);
-        self.waiting.answers.wait(answer, to, response.into(), waits.len(), Some(deadline));
-        for (log, end) in waits {
-            self.logs.wait_at(log, end, Part { answer, topic: 0, partition: 0 });
+
+        response.markers.push(WritableTxnMarkerResult { producer_id: marker.producer_id, topics });
+    }
+
+    waits.retain(|(log, end)| parts.logs.partitions[log].log.high_watermark() < *end);
+    if waits.is_empty() {
+        return context.reply(&parts.metadata, response.into());
+    }
+
+    let deadline = context.step.now.mono.after_ms(PATIENCE_MS);
+    parts.waiting.answers.wait(answer, context.to, response.into(), waits.len(), Some(deadline));
+    for (log, end) in waits {
+        parts.logs.wait_at(log, end, AnswerPart { answer, topic: 0, partition: 0 });
+    }
+}
+
+/// Appends a marker to a partition. Returns the log, and the offset up to which it must be
+/// committed.
+fn write_marker(
+    parts: &mut Parts,
+    step: &mut StepContext,
+    topic: &str,
+    index: i32,
+    marker: Marker,
+    raises_epoch: bool,
+) -> Result<(LogId, Offset), ErrorCode> {
+    let Parts { metadata, logs, coordinators, .. } = parts;
+
+    if marker.producer_id.0 < 0 || marker.producer_epoch < 0 {
+        return Err(ErrorCode::INVALID_REQUEST);
+    }
+
+    let log = metadata.log_of(topic, index)?;
+    let min_isr = metadata.min_isr(log);
+    let partition = logs.usable(metadata, log).map_err(|(code, _)| code)?;
+
+    if let Role::Leads(leading) = &partition.role {
+        leading.check_isr(min_isr).map_err(|_| ErrorCode::NOT_ENOUGH_REPLICAS)?;
+    }
+
+    let shards = StateTopic::named(topic);
+    if let Some(topic) = shards {
+        coordinators.check_shard(topic, index)?;
+    }
+
+    match partition.log.producers().check_marker(&marker, raises_epoch) {
+        MarkerCheck::Next => {}
+        // The first marker may not be committed yet.
+        MarkerCheck::Repeated => return Ok((log, partition.log.end())),
+        MarkerCheck::Fenced { .. } => return Err(ErrorCode::INVALID_PRODUCER_EPOCH),
+        MarkerCheck::CoordinatorFenced { .. } => {
+            return Err(ErrorCode::TRANSACTION_COORDINATOR_FENCED);
         }
     }
 
-    /// Appends a marker to a partition. Returns the log, and the offset up to which it must be
-    /// committed.
-    fn write_marker(
-        &mut self,
-        step: &mut StepContext,
-        (topic, index): (&str, i32),
-        marker: Marker,
-        raises_epoch: bool,
-    ) -> Result<(LogId, Offset), ErrorCode> {
-        if marker.producer_id.0 < 0 || marker.producer_epoch < 0 {
-            return Err(ErrorCode::INVALID_REQUEST);
-        }
-        let log = self.cluster.log_of(topic, index)?;
-        let min_isr = self.cluster.min_isr(log);
-        let partition = self.logs.usable(&self.cluster, log).map_err(|(code, _)| code)?;
-        if let Role::Leads(leading) = &partition.role {
-            leading.check_isr(min_isr).map_err(|_| ErrorCode::NOT_ENOUGH_REPLICAS)?;
-        }
-        let shards = StateTopic::named(topic);
-        if let Some(topic) = shards {
-            self.coordinators.check_shard(topic, index)?;
-        }
-        match partition.log.producers().check_marker(&marker, raises_epoch) {
-            MarkerCheck::Next => {}
-            // The first marker may not be committed yet.
-            MarkerCheck::Repeated => return Ok((log, partition.log.end())),
-            MarkerCheck::Fenced { .. } => return Err(ErrorCode::INVALID_PRODUCER_EPOCH),
-            MarkerCheck::CoordinatorFenced { .. } => {
-                return Err(ErrorCode::TRANSACTION_COORDINATOR_FENCED);
-            }
-        }
-        let batch = partition.log.marker(marker, step.now.wall);
-        let end = self.logs.append(&self.cluster, step, log, batch).end;
-        if let Some(topic) = shards {
-            self.coordinators.transaction_ended(topic, index, &marker);
-        }
-        Ok((log, end))
+    let batch = partition.log.marker(marker, step.now.wall);
+    let end = logs.append(metadata, step, log, batch).end;
+    if let Some(topic) = shards {
+        coordinators.transaction_ended(topic, index, &marker);
     }
+
+    Ok((log, end))
 }
 
 fn parse(marker: &WritableTxnMarker) -> Marker {

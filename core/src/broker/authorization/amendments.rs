@@ -11,8 +11,8 @@ pub(crate) struct Amendment {
     /// The client to whose view the response is reduced.
     pub(super) viewer: Option<Arc<Client>>,
     /// The results of the parts that the handler did not get.
-    pub(super) refused: Vec<Response>,
-    pub(super) throttle_ms: i32,
+    pub(crate) refused: Vec<Response>,
+    pub(crate) throttle_ms: i32,
 }
 
 impl Amendment {

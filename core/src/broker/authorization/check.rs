@@ -1,10 +1,12 @@
 //! Checks one request against the table, and takes out what its client may not do.
 
-use crate::broker::authorization::parts::{self, Part, Taken};
 use crate::broker::authorization::refusals::refusal;
+use crate::broker::authorization::request_parts;
+use crate::broker::authorization::request_parts::{Part, Taken};
 use crate::broker::authorization::table::Need;
-use crate::broker::cluster::Cluster;
-use crate::broker::interface::{Client, Produce};
+use crate::broker::interface::Produce;
+use crate::broker::metadata::state::Metadata;
+use crate::caller::Client;
 use crate::cluster::image::Topic;
 use crate::ids::TopicId;
 use crate::quoted::quoted;
@@ -18,7 +20,7 @@ use crate::wire::{ErrorCode, Request as Api, Response};
 const MAX_DENIALS: usize = 100;
 
 /// Why the remaining conditions are not checked.
-pub(super) enum Stop {
+pub(crate) enum Stop {
     /// They do not apply.
     Waived,
     /// Nothing is left for a handler. This is the response, without the parts that were refused
@@ -29,8 +31,8 @@ pub(super) enum Stop {
 }
 
 /// The check of one request.
-pub(super) struct Check<'a> {
-    cluster: &'a Cluster,
+pub(crate) struct Check<'a> {
+    metadata: &'a Metadata,
     client: &'a Client,
     access: Access<'a>,
     pub(super) version_flags: VersionFlags,
@@ -44,13 +46,13 @@ pub(super) struct Check<'a> {
 
 impl<'a> Check<'a> {
     pub(super) fn new(
-        cluster: &'a Cluster,
+        metadata: &'a Metadata,
         client: &'a Client,
         version_flags: VersionFlags,
     ) -> Check<'a> {
-        let access = cluster.access(client);
+        let access = metadata.access(client);
         Check {
-            cluster,
+            metadata,
             client,
             access,
             version_flags,
@@ -65,12 +67,14 @@ impl<'a> Check<'a> {
         let (Need::Whole(operation, resource) | Need::Each(operation, resource)) = need else {
             return Err(Stop::Unlisted);
         };
+
         let is_whole = resource == ResourceType::TransactionalId;
         if is_whole
             && produce.transactional_id.take_if(|id| self.denies(operation, resource, id)).is_none()
         {
             return Ok(());
         }
+
         let kind = if is_whole { RefusedKind::Transactional } else { RefusedKind::Denied };
         for topic in &mut produce.topics {
             if is_whole
@@ -81,6 +85,7 @@ impl<'a> Check<'a> {
                 topic.partitions.iter_mut().for_each(|(_, batch)| *batch = Err(refused.clone()));
             }
         }
+
         if is_whole { Err(Stop::Waived) } else { Ok(()) }
     }
 
@@ -99,7 +104,7 @@ impl<'a> Check<'a> {
                 self.whole(api, Operation::IdempotentWrite, ResourceType::Cluster)?;
             }
             (Need::AutoCreation, Api::Metadata(r))
-                if r.allow_auto_topic_creation && self.cluster.config.auto_create_topics =>
+                if r.allow_auto_topic_creation && self.metadata.config().auto_create_topics =>
             {
                 self.each(api, Operation::Create, ResourceType::Topic)?;
             }
@@ -119,6 +124,7 @@ impl<'a> Check<'a> {
                 _,
             ) => {}
         }
+
         Ok(())
     }
 
@@ -128,7 +134,7 @@ impl<'a> Check<'a> {
         operation: Operation,
         resource: ResourceType,
     ) -> Result<(), Stop> {
-        match parts::subject(api, resource, self.client).map_err(|()| Stop::Unlisted)? {
+        match request_parts::subject(api, resource, self.client).map_err(|()| Stop::Unlisted)? {
             Some(name) if self.denies(operation, resource, &name) => {
                 Err(Stop::Answered(self.refusal(api, operation, resource).into()))
             }
@@ -146,6 +152,7 @@ impl<'a> Check<'a> {
             Api::StreamsGroupHeartbeat(r) => r.topics().any(is_denied),
             _ => return Err(Stop::Unlisted),
         };
+
         match is_any_denied {
             true => Err(Stop::Answered(
                 self.refusal(api, Operation::Describe, ResourceType::Topic).into(),
@@ -163,8 +170,9 @@ impl<'a> Check<'a> {
         if operation == Operation::Delete && matches!(api, Api::DeleteTopics(_)) {
             self.take_missing(api);
         }
+
         let is_metadata = matches!(api, Api::Metadata(_));
-        let image = self.cluster.image();
+        let image = self.metadata.image();
         let mut is_denied = |part @ (kind, name, id): Part<'_>| {
             // The handler refuses ids in old versions, and creates only topics that are missing.
             let is_harmless = match operation {
@@ -173,8 +181,11 @@ impl<'a> Check<'a> {
             };
             kind == resource && !(is_metadata && is_harmless) && self.denies_part(operation, part)
         };
-        let Taken { parts, is_all } = parts::take(api, &mut is_denied).ok_or(Stop::Unlisted)?;
+
+        let Taken { parts, is_all } =
+            request_parts::take(api, &mut is_denied).ok_or(Stop::Unlisted)?;
         self.refused.extend(parts.map(|parts| self.refusal(&parts, operation, resource)));
+
         let has_refused = !self.refused.is_empty();
         self.version_flags.metadata_empty_means_all &= !has_refused;
         let is_answered = match api {
@@ -186,6 +197,7 @@ impl<'a> Check<'a> {
             | Api::DeleteShareGroupOffsets(_) => false,
             _ => is_all,
         };
+
         if is_answered {
             Err(Stop::Answered(refusal(api, ErrorCode::OPERATION_NOT_ATTEMPTED, "").into()))
         } else {
@@ -203,25 +215,24 @@ impl<'a> Check<'a> {
                 false => by_id && self.topic(id).is_none(),
                 true => {
                     !by_id
-                        && self.cluster.image().topic(name).is_none()
+                        && self.metadata.image().topic(name).is_none()
                         && !self.access.allows(Operation::Delete, resource, name)
                 }
             };
-            let parts = parts::take(api, &mut is_missing).and_then(|taken| taken.parts);
+
+            let parts = request_parts::take(api, &mut is_missing).and_then(|taken| taken.parts);
             self.refused.extend(parts.map(|parts| refusal(&parts, code, code.message())));
         }
     }
 
     /// Handlers look ids up in the committed metadata or in the draft.
     fn topic(&self, id: TopicId) -> Option<&'a Topic> {
-        self.cluster
-            .image()
-            .topic_by_id(id)
-            .or_else(|| self.cluster.controller.draft().topic_by_id(id))
+        self.metadata.image().topic_by_id(id).or_else(|| self.metadata.draft().topic_by_id(id))
     }
 
     /// An unknown id is not denied: the handler says that it is unknown.
-    fn denies_part(&mut self, operation: Operation, (resource, name, id): Part<'_>) -> bool {
+    fn denies_part(&mut self, operation: Operation, part: Part<'_>) -> bool {
+        let (resource, name, id) = part;
         let name =
             if id.is_zero() { Some(name) } else { self.topic(id).map(|topic| topic.name.as_str()) };
         name.is_some_and(|name| self.denies(operation, resource, name))
@@ -245,6 +256,7 @@ impl<'a> Check<'a> {
                 ErrorCode::DELEGATION_TOKEN_AUTHORIZATION_FAILED
             }
         };
+
         let mut response = refusal(api, code, &advice(operation, resource));
         if let Response::OffsetFetch(r) = &mut response
             && resource == ResourceType::Group
@@ -252,6 +264,7 @@ impl<'a> Check<'a> {
         {
             r.groups.iter_mut().for_each(|group| group.topics.clear());
         }
+
         response
     }
 }

@@ -5,12 +5,13 @@
 //!                └───► denied parts ───► refusals ───────┘
 //! ```
 
+pub(super) mod amend;
 pub(super) mod amendments;
 pub(super) mod check;
-mod gate;
-mod lease;
-mod mutation_quota;
-mod parts;
+pub(super) mod delegation_tokens;
+pub(super) mod fetch_topics;
+pub(super) mod gate;
 pub(super) mod refusals;
-mod table;
-mod visibility;
+pub(super) mod request_parts;
+pub(super) mod table;
+pub(super) mod visibility;

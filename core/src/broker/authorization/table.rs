@@ -1,9 +1,9 @@
 //! What each API needs. An API that is not listed is denied.
 
-use crate::security::acl::Operation::{self, *};
-use crate::security::acl::ResourceType::{self, *};
+use crate::security::acl::Operation::*;
+use crate::security::acl::ResourceType::*;
+use crate::security::acl::{Operation, ResourceType};
 use crate::wire::ApiKey as K;
-
 use Need::*;
 
 /// One condition. Those of an API are checked in order.

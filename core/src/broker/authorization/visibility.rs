@@ -13,6 +13,7 @@ pub(super) fn reduce(response: &mut Response, access: &Access<'_>) {
     let narrow_topic = |bits: &mut i32, name: &Option<String>| {
         access.narrow(bits, Topic, name.as_deref().unwrap_or_default())
     };
+
     match response {
         Response::Metadata(r) => {
             r.topics.retain(|t| {

@@ -1,51 +1,56 @@
 //! The topics, as the group coordinator sees them on behalf of one client.
 
-use crate::broker::cluster::Cluster;
+use crate::broker::metadata::state::Metadata;
 use crate::caller::Client;
 use crate::coordinator::{GroupTopics, TopicView};
 use crate::ids::{LogId, TopicId};
 use crate::security::acl::{Operation, ResourceType};
 
 /// The committed metadata and the client.
-pub(super) struct TopicsFor<'a>(pub(super) &'a Cluster, pub(super) &'a Client);
+pub(crate) struct TopicsFor<'a> {
+    pub(crate) metadata: &'a Metadata,
+    pub(crate) client: &'a Client,
+}
 
 impl TopicView for TopicsFor<'_> {
     fn partitions(&self, topic: &str) -> Option<i32> {
-        Some(self.0.image().topic(topic)?.partitions.len() as i32)
+        Some(self.metadata.image().topic(topic)?.partitions.len() as i32)
     }
 }
 
 impl GroupTopics for TopicsFor<'_> {
     fn version(&self) -> u64 {
-        self.0.topic_changes.version()
+        self.metadata.topic_changes().version()
     }
 
     fn changed_since(&self, version: u64) -> Option<Vec<&str>> {
-        self.0.topic_changes.names_since(version)
+        self.metadata.topic_changes().names_since(version)
     }
 
     fn id(&self, name: &str) -> Option<TopicId> {
-        Some(self.0.image().topic(name)?.id)
+        Some(self.metadata.image().topic(name)?.id)
     }
 
     fn name(&self, id: TopicId) -> Option<&str> {
-        Some(&self.0.image().topic_by_id(id)?.name)
+        Some(&self.metadata.image().topic_by_id(id)?.name)
     }
 
     fn names_from<'a>(&'a self, first: &'a str) -> Box<dyn Iterator<Item = &'a str> + 'a> {
-        Box::new(self.0.image().topics_from(first).map(|topic| topic.name.as_str()))
+        Box::new(self.metadata.image().topics_from(first).map(|topic| topic.name.as_str()))
     }
 
     fn is_visible(&self, name: &str) -> bool {
-        self.0.access(self.1).allows(Operation::Describe, ResourceType::Topic, name)
+        self.metadata.access(self.client).allows(Operation::Describe, ResourceType::Topic, name)
     }
 
-    fn is_in_rack(&self, (topic, partition): (TopicId, i32), rack: &str) -> bool {
-        let image = self.0.image();
+    fn is_in_rack(&self, partition: (TopicId, i32), rack: &str) -> bool {
+        let (topic, partition) = partition;
+        let image = self.metadata.image();
         let replicas = image
             .partition(LogId { topic, partition })
             .into_iter()
             .flat_map(|state| &state.replicas);
+
         replicas
             .filter_map(|id| image.brokers().get(id))
             .any(|broker| broker.rack.as_deref() == Some(rack))

@@ -1,73 +1,57 @@
 //! Creates the internal topics of a streams group, as if its member had sent CreateTopics: with its
 //! ACLs and its quota.
 
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use crate::broker::Broker;
-use crate::broker::interface::{Caller, Client, Effect, Request};
-use crate::broker::step_context::StepContext;
-use crate::broker::waiting::HeldRequest;
-use crate::ids::ConnId;
+use crate::broker::interface::Request;
+use crate::broker::waiting::held_request::HeldRequest;
+use crate::caller::{Client, ReplyTo};
 use crate::wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
 use crate::wire::version_flags::VersionFlags;
-use crate::wire::{ErrorCode, Response};
 
-/// The connection id of these requests. No client has it.
-const OF_STREAMS: ConnId = ConnId(u64::MAX - 2);
 /// The most requests that wait. Other groups ask again.
 const MAX_WAITING: usize = 100;
 
-impl Broker {
-    pub(super) fn create_streams_topics(
+/// The CreateTopics requests that the group coordinator has made.
+#[derive(Debug, Default)]
+pub(crate) struct TopicCreations {
+    last_number: u64,
+    /// The groups whose topics are being created, by the number of the request.
+    groups: BTreeMap<u64, String>,
+    /// The requests to route before the step ends.
+    unrouted: VecDeque<HeldRequest>,
+}
+
+impl TopicCreations {
+    /// Requests the topics of a group on behalf of its member, unless that is under way.
+    pub(crate) fn request(
         &mut self,
-        step: &mut StepContext,
-        from: &Client,
+        from: &Arc<Client>,
         group: String,
         topics: Vec<CreatableTopic>,
     ) {
-        let (waiting, last) = &mut self.coordinators.creations;
-        if waiting.len() >= MAX_WAITING || waiting.values().any(|other| *other == group) {
+        if self.groups.len() >= MAX_WAITING || self.groups.values().any(|other| *other == group) {
             return;
         }
-        *last += 1;
-        waiting.insert(*last, group);
-        let to = Caller { conn: OF_STREAMS, seq: *last };
-        let version_flags = VersionFlags { refuses_mutations: true, ..VersionFlags::default() };
-        let request = Request::Api(CreateTopicsRequest { topics, ..Default::default() }.into());
-        self.route(step, HeldRequest { to, from: Arc::new(from.clone()), version_flags, request });
+
+        self.last_number += 1;
+        self.groups.insert(self.last_number, group);
+        self.unrouted.push_back(HeldRequest {
+            to: ReplyTo::Internal(self.last_number),
+            from: Arc::clone(from),
+            version_flags: VersionFlags { refuses_mutations: true, ..VersionFlags::default() },
+            request: Request::Api(CreateTopicsRequest { topics, ..Default::default() }.into()),
+        });
     }
 
-    /// Takes the results out of this step's effects, and tells the groups why they have failed.
-    /// `first` is the index of the step's first effect.
-    pub(crate) fn take_creation_results(&mut self, step: &mut StepContext, first: usize) {
-        if self.coordinators.creations.1 == 0 {
-            return;
-        }
-        let is_own = |effect: &mut Effect| {
-            matches!(
-                effect,
-                Effect::Reply { to: Caller { conn: OF_STREAMS, .. }, .. }
-                    | Effect::Close { conn: OF_STREAMS, .. }
-            )
-        };
-        for effect in step.out.extract_if(first.., is_own).collect::<Vec<_>>() {
-            let Effect::Reply { to, response: Response::CreateTopics(created) } = effect else {
-                self.coordinators.creations.0.clear();
-                self.gone(step, OF_STREAMS);
-                continue;
-            };
-            let Some(group) = self.coordinators.creations.0.remove(&to.seq) else { continue };
-            let failed = created.topics.iter().find(|t| {
-                ![ErrorCode::NONE, ErrorCode::TOPIC_ALREADY_EXISTS].contains(&t.error_code)
-            });
-            let why = failed.map(|t| {
-                format!(
-                    "{} cannot be created: {}",
-                    t.name,
-                    t.error_message.as_deref().unwrap_or(t.error_code.message())
-                )
-            });
-            self.coordinators.groups.creation_ended(&group, why);
-        }
+    /// Takes the next request to route.
+    pub(crate) fn next_request(&mut self) -> Option<HeldRequest> {
+        self.unrouted.pop_front()
+    }
+
+    /// Ends a request, and returns its group.
+    pub(crate) fn end(&mut self, number: u64) -> Option<String> {
+        self.groups.remove(&number)
     }
 }

@@ -1,290 +1,278 @@
 //! The effects of committed records on this broker: logs are created and removed, configs and rules
 //! are applied.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
-
-use crate::broker::Broker;
-use crate::broker::cluster::Cluster;
-use crate::broker::coordinators::state_topics::StateTopic;
-use crate::broker::interface::Effect;
-use crate::broker::start::Phase;
+use crate::broker::coordinators::state_topic::StateTopic;
+use crate::broker::coordinators::{groups, shards, share_state, transactions};
+use crate::broker::lifecycle::phase::Phase;
+use crate::broker::lifecycle::state::Lifecycle;
+use crate::broker::lifecycle::{cluster_id, startup};
+use crate::broker::metadata::state::Metadata;
+use crate::broker::metadata::{active_brokers, configs};
+use crate::broker::metadata_log::state::MetadataLog;
+use crate::broker::metadata_log::voters;
+use crate::broker::partitions::roles;
+use crate::broker::parts::Parts;
 use crate::broker::step_context::StepContext;
 use crate::cluster::image::MetadataImage;
 use crate::cluster::producer_ids;
 use crate::cluster::records::{ConfigOwner, MetadataRecord};
-use crate::config::TopicConfig;
-use crate::ids::{BrokerId, LogId, TopicId};
-use crate::record::check::{Rules, TopicRules};
+use crate::ids::{BrokerId, LogId, Offset, TopicId};
 use crate::security::state::SecurityRecord;
 
-impl Cluster {
-    fn partition_count(&self, topic: TopicId) -> usize {
-        self.controller.image().topic_by_id(topic).map_or(0, |t| t.partitions.len())
+/// Applies all differences after a snapshot has replaced the committed image, in the order in
+/// which the records would have. `before` is the previous image.
+pub(crate) fn apply_snapshot(parts: &mut Parts, step: &mut StepContext, before: &MetadataImage) {
+    let Parts { metadata, lifecycle, .. } = parts;
+
+    if let Some(cluster) = metadata.image().cluster_id().map(str::to_owned) {
+        cluster_id::learn_cluster_id(metadata, lifecycle, step, cluster);
     }
 
-    /// Returns whether this run of this broker is meant.
-    fn is(&self, broker: BrokerId, run: u64) -> bool {
-        broker == self.me && run == self.member.run.0
+    metadata.feature_level_changed(step);
+    metadata.addresses_stale = true;
+    metadata.topic_changes.all_changed();
+
+    let was_registered = before
+        .brokers()
+        .get(&metadata.me())
+        .is_some_and(|r| is_this_run(metadata, lifecycle, metadata.me(), r.incarnation));
+
+    // If another run of this broker is registered, an earlier registration arrived late, and
+    // this run registers again.
+    if was_registered && !metadata.image().brokers().contains_key(&metadata.me()) {
+        lifecycle.was_unregistered(step);
     }
 
-    /// Publishes the current rules by which connections check record batches, and the quotas.
-    pub(crate) fn publish_rules(&mut self, step: &mut StepContext) {
-        let image = self.controller.image();
-        let by_id: BTreeMap<TopicId, TopicRules> = self
-            .topic_configs
-            .iter()
-            .map(|(id, c)| (*id, c.rules(self.config.validation)))
-            .collect();
-        let named = by_id
-            .iter()
-            .filter_map(|(id, rules)| Some((image.topic_by_id(*id)?.name.clone(), rules.clone())));
-        let rules = Rules {
-            default: self.default_topic_config.rules(self.config.validation),
-            topics: named.collect(),
-            by_id,
-            max_decompressed_bytes: self.config.limits.decompressed_bytes as usize,
-            itself: self.itself(),
-        };
-        step.out.push(Effect::Rules(Arc::new(rules)));
-        step.out.push(Effect::Quotas(
-            Arc::clone(&image.security().quotas),
-            self.config.security.quota_window,
-        ));
+    if !parts.logs.is_ready() {
+        return start_once_unfenced(parts, step);
     }
 
-    /// Handles the effects that a record also has before this broker is ready.
-    fn hear(&mut self, step: &mut StepContext, record: &MetadataRecord) {
-        self.learn_cluster_from(step, record);
-        self.learn_endpoints(record);
-        match record {
-            MetadataRecord::FeatureLevelRaised { .. } => self.feature_level_changed(step),
-            MetadataRecord::QuorumFormed { .. } => self.voters_changed(),
-            MetadataRecord::LeaseGranted { broker, incarnation, since }
-                if self.is(*broker, *incarnation) =>
-            {
-                self.member.lease = self.member.lease.max(Some(*since));
-            }
-            MetadataRecord::Security(SecurityRecord::QuotaSet(..)) => self.rules_stale = true,
-            MetadataRecord::TopicCreated { name, .. } => {
-                self.topic_changes.changed(Some(name.clone()))
-            }
-            MetadataRecord::TopicDeleted { id } => match self.controller.deleted_name(*id) {
-                Some(name) => self.topic_changes.changed(Some(name)),
-                None => self.topic_changes.all_changed(),
-            },
-            MetadataRecord::PartitionsAdded { .. } | MetadataRecord::GroupConfigured { .. } => {
-                self.topic_changes.changed(None)
-            }
-            MetadataRecord::Security(
-                SecurityRecord::AclCreated(_) | SecurityRecord::AclDeleted(_),
-            ) => self.topic_changes.all_changed(),
-            // This broker is alive, and sends a heartbeat at once.
-            MetadataRecord::BrokerFenced { broker, incarnation }
-                if self.is(*broker, *incarnation) =>
-            {
-                self.member.beat_at(step.now.mono);
-            }
-            _ => {}
-        }
-        if matches!(record, MetadataRecord::BrokerUnregistered { broker, incarnation } if self.is(*broker, *incarnation))
-        {
-            self.was_unregistered(step);
-        }
+    let image = parts.metadata.image();
+    let gone = before.topics().filter(|topic| image.topic_by_id(topic.id).is_none());
+    let mut gone: Vec<(bool, TopicId)> =
+        gone.map(|topic| (StateTopic::named(&topic.name).is_none(), topic.id)).collect();
+
+    // Groups forget the offsets that they committed in a deleted topic. Groups whose own log is
+    // deleted go first.
+    gone.sort_unstable();
+    gone.into_iter().for_each(|(_, id)| {
+        remove_topic(parts, step, id, before.topic_by_id(id).map(|topic| topic.name.clone()))
+    });
+    let Parts { metadata, controller, logs, waiting, replication, coordinators, .. } = parts;
+
+    configs::reconfigure(metadata, controller, logs, replication, step);
+
+    active_brokers::brokers_changed(metadata, logs, waiting, step);
+    shards::count_replaced_shards(metadata, coordinators, before);
+    let all = metadata.image().partitions();
+    let all: Vec<LogId> =
+        all.map(|(topic, partition, _)| LogId { topic: topic.id, partition }).collect();
+
+    all.into_iter().for_each(|log| roles::settle_partition(parts, step, log));
+}
+
+pub(crate) fn metadata_committed(parts: &mut Parts, step: &mut StepContext, high: Offset) {
+    while let Some(records) = parts.metadata.images.commit(high) {
+        records.iter().for_each(|record| apply_committed(parts, step, record));
+    }
+
+    let metadata = parts.logs.partitions.get(&LogId::METADATA);
+    if metadata.is_some_and(|metadata| metadata.log.end() <= high) {
+        parts.logs.lanes.metadata_applied();
     }
 }
 
-impl Broker {
-    /// Applies a committed record on this broker.
-    pub(crate) fn apply_committed(&mut self, step: &mut StepContext, record: &MetadataRecord) {
-        self.cluster.hear(step, record);
-        if !self.logs.is_ready() && !self.cluster.is_alone() {
-            return self.start_once_unfenced(step);
-        }
-        match record {
-            MetadataRecord::ProducerIdsGranted { broker, incarnation, first, end }
-                if self.cluster.is(*broker, *incarnation) =>
-            {
-                self.producer_ids_granted(step, *first, *end);
-            }
-            MetadataRecord::BrokerStarted { broker, .. } if *broker == self.cluster.me => {
-                self.started(step)
-            }
-            MetadataRecord::BrokerStarted { .. }
-            | MetadataRecord::QuorumFormed { .. }
-            | MetadataRecord::LeaderElected { .. }
-            | MetadataRecord::FeatureLevelRaised { .. }
-            | MetadataRecord::ProducerIdsGranted { .. } => {}
-            MetadataRecord::VoterRemoved { .. }
-            | MetadataRecord::VoterAllowed { .. }
-            | MetadataRecord::DirectoryMarked { .. } => {}
-            MetadataRecord::Security(_)
-            | MetadataRecord::LeaseGranted { .. }
-            | MetadataRecord::GroupConfigured { .. } => {}
-            MetadataRecord::CompactionWatermarkRaised { .. } => {}
-            MetadataRecord::TopicCreated { id, name, replicas: r, .. } => {
-                self.begin_topic(step, *id, name, r.len())
-            }
-            MetadataRecord::PartitionsAdded { id, .. } => {
-                self.settle_partitions(step, *id, 0..self.cluster.partition_count(*id));
-            }
-            MetadataRecord::PartitionChanged { topic, partition, .. } => {
-                self.settle_partition(step, LogId { topic: *topic, partition: *partition });
-            }
-            MetadataRecord::TopicDeleted { id } => {
-                self.remove_topic(step, *id, self.cluster.controller.deleted_name(*id))
-            }
-            MetadataRecord::ConfigSet { of: ConfigOwner::Topic(id), .. } => {
-                self.reconfigure_topic(*id)
-            }
-            MetadataRecord::ConfigSet { .. } => self.reconfigure(step),
-            MetadataRecord::ProducerIdsAllocated { next } => {
-                self.producer_ids_allocated(step, *next)
-            }
-            MetadataRecord::BrokerRegistered { .. }
-            | MetadataRecord::BrokerFenced { .. }
-            | MetadataRecord::BrokerUnfenced { .. }
-            | MetadataRecord::BrokerStopping { .. }
-            | MetadataRecord::BrokerUnregistered { .. } => self.brokers_changed(step),
-        }
-    }
+fn partition_count(metadata: &Metadata, topic: TopicId) -> usize {
+    metadata.image().topic_by_id(topic).map_or(0, |t| t.partitions.len())
+}
 
-    fn producer_ids_allocated(&mut self, step: &mut StepContext, next: i64) {
-        self.producer_ids_granted(step, next - producer_ids::BLOCK, next);
-    }
+/// Returns whether this run of this broker is meant.
+fn is_this_run(metadata: &Metadata, lifecycle: &Lifecycle, broker: BrokerId, run: u64) -> bool {
+    broker == metadata.me() && run == lifecycle.run().0
+}
 
-    fn begin_topic(&mut self, step: &mut StepContext, id: TopicId, name: &str, partitions: usize) {
-        self.tell_first_user(step, name);
-        self.reconfigure_topic(id);
-        if let Some(topic) = StateTopic::named(name) {
-            self.count_shards(topic);
+/// Handles the effects that a record also has before this broker is ready.
+fn apply_early(
+    metadata: &mut Metadata,
+    metadata_log: &mut MetadataLog,
+    lifecycle: &mut Lifecycle,
+    step: &mut StepContext,
+    record: &MetadataRecord,
+) {
+    cluster_id::learn_cluster_from(metadata, lifecycle, step, record);
+    metadata.learn_endpoints(record);
+    match record {
+        MetadataRecord::FeatureLevelRaised { .. } => metadata.feature_level_changed(step),
+        MetadataRecord::QuorumFormed { .. } => {
+            voters::voters_changed(metadata, metadata_log, lifecycle)
         }
-        self.settle_partitions(step, id, 0..partitions);
-    }
-
-    /// Applies all differences after a snapshot has replaced the committed image, in the order in
-    /// which the records would have. `before` is the previous image.
-    pub(crate) fn apply_snapshot(&mut self, step: &mut StepContext, before: &MetadataImage) {
-        if let Some(cluster) = self.cluster.image().cluster_id().map(str::to_owned) {
-            self.cluster.learn_cluster_id(step, cluster);
-        }
-        self.cluster.feature_level_changed(step);
-        self.cluster.addresses_stale = true;
-        self.cluster.topic_changes.all_changed();
-        let was_registered = before
-            .brokers()
-            .get(&self.cluster.me)
-            .is_some_and(|r| self.cluster.is(self.cluster.me, r.incarnation));
-        // If another run of this broker is registered, an earlier registration arrived late, and
-        // this run registers again.
-        if was_registered && !self.cluster.image().brokers().contains_key(&self.cluster.me) {
-            self.cluster.was_unregistered(step);
-        }
-        if !self.logs.is_ready() {
-            return self.start_once_unfenced(step);
-        }
-        let image = self.cluster.image();
-        let gone = before.topics().filter(|topic| image.topic_by_id(topic.id).is_none());
-        let mut gone: Vec<(bool, TopicId)> =
-            gone.map(|topic| (StateTopic::named(&topic.name).is_none(), topic.id)).collect();
-        // Groups forget the offsets that they committed in a deleted topic. Groups whose own log is
-        // deleted go first.
-        gone.sort_unstable();
-        gone.into_iter().for_each(|(_, id)| {
-            self.remove_topic(step, id, before.topic_by_id(id).map(|topic| topic.name.clone()))
-        });
-        self.reconfigure(step);
-        self.brokers_changed(step);
-        self.count_replaced_shards(before);
-        let all = self.cluster.image().partitions();
-        let all: Vec<LogId> =
-            all.map(|(topic, partition, _)| LogId { topic: topic.id, partition }).collect();
-        all.into_iter().for_each(|log| self.settle_partition(step, log));
-    }
-
-    /// Applies the whole image when this broker is unfenced for the first time, and answers clients
-    /// from then on (Kafka: `BrokerServer.startup` awaits `initialUnfenceFuture`). Before that, it
-    /// has no cluster to tell clients about, and some clients permanently forget the brokers that a
-    /// response does not name.
-    fn start_once_unfenced(&mut self, step: &mut StepContext) {
-        if matches!(self.logs.phase, Phase::Starting { .. }) && self.cluster.takes_part() {
-            self.started(step);
-        }
-    }
-
-    fn settle_partitions(
-        &mut self,
-        step: &mut StepContext,
-        topic: TopicId,
-        range: std::ops::Range<usize>,
-    ) {
-        for index in range {
-            self.settle_partition(step, LogId { topic, partition: index as i32 });
-        }
-    }
-
-    fn remove_topic(&mut self, step: &mut StepContext, id: TopicId, name: Option<String>) {
-        for log in self.logs.logs_of(id) {
-            self.remove_log(step, log, "the topic has been deleted");
-        }
-        self.logs.counters.produced.remove(&id);
-        if let Some(active) = &mut self.cluster.active {
-            active.compactions.forget(id);
-        }
-        if self.cluster.topic_configs.remove(&id).is_some() {
-            self.cluster.rules_stale = true;
-        }
-        // A coordinator need not have a replica of the topic. The same decision may have deleted
-        // its own topic, too.
-        if let Some(name) =
-            name.filter(|_| self.cluster.shard_log(StateTopic::GroupOffsets, 0).is_some())
+        MetadataRecord::LeaseGranted { broker, incarnation, since }
+            if is_this_run(metadata, lifecycle, *broker, *incarnation) =>
         {
-            self.group_topic_deleted(step, &name);
+            metadata.acl_lease = metadata.acl_lease.max(Some(*since));
         }
-        if self
-            .cluster
-            .shard_log(StateTopic::ShareState, 0)
-            .is_some_and(|log| !self.logs.logs_of(log.topic).is_empty())
+        MetadataRecord::Security(SecurityRecord::QuotaSet(..)) => metadata.rules_stale = true,
+        MetadataRecord::TopicCreated { name, .. } => {
+            metadata.topic_changes.changed(Some(name.clone()))
+        }
+        MetadataRecord::TopicDeleted { id } => match metadata.images.deleted_name(*id) {
+            Some(name) => metadata.topic_changes.changed(Some(name)),
+            None => metadata.topic_changes.all_changed(),
+        },
+        MetadataRecord::PartitionsAdded { .. } | MetadataRecord::GroupConfigured { .. } => {
+            metadata.topic_changes.changed(None)
+        }
+        MetadataRecord::Security(SecurityRecord::AclCreated(_) | SecurityRecord::AclDeleted(_)) => {
+            metadata.topic_changes.all_changed()
+        }
+        // This broker is alive, and sends a heartbeat at once.
+        MetadataRecord::BrokerFenced { broker, incarnation }
+            if is_this_run(metadata, lifecycle, *broker, *incarnation) =>
         {
-            self.prune_share_state(step, None);
+            lifecycle.beat_at(step.now.mono);
         }
+        _ => {}
     }
 
-    /// Applies a change of a topic's configs.
-    fn reconfigure_topic(&mut self, id: TopicId) {
-        let Some(topic) = self.cluster.image().topic_by_id(id) else { return };
-        if topic.configs.is_empty() {
-            self.cluster.rules_stale |= self.cluster.topic_configs.remove(&id).is_some();
-        } else {
-            self.cluster
-                .topic_configs
-                .insert(id, Arc::new(TopicConfig::resolve(&self.cluster.config, &topic.configs)));
-            self.cluster.rules_stale = true;
-        }
-        self.throttle_changed();
-        self.logs.touched.extend(self.logs.logs_of(id));
+    if matches!(record, MetadataRecord::BrokerUnregistered { broker, incarnation } if is_this_run(metadata, lifecycle, *broker, *incarnation))
+    {
+        lifecycle.was_unregistered(step);
+    }
+}
+
+/// Applies a committed record on this broker.
+fn apply_committed(parts: &mut Parts, step: &mut StepContext, record: &MetadataRecord) {
+    apply_early(&mut parts.metadata, &mut parts.metadata_log, &mut parts.lifecycle, step, record);
+    if !parts.logs.is_ready() && !parts.metadata.is_alone() {
+        return start_once_unfenced(parts, step);
     }
 
-    /// Applies the broker's configs, and with them those of every topic, when they have changed or
-    /// are first known.
-    pub(crate) fn reconfigure(&mut self, step: &mut StepContext) {
-        let cluster = self.cluster.dynamic_configs(ConfigOwner::Cluster);
-        let own = self.cluster.dynamic_configs(ConfigOwner::Broker(self.cluster.me));
-        let (config, left_out) = self.cluster.config.altered(&cluster, &own);
-        let left_out: BTreeSet<String> = left_out.into_iter().collect();
-        left_out.difference(&self.left_out).for_each(|why| step.warn(why));
-        self.left_out = left_out;
-        self.cluster.config = config;
-        self.cluster.reconfigure_active();
-        step.out.push(Effect::ListenerStores(self.cluster.store_configs(self.cluster.image())));
-        self.cluster.default_topic_config = Arc::new(self.cluster.config.topic_defaults().clone());
-        let image = self.cluster.image();
-        let own = image.topics().filter(|t| !t.configs.is_empty());
-        self.cluster.topic_configs = own
-            .map(|t| (t.id, Arc::new(TopicConfig::resolve(&self.cluster.config, &t.configs))))
-            .collect();
-        self.cluster.rules_stale = true;
-        self.throttle_changed();
-        self.logs.touched.extend(self.logs.partitions.keys());
+    match record {
+        MetadataRecord::ProducerIdsGranted { broker, incarnation, first, end }
+            if is_this_run(&parts.metadata, &parts.lifecycle, *broker, *incarnation) =>
+        {
+            transactions::producer_ids_granted(parts, step, *first, *end);
+        }
+        MetadataRecord::BrokerStarted { broker, .. } if *broker == parts.metadata.me() => {
+            startup::started(parts, step)
+        }
+        MetadataRecord::BrokerStarted { .. }
+        | MetadataRecord::QuorumFormed { .. }
+        | MetadataRecord::LeaderElected { .. }
+        | MetadataRecord::FeatureLevelRaised { .. }
+        | MetadataRecord::ProducerIdsGranted { .. } => {}
+        MetadataRecord::VoterRemoved { .. }
+        | MetadataRecord::VoterAllowed { .. }
+        | MetadataRecord::DirectoryMarked { .. } => {}
+        MetadataRecord::Security(_)
+        | MetadataRecord::LeaseGranted { .. }
+        | MetadataRecord::GroupConfigured { .. } => {}
+        MetadataRecord::CompactionWatermarkRaised { .. } => {}
+        MetadataRecord::TopicCreated { id, name, replicas: r, .. } => {
+            begin_topic(parts, step, *id, name, r.len())
+        }
+        MetadataRecord::PartitionsAdded { id, .. } => {
+            settle_partitions(parts, step, *id, 0..partition_count(&parts.metadata, *id));
+        }
+        MetadataRecord::PartitionChanged { topic, partition, .. } => {
+            roles::settle_partition(parts, step, LogId { topic: *topic, partition: *partition });
+        }
+        MetadataRecord::TopicDeleted { id } => {
+            remove_topic(parts, step, *id, parts.metadata.images.deleted_name(*id))
+        }
+        MetadataRecord::ConfigSet { of: ConfigOwner::Topic(id), .. } => configs::reconfigure_topic(
+            &mut parts.metadata,
+            &mut parts.logs,
+            &mut parts.replication,
+            *id,
+        ),
+        MetadataRecord::ConfigSet { .. } => configs::reconfigure(
+            &mut parts.metadata,
+            &mut parts.controller,
+            &mut parts.logs,
+            &mut parts.replication,
+            step,
+        ),
+        MetadataRecord::ProducerIdsAllocated { next } => producer_ids_allocated(parts, step, *next),
+        MetadataRecord::BrokerRegistered { .. }
+        | MetadataRecord::BrokerFenced { .. }
+        | MetadataRecord::BrokerUnfenced { .. }
+        | MetadataRecord::BrokerStopping { .. }
+        | MetadataRecord::BrokerUnregistered { .. } => active_brokers::brokers_changed(
+            &mut parts.metadata,
+            &mut parts.logs,
+            &mut parts.waiting,
+            step,
+        ),
+    }
+}
+
+fn producer_ids_allocated(parts: &mut Parts, step: &mut StepContext, next: i64) {
+    transactions::producer_ids_granted(parts, step, next - producer_ids::BLOCK, next);
+}
+
+fn begin_topic(
+    parts: &mut Parts,
+    step: &mut StepContext,
+    id: TopicId,
+    name: &str,
+    partitions: usize,
+) {
+    step.audit().topic_created(name);
+    configs::reconfigure_topic(&mut parts.metadata, &mut parts.logs, &mut parts.replication, id);
+    if let Some(topic) = StateTopic::named(name) {
+        shards::count_shards(&parts.metadata, &mut parts.coordinators, topic);
+    }
+    settle_partitions(parts, step, id, 0..partitions);
+}
+
+/// Applies the whole image when this broker is unfenced for the first time, and answers clients
+/// from then on (Kafka: `BrokerServer.startup` awaits `initialUnfenceFuture`). Before that, it
+/// has no cluster to tell clients about, and some clients permanently forget the brokers that a
+/// response does not name.
+fn start_once_unfenced(parts: &mut Parts, step: &mut StepContext) {
+    if matches!(parts.logs.phase, Phase::Starting { .. })
+        && parts.lifecycle.takes_part(&parts.metadata)
+    {
+        startup::started(parts, step);
+    }
+}
+
+fn settle_partitions(
+    parts: &mut Parts,
+    step: &mut StepContext,
+    topic: TopicId,
+    range: std::ops::Range<usize>,
+) {
+    for index in range {
+        roles::settle_partition(parts, step, LogId { topic, partition: index as i32 });
+    }
+}
+
+fn remove_topic(parts: &mut Parts, step: &mut StepContext, id: TopicId, name: Option<String>) {
+    for log in parts.logs.logs_of(id) {
+        roles::remove_log(parts, step, log, "the topic has been deleted");
+    }
+
+    parts.logs.counters.produced.remove(&id);
+    parts.controller.forget_topic(id);
+    if parts.metadata.topic_configs.remove(&id).is_some() {
+        parts.metadata.rules_stale = true;
+    }
+
+    // A coordinator need not have a replica of the topic. The same decision may have deleted
+    // its own topic, too.
+    if let Some(name) =
+        name.filter(|_| parts.metadata.shard_log(StateTopic::GroupOffsets, 0).is_some())
+    {
+        groups::group_topic_deleted(parts, step, &name);
+    }
+
+    if parts
+        .metadata
+        .shard_log(StateTopic::ShareState, 0)
+        .is_some_and(|log| !parts.logs.logs_of(log.topic).is_empty())
+    {
+        share_state::prune_share_state(parts, step, None);
     }
 }

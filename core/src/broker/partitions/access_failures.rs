@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use crate::broker::cluster::Cluster;
-use crate::broker::logs::Logs;
+use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::failing_logs::{Access, FORGOTTEN_MS, Failure};
+use crate::broker::partitions::logs::Logs;
 use crate::broker::step_context::StepContext;
 use crate::ids::LogId;
 
@@ -12,7 +12,7 @@ impl Logs {
     /// Notes a failed operation on a log. Returns for how long such operations have failed.
     pub(crate) fn access_failed(
         &mut self,
-        cluster: &Cluster,
+        metadata: &Metadata,
         step: &mut StepContext,
         log: LogId,
         access: Access,
@@ -27,7 +27,7 @@ impl Logs {
         failure.last = now;
 
         let failing_for = now.since(failure.first);
-        if !failure.lasts && failing_for >= cluster.config.disk_timeout {
+        if !failure.lasts && failing_for >= metadata.config().disk_timeout {
             failure.lasts = true;
             step.warn(format!(
                 "{}-{} could not be {} for {} ms: {why}. Check the disk, its free space and the \
@@ -44,12 +44,12 @@ impl Logs {
     /// Notes that the disk has returned an error for a read of a log.
     pub(crate) fn read_failed(
         &mut self,
-        cluster: &Cluster,
+        metadata: &Metadata,
         step: &mut StepContext,
         log: LogId,
         why: &str,
     ) {
-        self.access_failed(cluster, step, log, Access::Read, why);
+        self.access_failed(metadata, step, log, Access::Read, why);
     }
 
     /// Returns the partitions whose logs keep failing on this broker, as `topic-partition`.

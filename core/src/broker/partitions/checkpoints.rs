@@ -2,108 +2,15 @@
 //! rebuild is written for a few logs at a time. Appends continue in between, however many logs
 //! there are.
 
-use std::collections::BTreeMap;
-use std::ops::Bound;
-
-use crate::broker::cluster::Cluster;
-use crate::broker::logs::Logs;
-use crate::broker::partitions::lane::Waiting;
+use crate::broker::metadata::state::Metadata;
+use crate::broker::partitions::checkpoint_progress::{REPLAYED_BYTES, Stage};
+use crate::broker::partitions::lane::Completion;
+use crate::broker::partitions::logs::Logs;
 use crate::broker::step_context::StepContext;
 use crate::ids::{LaneId, LogId};
+use crate::replica::log_copy::LogCopy;
 use crate::storage::lanes::RECORDS_LANE;
 use crate::storage::ops::{StoreOp, Stored, TIDIED_AT_ONCE};
-
-/// The bytes of a log that a recovery may have to read again to rebuild its producers: as many as
-/// one read returns anyway. A producer snapshot is only written for logs to which more was
-/// appended.
-const REPLAYED_BYTES: usize = 4 << 10;
-
-/// The logs that a checkpoint has to handle, and the progress of the one under way.
-#[derive(Debug, Default)]
-pub(crate) struct Checkpoints {
-    /// Logs whose producers may have changed since they were last stored, with the bytes appended
-    /// since.
-    dirty: BTreeMap<LogId, usize>,
-    /// Logs that the next checkpoint handles, and whether anything was appended since the last one
-    /// handled them.
-    busy: BTreeMap<LogId, bool>,
-    /// The bytes appended since the last request to advance the recovery point.
-    bytes: u64,
-    step: Step,
-    /// True if the recovery point must advance soon, for example because logs that this broker
-    /// follows were trimmed.
-    is_wanted: bool,
-    /// True while a checkpoint is under way that stores the start offsets of those logs.
-    keeping_starts: bool,
-}
-
-/// The operation that the checkpoint under way waits for.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Step {
-    /// No checkpoint is under way.
-    #[default]
-    None,
-    /// Some logs, up to this one, are being written.
-    Tidying(LogId),
-    /// The recovery point is advancing.
-    Moving,
-}
-
-impl Checkpoints {
-    /// Counts an append.
-    pub(crate) fn appended(&mut self, log: LogId, bytes: usize) {
-        let since = self.dirty.entry(log).or_default();
-        *since = since.saturating_add(bytes);
-        self.busy.insert(log, true);
-        self.bytes += bytes as u64;
-    }
-
-    /// Notes that producers of a log have expired, since no batch shows it.
-    pub(crate) fn producers_expired(&mut self, log: LogId) {
-        self.dirty.insert(log, REPLAYED_BYTES);
-        self.busy.entry(log).or_default();
-    }
-
-    /// Forgets a removed log.
-    pub(crate) fn forget(&mut self, log: LogId) {
-        self.dirty.remove(&log);
-        self.busy.remove(&log);
-    }
-
-    /// Ends a checkpoint: the recovery point has advanced.
-    pub(crate) fn moved(&mut self) {
-        self.step = Step::None;
-    }
-
-    /// Notes that a log that this broker follows was trimmed.
-    pub(crate) fn trimmed(&mut self) {
-        self.is_wanted = true;
-    }
-
-    /// Asks for the recovery point to advance at the end of this step.
-    pub(crate) fn ask_for_one(&mut self) {
-        self.is_wanted = true;
-    }
-
-    /// Ends the checkpoint that stores the start offsets of followed logs. If the disk was full, a
-    /// later one stores them.
-    pub(crate) fn starts_kept(&mut self) {
-        self.keeping_starts = false;
-    }
-
-    /// Returns the next logs to handle, in order.
-    fn next(&self) -> Vec<LogId> {
-        let after = match self.step {
-            Step::Tidying(last) => Bound::Excluded(last),
-            _ => Bound::Unbounded,
-        };
-        self.busy
-            .range((after, Bound::Unbounded))
-            .take(TIDIED_AT_ONCE)
-            .map(|(log, _)| *log)
-            .collect()
-    }
-}
 
 impl Logs {
     /// Continues a checkpoint with the next logs. After the last of them, the recovery point
@@ -115,6 +22,7 @@ impl Logs {
             if self.tasks.checkpoints.dirty.get(log).is_some_and(|bytes| *bytes >= REPLAYED_BYTES) {
                 self.snapshot_producers_of(step, *log);
             }
+
             // A log is handled once more after its last append, and then removed from the list.
             let appended = self.tasks.checkpoints.busy.insert(*log, false);
             if appended != Some(true) {
@@ -130,17 +38,17 @@ impl Logs {
 
         let tidy = StoreOp::Tidy { logs };
         if let Some(last) = last {
-            self.tasks.checkpoints.step = Step::Tidying(last);
-            return self.lanes.store_and_wait(step, tidy, Waiting::Tidied);
+            self.tasks.checkpoints.step = Stage::Tidying(last);
+            return self.lanes.store_and_wait(step, tidy, Completion::Tidied);
         }
         self.lanes.store(step, tidy);
-        self.tasks.checkpoints.step = Step::Moving;
-        self.move_recovery_point(step, Waiting::Moved);
+        self.tasks.checkpoints.step = Stage::Moving;
+        self.move_recovery_point(step, Completion::Moved);
     }
 
     /// Advances the recovery point to the current end of the logs, with the producers as they were
     /// last stored.
-    pub(crate) fn move_recovery_point(&mut self, step: &mut StepContext, who: Waiting) {
+    pub(crate) fn move_recovery_point(&mut self, step: &mut StepContext, who: Completion) {
         (self.tasks.checkpoints.bytes, self.tasks.checkpoints.is_wanted) = (0, false);
         self.lanes.store_and_wait(step, StoreOp::Checkpoint { clean: false }, who);
     }
@@ -171,7 +79,7 @@ impl Logs {
         let ready = self.is_ready();
         if self.tasks.checkpoints.is_wanted && !self.tasks.checkpoints.keeping_starts && ready {
             self.tasks.checkpoints.keeping_starts = true;
-            self.move_recovery_point(step, Waiting::Starts);
+            self.move_recovery_point(step, Completion::Starts);
         }
     }
 
@@ -182,33 +90,26 @@ impl Logs {
             self.lanes.store_in(step, lane, StoreOp::Tidy { logs: Vec::new() });
         }
     }
-}
 
-impl Cluster {
-    /// Begins a checkpoint, if anything was appended since the last one or a log start offset is
-    /// not stored yet.
-    pub(crate) fn checkpoint(&mut self, logs: &mut Logs, step: &mut StepContext) {
-        // On a standalone broker, nobody waits for a start offset to be stored.
-        let unkept = !self.is_alone() && logs.lanes.has_trims();
-        if logs.tasks.checkpoints.step != Step::None
-            || logs.tasks.checkpoints.busy.is_empty() && !unkept
-        {
+    /// Stores the high watermarks if any has advanced: after a restart, the log must not be
+    /// truncated below them. A standalone broker does not need this, since everything on its disk
+    /// is committed.
+    pub(crate) fn keep_high_watermarks(&mut self, metadata: &Metadata, step: &mut StepContext) {
+        if metadata.is_alone() || !std::mem::take(&mut self.tasks.marks_moved) {
             return;
         }
-        self.keep_snapshot_when_much(logs, step);
-        logs.checkpoint_next_logs(step);
-    }
+        // A start would find the outdated log of a copy that is incomplete.
+        let logs = self
+            .partitions
+            .values()
+            .map(|p| p.copy.as_ref().and_then(LogCopy::outdated).unwrap_or(&p.log));
 
-    /// Begins a checkpoint early if much was appended. While a checkpoint that has many logs to
-    /// handle is under way, only the recovery point advances.
-    pub(crate) fn checkpoint_when_much(&mut self, logs: &mut Logs, step: &mut StepContext) {
-        if logs.tasks.checkpoints.bytes < self.bounds.checkpoint_bytes as u64 || !logs.is_ready() {
-            return;
+        let mut marks = self.marks.clone();
+        for log in logs.filter(|log| log.id() != LogId::METADATA) {
+            let mark = marks.entry(log.id()).or_default();
+            *mark = log.high_watermark().max(*mark);
         }
-        match logs.tasks.checkpoints.step {
-            Step::None => self.checkpoint(logs, step),
-            Step::Tidying(_) => logs.move_recovery_point(step, Waiting::Nothing),
-            Step::Moving => {}
-        }
+
+        self.lanes.store(step, StoreOp::HighWatermarks { marks: marks.into_iter().collect() });
     }
 }

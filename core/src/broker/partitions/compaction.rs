@@ -10,12 +10,15 @@
 //! Every replica compacts its own log, at its own time. A replaced segment stays on disk until a
 //! checkpoint, so the cleaner waits for one whenever it has written half a segment or more.
 
-use crate::broker::Broker;
-use crate::broker::cluster::Cluster;
 use crate::broker::interface::Effect;
-use crate::broker::logs::{Logs, Replica};
+use crate::broker::lifecycle::state::Lifecycle;
+use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::compaction_state::{Current, Stage};
-use crate::broker::partitions::lane::Waiting;
+use crate::broker::partitions::lane::Completion;
+use crate::broker::partitions::logs::Logs;
+use crate::broker::partitions::replica::Replica;
+use crate::broker::partitions::{compaction_reports, disk_errors};
+use crate::broker::parts::Parts;
 use crate::broker::step_context::StepContext;
 use crate::cluster::features::FeatureLevel;
 use crate::ids::{LogId, Offset};
@@ -31,26 +34,19 @@ const ROUNDS_LEFT_OUT: u32 = 20;
 /// The delay before a checkpoint that found the disk full is retried, in milliseconds.
 const CHECKPOINT_RETRY_MS: i64 = 1_000;
 
-impl Cluster {
-    /// Returns whether every broker of the cluster can read logs with gaps, as compaction leaves
-    /// them.
-    fn supports_gaps(&self) -> bool {
-        self.is_alone() || self.image().level() >= FeatureLevel::GAPS
-    }
-}
-
 impl Logs {
     /// Compares a log with the dirtiest one so far.
     pub(crate) fn consider_compaction(
         &mut self,
-        cluster: &Cluster,
+        metadata: &Metadata,
         step: &StepContext,
         log: LogId,
     ) {
-        let config = cluster.topic_config(log.topic);
+        let config = metadata.topic_config(log.topic);
         if !config.compacts || log == LogId::METADATA {
             return;
         }
+
         if let Some(rounds) = self.compactions.left_out.get_mut(&log) {
             *rounds -= 1;
             if *rounds == 0 {
@@ -58,31 +54,39 @@ impl Logs {
             }
             return;
         }
+
         let rules = CompactionRules {
             min_dirty_ratio: config.min_cleanable_dirty_ratio,
             min_lag_ms: config.min_compaction_lag_ms,
             max_lag_ms: config.max_compaction_lag_ms,
         };
+
         let is_usable =
             |partition: &&Replica| partition.offline.is_none() && partition.copy.is_none();
         let Some(partition) = self.partitions.get(&log).filter(is_usable) else { return };
         let Some(found) = partition.log.cleanable(&rules, step.now.wall) else { return };
+
         if self.compactions.best.is_none_or(|(_, best)| found.dirty_ratio > best.dirty_ratio) {
             self.compactions.best = Some((log, found));
         }
     }
 
     /// Begins to compact the dirtiest log, unless another one is being compacted.
-    pub(crate) fn begin_compaction(&mut self, cluster: &Cluster, step: &mut StepContext) {
+    pub(crate) fn begin_compaction(
+        &mut self,
+        metadata: &Metadata,
+        lifecycle: &Lifecycle,
+        step: &mut StepContext,
+    ) {
         let Some((log, part)) = self.compactions.best.take() else { return };
-        let allowed = cluster.config.cleaner.enabled
-            && cluster.supports_gaps()
-            && cluster.clock_is_trusted(step.now);
+        let allowed = metadata.config().cleaner.enabled
+            && supports_gaps(metadata)
+            && lifecycle.clock_is_trusted(metadata, step.now);
         let is_idle = self.compactions.current.is_none();
         let Some(partition) = self.partitions.get(&log).filter(|_| allowed && is_idle) else {
             return;
         };
-        let config = cluster.topic_config(log.topic);
+        let config = metadata.topic_config(log.topic);
 
         self.compactions.current = Some(Current {
             log,
@@ -92,18 +96,18 @@ impl Logs {
             unsaved_limit_bytes: u64::from(config.segment_bytes) / 2,
             is_void: false,
         });
-        step.out.push(Effect::Clean(CleanerOrder::Begin(Box::new(Compaction {
+        step.emit(Effect::Clean(CleanerOrder::Begin(Box::new(Compaction {
             log,
             from: part.from,
             below: part.below,
             producers: partition.log.producers().clone(),
             now: step.now.wall,
             delete_retention_ms: config.delete_retention_ms,
-            removable_below: cluster.removable_below(log),
+            removable_below: compaction_reports::removable_below(metadata, log),
             segment_bytes: u64::from(config.segment_bytes),
-            keys_bytes: cluster.config.cleaner.keys_bytes,
-            step_bytes: cluster.config.cleaner.step_bytes,
-            reserve_bytes: cluster.config.disk_reserve_bytes,
+            keys_bytes: metadata.config().cleaner.keys_bytes,
+            step_bytes: metadata.config().cleaner.step_bytes,
+            reserve_bytes: metadata.config().disk_reserve_bytes,
         }))));
     }
 
@@ -113,23 +117,6 @@ impl Logs {
         if current.resumes.take_if(|at| *at <= step.now.mono).is_some() {
             let stage = current.stage;
             self.enter_stage(step, stage);
-        }
-    }
-
-    /// Begins the next stage of the compaction under way, or repeats one.
-    fn enter_stage(&mut self, step: &mut StepContext, stage: Stage) {
-        let is_ready = self.is_ready();
-        let Some(current) = self.compactions.current.as_mut().filter(|_| is_ready) else { return };
-        current.stage = stage;
-
-        match stage {
-            Stage::Cleaning => step.out.push(Effect::Clean(CleanerOrder::Continue)),
-            Stage::Placing => {}
-            Stage::Freeing | Stage::Ending(_) => {
-                let logs = Some(current.log).filter(|log| self.partitions.contains_key(log));
-                self.lanes.store(step, StoreOp::Tidy { logs: logs.into_iter().collect() });
-                self.move_recovery_point(step, Waiting::CompactionSaved);
-            }
         }
     }
 
@@ -184,12 +171,29 @@ impl Logs {
         }
     }
 
+    /// Begins the next stage of the compaction under way, or repeats one.
+    fn enter_stage(&mut self, step: &mut StepContext, stage: Stage) {
+        let is_ready = self.is_ready();
+        let Some(current) = self.compactions.current.as_mut().filter(|_| is_ready) else { return };
+        current.stage = stage;
+
+        match stage {
+            Stage::Cleaning => step.emit(Effect::Clean(CleanerOrder::Continue)),
+            Stage::Placing => {}
+            Stage::Freeing | Stage::Ending(_) => {
+                let logs = Some(current.log).filter(|log| self.partitions.contains_key(log));
+                self.lanes.store(step, StoreOp::Tidy { logs: logs.into_iter().collect() });
+                self.move_recovery_point(step, Completion::CompactionSaved);
+            }
+        }
+    }
+
     /// Puts a new segment in its place.
     fn place_segment(&mut self, step: &mut StepContext, log: LogId, with: CleanedSegment) {
         self.enter_stage(step, Stage::Placing);
 
         if self.partitions.contains_key(&log) {
-            self.lanes.store_and_wait(step, StoreOp::Replace { log, with }, Waiting::Replaced);
+            self.lanes.store_and_wait(step, StoreOp::Replace { log, with }, Completion::Replaced);
         } else {
             self.segment_placed(step);
         }
@@ -241,48 +245,52 @@ impl Logs {
     }
 }
 
-impl Broker {
-    /// Handles the result of a step of the cleaner.
-    pub(crate) fn cleaned(
-        &mut self,
-        step: &mut StepContext,
-        result: Result<Progress, CleanerError>,
-    ) {
-        let Some(current) = self.logs.compactions.current.filter(|_| self.logs.is_ready()) else {
-            return;
-        };
-        if let Err(CleanerError::Damaged(why)) = &result {
-            self.logs.log_damaged(&mut self.cluster, step, current.log, why);
-        }
+/// Returns whether every broker of the cluster can read logs with gaps, as compaction leaves
+/// them.
+fn supports_gaps(metadata: &Metadata) -> bool {
+    metadata.is_alone() || metadata.image().level() >= FeatureLevel::GAPS
+}
 
-        match result {
-            Ok(Progress::More { bytes }) => {
-                let pause_ms = self.cluster.config.cleaner.pause_ms(bytes);
-                let resumes = Some(step.now.mono.after_ms(pause_ms)).filter(|_| pause_ms > 0);
-                self.logs.compactions.current = Some(Current { resumes, ..current });
-                if resumes.is_none() {
-                    self.logs.enter_stage(step, Stage::Cleaning);
-                }
-            }
-            Ok(Progress::Cleaned { segment, .. }) => {
-                self.logs.place_segment(step, current.log, segment)
-            }
-            Ok(Progress::Done(done)) => {
-                let compacted_to = self.logs.compaction_done(step, current, done);
-                self.logs.enter_stage(step, Stage::Ending(compacted_to));
-            }
-            Err(CleanerError::Changed) => self.logs.enter_stage(step, Stage::Ending(None)),
-            Err(CleanerError::Failed(why) | CleanerError::Damaged(why)) => {
-                let name =
-                    self.logs.partitions.get(&current.log).map_or("", |partition| &partition.topic);
-                step.warn(format!("{name}-{} is not compacted: {why}", current.log.partition));
-                self.logs.compactions.left_out.insert(current.log, ROUNDS_LEFT_OUT);
+/// Handles the result of a step of the cleaner.
+pub(crate) fn cleaned(
+    parts: &mut Parts,
+    step: &mut StepContext,
+    result: Result<Progress, CleanerError>,
+) {
+    let Some(current) = parts.logs.compactions.current.filter(|_| parts.logs.is_ready()) else {
+        return;
+    };
+    if let Err(CleanerError::Damaged(why)) = &result {
+        parts.logs.log_damaged(&mut parts.lifecycle, step, current.log, why);
+    }
 
-                // The checkpoint also tells the broker of the space that the cleaner has given
-                // back.
-                self.logs.enter_stage(step, Stage::Ending(None));
+    match result {
+        Ok(Progress::More { bytes }) => {
+            let pause_ms = parts.metadata.config().cleaner.pause_ms(bytes);
+            let resumes = Some(step.now.mono.after_ms(pause_ms)).filter(|_| pause_ms > 0);
+            parts.logs.compactions.current = Some(Current { resumes, ..current });
+            if resumes.is_none() {
+                parts.logs.enter_stage(step, Stage::Cleaning);
             }
-            Err(CleanerError::Dead(why)) => self.disk_died(step, why),
         }
+        Ok(Progress::Cleaned { segment, .. }) => {
+            parts.logs.place_segment(step, current.log, segment)
+        }
+        Ok(Progress::Done(done)) => {
+            let compacted_to = parts.logs.compaction_done(step, current, done);
+            parts.logs.enter_stage(step, Stage::Ending(compacted_to));
+        }
+        Err(CleanerError::Changed) => parts.logs.enter_stage(step, Stage::Ending(None)),
+        Err(CleanerError::Failed(why) | CleanerError::Damaged(why)) => {
+            let name =
+                parts.logs.partitions.get(&current.log).map_or("", |partition| &partition.topic);
+            step.warn(format!("{name}-{} is not compacted: {why}", current.log.partition));
+            parts.logs.compactions.left_out.insert(current.log, ROUNDS_LEFT_OUT);
+
+            // The checkpoint also tells the broker of the space that the cleaner has given
+            // back.
+            parts.logs.enter_stage(step, Stage::Ending(None));
+        }
+        Err(CleanerError::Dead(why)) => disk_errors::disk_died(parts, step, why),
     }
 }

@@ -1,165 +1,237 @@
 //! Disk errors: on a full disk a log loses its last appends, a damaged log goes offline, and any
 //! other error stops the broker.
 
-use crate::broker::Broker;
-use crate::broker::coordinators::state_topics::StateTopic;
-use crate::broker::logs::Logs;
+use crate::broker::controller::fence_requests;
+use crate::broker::coordinators::shards;
+use crate::broker::coordinators::state_topic::StateTopic;
+use crate::broker::lifecycle;
+use crate::broker::lifecycle::failure;
+use crate::broker::lifecycle::phase::Phase;
+use crate::broker::metadata::state::Metadata;
+use crate::broker::metadata_log::driver::drive_quorum;
+use crate::broker::partitions::disk_timing;
 use crate::broker::partitions::failing_logs::Access;
-use crate::broker::start::Phase;
+use crate::broker::partitions::logs::Logs;
+use crate::broker::parts::Parts;
 use crate::broker::step_context::StepContext;
-use crate::broker::waiting::DelayedRequests;
-use crate::broker::waiting::delayed_answers::Part;
-use crate::broker::waiting::delayed_fetches::FetchId;
-use crate::ids::{LogId, Offset};
+use crate::broker::waiting::delayed_answers::AnswerPart;
+use crate::broker::waiting::fetch_id::FetchId;
+use crate::broker::waiting::state::DelayedRequests;
+use crate::broker::waiting::{completion, fetch_completion};
+use crate::cluster::features::FeatureLevel;
+use crate::ids::{BrokerId, LogId, Offset};
 use crate::replica::{Partition, Role};
 use crate::storage::ops::LogFailure;
-use crate::wire::error::ErrorCode;
+use crate::wire::ErrorCode;
 
-impl DelayedRequests {
-    /// Refuses the requests that waited for records that were not stored.
-    fn not_stored(
-        &mut self,
-        logs: &mut Logs,
-        step: &mut StepContext,
-        failure: &LogFailure,
-        waiting: Vec<Part>,
-    ) {
+/// Truncates a log to its durable end after an append found the disk full, and refuses the
+/// requests that waited.
+pub(crate) fn undo_failed_appends(parts: &mut Parts, step: &mut StepContext, failure: &LogFailure) {
+    parts.logs.access_failed(&parts.metadata, step, failure.log, Access::Write, &failure.message);
+    if failure.log == LogId::METADATA && !parts.metadata.is_alone() {
+        // Others may have fetched the records that are truncated now, so this broker must not
+        // lead in this epoch any more.
+        drive_quorum(parts, step, |quorum, now, _, out| {
+            quorum.resign(now, out);
+            quorum.found_no_room(now);
+        });
+    }
+
+    let Some(partition) = parts.logs.partitions.get(&failure.log) else { return };
+    let to = partition.log.flushed().max(partition.log.high_watermark());
+    step.warn(format!(
+        "{}-{}: the log is truncated to offset {to}: {}",
+        partition.topic, failure.log.partition, failure.message
+    ));
+    undo_appends(parts, step, failure, to);
+}
+
+/// Truncates uncommitted records, and refuses the requests that waited. A leader continues in a
+/// new epoch.
+pub(crate) fn undo_appends(
+    parts: &mut Parts,
+    step: &mut StepContext,
+    failure: &LogFailure,
+    to: Offset,
+) {
+    let Parts { metadata, logs, replication, .. } = parts;
+
+    let Some(partition) = logs.partitions.get_mut(&failure.log) else { return };
+
+    // If there is nothing to truncate, it was the truncation itself that found no room.
+    let is_cut = partition.log.end() == to;
+    logs.gaps.lost(step.now.mono, &partition.topic, &partition.log, to);
+    partition.log.truncate(to, &mut logs.tails);
+    let waiting = partition.take_waiting();
+    // Followers may have the records that are truncated now.
+    let shared = matches!(&partition.role, Role::Leads(leading) if leading.is_shared());
+    if shared {
+        partition.role = Role::Idle;
+    }
+    if let Role::Follows(following) = &partition.role {
+        replication.found_no_room(step.now.mono, following.leader(), failure.log);
+    }
+    if is_cut {
+        logs.retry_truncation_later(step.now.mono, failure.log);
+    } else {
+        logs.truncate_on_disk(step, failure.log);
+    }
+    logs.trim_again(metadata, step, failure.log);
+    if shared {
+        lifecycle::heartbeats::begin_new_run(parts, step);
+    }
+    not_stored(&parts.metadata, &parts.logs, &mut parts.waiting, step, failure, waiting);
+    records_lost(parts, step, failure.log, to);
+}
+
+/// Takes a damaged log offline, and refuses the requests that waited for it.
+pub(crate) fn take_offline(parts: &mut Parts, step: &mut StepContext, failure: &LogFailure) {
+    if failure.log == LogId::METADATA {
+        return disk_died(parts, step, format!("the metadata log: {}", failure.message));
+    }
+    let Parts { metadata, lifecycle, logs, loads, replication, coordinators, shares, .. } = parts;
+
+    let Some(partition) = logs.partitions.get_mut(&failure.log) else { return };
+    if partition.offline.is_some() {
+        return;
+    }
+
+    step.warn(format!(
+        "{}-{} is offline: {}",
+        partition.topic, failure.log.partition, failure.message
+    ));
+    partition.offline = Some(failure.message.clone());
+    logs.damaged.note(failure.log, partition.epoch);
+    lifecycle.beat_at(step.now.mono);
+
+    if let Role::Follows(following) = &partition.role {
+        replication.unfollow(following.leader(), failure.log);
+        partition.role = Role::Idle;
+    }
+
+    shares.log_changed(failure.log);
+    let shard_of = StateTopic::named(&partition.topic);
+    logs.gaps.lost(step.now.mono, &partition.topic, &partition.log, partition.log.high_watermark());
+
+    let waiting = partition.take_waiting();
+    let parked: Vec<FetchId> = partition.parked.iter().copied().collect();
+    not_stored(metadata, logs, &mut parts.waiting, step, failure, waiting);
+    parked.into_iter().for_each(|fetch| {
+        fetch_completion::answer_fetch_now(metadata, logs, &mut parts.waiting, step, fetch)
+    });
+
+    if let Some(topic) = shard_of {
+        coordinators.resign_shard(metadata, loads, step, topic, failure.log);
+    }
+}
+
+pub(crate) fn disk_died(parts: &mut Parts, step: &mut StepContext, why: String) {
+    failure::die(parts, step, format!("the log directory has failed: {why}"));
+    let logs: Vec<LogId> = parts.logs.partitions.keys().copied().collect();
+    for log in logs {
+        let waiting =
+            parts.logs.partitions.get_mut(&log).map(Partition::take_waiting).unwrap_or_default();
         for part in waiting {
-            self.part_failed(logs, step, part, ErrorCode::KAFKA_STORAGE_ERROR, &failure.message);
+            completion::part_failed(
+                &parts.metadata,
+                &parts.logs,
+                &mut parts.waiting,
+                step,
+                part,
+                ErrorCode::KAFKA_STORAGE_ERROR,
+                &why,
+            );
         }
     }
 }
 
-impl Broker {
-    /// Truncates a log to its durable end after an append found the disk full, and refuses the
-    /// requests that waited.
-    pub(crate) fn undo_failed_appends(&mut self, step: &mut StepContext, failure: &LogFailure) {
-        self.logs.access_failed(&self.cluster, step, failure.log, Access::Write, &failure.message);
-        if failure.log == LogId::METADATA && !self.cluster.is_alone() {
-            // Others may have fetched the records that are truncated now, so this broker must not
-            // lead in this epoch any more.
-            self.drive_quorum(step, |quorum, now, _, out| {
-                quorum.resign(now, out);
-                quorum.found_no_room(now);
-            });
-        }
-        let Some(partition) = self.logs.partitions.get(&failure.log) else { return };
-        let to = partition.log.flushed().max(partition.log.high_watermark());
-        step.warn(format!(
-            "{}-{}: the log is truncated to offset {to}: {}",
-            partition.topic, failure.log.partition, failure.message
-        ));
-        self.undo_appends(step, failure, to);
+/// Handles damage that keeps a follower from catching up. If this broker is alone in the ISR
+/// and the follower is eligible, neither would ever commit a record again.
+pub(crate) fn follower_blocked(
+    parts: &mut Parts,
+    step: &mut StepContext,
+    log: LogId,
+    follower: BrokerId,
+) {
+    let Some(state) = parts.metadata.image().partition(log) else { return };
+    let Some(partition) = parts.logs.partitions.get(&log) else { return };
+    let Role::Leads(leading) = &partition.role else { return };
+
+    // A crash may have cost the follower records that only this log has, behind the damage.
+    let has_committed = leading
+        .progress()
+        .any(|(id, at)| id == follower && at.records().at() >= partition.log.high_watermark());
+    let can_lead =
+        state.isr == [parts.metadata.me()] && state.elr.contains(&follower) && has_committed;
+    if !can_lead || parts.metadata.image().level() < FeatureLevel::COMPARED_LOGS {
+        return;
     }
 
-    /// Truncates uncommitted records, and refuses the requests that waited. A leader continues in a
-    /// new epoch.
-    pub(super) fn undo_appends(
-        &mut self,
-        step: &mut StepContext,
-        failure: &LogFailure,
-        to: Offset,
-    ) {
-        let Some(partition) = self.logs.partitions.get_mut(&failure.log) else { return };
+    let message =
+        format!("its damage keeps broker {follower} from catching up, which becomes the leader");
+    take_offline(parts, step, &LogFailure { log, full: false, message });
+}
 
-        // If there is nothing to truncate, it was the truncation itself that found no room.
-        let is_cut = partition.log.end() == to;
-        self.logs.gaps.lost(step.now.mono, &partition.topic, &partition.log, to);
-        partition.log.truncate(to, &mut self.logs.tails);
-        let waiting = partition.take_waiting();
-        // Followers may have the records that are truncated now.
-        let shared = matches!(&partition.role, Role::Leads(leading) if leading.is_shared());
-        if shared {
-            partition.role = Role::Idle;
-        }
-        if let Role::Follows(following) = &partition.role {
-            self.replication.found_no_room(step.now.mono, following.leader(), failure.log);
-        }
-        if is_cut {
-            self.logs.retry_truncation_later(step.now.mono, failure.log);
-        } else {
-            self.logs.truncate_on_disk(step, failure.log);
-        }
-        self.logs.trim_again(&self.cluster, step, failure.log);
-        if shared {
-            self.begin_new_run(step);
-        }
-        self.waiting.not_stored(&mut self.logs, step, failure, waiting);
-        self.records_lost(step, failure.log, to);
-    }
-
-    /// Takes a damaged log offline, and refuses the requests that waited for it.
-    pub(crate) fn take_offline(&mut self, step: &mut StepContext, failure: &LogFailure) {
-        if failure.log == LogId::METADATA {
-            return self.disk_died(step, format!("the metadata log: {}", failure.message));
-        }
-        let Some(partition) = self.logs.partitions.get_mut(&failure.log) else { return };
-        if partition.offline.is_some() {
-            return;
-        }
-        step.warn(format!(
-            "{}-{} is offline: {}",
-            partition.topic, failure.log.partition, failure.message
-        ));
-        partition.offline = Some(failure.message.clone());
-        self.logs.damaged.note(failure.log, partition.epoch);
-        self.cluster.member.beat_at(step.now.mono);
-        if let Role::Follows(following) = &partition.role {
-            self.replication.unfollow(following.leader(), failure.log);
-            partition.role = Role::Idle;
-        }
-        self.shares.log_changed(failure.log);
-        let shard_of = StateTopic::named(&partition.topic);
-        self.logs.gaps.lost(
-            step.now.mono,
-            &partition.topic,
-            &partition.log,
-            partition.log.high_watermark(),
+/// Refuses the requests that waited for records that were not stored.
+fn not_stored(
+    metadata: &Metadata,
+    logs: &Logs,
+    waiting: &mut DelayedRequests,
+    step: &mut StepContext,
+    failure: &LogFailure,
+    refused: Vec<AnswerPart>,
+) {
+    for part in refused {
+        completion::part_failed(
+            metadata,
+            logs,
+            waiting,
+            step,
+            part,
+            ErrorCode::KAFKA_STORAGE_ERROR,
+            &failure.message,
         );
-        let waiting = partition.take_waiting();
-        let parked: Vec<FetchId> = partition.parked.iter().copied().collect();
-        self.waiting.not_stored(&mut self.logs, step, failure, waiting);
-        parked.into_iter().for_each(|fetch| {
-            self.waiting.answer_fetch_now(&self.cluster, &mut self.logs, step, fetch)
-        });
-        if let Some(topic) = shard_of {
-            self.coordinators.resign_shard(step, topic, failure.log);
+    }
+}
+
+/// Drops the state that came from truncated records.
+fn records_lost(parts: &mut Parts, step: &mut StepContext, log: LogId, to: Offset) {
+    if log == LogId::METADATA {
+        parts.metadata.truncate(to);
+        parts.coordinators.give_up_producer_ids(&parts.metadata, step);
+        if matches!(parts.logs.phase, Phase::Starting { .. }) {
+            failure::die(
+                parts,
+                step,
+                "the disk is full: there is no space for the metadata log; free some space and \
+                 start again"
+                    .into(),
+            );
         }
+    } else {
+        shards::reload_shard(parts, step, log);
+    }
+}
+
+/// Acts on an operation that is overdue.
+pub(crate) fn time_disk(parts: &mut Parts, step: &mut StepContext) {
+    fence_requests::resign_if_only_this_disk_hangs(parts, step);
+
+    let Parts { metadata, logs, loads, .. } = parts;
+
+    let now = step.now.mono;
+    if disk_timing::disk_stalls_at(metadata, logs, loads).is_none_or(|at| now < at) {
+        return;
     }
 
-    /// Drops the state that came from truncated records.
-    fn records_lost(&mut self, step: &mut StepContext, log: LogId, to: Offset) {
-        if log == LogId::METADATA {
-            self.cluster.controller.cut(to);
-            self.coordinators.give_up_producer_ids(step);
-            if matches!(self.logs.phase, Phase::Starting { .. }) {
-                self.die(
-                    step,
-                    "the disk is full: there is no space for the metadata log; free some space \
-                     and start again"
-                        .into(),
-                );
-            }
-        } else {
-            self.reload_shard(step, log);
-        }
-    }
-
-    pub(crate) fn disk_died(&mut self, step: &mut StepContext, why: String) {
-        self.die(step, format!("the log directory has failed: {why}"));
-        let logs: Vec<LogId> = self.logs.partitions.keys().copied().collect();
-        for log in logs {
-            let waiting =
-                self.logs.partitions.get_mut(&log).map(Partition::take_waiting).unwrap_or_default();
-            for part in waiting {
-                self.waiting.part_failed(
-                    &mut self.logs,
-                    step,
-                    part,
-                    ErrorCode::KAFKA_STORAGE_ERROR,
-                    &why,
-                );
-            }
-        }
-    }
+    logs.stall.since = disk_timing::disk_busy_since(logs, loads);
+    let outlook = match metadata.is_alone() {
+        true => "Nothing is acknowledged until it does",
+        false => "Brokers whose disks work take over its partitions",
+    };
+    step.warn(format!(
+        "the disk is stalled: it has not completed an operation for {} ms \
+         (quipu.disk.timeout.ms). {outlook}. Check the volume of the data directory",
+        disk_timing::disk_busy_for(logs, loads, now).as_millis()
+    ));
 }

@@ -15,7 +15,8 @@ pub(crate) struct DiskSpace {
 
 impl DiskSpace {
     /// Returns the space that a start has found.
-    pub(crate) fn new((free, total): (u64, u64)) -> DiskSpace {
+    pub(crate) fn new(space: (u64, u64)) -> DiskSpace {
+        let (free, total) = space;
         DiskSpace { free, total, was_low: false, measure_at: None }
     }
 

@@ -7,8 +7,10 @@ use std::time::Duration;
 
 /// The time that a round should take at most.
 const ROUND_TIME: Duration = Duration::from_millis(250);
+
 /// The smallest round is this part of the largest.
 const SMALLEST_PART: usize = 16;
+
 /// A round below this part of the largest shows the time of a sync, and not the bandwidth. It
 /// lowers no limit.
 const TELLING_PART: usize = 64;

@@ -5,9 +5,10 @@
 //! the tail is kept in a file and reported if the leader has restarted since it was written, or if
 //! an unclean election has given it up.
 
-use crate::broker::cluster::Cluster;
-use crate::broker::logs::Logs;
-use crate::broker::partitions::truncation_reports::offsets_were;
+use crate::broker::lifecycle::state::Lifecycle;
+use crate::broker::metadata::state::Metadata;
+use crate::broker::partitions::logs::Logs;
+use crate::broker::partitions::truncation_reports;
 use crate::broker::step_context::StepContext;
 use crate::cluster::records::MetadataRecord;
 use crate::ids::{LogId, Offset};
@@ -19,7 +20,8 @@ impl Logs {
     /// acknowledged. Returns whether it did.
     pub(crate) fn keep_diverged_tail(
         &mut self,
-        cluster: &Cluster,
+        metadata: &Metadata,
+        lifecycle: &Lifecycle,
         step: &mut StepContext,
         log: LogId,
         from: Offset,
@@ -27,10 +29,10 @@ impl Logs {
         let Some(partition) = self.partitions.get(&log) else { return false };
 
         let may_be_acknowledged = if log == LogId::METADATA {
-            cluster.has_restarted_voter()
-                && cluster.controller.records_beyond(from).any(is_made_by_user)
+            has_restarted_voter(metadata, lifecycle)
+                && metadata.records_beyond(from).any(is_made_by_user)
         } else {
-            partition.copy.is_none() && cluster.has_restarted_leader(log, partition.appended_at)
+            partition.copy.is_none() && has_restarted_leader(metadata, log, partition.appended_at)
         };
         let meaning = "They were never acknowledged with acks=all, unless the disks of other \
                        brokers have lost synced data";
@@ -72,7 +74,7 @@ impl Logs {
              {file} if the disk has room. {meaning}",
             partition.topic,
             log.partition,
-            offsets_were(from, to)
+            truncation_reports::offsets_were(from, to)
         );
         step.warn(description.clone());
 
@@ -83,28 +85,26 @@ impl Logs {
     }
 }
 
-impl Cluster {
-    /// Returns whether the leader of a partition has registered at or after an offset of the
-    /// metadata log.
-    fn has_restarted_leader(&self, log: LogId, since: Offset) -> bool {
-        let image = self.image();
-        let leader = image.partition(log).and_then(|state| image.brokers().get(&state.leader?));
+/// Returns whether the leader of a partition has registered at or after an offset of the
+/// metadata log.
+fn has_restarted_leader(metadata: &Metadata, log: LogId, since: Offset) -> bool {
+    let image = metadata.image();
+    let leader = image.partition(log).and_then(|state| image.brokers().get(&state.leader?));
 
-        leader.is_some_and(|registration| registration.at >= since)
-    }
+    leader.is_some_and(|registration| registration.at >= since)
+}
 
-    /// Returns whether another voter has greeted from a run that this broker's metadata does not
-    /// have yet.
-    fn has_restarted_voter(&self) -> bool {
-        let image = self.controller.draft();
+/// Returns whether another voter has greeted from a run that this broker's metadata does not
+/// have yet.
+fn has_restarted_voter(metadata: &Metadata, lifecycle: &Lifecycle) -> bool {
+    let image = metadata.draft();
 
-        image.voters().keys().any(|voter| {
-            let registered = image.brokers().get(voter).map(|known| known.incarnation);
-            registered
-                .zip(self.greeted_run(*voter))
-                .is_some_and(|(registered, greeted)| registered != greeted)
-        })
-    }
+    image.voters().keys().any(|voter| {
+        let registered = image.brokers().get(voter).map(|known| known.incarnation);
+        registered
+            .zip(lifecycle.run_of(*voter))
+            .is_some_and(|(registered, greeted)| registered != greeted)
+    })
 }
 
 /// Returns whether a record holds something that a user has set up. The controller decides the

@@ -11,7 +11,7 @@ use crate::time::Instant;
 
 /// Failures of reads and writes are forgotten if none follows for this long, in milliseconds.
 /// Clients retry sooner.
-pub(super) const FORGOTTEN_MS: i64 = 10_000;
+pub(crate) const FORGOTTEN_MS: i64 = 10_000;
 
 /// The kind of operation that fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -35,7 +35,7 @@ pub(crate) struct FailingLogs {
 }
 
 #[derive(Debug)]
-pub(super) struct Failure {
+pub(crate) struct Failure {
     pub(super) first: Instant,
     pub(super) last: Instant,
     /// True once the operation has failed for `quipu.disk.timeout.ms`.

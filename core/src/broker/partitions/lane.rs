@@ -22,7 +22,7 @@ pub(crate) struct Lane {
     /// Since when the lane has had operations and completed none.
     busy_since: Option<Instant>,
     appends: VecDeque<Append>,
-    waits: VecDeque<(WriteSequence, Waiting)>,
+    waits: VecDeque<(WriteSequence, Completion)>,
     /// The log start offsets that no checkpoint has stored yet.
     trims: VecDeque<(WriteSequence, LogId, Offset)>,
     checkpoints: VecDeque<WriteSequence>,
@@ -43,7 +43,7 @@ pub(crate) struct Append {
 
 /// What waits for an operation that is not an append.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Waiting {
+pub(crate) enum Completion {
     /// An answer that waits for the checkpoint that stores the log start offsets.
     Answer(AnswerId),
     /// The clean checkpoint of an orderly shutdown.
@@ -90,7 +90,7 @@ impl Lane {
             self.checkpoints.push_back(mark);
         }
 
-        step.out.push(Effect::Store { lane: self.id, mark, op });
+        step.emit(Effect::Store { lane: self.id, mark, op });
     }
 
     /// Notes where a log ends after the operation that was sent last.
@@ -104,7 +104,7 @@ impl Lane {
     }
 
     /// Notes what waits for the operation that was sent last.
-    pub(super) fn note_wait(&mut self, who: Waiting) {
+    pub(super) fn note_wait(&mut self, who: Completion) {
         self.waits.push_back((self.sent, who));
     }
 
@@ -174,7 +174,7 @@ impl Lane {
     }
 
     /// Takes the next item that waited for a completed operation.
-    pub(crate) fn next_wait(&mut self, done: WriteSequence) -> Option<Waiting> {
+    pub(crate) fn next_wait(&mut self, done: WriteSequence) -> Option<Completion> {
         self.waits.pop_front_if(|(mark, _)| *mark <= done).map(|(_, who)| who)
     }
 }

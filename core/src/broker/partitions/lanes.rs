@@ -8,7 +8,7 @@
 
 use crate::broker::partitions::backlog::Backlog;
 use crate::broker::partitions::disk_speed::DiskSpeed;
-use crate::broker::partitions::lane::{Lane, Waiting};
+use crate::broker::partitions::lane::{Completion, Lane};
 use crate::broker::step_context::StepContext;
 use crate::ids::{LaneId, LogId, Offset, WriteSequence};
 use crate::storage::lanes::{LaneLayout, RECORDS_LANE};
@@ -111,7 +111,7 @@ impl Lanes {
 
     /// Sends an operation that something waits for. An operation that comes too late, after the
     /// clean checkpoint, is dropped, and its completion is never reported.
-    pub(crate) fn store_and_wait(&mut self, step: &mut StepContext, op: StoreOp, who: Waiting) {
+    pub(crate) fn store_and_wait(&mut self, step: &mut StepContext, op: StoreOp, who: Completion) {
         let lane = self.layout.of_op(&op);
         let is_sent = !self.is_too_late_for(&op);
 
@@ -125,8 +125,8 @@ impl Lanes {
     /// the next start would have to read the logs again.
     pub(crate) fn close(&mut self, step: &mut StepContext, clean: bool) {
         let who = match self.layout {
-            LaneLayout::Single => Waiting::Stop,
-            LaneLayout::SeparateMetadata => Waiting::RecordsClosed { clean },
+            LaneLayout::Single => Completion::Stop,
+            LaneLayout::SeparateMetadata => Completion::RecordsClosed { clean },
         };
 
         self.store_and_wait(step, StoreOp::Checkpoint { clean }, who);
@@ -139,7 +139,7 @@ impl Lanes {
         let lane = self.get(self.layout.metadata());
 
         lane.send(step, mark, StoreOp::Checkpoint { clean });
-        lane.note_wait(Waiting::Stop);
+        lane.note_wait(Completion::Stop);
     }
 
     /// Handles the checkpoints that a round has completed. Returns the log start offsets that they
@@ -233,6 +233,8 @@ impl Lanes {
 mod tests {
     use super::*;
     use crate::broker::interface::Effect;
+    use crate::broker::step_context::Outbox;
+    use crate::ids::BrokerId;
     use crate::ids::TopicId;
     use crate::time::{Now, Timestamp};
 
@@ -245,7 +247,9 @@ mod tests {
     #[test]
     fn completion_for_a_removed_log_does_not_count_for_its_successor() {
         let mut lanes = Lanes::new(LaneLayout::Single);
-        let step = &mut StepContext { now: NOW, out: &mut Vec::new() };
+        let outbox = &mut Outbox::new(BrokerId(1), 0);
+        let out = &mut Vec::new();
+        let step = &mut StepContext::new(NOW, outbox, out);
         let [gone, stays] = [0, 1].map(|partition| LogId { topic: TopicId([1; 16]), partition });
 
         truncate(&mut lanes, step, gone);
@@ -260,22 +264,26 @@ mod tests {
     #[test]
     fn checkpoint_after_the_clean_one_is_never_reported_as_completed() {
         let mut lanes = Lanes::new(LaneLayout::Single);
-        let step = &mut StepContext { now: NOW, out: &mut Vec::new() };
+        let outbox = &mut Outbox::new(BrokerId(1), 0);
+        let out = &mut Vec::new();
+        let step = &mut StepContext::new(NOW, outbox, out);
 
         lanes.close(step, true);
-        lanes.store_and_wait(step, StoreOp::Checkpoint { clean: false }, Waiting::Moved);
+        lanes.store_and_wait(step, StoreOp::Checkpoint { clean: false }, Completion::Moved);
         truncate(&mut lanes, step, LogId::METADATA);
 
         let lane = lanes.get(RECORDS_LANE);
-        assert!(matches!(lane.next_wait(WriteSequence(3)), Some(Waiting::Stop)));
+        assert!(matches!(lane.next_wait(WriteSequence(3)), Some(Completion::Stop)));
         assert!(lane.next_wait(WriteSequence(3)).is_none());
-        assert_eq!(step.out.len(), 2);
+        assert_eq!(step.effects().len(), 2);
     }
 
     #[test]
     fn checkpoint_covers_no_metadata_that_is_newer_than_its_records() {
         let mut lanes = Lanes::new(LaneLayout::SeparateMetadata);
-        let step = &mut StepContext { now: NOW, out: &mut Vec::new() };
+        let outbox = &mut Outbox::new(BrokerId(1), 0);
+        let out = &mut Vec::new();
+        let step = &mut StepContext::new(NOW, outbox, out);
 
         let mut reaches_metadata = |changes_meanwhile: bool, kept: bool| {
             let done = lanes.store(step, StoreOp::Checkpoint { clean: false });
@@ -283,10 +291,10 @@ mod tests {
                 truncate(&mut lanes, step, LogId::METADATA);
             }
 
-            step.out.clear();
+            step.effects().clear();
             lanes.checkpoints_done(step, RECORDS_LANE, &Stored { done, kept, ..Stored::default() });
             matches!(
-                step.out[..],
+                step.effects()[..],
                 [Effect::Store { lane: LaneId(1), op: StoreOp::Checkpoint { .. }, .. }]
             )
         };
@@ -300,18 +308,20 @@ mod tests {
     #[test]
     fn checkpoint_covers_no_metadata_that_was_applied_after_it_began() {
         let mut lanes = Lanes::new(LaneLayout::SeparateMetadata);
-        let step = &mut StepContext { now: NOW, out: &mut Vec::new() };
+        let outbox = &mut Outbox::new(BrokerId(1), 0);
+        let out = &mut Vec::new();
+        let step = &mut StepContext::new(NOW, outbox, out);
         let begin = |lanes: &mut Lanes, step: &mut StepContext| {
             lanes.store(step, StoreOp::Checkpoint { clean: false })
         };
         let reaches_metadata = |lanes: &mut Lanes, step: &mut StepContext, done| {
-            step.out.clear();
+            step.effects().clear();
             lanes.checkpoints_done(
                 step,
                 RECORDS_LANE,
                 &Stored { done, kept: true, ..Stored::default() },
             );
-            !step.out.is_empty()
+            !step.effects().is_empty()
         };
 
         truncate(&mut lanes, step, LogId::METADATA);

@@ -1,8 +1,11 @@
 //! This broker's reports about its logs of partitions without a leader, from which the active
 //! controller chooses the next one.
 
-use crate::broker::cluster::Cluster;
-use crate::broker::logs::Logs;
+use crate::broker::lifecycle::state::Lifecycle;
+use crate::broker::metadata::state::Metadata;
+use crate::broker::metadata_log::state::MetadataLog;
+use crate::broker::partitions::logs::Logs;
+use crate::broker::peers::to_controller;
 use crate::broker::step_context::StepContext;
 use crate::cluster::features::FeatureLevel;
 use crate::cluster::log_comparison::{Condition, LogReport, REPORTED_EPOCHS};
@@ -16,12 +19,13 @@ impl Logs {
     /// Follows a change of a partition that this broker has.
     pub(crate) fn note_for_elections(
         &mut self,
-        cluster: &mut Cluster,
+        metadata: &Metadata,
+        lifecycle: &mut Lifecycle,
         step: &mut StepContext,
         log: LogId,
         state: &PartitionState,
     ) {
-        let me = cluster.me;
+        let me = metadata.me();
 
         // A replica gets back into the ISR by an election or by catching up. Either shows that its
         // log is complete.
@@ -36,16 +40,16 @@ impl Logs {
             self.reports.leaderless.remove(&log);
         } else if state.leader.is_none() {
             self.reports.leaderless.insert(log);
-            if cluster.compares_logs() {
-                cluster.member.beat_at(step.now.mono);
+            if compares_logs(metadata) {
+                lifecycle.beat_at(step.now.mono);
             }
         } else {
             self.reports.leaderless.remove(&log);
 
             // Until the recovery point covers all that an absent replica has, an election after a
             // crash waits for it.
-            let is_away = |broker: &BrokerId| !cluster.image().is_active(*broker);
-            if cluster.compares_logs() && state.isr == [me] && state.replicas.iter().any(is_away) {
+            let is_away = |broker: &BrokerId| !metadata.image().is_active(*broker);
+            if compares_logs(metadata) && state.isr == [me] && state.replicas.iter().any(is_away) {
                 self.tasks.checkpoints.ask_for_one();
             }
         }
@@ -61,9 +65,9 @@ impl Logs {
         }
     }
 
-    fn report(&self, cluster: &Cluster, log: LogId) -> Option<LogReport> {
+    fn report(&self, metadata: &Metadata, log: LogId) -> Option<LogReport> {
         let partition = self.partitions.get(&log)?;
-        let tells_tails = cluster.image().level() >= FeatureLevel::DAMAGED_TAILS;
+        let tells_tails = metadata.image().level() >= FeatureLevel::DAMAGED_TAILS;
         let condition = match self.reports.unverified.get(&log) {
             _ if partition.offline.is_some() => Condition::Offline,
             Some(Condition::Damaged(_)) if !tells_tails => Condition::Truncated,
@@ -74,7 +78,7 @@ impl Logs {
         // A replica that compaction has left behind reports no records, so that only an unclean
         // election chooses it.
         let empty = Log::empty(log);
-        let described = if self.is_left_behind(cluster, log) { &empty } else { &partition.log };
+        let described = if self.is_left_behind(metadata, log) { &empty } else { &partition.log };
         let epochs = described.epochs().newest(REPORTED_EPOCHS);
 
         // An offline log is described up to its recovery point, but whatever it has synced may be
@@ -95,23 +99,27 @@ impl Logs {
     }
 }
 
-impl Cluster {
-    fn compares_logs(&self) -> bool {
-        self.image().level() >= FeatureLevel::COMPARED_LOGS
+/// Reports the logs of partitions without a leader. This is repeated with each heartbeat until
+/// they have one.
+pub(crate) fn report_logs(
+    metadata: &Metadata,
+    metadata_log: &MetadataLog,
+    lifecycle: &Lifecycle,
+    logs: &Logs,
+    step: &mut StepContext,
+) {
+    if !compares_logs(metadata) {
+        return;
     }
 
-    /// Reports the logs of partitions without a leader. This is repeated with each heartbeat until
-    /// they have one.
-    pub(crate) fn report_logs(&mut self, logs: &Logs, step: &mut StepContext) {
-        if !self.compares_logs() {
-            return;
-        }
+    let reports: Vec<LogReport> =
+        logs.reports.leaderless.iter().filter_map(|log| logs.report(metadata, *log)).collect();
 
-        let reports: Vec<LogReport> =
-            logs.reports.leaderless.iter().filter_map(|log| logs.report(self, *log)).collect();
-
-        for some in reports.chunks(self.bounds.reports_at_once) {
-            self.tell_controller(step, ToController::Logs(self.member.run, some.to_vec()));
-        }
+    for some in reports.chunks(metadata.bounds().reports_at_once) {
+        to_controller::send(metadata_log, step, ToController::Logs(lifecycle.run(), some.to_vec()));
     }
+}
+
+fn compares_logs(metadata: &Metadata) -> bool {
+    metadata.image().level() >= FeatureLevel::COMPARED_LOGS
 }

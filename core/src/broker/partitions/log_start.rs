@@ -1,9 +1,10 @@
 //! The log start offset: retention and DeleteRecords advance it, and a deletion counts once the
 //! offset is on disk at every in-sync replica.
 
-use crate::broker::Broker;
-use crate::broker::cluster::Cluster;
-use crate::broker::logs::Logs;
+use crate::broker::lifecycle::state::Lifecycle;
+use crate::broker::metadata::state::Metadata;
+use crate::broker::partitions::logs::Logs;
+use crate::broker::replication::state::Replication;
 use crate::broker::step_context::StepContext;
 use crate::ids::{LogId, Offset};
 use crate::log::segments::Retention;
@@ -21,11 +22,13 @@ impl Logs {
                 // this one can be deleted.
                 partition.log.roll_next();
             }
+
             match &partition.role {
                 Role::Leads(_) => self.news.push(log),
                 Role::Follows(_) => self.tasks.checkpoints.trimmed(),
                 Role::Idle => {}
             }
+
             self.snapshot_producers_of(step, log);
             self.lanes.trim(step, log, to);
         }
@@ -33,12 +36,14 @@ impl Logs {
 
     /// Sends a log start offset to the disk again after a failed operation, unless it is stored. On
     /// a standalone broker, nobody waits for that.
-    pub(crate) fn trim_again(&mut self, cluster: &Cluster, step: &mut StepContext, log: LogId) {
-        let Some(partition) = self.partitions.get(&log).filter(|_| !cluster.is_alone()) else {
+    pub(crate) fn trim_again(&mut self, metadata: &Metadata, step: &mut StepContext, log: LogId) {
+        let Some(partition) = self.partitions.get(&log).filter(|_| !metadata.is_alone()) else {
             return;
         };
+
         let start = partition.log.start();
         let unkept = partition.log.start() > partition.log.kept_start();
+
         // If the log has yet to restart, the restart stores its start offset.
         if log != LogId::METADATA && unkept && partition.log.flushed() >= start {
             self.tasks.checkpoints.trimmed();
@@ -47,12 +52,19 @@ impl Logs {
     }
 
     /// Applies the retention of one log.
-    pub(crate) fn retain(&mut self, cluster: &Cluster, step: &mut StepContext, log: LogId) {
-        let config = cluster.topic_config(log.topic);
-        if !config.deletes || log == LogId::METADATA || self.usable(cluster, log).is_err() {
+    pub(crate) fn retain(
+        &mut self,
+        metadata: &Metadata,
+        lifecycle: &Lifecycle,
+        step: &mut StepContext,
+        log: LogId,
+    ) {
+        let config = metadata.topic_config(log.topic);
+        if !config.deletes || log == LogId::METADATA || self.usable(metadata, log).is_err() {
             return;
         }
-        let age_ms = config.retention_ms.filter(|_| cluster.clock_is_trusted(step.now));
+
+        let age_ms = config.retention_ms.filter(|_| lifecycle.clock_is_trusted(metadata, step.now));
         let keep = Retention { age_ms, bytes: config.retention_bytes };
         let partition = &self.partitions[&log];
         let expired = partition.log.segments().expired(keep, step.now.wall, partition.log.end());
@@ -62,6 +74,7 @@ impl Logs {
         else {
             return;
         };
+
         step.info(format!(
             "{}-{}: retention moves the start of the log to offset {to}",
             partition.topic, log.partition
@@ -70,17 +83,20 @@ impl Logs {
     }
 }
 
-impl Broker {
-    /// Notes that a log start offset is durable.
-    pub(crate) fn start_kept(&mut self, log: LogId, start: Offset) {
-        let Some(partition) = self.logs.partitions.get_mut(&log) else { return };
-        partition.log.start_kept(start);
-        match &partition.role {
-            Role::Leads(_) => {
-                self.logs.touched.insert(log);
-            }
-            Role::Follows(following) => self.replication.followed_changed(following.leader(), log),
-            Role::Idle => {}
+/// Notes that a log start offset is durable.
+pub(crate) fn start_kept(
+    logs: &mut Logs,
+    replication: &mut Replication,
+    log: LogId,
+    start: Offset,
+) {
+    let Some(partition) = logs.partitions.get_mut(&log) else { return };
+    partition.log.start_kept(start);
+    match &partition.role {
+        Role::Leads(_) => {
+            logs.touched.insert(log);
         }
+        Role::Follows(following) => replication.followed_changed(following.leader(), log),
+        Role::Idle => {}
     }
 }

@@ -10,10 +10,11 @@
 //! The leader learns nothing of what the copy has flushed before it is finished, so the replica
 //! stays out of the ISR.
 
-use crate::broker::Broker;
-use crate::broker::cluster::Cluster;
-use crate::broker::logs::Logs;
-use crate::broker::partitions::lane::Waiting;
+use crate::broker::metadata::state::Metadata;
+use crate::broker::partitions::lane::Completion;
+use crate::broker::partitions::logs::Logs;
+use crate::broker::replication::follower_log;
+use crate::broker::replication::state::Replication;
 use crate::broker::step_context::StepContext;
 use crate::cluster::partition::PartitionState;
 use crate::ids::{LogId, Offset};
@@ -28,19 +29,19 @@ impl Logs {
     /// leader in a new epoch; within an epoch, the watermark passes no replica.
     pub(crate) fn prepare_to_follow(
         &mut self,
-        cluster: &Cluster,
+        metadata: &Metadata,
         step: &mut StepContext,
         log: LogId,
         state: &PartitionState,
     ) {
-        let watermark = cluster.image().compaction_watermark(log);
+        let watermark = metadata.image().compaction_watermark(log);
         self.limit_compacted(step, log, watermark);
 
         // The watermark waits for a replica that may lead, or that replica has copied only what was
         // compacted.
-        let why = if self.damaged.may_go(log, state, cluster.me) {
+        let why = if self.damaged.may_go(log, state, metadata.me()) {
             Some("some of its records are damaged")
-        } else if !state.may_lead(cluster.me) && self.is_outdated(cluster, log) {
+        } else if !state.may_lead(metadata.me()) && self.is_outdated(metadata, log) {
             Some(
                 "other replicas may have removed tombstones and transaction markers that it has \
                  not compacted",
@@ -55,31 +56,19 @@ impl Logs {
             self.damaged.forget(log);
             self.begin_copy(step, log, why);
         }
-        self.begin_as_compacted(cluster, step, log);
-    }
-
-    /// Returns whether a log may have records whose tombstones or markers other replicas have
-    /// removed.
-    fn is_outdated(&self, cluster: &Cluster, id: LogId) -> bool {
-        let Some(log) = self.partitions.get(&id).map(|partition| &partition.log) else {
-            return false;
-        };
-        let image = cluster.image();
-
-        let is_passed = log.compacted_below() < image.compaction_watermark(id);
-        log.start() < log.end()
-            && (is_passed || image.has_lost_watermark_since(id, OffsetAndEpoch::of(log).epoch))
+        self.begin_as_compacted(metadata, step, log);
     }
 
     /// Returns whether a replica has an outdated log or an incomplete copy. A comparison of logs
     /// must not elect it.
-    pub(crate) fn is_left_behind(&self, cluster: &Cluster, log: LogId) -> bool {
+    pub(crate) fn is_left_behind(&self, metadata: &Metadata, log: LogId) -> bool {
         let Some(partition) = self.partitions.get(&log) else { return false };
         let may_lead =
-            cluster.image().partition(log).is_some_and(|state| state.may_lead(cluster.me));
+            metadata.image().partition(log).is_some_and(|state| state.may_lead(metadata.me()));
 
         let is_copying = partition.copy.as_ref().and_then(LogCopy::outdated).is_some();
-        let is_passed = partition.log.compacted_below() < cluster.image().compaction_watermark(log);
+        let is_passed =
+            partition.log.compacted_below() < metadata.image().compaction_watermark(log);
         !may_lead && (is_copying || is_passed)
     }
 
@@ -96,7 +85,69 @@ impl Logs {
                 partition.log.end()
             ));
         }
+
         self.limit_compacted(step, log, Offset(0));
+    }
+
+    /// Notes that an empty log is compacted up to the watermark: so is every log that it can be
+    /// copied from.
+    pub(crate) fn begin_as_compacted(
+        &mut self,
+        metadata: &Metadata,
+        step: &mut StepContext,
+        log: LogId,
+    ) {
+        let to = metadata.image().compaction_watermark(log);
+        let Some(partition) = self.partitions.get_mut(&log) else { return };
+
+        if partition.log.start() == partition.log.end() && partition.log.compacted_below() < to {
+            partition.log.compacted(to);
+            self.lanes.store(step, StoreOp::Compacted { log, to });
+        }
+    }
+
+    /// Notes a leader's answer with this high watermark, if the log is being copied anew.
+    pub(crate) fn copy_fetched(
+        &mut self,
+        metadata: &Metadata,
+        step: &mut StepContext,
+        log: LogId,
+        high: Offset,
+    ) {
+        let Some(partition) = self.partitions.get_mut(&log) else { return };
+        let Some(copy) = &mut partition.copy else { return };
+
+        // A new leader may not know yet how much is committed.
+        copy.fetched(partition.log.end(), high.max(metadata.image().compaction_watermark(log)));
+        self.finish_copy(step, log);
+    }
+
+    /// Lets the copy of a log take the place of the outdated one, if it is complete.
+    pub(crate) fn finish_copy(&mut self, step: &mut StepContext, log: LogId) {
+        let Some(partition) = self.partitions.get_mut(&log) else { return };
+        let flushed = partition.log.flushed();
+
+        if let Some(copy) = partition.copy.as_mut().filter(|copy| copy.is_due(flushed)) {
+            *copy = LogCopy::Finishing;
+            self.lanes.store_and_wait(
+                step,
+                StoreOp::FinishCopy { log },
+                Completion::CopyFinished(log),
+            );
+        }
+    }
+
+    /// Returns whether a log may have records whose tombstones or markers other replicas have
+    /// removed.
+    fn is_outdated(&self, metadata: &Metadata, id: LogId) -> bool {
+        let Some(log) = self.partitions.get(&id).map(|partition| &partition.log) else {
+            return false;
+        };
+        let image = metadata.image();
+
+        let is_passed = log.compacted_below() < image.compaction_watermark(id);
+        log.start() < log.end()
+            && (is_passed || image.has_lost_watermark_since(id, OffsetAndEpoch::of(log).epoch))
     }
 
     /// Removes an incomplete copy, and uses the outdated log again. Returns whether there was one.
@@ -111,23 +162,6 @@ impl Logs {
         // The disk may have records that were not flushed when the copy began.
         self.truncate_on_disk(step, log);
         true
-    }
-
-    /// Notes that an empty log is compacted up to the watermark: so is every log that it can be
-    /// copied from.
-    pub(crate) fn begin_as_compacted(
-        &mut self,
-        cluster: &Cluster,
-        step: &mut StepContext,
-        log: LogId,
-    ) {
-        let to = cluster.image().compaction_watermark(log);
-        let Some(partition) = self.partitions.get_mut(&log) else { return };
-
-        if partition.log.start() == partition.log.end() && partition.log.compacted_below() < to {
-            partition.log.compacted(to);
-            self.lanes.store(step, StoreOp::Compacted { log, to });
-        }
     }
 
     /// Takes back [`Logs::begin_as_compacted`] for records that the log has yet to get, beyond
@@ -146,7 +180,7 @@ impl Logs {
         let start = partition.log.start();
         // The disk has nothing to keep yet, or it is still busy with the previous copy.
         if partition.log.flushed() <= start || partition.copy.is_some() {
-            return self.restart_follower(step, log, start, why);
+            return follower_log::restart_follower(self, step, log, start, why);
         }
 
         step.warn(format!(
@@ -173,59 +207,32 @@ impl Logs {
         partition.log.clear_tail(&mut self.tails);
         std::mem::replace(&mut partition.log, other)
     }
-
-    /// Notes a leader's answer with this high watermark, if the log is being copied anew.
-    pub(crate) fn copy_fetched(
-        &mut self,
-        cluster: &Cluster,
-        step: &mut StepContext,
-        log: LogId,
-        high: Offset,
-    ) {
-        let Some(partition) = self.partitions.get_mut(&log) else { return };
-        let Some(copy) = &mut partition.copy else { return };
-
-        // A new leader may not know yet how much is committed.
-        copy.fetched(partition.log.end(), high.max(cluster.image().compaction_watermark(log)));
-        self.finish_copy(step, log);
-    }
-
-    /// Lets the copy of a log take the place of the outdated one, if it is complete.
-    pub(crate) fn finish_copy(&mut self, step: &mut StepContext, log: LogId) {
-        let Some(partition) = self.partitions.get_mut(&log) else { return };
-        let flushed = partition.log.flushed();
-
-        if let Some(copy) = partition.copy.as_mut().filter(|copy| copy.is_due(flushed)) {
-            *copy = LogCopy::Finishing;
-            self.lanes.store_and_wait(
-                step,
-                StoreOp::FinishCopy { log },
-                Waiting::CopyFinished(log),
-            );
-        }
-    }
 }
 
-impl Broker {
-    /// Handles the end of [`StoreOp::FinishCopy`]. If the disk was full, a timer tries again.
-    pub(crate) fn copy_finished(&mut self, step: &mut StepContext, log: LogId, is_saved: bool) {
-        let Some(partition) = self.logs.partitions.get_mut(&log) else { return };
-        if !matches!(partition.copy, Some(LogCopy::Finishing)) {
-            return;
-        }
-        if !is_saved {
-            partition.copy = Some(LogCopy::Unfinished);
-            return;
-        }
+/// Handles the end of [`StoreOp::FinishCopy`]. If the disk was full, a timer tries again.
+pub(crate) fn copy_finished(
+    logs: &mut Logs,
+    replication: &mut Replication,
+    step: &mut StepContext,
+    log: LogId,
+    is_saved: bool,
+) {
+    let Some(partition) = logs.partitions.get_mut(&log) else { return };
+    if !matches!(partition.copy, Some(LogCopy::Finishing)) {
+        return;
+    }
+    if !is_saved {
+        partition.copy = Some(LogCopy::Unfinished);
+        return;
+    }
 
-        partition.copy = None;
-        step.info(format!(
-            "{}-{}: the log was copied anew, and the old one is deleted. Any .damaged or \
-             .diverged files of it are now in a directory whose name ends with .aside",
-            partition.topic, log.partition
-        ));
-        if let Role::Follows(following) = &partition.role {
-            self.replication.followed_changed(following.leader(), log);
-        }
+    partition.copy = None;
+    step.info(format!(
+        "{}-{}: the log was copied anew, and the old one is deleted. Any .damaged or .diverged \
+         files of it are now in a directory whose name ends with .aside",
+        partition.topic, log.partition
+    ));
+    if let Role::Follows(following) = &partition.role {
+        replication.followed_changed(following.leader(), log);
     }
 }

@@ -1,8 +1,8 @@
 //! Watching the free space on the disk. Each round of writes measures it. Below the reserve,
 //! produce requests are refused and there may be no more rounds, so a timer asks for empty ones.
 
-use crate::broker::cluster::Cluster;
-use crate::broker::logs::Logs;
+use crate::broker::metadata::state::Metadata;
+use crate::broker::partitions::logs::Logs;
 use crate::broker::step_context::StepContext;
 use crate::storage::ops::StoreOp;
 
@@ -12,14 +12,15 @@ const MEASURE_MS: i64 = 1_000;
 impl Logs {
     /// Handles a new measurement: logs when the space crosses the reserve, and sets the timer while
     /// it is below.
-    pub(crate) fn watch_space(&mut self, cluster: &Cluster, step: &mut StepContext) {
-        let low = self.disk_is_low(cluster);
+    pub(crate) fn watch_space(&mut self, metadata: &Metadata, step: &mut StepContext) {
+        let low = self.disk_is_low(metadata);
         if low && !self.space.was_low {
             step.warn(format!(
                 "the disk is nearly full: {} bytes are free, {} are kept in reserve \
                  (quipu.disk.reserve.bytes). Produce requests are refused until there is space; \
                  clients can still read and delete",
-                self.space.free, cluster.config.disk_reserve_bytes
+                self.space.free,
+                metadata.config().disk_reserve_bytes
             ));
         } else if self.space.was_low && !low {
             step.info(format!(
@@ -40,7 +41,7 @@ impl Logs {
     }
 
     /// Returns whether less space is free than the reserve.
-    pub(crate) fn disk_is_low(&self, cluster: &Cluster) -> bool {
-        self.space.free < cluster.config.disk_reserve_bytes
+    pub(crate) fn disk_is_low(&self, metadata: &Metadata) -> bool {
+        self.space.free < metadata.config().disk_reserve_bytes
     }
 }

@@ -2,9 +2,7 @@
 //! has to write a new recovery point. Each is retried after a while and not at once, since the disk
 //! may stay full for long.
 
-use std::collections::BTreeMap;
-
-use crate::broker::logs::Logs;
+use crate::broker::partitions::logs::Logs;
 use crate::broker::step_context::StepContext;
 use crate::ids::LogId;
 use crate::storage::ops::StoreOp;
@@ -12,17 +10,6 @@ use crate::time::Instant;
 
 /// The delay before a retry, in milliseconds. Each retry that finds no room logs a line.
 const AGAIN_MS: i64 = 1_000;
-
-/// The logs whose truncation is retried, and when.
-#[derive(Debug, Default)]
-pub(crate) struct TruncateRetries(BTreeMap<LogId, Instant>);
-
-impl TruncateRetries {
-    /// Returns the time of the next retry.
-    pub(crate) fn next(&self) -> Option<Instant> {
-        self.0.values().copied().min()
-    }
-}
 
 impl Logs {
     /// Schedules a retry for a log that is truncated in memory, while the disk has no room to do
@@ -40,6 +27,7 @@ impl Logs {
             let Some(partition) = self.partitions.get(&log).filter(|p| p.offline.is_none()) else {
                 continue;
             };
+
             let end = partition.log.end();
             // Anything that was appended since then is refused by the disk, which causes a
             // truncation at once.
@@ -55,6 +43,7 @@ impl Logs {
         let end = partition.log.end();
         let cuts = partition.log.truncations();
         let op = StoreOp::Truncate { log, to: end };
+
         // For a log that could not restart, this does it. For any other log, the truncation does
         // not show that all of it is on disk, as that of a follower does (`cut_follower`): records
         // that found no room may be committed by others, and stay in this log for them, without

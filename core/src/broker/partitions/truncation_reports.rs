@@ -254,6 +254,15 @@ impl Truncations {
     }
 }
 
+/// Names a range of offsets as the subject of a sentence, with its verb.
+pub(crate) fn offsets_were(from: Offset, to: Offset) -> String {
+    match to.0 - from.0 {
+        ..=0 => format!("everything from offset {from} on was"),
+        1 => format!("offset {from} was"),
+        _ => format!("offsets {from} to {} were", to.0 - 1),
+    }
+}
+
 /// Returns a further sentence about a loss if it may include markers, or nothing.
 fn open_transactions(topic: &str, log: &RecoveredLog) -> String {
     if log.producers.transactions().open().next().is_none() {
@@ -275,14 +284,5 @@ fn truncated(tail: &TruncatedTail) -> String {
     match &tail.file {
         Some(file) => format!("{offsets} truncated, and the bytes are kept in {file}"),
         None => format!("{offsets} truncated, and the disk had no room to keep the bytes"),
-    }
-}
-
-/// Names a range of offsets as the subject of a sentence, with its verb.
-pub(super) fn offsets_were(from: Offset, to: Offset) -> String {
-    match to.0 - from.0 {
-        ..=0 => format!("everything from offset {from} on was"),
-        1 => format!("offset {from} was"),
-        _ => format!("offsets {from} to {} were", to.0 - 1),
     }
 }

@@ -5,113 +5,106 @@
 //! controller's `min.insync.replicas` was lower than the leader's is now. The leader then does what
 //! recovery does with damage that it finds: it keeps the bytes in a file, and truncates the log.
 
-use crate::broker::Broker;
-use crate::broker::partitions::truncation_reports::offsets_were;
+use crate::broker::metadata::state::Metadata;
+use crate::broker::partitions::known_damage::UnreadableTail;
+use crate::broker::partitions::logs::Logs;
+use crate::broker::partitions::{disk_errors, truncation_reports};
+use crate::broker::parts::Parts;
 use crate::broker::step_context::StepContext;
 use crate::cluster::features::FeatureLevel;
 use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset};
 use crate::replica::Role;
 use crate::storage::names;
 use crate::storage::ops::{LogFailure, StoreOp, TailKind};
-use crate::time::Instant;
 
-/// A batch that no replica can supply.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct UnreadableTail {
-    epoch: LeaderEpoch,
-    from: Offset,
-    /// Since when all followers have waited for it.
-    since: Instant,
+/// Handles a damaged batch that a follower has asked for. Truncates the log there once all
+/// followers have waited for it for `quipu.disk.timeout.ms`, and the disk has room to keep the
+/// bytes.
+pub(crate) fn tail_unreadable(parts: &mut Parts, step: &mut StepContext, log: LogId, from: Offset) {
+    let now = step.now.mono;
+    let known = parts.logs.damaged.unreadable_tails.remove(&log);
+    let Some(epoch) = epoch_blocked_at(&parts.metadata, &parts.logs, log, from) else { return };
+
+    let known = known.filter(|tail| (tail.epoch, tail.from) == (epoch, from));
+    let tail = known.unwrap_or(UnreadableTail { epoch, from, since: now });
+
+    if now.since(tail.since) < parts.metadata.config().disk_timeout
+        || !has_room_for_tail(&parts.logs, log, from)
+    {
+        parts.logs.damaged.unreadable_tails.insert(log, tail);
+    } else {
+        truncate_unreadable_tail(parts, step, log, from);
+    }
 }
 
-impl Broker {
-    /// Handles a damaged batch that a follower has asked for. Truncates the log there once all
-    /// followers have waited for it for `quipu.disk.timeout.ms`, and the disk has room to keep the
-    /// bytes.
-    pub(crate) fn tail_unreadable(&mut self, step: &mut StepContext, log: LogId, from: Offset) {
-        let now = step.now.mono;
-        let known = self.logs.damaged.unreadable_tails.remove(&log);
-        let Some(epoch) = self.epoch_blocked_at(log, from) else { return };
+/// Returns the epoch in which this broker leads a partition that can commit nothing, because
+/// all other replicas end at an offset that is not known to be committed.
+fn epoch_blocked_at(
+    metadata: &Metadata,
+    logs: &Logs,
+    log: LogId,
+    from: Offset,
+) -> Option<LeaderEpoch> {
+    let state = metadata.image().partition(log)?;
+    let partition = logs.partitions.get(&log).filter(|partition| partition.offline.is_none())?;
+    let Role::Leads(leading) = &partition.role else { return None };
 
-        let known = known.filter(|tail| (tail.epoch, tail.from) == (epoch, from));
-        let tail = known.unwrap_or(UnreadableTail { epoch, from, since: now });
+    let waits_there = |replica: &BrokerId| {
+        leading.progress().any(|(id, progress)| {
+            let is_alive = metadata.alive().get(&id) == Some(&progress.incarnation());
 
-        if now.since(tail.since) < self.cluster.config.disk_timeout
-            || !self.has_room_for_tail(log, from)
-        {
-            self.logs.damaged.unreadable_tails.insert(log, tail);
-        } else {
-            self.truncate_unreadable_tail(step, log, from);
-        }
-    }
+            // A follower that copies its log anew reports nothing as flushed. Its old log may
+            // have the batch.
+            let ends_there = progress.records().at() == from && progress.disk().at() == from;
 
-    /// Returns the epoch in which this broker leads a partition that can commit nothing, because
-    /// all other replicas end at an offset that is not known to be committed.
-    fn epoch_blocked_at(&self, log: LogId, from: Offset) -> Option<LeaderEpoch> {
-        let state = self.cluster.image().partition(log)?;
-        let partition =
-            self.logs.partitions.get(&log).filter(|partition| partition.offline.is_none())?;
-        let Role::Leads(leading) = &partition.role else { return None };
+            id == *replica && is_alive && ends_there
+        })
+    };
+    // An operator has given up whatever an unregistered broker had.
+    let is_registered = |id: &BrokerId| metadata.image().brokers().contains_key(id);
+    let mut followers =
+        state.replicas.iter().filter(|id| **id != metadata.me() && is_registered(id));
 
-        let waits_there = |replica: &BrokerId| {
-            leading.progress().any(|(id, progress)| {
-                let is_alive = self.cluster.alive.get(&id) == Some(&progress.incarnation());
+    let is_blocked = state.isr == [metadata.me()]
+        && leading.in_flight().is_none()
+        && leading.check_isr(metadata.min_isr(log)).is_err()
+        && (partition.log.high_watermark()..partition.log.end()).contains(&from)
+        && followers.all(waits_there);
+    let may_truncate = logs.is_ready() && metadata.image().level() >= FeatureLevel::COMPARED_LOGS;
 
-                // A follower that copies its log anew reports nothing as flushed. Its old log may
-                // have the batch.
-                let ends_there = progress.records().at() == from && progress.disk().at() == from;
+    (is_blocked && may_truncate).then_some(leading.epoch())
+}
 
-                id == *replica && is_alive && ends_there
-            })
-        };
-        // An operator has given up whatever an unregistered broker had.
-        let is_registered = |id: &BrokerId| self.cluster.image().brokers().contains_key(id);
-        let mut followers =
-            state.replicas.iter().filter(|id| **id != self.cluster.me && is_registered(id));
+/// Returns whether the disk has room for a copy of the segments from an offset on.
+fn has_room_for_tail(logs: &Logs, log: LogId, from: Offset) -> bool {
+    let Some(partition) = logs.partitions.get(&log) else { return false };
+    let segments = partition.log.segments();
+    let before: u64 =
+        segments.closed().filter(|(_, end)| *end <= from).map(|(span, _)| span.bytes).sum();
 
-        let is_blocked = state.isr == [self.cluster.me]
-            && leading.in_flight().is_none()
-            && leading.check_isr(self.cluster.min_isr(log)).is_err()
-            && (partition.log.high_watermark()..partition.log.end()).contains(&from)
-            && followers.all(waits_there);
-        let may_truncate =
-            self.logs.is_ready() && self.cluster.image().level() >= FeatureLevel::COMPARED_LOGS;
+    segments.bytes() - before < logs.space.free
+}
 
-        (is_blocked && may_truncate).then_some(leading.epoch())
-    }
+fn truncate_unreadable_tail(parts: &mut Parts, step: &mut StepContext, log: LogId, from: Offset) {
+    let Some(partition) = parts.logs.partitions.get(&log) else { return };
+    let to = partition.log.end();
 
-    /// Returns whether the disk has room for a copy of the segments from an offset on.
-    fn has_room_for_tail(&self, log: LogId, from: Offset) -> bool {
-        let Some(partition) = self.logs.partitions.get(&log) else { return false };
-        let segments = partition.log.segments();
-        let before: u64 =
-            segments.closed().filter(|(_, end)| *end <= from).map(|(span, _)| span.bytes).sum();
+    let file = names::tail(&names::log_dir(log, &partition.topic), from, to, TailKind::Diverged);
+    let description = format!(
+        "{}-{} is damaged at offset {from}, which no other replica has: {} truncated, and the \
+         bytes are kept in {file} if the disk has room. They may have been acknowledged with \
+         acks=1, or while this was the only in-sync replica",
+        partition.topic,
+        log.partition,
+        truncation_reports::offsets_were(from, to)
+    );
+    step.warn(description.clone());
+    parts.logs.truncations.lost(log, description);
 
-        segments.bytes() - before < self.logs.space.free
-    }
+    // The damage goes with the tail, so the log need not be copied anew.
+    parts.logs.damaged.forget(log);
+    parts.logs.lanes.store(step, StoreOp::KeepTail { log, from, to });
 
-    fn truncate_unreadable_tail(&mut self, step: &mut StepContext, log: LogId, from: Offset) {
-        let Some(partition) = self.logs.partitions.get(&log) else { return };
-        let to = partition.log.end();
-
-        let file =
-            names::tail(&names::log_dir(log, &partition.topic), from, to, TailKind::Diverged);
-        let description = format!(
-            "{}-{} is damaged at offset {from}, which no other replica has: {} truncated, and the \
-             bytes are kept in {file} if the disk has room. They may have been acknowledged with \
-             acks=1, or while this was the only in-sync replica",
-            partition.topic,
-            log.partition,
-            offsets_were(from, to)
-        );
-        step.warn(description.clone());
-        self.logs.truncations.lost(log, description);
-
-        // The damage goes with the tail, so the log need not be copied anew.
-        self.logs.damaged.forget(log);
-        self.logs.lanes.store(step, StoreOp::KeepTail { log, from, to });
-
-        let message = "the record was truncated, because the log is damaged before it".into();
-        self.undo_appends(step, &LogFailure { log, full: false, message }, from);
-    }
+    let message = "the record was truncated, because the log is damaged before it".into();
+    disk_errors::undo_appends(parts, step, &LogFailure { log, full: false, message }, from);
 }

@@ -16,18 +16,18 @@ use crate::time::Instant;
 
 /// The room in an answer that a read takes while its size is not known. It bounds the reads of one
 /// answer.
-pub(super) const EXPECTED_BYTES: usize = 4 << 10;
+pub(crate) const EXPECTED_BYTES: usize = 4 << 10;
 
 /// The time after which an answer begins no further read. The records that it has from memory wait
 /// for it.
-pub(super) const LONGEST: Duration = Duration::from_millis(100);
+pub(crate) const LONGEST: Duration = Duration::from_millis(100);
 
 /// The most concurrent reads for in-sync partitions, and as many for the others.
 const READS_AT_ONCE: usize = 4;
 
 /// A range that an answer needs from the disk.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct PlannedRead {
+pub(crate) struct PlannedRead {
     pub(super) range: LogRange,
     pub(super) in_sync: bool,
     /// The bytes that are reserved from the leader's quota. What is read may be less.
@@ -36,7 +36,7 @@ pub(super) struct PlannedRead {
 
 /// An answer to a follower whose records are still being read.
 #[derive(Debug)]
-pub(super) struct Reading {
+pub(crate) struct Reading {
     pub(super) to: BrokerId,
     pub(super) answer: ReplicaAnswer<Carried>,
     /// The partitions for which the answer had no room or time left.
@@ -186,6 +186,7 @@ mod tests {
                 max_bytes: 4000,
                 at_least_one: true,
             };
+
             PlannedRead { range, in_sync: partition < in_sync, reserved: None }
         };
         let reads: Vec<PlannedRead> = (0..in_sync + behind).map(read).collect();

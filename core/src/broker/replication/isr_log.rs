@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::broker::Replica;
+use crate::broker::partitions::replica::Replica;
 use crate::ids::{BrokerId, LogId};
 use crate::replica::Role;
 use crate::replica::isr::Proposal;
@@ -11,7 +11,12 @@ use crate::time::Instant;
 
 /// Describes the proposed ISR. For each replica that joins or leaves it, names the end of its log
 /// and of what is on its disk, when it last had everything, and when it last fetched.
-pub(crate) fn told(now: Instant, log: LogId, partition: &Replica, proposal: &Proposal) -> String {
+pub(crate) fn describe(
+    now: Instant,
+    log: LogId,
+    partition: &Replica,
+    proposal: &Proposal,
+) -> String {
     let Role::Leads(leading) = &partition.role else { return String::new() };
     let next: BTreeSet<BrokerId> = proposal.isr.iter().map(|(id, _)| *id).collect();
     let isr: Vec<String> = next.iter().map(ToString::to_string).collect();
@@ -23,6 +28,7 @@ pub(crate) fn told(now: Instant, log: LogId, partition: &Replica, proposal: &Pro
         .chain(comes)
         .map(|(id, what)| format!("; {id} {what}: {}", of(now, known(id))))
         .collect();
+
     format!(
         "{}-{}: proposing in-sync replicas {} (log end {}, flushed {}, high watermark {}){}",
         partition.topic,
@@ -39,12 +45,14 @@ fn of(now: Instant, progress: Option<&Progress>) -> String {
     let Some(progress) = progress else {
         return "it has not fetched in this leader epoch".to_owned();
     };
+
     let ago = |then: Instant| format!("{} ms ago", now.since(then).as_millis());
     let records = progress.records();
     let disk = progress.disk();
     let all = disk.caught_up().map(|then| format!("it was caught up {}", ago(then)));
     let all =
         all.unwrap_or("it has not caught up since its last removal or the election".to_owned());
+
     format!(
         "its log end is {}, flushed {}, {all}, it fetched {}",
         records.at(),

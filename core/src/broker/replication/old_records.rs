@@ -2,8 +2,11 @@
 //! may be damaged, too, in another place. Without this, the copy would never get past that place,
 //! and neither log would be repaired.
 
-use crate::broker::Broker;
-use crate::broker::coordinators::loads::Purpose;
+use crate::broker::metadata::state::Metadata;
+use crate::broker::partitions::loads::{LoadPurpose, Loads};
+use crate::broker::partitions::logs::Logs;
+use crate::broker::replication::follower_log;
+use crate::broker::replication::state::Replication;
 use crate::broker::step_context::StepContext;
 use crate::ids::{LogId, LogRange, Offset};
 use crate::log::Log;
@@ -13,90 +16,94 @@ use crate::replica::divergence::OffsetAndEpoch;
 use crate::replica::log_copy::LogCopy;
 use crate::storage::error::ReadError;
 
-impl Broker {
-    /// Reads the records that the leader has failed to read from the old log, if it has them.
-    pub(crate) fn read_old_records(&mut self, step: &mut StepContext, log: LogId) {
-        let Some(old) = self.usable_old_log(log) else { return };
-        let from = self.logs.partitions[&log].log.end();
+/// Reads the records that the leader has failed to read from the old log, if it has them.
+pub(crate) fn read_old_records(
+    metadata: &Metadata,
+    logs: &mut Logs,
+    loads: &mut Loads,
+    step: &mut StepContext,
+    log: LogId,
+) {
+    let Some(old) = usable_old_log(metadata, logs, log) else { return };
+    let from = logs.partitions[&log].log.end();
 
-        // Only committed records are certain to be the same as the leader's.
-        let below = old.high_watermark();
-        if (old.start()..below).contains(&from) {
-            let max_bytes = self.cluster.bounds.replay_bytes;
-            let range =
-                LogRange { log: log.outdated(), from, below, max_bytes, at_least_one: true };
+    // Only committed records are certain to be the same as the leader's.
+    let below = old.high_watermark();
+    if (old.start()..below).contains(&from) {
+        let max_bytes = metadata.bounds().replay_bytes;
+        let range = LogRange { log: log.outdated(), from, below, max_bytes, at_least_one: true };
 
-            self.coordinators.loads.read(step, range, Purpose::OldRecords(log, from));
+        loads.read(step, range, LoadPurpose::OldRecords(log, from));
+    }
+}
+
+/// Appends the records that were read from the old log at `from` to the copy, as far as they
+/// still continue it.
+pub(crate) fn old_records_read(
+    metadata: &Metadata,
+    logs: &mut Logs,
+    replication: &mut Replication,
+    step: &mut StepContext,
+    log: LogId,
+    from: Offset,
+    result: Result<Vec<Batch>, ReadError>,
+) {
+    let Some(old) = usable_old_log(metadata, logs, log) else { return };
+    let partition = &logs.partitions[&log];
+    let Role::Follows(following) = &partition.role else { return };
+
+    // Compacted logs have gaps, so the batches themselves would not show that the copy has
+    // begun again meanwhile.
+    if partition.log.end() != from {
+        return;
+    }
+
+    let leader = following.leader();
+    let mut batches = match result {
+        Ok(batches) => batches,
+        Err(error @ (ReadError::Damaged(_) | ReadError::Io(_))) => {
+            return step.warn(format!(
+                "{}-{}: broker {leader} cannot read offset {from}, nor can this broker from its \
+                 old log: {error}. The copy goes on once a replica that can read it leads",
+                partition.topic, log.partition
+            ));
         }
-    }
+        // The disk has not set the old log aside yet. The next refused fetch reads it again.
+        Err(ReadError::Gone(_)) => return,
+    };
 
-    /// Appends the records that were read from the old log at `from` to the copy, as far as they
-    /// still continue it.
-    pub(crate) fn old_records_read(
-        &mut self,
-        step: &mut StepContext,
-        log: LogId,
-        from: Offset,
-        result: Result<Vec<Batch>, ReadError>,
-    ) {
-        let Some(old) = self.usable_old_log(log) else { return };
-        let partition = &self.logs.partitions[&log];
-        let Role::Follows(following) = &partition.role else { return };
+    let mut tip = OffsetAndEpoch::of(&partition.log);
+    let continuing = batches.iter().map(Batch::header).take_while(|header| {
+        let is_known = old.epochs().of(header.last_offset()) == Some(header.leader_epoch);
+        let follows = header.follows(tip.end, tip.epoch);
 
-        // Compacted logs have gaps, so the batches themselves would not show that the copy has
-        // begun again meanwhile.
-        if partition.log.end() != from {
-            return;
-        }
+        tip = OffsetAndEpoch { epoch: header.leader_epoch, end: header.next_offset() };
+        is_known && follows
+    });
+    batches.truncate(continuing.count());
 
-        let leader = following.leader();
-        let mut batches = match result {
-            Ok(batches) => batches,
-            Err(error @ (ReadError::Damaged(_) | ReadError::Io(_))) => {
-                return step.warn(format!(
-                    "{}-{}: broker {leader} cannot read offset {from}, nor can this broker from \
-                     its old log: {error}. The copy goes on once a replica that can read it leads",
-                    partition.topic, log.partition
-                ));
-            }
-            // The disk has not set the old log aside yet. The next refused fetch reads it again.
-            Err(ReadError::Gone(_)) => return,
-        };
+    let Some(last) = batches.last() else { return };
+    step.info(format!(
+        "{}-{}: broker {leader} cannot read offset {from}, so the offsets up to {} are copied \
+         from this broker's old log",
+        partition.topic,
+        log.partition,
+        last.header().last_offset()
+    ));
+    follower_log::take_batches(metadata, logs, step, log, &batches);
+    replication.followed_changed(leader, log);
+}
 
-        let mut tip = OffsetAndEpoch::of(&partition.log);
-        let continuing = batches.iter().map(Batch::header).take_while(|header| {
-            let is_known = old.epochs().of(header.last_offset()) == Some(header.leader_epoch);
-            let follows = header.follows(tip.end, tip.epoch);
+/// Returns the old log of a copy, unless the leader may have other records or fewer tombstones
+/// than it needs.
+fn usable_old_log<'a>(metadata: &Metadata, logs: &'a Logs, log: LogId) -> Option<&'a Log> {
+    let partition = logs.partitions.get(&log).filter(|_| logs.is_ready())?;
+    let old = partition.copy.as_ref().and_then(LogCopy::outdated)?;
 
-            tip = OffsetAndEpoch { epoch: header.leader_epoch, end: header.next_offset() };
-            is_known && follows
-        });
-        batches.truncate(continuing.count());
+    let image = metadata.image();
+    let is_superseded =
+        image.unclean_election(log).is_some_and(|elected| elected > OffsetAndEpoch::of(old).epoch);
+    let is_compacted = old.compacted_below() >= image.compaction_watermark(log);
 
-        let Some(last) = batches.last() else { return };
-        step.info(format!(
-            "{}-{}: broker {leader} cannot read offset {from}, so the offsets up to {} are copied \
-             from this broker's old log",
-            partition.topic,
-            log.partition,
-            last.header().last_offset()
-        ));
-        self.logs.take_batches(&self.cluster, step, log, &batches);
-        self.replication.followed_changed(leader, log);
-    }
-
-    /// Returns the old log of a copy, unless the leader may have other records or fewer tombstones
-    /// than it needs.
-    fn usable_old_log(&self, log: LogId) -> Option<&Log> {
-        let partition = self.logs.partitions.get(&log).filter(|_| self.logs.is_ready())?;
-        let old = partition.copy.as_ref().and_then(LogCopy::outdated)?;
-
-        let image = self.cluster.image();
-        let is_superseded = image
-            .unclean_election(log)
-            .is_some_and(|elected| elected > OffsetAndEpoch::of(old).epoch);
-        let is_compacted = old.compacted_below() >= image.compaction_watermark(log);
-
-        (is_compacted && !is_superseded).then_some(old)
-    }
+    (is_compacted && !is_superseded).then_some(old)
 }

@@ -48,6 +48,7 @@ impl Replication {
             backoff: config.fetch_backoff,
             max_bytes: config.fetch_bytes,
         };
+
         Replication {
             limits,
             asking: BTreeMap::new(),
@@ -146,7 +147,7 @@ impl Replication {
     }
 
     /// Returns the next deadline of replication.
-    pub(crate) fn next_deadline(&self) -> Option<Instant> {
+    pub(crate) fn next_timer(&self) -> Option<Instant> {
         let asked = self.asking.values().filter_map(Asking::next_deadline).min();
         let room = self.without_room.values().map(|(_, at)| *at).min();
         [asked, self.serving.next_deadline(), room, self.throttle.next_deadline()]

@@ -7,8 +7,6 @@
 
 use std::collections::BTreeMap;
 
-use crate::broker::Broker;
-use crate::broker::cluster::Cluster;
 use crate::config::ClusterConfig;
 use crate::ids::{BrokerId, LogId};
 use crate::replica::follower_read::{FollowerRead, Share};
@@ -129,44 +127,5 @@ impl Throttle {
     /// Returns when the quota has room for the partitions that wait.
     pub(crate) fn next_deadline(&self) -> Option<Instant> {
         (!self.resting.is_empty()).then(|| self.follower.opens())
-    }
-}
-
-impl Cluster {
-    /// Returns whether this broker is throttled as the leader of a partition, towards replicas that
-    /// are not in sync.
-    pub(crate) fn throttles_leader(&self, log: LogId) -> bool {
-        let config = self.topic_configs.get(&log.topic);
-        config.is_some_and(|c| c.leaders_throttled.has(log.partition, self.me))
-    }
-
-    /// Returns whether this broker is throttled as a follower of a partition, and is not in sync.
-    pub(crate) fn throttles_follower(&self, log: LogId) -> bool {
-        self.is_throttled_at(self.me, log)
-            && self.image().partition(log).is_some_and(|state| !state.isr.contains(&self.me))
-    }
-
-    /// Returns whether a follower's own quota applies to a partition while it is not in sync.
-    pub(crate) fn is_throttled_at(&self, follower: BrokerId, log: LogId) -> bool {
-        let config = self.topic_configs.get(&log.topic);
-        config.is_some_and(|c| c.followers_throttled.has(log.partition, follower))
-    }
-}
-
-impl Broker {
-    /// Applies changed rates or throttled replicas, and checks everything that waits again.
-    pub(crate) fn throttle_changed(&mut self) {
-        self.replication.throttle.set(&self.cluster.config.cluster);
-        self.replication.serving.quota_changed();
-        let waited = self.replication.throttle.release_all();
-        waited.into_iter().for_each(|(log, leader)| self.replication.followed_changed(leader, log));
-    }
-
-    /// Handles a changed ISR: replicas that wait for a quota may not have to wait any more.
-    pub(crate) fn throttled_isr_changed(&mut self, log: LogId) {
-        self.replication.serving.isr_changed(log);
-        if let Some(leader) = self.replication.throttle.release(log) {
-            self.replication.followed_changed(leader, log);
-        }
     }
 }

@@ -4,81 +4,29 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::broker::Broker;
+use crate::broker::authorization::check;
+use crate::broker::authorization::fetch_topics::FetchTopics;
+use crate::broker::metadata::state::Metadata;
+use crate::broker::partitions::logs::Logs;
 use crate::broker::shares::state::{Key, Piece, SharePartition, Shares, Wants};
 use crate::broker::step_context::StepContext;
+use crate::caller::Client;
 use crate::config::consumer_groups::ShareRules;
 use crate::ids::{LeaderEpoch, LogId, LogRange, Offset};
 use crate::log::Log;
 use crate::record::Batch;
+use crate::security::acl::{Operation, ResourceType};
 use crate::share::in_flight::InFlight;
+use crate::wire::version_flags::VersionFlags;
 use crate::wire::{ErrorCode, Records};
 
 /// The size of a piece from memory, and the most pieces that a fetch looks at in one partition.
 const PIECE_BYTES: usize = 64 << 10;
+
 const MAX_PIECES: usize = 16;
+
 /// The most share partitions of a broker.
 const MAX_PARTITIONS: usize = 100_000;
-
-impl Broker {
-    /// Reserves records for a fetch, in one of its partitions or in all. If there are none, the
-    /// fetch waits there.
-    pub(super) fn acquire(&mut self, step: &mut StepContext, number: u64, only: Option<LogId>) {
-        let Some(request) = self.shares.requests.get(&number) else { return };
-        let from = Arc::clone(&request.from);
-        let group = request.group.clone();
-        let session = request.session;
-        let Some(mut wants) = request.wants else { return };
-        let rules = self.cluster.share_rules(&group);
-        let mut is_urgent = false;
-        let mut on_disk = None;
-        for log in only.map_or_else(|| request.logs.clone(), |log| vec![log]) {
-            let key = (log, group.clone());
-            let checked = self
-                .check_share_log(step, &from, log)
-                .and_then(|epoch| self.shares.wait_at(step, &key, epoch, number));
-            let error = checked.err().unwrap_or(ErrorCode::NONE);
-            // An error that the member knows already does not end the wait, or it would ask again
-            // without a pause.
-            is_urgent |= self
-                .shares
-                .sessions
-                .get_mut(session)
-                .is_none_or(|s| s.is_news(log, error) && error.is_err());
-            let mut taking = Taking { number, rules, wants: &mut wants, chunks: Vec::new() };
-            if checked.is_ok() {
-                let range = self.shares.take(&key, &self.logs.partitions[&log].log, &mut taking);
-                on_disk = on_disk.or(range.filter(|_| self.shares.may_read(step, &key)));
-            }
-            if error.is_err() || !taking.chunks.is_empty() {
-                let part = self.shares.requests.get_mut(&number).expect("it waits").part(log);
-                (part.error_code, part.records) = (error, Records::Held(taking.chunks));
-            }
-        }
-        // One read at a time keeps up with a member, however many partitions it has.
-        if let Some(range) = on_disk {
-            let range = LogRange { max_bytes: self.cluster.bounds.share_read_bytes, ..range };
-            self.shares.read(step, group.clone(), range, &rules);
-        }
-        if wants.has_some || is_urgent {
-            self.shares.stop_fetching(&self.cluster, step, number);
-        }
-    }
-}
-
-/// Returns the range of a log that a group reads next, if there is one.
-pub(super) fn next_range(records: &InFlight, log: &Log, rules: &ShareRules) -> Option<LogRange> {
-    let below = if rules.reads_committed { log.last_stable_offset() } else { log.high_watermark() }
-        .min(log.flushed());
-    let from = Offset(records.next_offset(rules)?);
-    (from < below).then_some(LogRange {
-        log: log.id(),
-        from,
-        below,
-        max_bytes: PIECE_BYTES,
-        at_least_one: true,
-    })
-}
 
 /// What one fetch takes from one partition.
 struct Taking<'a> {
@@ -86,6 +34,77 @@ struct Taking<'a> {
     rules: ShareRules,
     wants: &'a mut Wants,
     chunks: Vec<Bytes>,
+}
+
+impl Piece {
+    fn has(&self, offset: Offset, rules: &ShareRules) -> bool {
+        let is_within =
+            |last: &Batch| (self.from..last.header().next_offset().0).contains(&offset.0);
+        self.aborted.is_some() == rules.reads_committed
+            && self.batches.last().is_some_and(is_within)
+    }
+
+    fn delivers(&self, batch: &Batch) -> bool {
+        let header = batch.header();
+        let mut own = self
+            .aborted
+            .iter()
+            .flatten()
+            .filter(|aborted| aborted.producer_id == header.producer_id);
+
+        let is_aborted = header.is_transactional()
+            && own.any(|aborted| {
+                (aborted.first_offset..aborted.last_offset).contains(&header.base_offset)
+            });
+        header.count > 0 && !header.is_control() && !is_aborted
+    }
+}
+
+impl Taking<'_> {
+    fn take(&mut self, records: &mut InFlight, piece: &Piece, mut at: i64) {
+        let first = piece.batches.partition_point(|batch| batch.header().next_offset().0 <= at);
+        let last_chance = records.last_chance(&self.rules).unwrap_or(i64::MAX);
+        for batch in &piece.batches[first..] {
+            if self.wants.records <= 0 || self.wants.has_some && batch.size() > self.wants.bytes {
+                self.wants.records = 0;
+                return;
+            }
+
+            let base = batch.header().base_offset.0;
+            let next = batch.header().next_offset().0;
+
+            // Compaction leaves gaps between batches.
+            let from = if piece.delivers(batch) { base } else { next };
+            records.skip(at..from);
+            at = next;
+
+            let most = if self.wants.is_strict { self.wants.records } else { i64::MAX };
+            let mut taken = records.reserve(
+                self.number,
+                from..last_chance.clamp(from, next),
+                most,
+                &self.rules,
+            );
+
+            // Such a record comes alone. If it makes its member crash, it must not take other
+            // records with it.
+            if (from..next).contains(&last_chance) && taken == 0 && !self.wants.has_some {
+                (taken, self.wants.records) =
+                    (records.reserve(self.number, last_chance..next, 1, &self.rules), 0);
+            }
+
+            if taken > 0 {
+                self.chunks.extend([Bytes::copy_from_slice(&batch.prefix()), batch.rest()]);
+                let records = self.wants.records - taken;
+                let bytes = self.wants.bytes.saturating_sub(batch.size());
+                *self.wants = Wants { records, bytes, has_some: true, ..*self.wants };
+            }
+
+            if last_chance < next {
+                return;
+            }
+        }
+    }
 }
 
 impl Shares {
@@ -104,16 +123,19 @@ impl Shares {
             ));
             return Err(ErrorCode::REPLICA_NOT_AVAILABLE);
         }
+
         let partition = self
             .partitions
             .entry(key.clone())
             .or_insert_with(|| SharePartition::new(epoch, step.now.mono));
         partition.used = step.now.mono;
+
         if partition.hungry.insert(number)
             && !partition.records.as_ref().is_some_and(InFlight::has_begun)
         {
             self.touched.insert(key.clone());
         }
+
         Ok(())
     }
 
@@ -124,11 +146,13 @@ impl Shares {
         let rules = taking.rules;
         let mut on_disk = None;
         records.skip(0..log.start().0);
+
         for _ in 0..MAX_PIECES {
             let Some(range) = next_range(records, log, &rules).filter(|_| taking.wants.records > 0)
             else {
                 break;
             };
+
             let held = log.held_batches(&range).map(|batches| {
                 let below = batches.last().map_or(range.from, |last| last.header().next_offset());
                 Piece {
@@ -137,6 +161,7 @@ impl Shares {
                     aborted: rules.reads_committed.then(|| log.aborted(range.from, below)),
                 }
             });
+
             let read = || {
                 self.pieces
                     .iter()
@@ -147,77 +172,107 @@ impl Shares {
                 on_disk = Some(range);
                 break;
             };
+
             taking.take(records, piece, range.from.0);
         }
+
         if !taking.chunks.is_empty() {
             self.await_storage(taking.number, key, false);
         } else if records.version != before {
             self.touched.insert(key.clone());
         }
+
         on_disk
     }
 }
 
-impl Piece {
-    fn has(&self, offset: Offset, rules: &ShareRules) -> bool {
-        let is_within =
-            |last: &Batch| (self.from..last.header().next_offset().0).contains(&offset.0);
-        self.aborted.is_some() == rules.reads_committed
-            && self.batches.last().is_some_and(is_within)
+/// Reserves records for a fetch, in one of its partitions or in all. If there are none, the
+/// fetch waits there.
+pub(crate) fn acquire(
+    metadata: &Metadata,
+    logs: &Logs,
+    shares: &mut Shares,
+    step: &mut StepContext,
+    number: u64,
+    only: Option<LogId>,
+) {
+    let Some(request) = shares.requests.get(&number) else { return };
+    let from = Arc::clone(&request.from);
+    let group = request.group.clone();
+    let session = request.session;
+    let Some(mut wants) = request.wants else { return };
+
+    let rules = metadata.share_rules(&group);
+    let mut is_urgent = false;
+    let mut on_disk = None;
+
+    for log in only.map_or_else(|| request.logs.clone(), |log| vec![log]) {
+        let key = (log, group.clone());
+        let checked = check_share_log(metadata, logs, step, &from, log)
+            .and_then(|epoch| shares.wait_at(step, &key, epoch, number));
+        let error = checked.err().unwrap_or(ErrorCode::NONE);
+
+        // An error that the member knows already does not end the wait, or it would ask again
+        // without a pause.
+        is_urgent |= shares
+            .sessions
+            .get_mut(session)
+            .is_none_or(|s| s.is_news(log, error) && error.is_err());
+
+        let mut taking = Taking { number, rules, wants: &mut wants, chunks: Vec::new() };
+        if checked.is_ok() {
+            let range = shares.take(&key, &logs.partitions[&log].log, &mut taking);
+            on_disk = on_disk.or(range.filter(|_| shares.may_read(step, &key)));
+        }
+
+        if error.is_err() || !taking.chunks.is_empty() {
+            let part = shares.requests.get_mut(&number).expect("it waits").part(log);
+            (part.error_code, part.records) = (error, Records::Held(taking.chunks));
+        }
     }
 
-    fn delivers(&self, batch: &Batch) -> bool {
-        let header = batch.header();
-        let mut own = self
-            .aborted
-            .iter()
-            .flatten()
-            .filter(|aborted| aborted.producer_id == header.producer_id);
-        let is_aborted = header.is_transactional()
-            && own.any(|aborted| {
-                (aborted.first_offset..aborted.last_offset).contains(&header.base_offset)
-            });
-        header.count > 0 && !header.is_control() && !is_aborted
+    // One read at a time keeps up with a member, however many partitions it has.
+    if let Some(range) = on_disk {
+        let range = LogRange { max_bytes: metadata.bounds().share_read_bytes, ..range };
+        shares.read(step, group.clone(), range, &rules);
+    }
+
+    if wants.has_some || is_urgent {
+        shares.stop_fetching(metadata, step, number);
     }
 }
 
-impl Taking<'_> {
-    fn take(&mut self, records: &mut InFlight, piece: &Piece, mut at: i64) {
-        let first = piece.batches.partition_point(|batch| batch.header().next_offset().0 <= at);
-        let last_chance = records.last_chance(&self.rules).unwrap_or(i64::MAX);
-        for batch in &piece.batches[first..] {
-            if self.wants.records <= 0 || self.wants.has_some && batch.size() > self.wants.bytes {
-                self.wants.records = 0;
-                return;
-            }
-            let base = batch.header().base_offset.0;
-            let next = batch.header().next_offset().0;
-            // Compaction leaves gaps between batches.
-            let from = if piece.delivers(batch) { base } else { next };
-            records.skip(at..from);
-            at = next;
-            let most = if self.wants.is_strict { self.wants.records } else { i64::MAX };
-            let mut taken = records.reserve(
-                self.number,
-                from..last_chance.clamp(from, next),
-                most,
-                &self.rules,
-            );
-            // Such a record comes alone. If it makes its member crash, it must not take other
-            // records with it.
-            if (from..next).contains(&last_chance) && taken == 0 && !self.wants.has_some {
-                (taken, self.wants.records) =
-                    (records.reserve(self.number, last_chance..next, 1, &self.rules), 0);
-            }
-            if taken > 0 {
-                self.chunks.extend([Bytes::copy_from_slice(&batch.prefix()), batch.rest()]);
-                let records = self.wants.records - taken;
-                let bytes = self.wants.bytes.saturating_sub(batch.size());
-                *self.wants = Wants { records, bytes, has_some: true, ..*self.wants };
-            }
-            if last_chance < next {
-                return;
-            }
-        }
+/// Returns the range of a log that a group reads next, if there is one.
+pub(crate) fn next_range(records: &InFlight, log: &Log, rules: &ShareRules) -> Option<LogRange> {
+    let below = if rules.reads_committed { log.last_stable_offset() } else { log.high_watermark() }
+        .min(log.flushed());
+    let from = Offset(records.next_offset(rules)?);
+    (from < below).then_some(LogRange {
+        log: log.id(),
+        from,
+        below,
+        max_bytes: PIECE_BYTES,
+        at_least_one: true,
+    })
+}
+
+/// Checks that a client may read a partition here now, and returns its leader epoch.
+pub(crate) fn check_share_log(
+    metadata: &Metadata,
+    logs: &Logs,
+    step: &mut StepContext,
+    from: &Client,
+    log: LogId,
+) -> Result<LeaderEpoch, ErrorCode> {
+    let by_id = VersionFlags { fetch_topic_ids: true, ..VersionFlags::default() };
+    let (_, refused) = FetchTopics::of(metadata, step, from, by_id).find("", log.topic);
+    if let (Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED), Some(topic)) =
+        (refused, metadata.image().topic_by_id(log.topic))
+    {
+        let what = check::denial(Operation::Read, ResourceType::Topic, &topic.name);
+        step.audit().denied(&(what + ": ShareFetch"), from);
     }
+
+    refused.map_or(Ok(()), Err)?;
+    logs.usable(metadata, log).map(|partition| partition.epoch).map_err(|(code, _)| code)
 }

@@ -1,11 +1,11 @@
 //! The broker's work for share groups: it delivers the records of the partitions that it leads, and
 //! serves operators.
 
-mod acquire;
+pub(super) mod acquire;
 pub(super) mod offset_requests;
-mod offsets;
-mod partitions;
-mod reads;
-mod requests;
-mod responses;
+pub(super) mod offsets;
+pub(super) mod partitions;
+pub(super) mod reads;
+pub(super) mod requests;
+pub(super) mod responses;
 pub(super) mod state;

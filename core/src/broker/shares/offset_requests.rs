@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use crate::caller::{Caller, Client};
+use crate::caller::{Client, ReplyTo};
 use crate::cluster::image::MetadataImage;
 use crate::ids::{BrokerId, LogId, TopicId};
 use crate::share::coordinator::{Question, Summary};
@@ -19,11 +19,11 @@ use crate::wire::{ErrorCode, Request};
 #[derive(Debug)]
 pub(crate) struct OffsetRequest {
     /// `None` once its connection is closed.
-    pub to: Option<Caller>,
+    pub to: Option<ReplyTo>,
     pub from: Arc<Client>,
     pub request: Request,
     /// What is left to do. The first step is under way.
-    pub steps: VecDeque<Step>,
+    pub steps: VecDeque<OffsetStage>,
     /// Until then, a step that has failed is tried again.
     pub deadline: Instant,
     /// The groups that have steps, each with the partitions that the share coordinator has named,
@@ -35,47 +35,11 @@ pub(crate) struct OffsetRequest {
 
 /// A question to another broker.
 #[derive(Clone, Debug)]
-pub(crate) enum Step {
+pub(crate) enum OffsetStage {
     /// To the share coordinator of a group.
     State(String, Question),
     /// To a leader, for high watermarks.
     Ends(BrokerId, Vec<LogId>),
-}
-
-fn topic_id(image: &MetadataImage, name: &str) -> TopicId {
-    image.topic(name).map_or(TopicId::ZERO, |topic| topic.id)
-}
-
-/// Returns the valid start offsets of a request, and its response for when they are stored.
-pub(super) fn altered(
-    image: &MetadataImage,
-    request: &alter::AlterShareGroupOffsetsRequest,
-) -> (Vec<(LogId, i64)>, alter::AlterShareGroupOffsetsResponse) {
-    let mut starts = BTreeMap::new();
-    let mut responses = Vec::new();
-    for alter::AskedTopic { topic_name, partitions } in &request.topics {
-        let topic_id = topic_id(image, topic_name);
-        let results =
-            partitions.iter().map(|&alter::AskedPartition { partition_index, start_offset }| {
-                let log = LogId { topic: topic_id, partition: partition_index };
-                let error_code = match image.partition(log) {
-                    None => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
-                    Some(_) if start_offset < -1 => ErrorCode::INVALID_REQUEST,
-                    Some(_) => ErrorCode::NONE,
-                };
-                starts.extend(error_code.is_none().then_some((log, start_offset)));
-                alter::AnsweredPartition { partition_index, error_code, error_message: None }
-            });
-        responses.push(alter::AnsweredTopic {
-            topic_name: topic_name.clone(),
-            topic_id,
-            partitions: results.collect(),
-        });
-    }
-    (
-        starts.into_iter().collect(),
-        alter::AlterShareGroupOffsetsResponse { responses, ..Default::default() },
-    )
 }
 
 impl OffsetRequest {
@@ -97,8 +61,10 @@ impl OffsetRequest {
                     Some("The group has no offsets in this topic.".into()),
                 ),
             };
+
             delete::AnsweredTopic { topic_name, topic_id, error_code, error_message }
         });
+
         delete::DeleteShareGroupOffsetsResponse {
             responses: results.collect(),
             ..Default::default()
@@ -120,6 +86,7 @@ impl OffsetRequest {
             .ok()
             .map(|at| known[at])
             .filter(|one| one.start >= 0);
+
         let (start_offset, leader_epoch) =
             found.map_or((-1, 0), |one| (one.start, one.leader_epoch.max(0)));
         let lag =
@@ -148,11 +115,13 @@ impl OffsetRequest {
                 .filter(|topic| sees(&topic.name))?
                 .name
                 .clone();
+
             Some(describe::AskedTopic {
                 topic_name,
                 partitions: same.iter().map(|one| one.log.partition).collect(),
             })
         });
+
         let topics = group.topics.clone().unwrap_or_else(|| all.collect()).into_iter().map(
             |describe::AskedTopic { topic_name, partitions }| {
                 let (topic_id, error_code) = match sees(&topic_name) {
@@ -162,9 +131,50 @@ impl OffsetRequest {
                 let partitions = partitions.into_iter().map(|partition| {
                     self.offset(known, LogId { topic: topic_id, partition }, error_code)
                 });
+
                 describe::AnsweredTopic { topic_name, topic_id, partitions: partitions.collect() }
             },
         );
+
         topics.collect()
     }
+}
+
+/// Returns the valid start offsets of a request, and its response for when they are stored.
+pub(crate) fn altered(
+    image: &MetadataImage,
+    request: &alter::AlterShareGroupOffsetsRequest,
+) -> (Vec<(LogId, i64)>, alter::AlterShareGroupOffsetsResponse) {
+    let mut starts = BTreeMap::new();
+    let mut responses = Vec::new();
+    for alter::AskedTopic { topic_name, partitions } in &request.topics {
+        let topic_id = topic_id(image, topic_name);
+        let results =
+            partitions.iter().map(|&alter::AskedPartition { partition_index, start_offset }| {
+                let log = LogId { topic: topic_id, partition: partition_index };
+                let error_code = match image.partition(log) {
+                    None => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+                    Some(_) if start_offset < -1 => ErrorCode::INVALID_REQUEST,
+                    Some(_) => ErrorCode::NONE,
+                };
+
+                starts.extend(error_code.is_none().then_some((log, start_offset)));
+                alter::AnsweredPartition { partition_index, error_code, error_message: None }
+            });
+
+        responses.push(alter::AnsweredTopic {
+            topic_name: topic_name.clone(),
+            topic_id,
+            partitions: results.collect(),
+        });
+    }
+
+    (
+        starts.into_iter().collect(),
+        alter::AlterShareGroupOffsetsResponse { responses, ..Default::default() },
+    )
+}
+
+fn topic_id(image: &MetadataImage, name: &str) -> TopicId {
+    image.topic(name).map_or(TopicId::ZERO, |topic| topic.id)
 }

@@ -3,13 +3,15 @@
 
 use std::collections::BTreeSet;
 
-use crate::broker::cluster::Cluster;
-use crate::broker::shares::state::{Alarm, Shares, Waiting};
+use crate::broker::metadata::state::Metadata;
+use crate::broker::reply::reply;
+use crate::broker::shares::state::{Alarm, ShareRequest, Shares};
 use crate::broker::step_context::StepContext;
 use crate::ids::LogId;
 use crate::share::snapshot::Span;
+use crate::wire::messages::share_acknowledge;
 use crate::wire::messages::share_acknowledge::{
-    self, ShareAcknowledgeResponse, ShareAcknowledgeTopicResponse,
+    ShareAcknowledgeResponse, ShareAcknowledgeTopicResponse,
 };
 use crate::wire::messages::share_fetch::{
     AcquiredRecords, LeaderIdAndEpoch, NodeEndpoint, PartitionData, ShareFetchResponse,
@@ -19,24 +21,31 @@ use crate::wire::{ErrorCode, Records};
 
 impl Shares {
     /// Ends a request's wait for records. It is answered once its changes are stored.
-    pub(super) fn stop_fetching(&mut self, cluster: &Cluster, step: &mut StepContext, number: u64) {
+    pub(crate) fn stop_fetching(
+        &mut self,
+        metadata: &Metadata,
+        step: &mut StepContext,
+        number: u64,
+    ) {
         let Some(request) = self.requests.get_mut(&number) else { return };
         if request.wants.take().is_some() {
-            let patience_ms = cluster.config.groups.offsets_commit_timeout_ms;
+            let patience_ms = metadata.config().groups.offsets_commit_timeout_ms;
             self.alarms.set(Alarm::Request(number), step.now.mono.after_ms(patience_ms.into()));
         }
+
         if request.unstored.is_empty() {
-            self.answer(cluster, step, number);
+            self.answer(metadata, step, number);
         }
     }
 
     /// Ends a request's wait for the state of one partition, which is stored unless there is an
     /// error.
-    pub(super) fn storage_ended(
+    pub(crate) fn storage_ended(
         &mut self,
-        cluster: &Cluster,
+        metadata: &Metadata,
         step: &mut StepContext,
-        (number, log): (u64, LogId),
+        number: u64,
+        log: LogId,
         error: ErrorCode,
     ) {
         let Some(request) = self.requests.get_mut(&number) else { return };
@@ -44,21 +53,38 @@ impl Shares {
             request.part(log).acknowledge_error_code = error;
         }
         if request.wants.is_none() {
-            self.stop_fetching(cluster, step, number);
+            self.stop_fetching(metadata, step, number);
         }
     }
 
     /// Handles the end of a request's time to wait.
-    pub(super) fn time_out(&mut self, cluster: &Cluster, step: &mut StepContext, number: u64) {
+    pub(crate) fn time_out(&mut self, metadata: &Metadata, step: &mut StepContext, number: u64) {
         match self.requests.get(&number).is_some_and(|request| request.wants.is_some()) {
-            true => self.stop_fetching(cluster, step, number),
-            false => self.answer(cluster, step, number),
+            true => self.stop_fetching(metadata, step, number),
+            false => self.answer(metadata, step, number),
         }
     }
 
-    fn answer(&mut self, cluster: &Cluster, step: &mut StepContext, number: u64) {
+    /// Removes a request from its partitions, and frees the records that it has not delivered.
+    pub(crate) fn forget(&mut self, number: u64, request: &ShareRequest) {
+        self.alarms.cancel(&Alarm::Request(number));
+        for log in request.logs.iter().chain(request.unstored.keys()) {
+            if let Some(partition) = self.partitions.get_mut(&(*log, request.group.clone())) {
+                partition.hungry.remove(&number);
+                partition.unstored.remove(&number);
+            }
+        }
+
+        for log in request.parts.keys() {
+            self.records(&(*log, request.group.clone()))
+                .into_iter()
+                .for_each(|records| records.take_back(number));
+        }
+    }
+
+    fn answer(&mut self, metadata: &Metadata, step: &mut StepContext, number: u64) {
         let Some(mut request) = self.requests.remove(&number) else { return };
-        let lock_ms = cluster.share_rules(&request.group).lock_ms;
+        let lock_ms = metadata.share_rules(&request.group).lock_ms;
         for (log, part) in &mut request.parts {
             if request.unstored.get(log) == Some(&true) {
                 let why = "The acknowledgement is not stored yet; check the replicas of \
@@ -66,6 +92,7 @@ impl Shares {
                 (part.acknowledge_error_code, part.acknowledge_error_message) =
                     (ErrorCode::REQUEST_TIMED_OUT, Some(why.into()));
             }
+
             let delivers = !part.records.is_empty() && !request.unstored.contains_key(log);
             if let Some(session) = self.sessions.get_mut(request.session).filter(|_| delivers) {
                 session.locked.insert(*log);
@@ -75,67 +102,56 @@ impl Shares {
                 });
                 part.acquired_records = spans.into_iter().flatten().map(acquired).collect();
             }
+
             if part.acquired_records.is_empty() {
                 part.records = Records::default();
             }
         }
+
         self.forget(number, &request);
         let to = request.to;
         let is_fetch = request.is_fetch;
-        let fetched = cluster.share_response(request, lock_ms);
-        step.reply(to, if is_fetch { fetched.into() } else { acknowledged(fetched).into() });
-    }
-
-    /// Removes a request from its partitions, and frees the records that it has not delivered.
-    pub(super) fn forget(&mut self, number: u64, request: &Waiting) {
-        self.alarms.cancel(&Alarm::Request(number));
-        for log in request.logs.iter().chain(request.unstored.keys()) {
-            if let Some(partition) = self.partitions.get_mut(&(*log, request.group.clone())) {
-                partition.hungry.remove(&number);
-                partition.unstored.remove(&number);
-            }
-        }
-        for log in request.parts.keys() {
-            self.records(&(*log, request.group.clone()))
-                .into_iter()
-                .for_each(|records| records.take_back(number));
-        }
+        let fetched = share_response(metadata, request, lock_ms);
+        reply(
+            metadata,
+            step,
+            to,
+            if is_fetch { fetched.into() } else { acknowledged(fetched).into() },
+        );
     }
 }
 
-impl Cluster {
-    fn share_response(
-        &self,
-        request: Waiting,
-        acquisition_lock_timeout_ms: i32,
-    ) -> ShareFetchResponse {
-        let mut responses = Vec::<ShareFetchableTopicResponse>::new();
-        let mut leaders = BTreeSet::new();
-        for (log, mut part) in request.parts {
-            let hint = |code| self.hint(code, || Some(log.topic), log.partition);
-            if let Some((Some(leader), leader_epoch)) =
-                hint(part.error_code).or(hint(part.acknowledge_error_code))
-            {
-                part.current_leader = LeaderIdAndEpoch { leader_id: leader.0, leader_epoch };
-                leaders.insert(leader);
-            }
-            match responses.last_mut().filter(|last| last.topic_id == log.topic) {
-                Some(last) => last.partitions.push(part),
-                None => responses.push(ShareFetchableTopicResponse {
-                    topic_id: log.topic,
-                    partitions: vec![part],
-                }),
-            }
+fn share_response(
+    metadata: &Metadata,
+    request: ShareRequest,
+    acquisition_lock_timeout_ms: i32,
+) -> ShareFetchResponse {
+    let mut responses = Vec::<ShareFetchableTopicResponse>::new();
+    let mut leaders = BTreeSet::new();
+    for (log, mut part) in request.parts {
+        let hint = |code| metadata.hint(code, || Some(log.topic), log.partition);
+        if let Some((Some(leader), leader_epoch)) =
+            hint(part.error_code).or(hint(part.acknowledge_error_code))
+        {
+            part.current_leader = LeaderIdAndEpoch { leader_id: leader.0, leader_epoch };
+            leaders.insert(leader);
         }
-        let nodes = self.found_at(&request.from, &leaders).map(|(id, host, port, rack)| {
-            NodeEndpoint { node_id: id.0, host, port: port.into(), rack }
-        });
-        ShareFetchResponse {
-            acquisition_lock_timeout_ms,
-            responses,
-            node_endpoints: nodes.collect(),
-            ..Default::default()
+
+        match responses.last_mut().filter(|last| last.topic_id == log.topic) {
+            Some(last) => last.partitions.push(part),
+            None => responses
+                .push(ShareFetchableTopicResponse { topic_id: log.topic, partitions: vec![part] }),
         }
+    }
+
+    let nodes = metadata.found_at(&request.from, &leaders).map(|(id, host, port, rack)| {
+        NodeEndpoint { node_id: id.0, host, port: port.into(), rack }
+    });
+    ShareFetchResponse {
+        acquisition_lock_timeout_ms,
+        responses,
+        node_endpoints: nodes.collect(),
+        ..Default::default()
     }
 }
 
@@ -151,6 +167,7 @@ fn acknowledged(fetched: ShareFetchResponse) -> ShareAcknowledgeResponse {
         error_message: part.acknowledge_error_message,
         current_leader: part.current_leader,
     };
+
     let topics = responses.into_iter().map(|t| ShareAcknowledgeTopicResponse {
         topic_id: t.topic_id,
         partitions: t.partitions.into_iter().map(part).collect(),

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use crate::broker::shares::offset_requests::OffsetRequest;
-use crate::caller::{Caller, Client};
+use crate::caller::{Client, ReplyTo};
 use crate::coordinator::timers::Alarms;
 use crate::ids::{LeaderEpoch, LoadId, LogId, LookupId, Offset};
 use crate::record::Batch;
@@ -24,7 +24,7 @@ pub(crate) struct Shares {
     pub(super) sessions: Sessions,
     pub(super) partitions: BTreeMap<Key, SharePartition>,
     /// The requests of members that are not answered yet, by number.
-    pub(super) requests: BTreeMap<u64, Waiting>,
+    pub(super) requests: BTreeMap<u64, ShareRequest>,
     /// Those of operators.
     pub(super) offset_requests: BTreeMap<u64, OffsetRequest>,
     /// The reads from disk that are under way, each with the piece that it fills.
@@ -52,7 +52,7 @@ pub(crate) enum Alarm {
 
 /// One share group in one partition.
 #[derive(Debug)]
-pub(super) struct SharePartition {
+pub(crate) struct SharePartition {
     pub leader_epoch: LeaderEpoch,
     /// `None` until the stored state is claimed.
     pub records: Option<InFlight>,
@@ -72,7 +72,7 @@ pub(super) struct SharePartition {
 
 /// Consecutive batches of a log.
 #[derive(Debug, Default)]
-pub(super) struct Piece {
+pub(crate) struct Piece {
     /// No record lies between this offset and the first batch.
     pub from: i64,
     pub batches: Vec<Batch>,
@@ -82,8 +82,8 @@ pub(super) struct Piece {
 
 /// A ShareFetch or a ShareAcknowledge that is not answered yet.
 #[derive(Debug)]
-pub(super) struct Waiting {
-    pub to: Caller,
+pub(crate) struct ShareRequest {
+    pub to: ReplyTo,
     pub from: Arc<Client>,
     pub group: Arc<str>,
     pub session: SessionId,
@@ -101,47 +101,13 @@ pub(super) struct Waiting {
 
 /// What a fetch still has room for.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Wants {
+pub(crate) struct Wants {
     pub records: i64,
     pub bytes: usize,
     /// Whether `records` also holds within a batch (`share.acquire.mode=record_limit`).
     pub is_strict: bool,
     /// Whether it has some records.
     pub has_some: bool,
-}
-
-impl Shares {
-    /// Returns a number that is higher than all earlier ones.
-    pub(super) fn next_number(&mut self) -> u64 {
-        self.last += 1;
-        self.last
-    }
-
-    /// Notes that a log has new records, or that this broker no longer leads it.
-    pub(crate) fn log_changed(&mut self, log: LogId) {
-        if !self.partitions.is_empty() {
-            let keys = self.partitions.range((log, Arc::default())..).map(|(key, _)| key);
-            self.touched.extend(keys.take_while(|key| key.0 == log).cloned());
-        }
-    }
-
-    /// Returns the records in flight, to change them.
-    pub(super) fn records(&mut self, key: &Key) -> Option<&mut InFlight> {
-        let records = self.partitions.get_mut(key)?.records.as_mut()?;
-        self.touched.insert(key.clone());
-        Some(records)
-    }
-
-    /// Lets a request wait until the current state of a share partition is stored.
-    pub(super) fn await_storage(&mut self, number: u64, key: &Key, has_acknowledged: bool) {
-        let Some(version) = self.records(key).map(|records| records.version) else { return };
-        if let Some((partition, request)) =
-            self.partitions.get_mut(key).zip(self.requests.get_mut(&number))
-        {
-            partition.unstored.insert(number, version);
-            *request.unstored.entry(key.0).or_default() |= has_acknowledged;
-        }
-    }
 }
 
 impl SharePartition {
@@ -166,7 +132,7 @@ impl SharePartition {
     }
 }
 
-impl Waiting {
+impl ShareRequest {
     /// Returns the result of a partition, and adds it to the response.
     pub(super) fn part(&mut self, log: LogId) -> &mut PartitionData {
         let current_leader = LeaderIdAndEpoch { leader_id: -1, leader_epoch: -1 };
@@ -175,5 +141,39 @@ impl Waiting {
             current_leader,
             ..Default::default()
         })
+    }
+}
+
+impl Shares {
+    /// Returns a number that is higher than all earlier ones.
+    pub(crate) fn next_number(&mut self) -> u64 {
+        self.last += 1;
+        self.last
+    }
+
+    /// Notes that a log has new records, or that this broker no longer leads it.
+    pub(crate) fn log_changed(&mut self, log: LogId) {
+        if !self.partitions.is_empty() {
+            let keys = self.partitions.range((log, Arc::default())..).map(|(key, _)| key);
+            self.touched.extend(keys.take_while(|key| key.0 == log).cloned());
+        }
+    }
+
+    /// Returns the records in flight, to change them.
+    pub(crate) fn records(&mut self, key: &Key) -> Option<&mut InFlight> {
+        let records = self.partitions.get_mut(key)?.records.as_mut()?;
+        self.touched.insert(key.clone());
+        Some(records)
+    }
+
+    /// Lets a request wait until the current state of a share partition is stored.
+    pub(crate) fn await_storage(&mut self, number: u64, key: &Key, has_acknowledged: bool) {
+        let Some(version) = self.records(key).map(|records| records.version) else { return };
+        if let Some((partition, request)) =
+            self.partitions.get_mut(key).zip(self.requests.get_mut(&number))
+        {
+            partition.unstored.insert(number, version);
+            *request.unstored.entry(key.0).or_default() |= has_acknowledged;
+        }
     }
 }

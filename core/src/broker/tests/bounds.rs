@@ -45,7 +45,7 @@ fn partition_limit_is_checked_before_a_topic_is_created() {
         assert_eq!(codes(create(&mut rig, &asked, validate_only)), [fine, refused, fine, refused]);
     }
     let names: BTreeSet<&str> =
-        rig.broker.cluster.controller.image().topics().map(|t| t.name.as_str()).collect();
+        rig.broker.parts.metadata.image().topics().map(|t| t.name.as_str()).collect();
     assert_eq!(names, BTreeSet::from(["a", "c"]));
 }
 
@@ -91,10 +91,7 @@ fn repeated_topic_is_refused_and_unchanged() {
     let request = DeleteTopicsRequest { topics: vec![gone; MANY], ..Default::default() };
     let Response::DeleteTopics(r) = rig.ask(request) else { panic!() };
     assert!(r.responses.iter().all(|t| t.error_code == ErrorCode::INVALID_REQUEST));
-    assert_eq!(
-        rig.broker.cluster.controller.image().topic("b").map(|t| t.partitions.len()),
-        Some(1)
-    );
+    assert_eq!(rig.broker.parts.metadata.image().topic("b").map(|t| t.partitions.len()), Some(1));
 }
 
 #[test]
@@ -124,14 +121,14 @@ fn repeated_resource_or_config_is_refused() {
     let told: Vec<_> =
         r.responses.iter().map(|r| (r.resource_name.as_str(), r.error_code)).collect();
     assert_eq!(told, [("a", ErrorCode::INVALID_REQUEST), ("b", ErrorCode::INVALID_REQUEST)]);
-    assert!(rig.broker.cluster.controller.image().topics().all(|t| t.configs.is_empty()));
+    assert!(rig.broker.parts.metadata.image().topics().all(|t| t.configs.is_empty()));
 }
 
 #[test]
 fn partitions_beyond_the_memory_are_refused() {
     let mut rig = Rig::new(&[]);
     rig.create("old", 200, &[]);
-    rig.broker.cluster.memory_bytes = Some(4 << 20);
+    rig.broker.parts.metadata.set_memory_bytes(Some(4 << 20));
 
     let mut create = |name: &str, num_partitions| {
         let topic = CreatableTopic {

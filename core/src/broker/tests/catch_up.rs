@@ -58,7 +58,8 @@ fn follower_fetches_no_further_ahead_of_its_disk_than_the_bound() {
     let leader = leader_of(&trio, 0, log).expect("somebody leads it");
     let slow = (leader + 1) % 3;
 
-    trio.rigs[slow].broker.cluster.bounds.follower_backlog_bytes = 3 * batch(&["a"]).size();
+    trio.rigs[slow]
+        .change_bounds(|bounds| bounds.follower_backlog_bytes = 3 * batch(&["a"]).size());
     trio.rigs[slow].prompt = false;
     for _ in 0..10 {
         trio.rigs[leader].produce("t", 1, batch(&["a"]));
@@ -82,7 +83,8 @@ fn producers_yield_the_disk_to_in_sync_replicas() {
     let slow = leader(&trio, 0);
     let other = leader(&trio, 1);
 
-    trio.rigs[slow].broker.cluster.bounds.follower_backlog_bytes = 4 * batch(&["a"]).size();
+    trio.rigs[slow]
+        .change_bounds(|bounds| bounds.follower_backlog_bytes = 4 * batch(&["a"]).size());
     trio.rigs[slow].prompt = false;
     trio.rigs[slow].produce_in("t", 0, 1, Ok(batch(&["a"])));
     assert_eq!(trio.rigs[slow].broker.backpressure(), None);
@@ -91,7 +93,7 @@ fn producers_yield_the_disk_to_in_sync_replicas() {
     trio.run(10);
     assert_eq!(trio.rigs[slow].broker.backpressure(), Some(Backpressure::Producers));
 
-    trio.rigs[slow].broker.cluster.bounds.disk_backlog_bytes = 2 * batch(&["a"]).size();
+    trio.rigs[slow].change_bounds(|bounds| bounds.disk_backlog_bytes = 2 * batch(&["a"]).size());
     assert_eq!(trio.rigs[slow].broker.backpressure(), Some(Backpressure::Writers));
 
     trio.rigs[slow].prompt = true;

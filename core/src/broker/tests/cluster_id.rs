@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::{Rig, identity, recovered};
+use crate::broker::step_context::StepContext;
 use crate::cluster::records::MetadataRecord;
 use crate::cluster::registration::PeerAddress;
 use crate::ids::{BrokerId, LogId, Offset};
@@ -109,5 +110,9 @@ fn greeting_names_node_directory_and_run() {
     let mut rig = over(None);
     let me = rig.broker.me();
     assert_eq!((me.id, me.directory), (BrokerId(1), [1; 16]));
-    assert_ne!(me.incarnation, rig.broker.cluster.draw(), "what is drawn for other ends is not it");
+    assert_ne!(
+        me.incarnation,
+        StepContext::new(rig.now, &mut rig.broker.outbox, &mut Vec::new()).draw(),
+        "what is drawn for other ends is not it"
+    );
 }

@@ -3,6 +3,7 @@
 
 use super::Rig;
 use super::trio::Trio;
+use crate::broker::controller::decide::decide;
 use crate::broker::interface::Input;
 use crate::cluster::records::MetadataRecord;
 use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset};
@@ -220,12 +221,14 @@ fn removed_voter_is_not_reported_after_the_leader_is_lost() {
     let left = others[1];
     trio.crash(removed);
     trio.run(3_000);
-    trio.act(leader, |broker, step| {
-        let mut voters = broker.image().voters().clone();
+    trio.act(leader, |parts, step| {
+        let mut voters = parts.metadata.image().voters().clone();
         voters.remove(&BrokerId(removed as i32 + 1)).expect("it is a voter");
-        let cluster_id = broker.image().cluster_id().expect("the quorum is formed").to_owned();
-        broker.cluster.decide(
-            &mut broker.logs,
+        let cluster_id =
+            parts.metadata.image().cluster_id().expect("the quorum is formed").to_owned();
+        decide(
+            &mut parts.metadata,
+            &mut parts.logs,
             step,
             vec![MetadataRecord::QuorumFormed { cluster_id, voters }],
         );

@@ -6,7 +6,12 @@ use super::replicas::{create, ends, leader_of};
 use super::start::restart;
 use super::trio::Trio;
 use super::{Rig, batch};
+use crate::broker::controller::decide::decide;
+use crate::broker::coordinators::shards::reload_shard;
 use crate::broker::interface::Note;
+use crate::broker::lifecycle::heartbeats::begin_new_run;
+use crate::broker::partitions::disk_errors::take_offline;
+use crate::broker::partitions::roles::take_role;
 use crate::cluster::features::FeatureLevel;
 use crate::cluster::records::MetadataRecord;
 use crate::ids::{BrokerId, LogId, Offset};
@@ -72,7 +77,7 @@ fn failed_load_of_each_coordinator_is_retried() {
         rig.pass_ms(20_000);
         let (_, tries) = rig.unreadable.take().unwrap();
         assert!((10..20).contains(&tries), "{topic} was tried {tries} times");
-        assert_eq!(rig.broker.logs.failing_partitions(), [format!("{topic}-0")]);
+        assert_eq!(rig.broker.parts.logs.failing_partitions(), [format!("{topic}-0")]);
 
         rig.pass_ms(2_000);
         assert_eq!(rig.broker.summary().failing_logs, 0, "{topic} is loaded");
@@ -239,7 +244,7 @@ fn broker_that_cannot_register_again_sends_clients_away() {
     trio.rigs[stranded].send(MetadataRequest::default());
     assert_eq!(trio.rigs[stranded].closed, [""; 0], "a registered broker still knows its leaders");
 
-    trio.act(stranded, |broker, step| broker.begin_new_run(step));
+    trio.act(stranded, |parts, step| begin_new_run(parts, step));
     trio.rigs[stranded].send(MetadataRequest::default());
     assert!(matches!(&trio.rigs[stranded].closed[..], [why] if why.contains("register again")));
 }
@@ -279,9 +284,9 @@ fn broker_that_stalls_while_it_starts_holds_no_requests() {
 /// Returns three brokers at a feature level that has hand-overs, and reports of full followers.
 fn upgraded(settings: &[(&'static str, &'static str)]) -> Trio {
     let mut trio = Trio::with(settings);
-    trio.act(trio.leader(), |broker, step| {
+    trio.act(trio.leader(), |parts, step| {
         let raised = MetadataRecord::FeatureLevelRaised { level: FeatureLevel::FULL_FOLLOWERS };
-        broker.cluster.decide(&mut broker.logs, step, vec![raised]);
+        decide(&mut parts.metadata, &mut parts.logs, step, vec![raised]);
     });
     trio.run(1_000);
     trio
@@ -337,7 +342,7 @@ fn coordinator_that_cannot_load_hands_over() {
     assert_eq!(committed(trio.rigs[0].answer(asked)), ErrorCode::NONE);
 
     trio.rigs[0].unreadable = Some((shard, 0));
-    trio.act(0, |broker, step| broker.reload_shard(step, shard));
+    trio.act(0, |parts, step| reload_shard(parts, step, shard));
     trio.run(10_000);
     assert_eq!(offset(&mut trio.rigs[1]), (ErrorCode::NONE, Some(7)));
     assert_eq!(trio.rigs[0].broker.summary().failing_logs, 0);
@@ -350,13 +355,13 @@ fn leader_of_an_offline_log_resigns_in_the_next_epoch() {
     let at = trio.others()[0];
     let log = led_by(&mut trio, at);
 
-    trio.act(at, |broker, step| {
-        broker.take_offline(step, &LogFailure { log, full: false, message: "damaged".into() });
+    trio.act(at, |parts, step| {
+        take_offline(parts, step, &LogFailure { log, full: false, message: "damaged".into() });
 
-        let mut state = broker.image().partition(log).unwrap().clone();
+        let mut state = parts.metadata.image().partition(log).unwrap().clone();
         state.leader = None;
         state.leader_epoch.0 += 1;
-        broker.take_role(step, log, &state);
+        take_role(parts, step, log, &state);
     });
 
     assert!(!trio.rigs[at].broker.leads(log));

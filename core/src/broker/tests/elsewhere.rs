@@ -179,7 +179,7 @@ fn consumer_is_sent_to_an_in_sync_replica_in_its_rack() {
     assert_eq!(preferred(&mut trio, 10, near), (-1, true), "it would not understand");
     // The near replica has been the leader once, and has deleted records that the leader still has.
     let log = trio.rigs[near].log("t", 0);
-    trio.act(near, |broker, step| broker.logs.trim(step, log, Offset(1)));
+    trio.act(near, |parts, step| parts.logs.trim(step, log, Offset(1)));
     trio.run(1_000);
     assert_eq!(
         preferred(&mut trio, 12, near),

@@ -188,7 +188,7 @@ fn offsets_topic_gets_its_own_configs() {
         }
         let found = metadata(&mut rig, named(&["__consumer_offsets"]));
         assert_eq!((found.topics[0].partitions.len(), found.topics[0].is_internal), (7, true));
-        let config = rig.broker.cluster.topic_config(found.topics[0].topic_id);
+        let config = rig.broker.parts.metadata.topic_config(found.topics[0].topic_id);
         assert!(config.compacts && !config.deletes, "offsets must not age away");
     }
 }

@@ -3,13 +3,14 @@
 use super::replicas::{create, ends, leader_of};
 use super::trio::Trio;
 use super::{Rig, batch};
+use crate::broker::replication::follower_log::restart_follower;
 use crate::broker::step_context::StepContext;
 use crate::ids::{LogId, Offset};
 use crate::storage::ops::StoreOp;
 use crate::wire::error::ErrorCode;
 
 fn is_active(trio: &Trio, at: usize) -> bool {
-    trio.rigs[at].broker.cluster.quorum.as_ref().is_some_and(|quorum| quorum.is_leader())
+    trio.rigs[at].broker.parts.metadata_log.quorum().is_some_and(|quorum| quorum.is_leader())
 }
 
 #[test]
@@ -102,8 +103,9 @@ fn truncation_without_room_is_retried_after_a_pause() {
         if begins_anew {
             let now = rig.now;
             let mut out = Vec::new();
-            let step = &mut StepContext { now, out: &mut out };
-            rig.broker.logs.restart_follower(step, log, Offset(7), "its leader begins there");
+            let parts = &mut rig.broker.parts;
+            let step = &mut StepContext::new(now, &mut rig.broker.outbox, &mut out);
+            restart_follower(&mut parts.logs, step, log, Offset(7), "its leader begins there");
             out.into_iter().for_each(|effect| rig.effect(effect));
         } else {
             rig.complete(&[log]);

@@ -4,6 +4,7 @@
 use super::batch;
 use super::replicas::{create, ends, leader_of};
 use super::trio::Trio;
+use crate::broker::metadata_log::driver::drive_quorum;
 use crate::ids::{BrokerId, Offset};
 use crate::wire::error::ErrorCode;
 
@@ -14,8 +15,8 @@ fn make_active(trio: &mut Trio, at: usize) {
         if leader == at {
             return;
         }
-        trio.act(leader, |broker, step| {
-            broker.drive_quorum(step, |quorum, now, _, out| quorum.resign(now, out))
+        trio.act(leader, |parts, step| {
+            drive_quorum(parts, step, |quorum, now, _, out| quorum.resign(now, out))
         });
         trio.run(2_000);
     }

@@ -425,7 +425,7 @@ impl Rig {
     }
 
     fn log(&self, topic: &str, partition: i32) -> LogId {
-        self.broker.cluster.log_of(topic, partition).unwrap()
+        self.broker.parts.metadata.log_of(topic, partition).unwrap()
     }
 
     fn produce(&mut self, topic: &str, acks: i16, batch: Batch) -> Caller {
@@ -466,7 +466,7 @@ impl Rig {
             ..Default::default()
         };
         let topic_id =
-            self.broker.cluster.controller.image().topic(topic).map(|t| t.id).unwrap_or_default();
+            self.broker.parts.metadata.image().topic(topic).map(|t| t.id).unwrap_or_default();
         FetchRequest {
             max_wait_ms: 500,
             min_bytes: 1,
@@ -487,4 +487,13 @@ fn idempotent(epoch: i16, sequence: i32, value: &str) -> Batch {
     let mut builder = BatchBuilder::new().producer(crate::ids::ProducerId(9), epoch, sequence);
     builder.push(Timestamp(1_700_000_000_000), None, Some(value.as_bytes()));
     builder.build()
+}
+
+impl Rig {
+    /// Changes the broker's internal bounds while it runs.
+    fn change_bounds(&mut self, change: impl FnOnce(&mut crate::broker::bounds::Bounds)) {
+        let mut bounds = *self.broker.parts.metadata.bounds();
+        change(&mut bounds);
+        self.broker.parts.metadata.set_bounds(bounds);
+    }
 }

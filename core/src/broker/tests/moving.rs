@@ -239,7 +239,8 @@ fn leader_serves_a_new_replica_once_it_knows_it() {
     );
     // The lost message is sent again after this time, without waiting for a periodic task.
     trio.run(
-        i64::try_from(trio.rigs[leads].broker.cluster.config.quorum.request_timeout_ms).unwrap()
+        i64::try_from(trio.rigs[leads].broker.parts.metadata.config().quorum.request_timeout_ms)
+            .unwrap()
             + 500,
     );
     assert_eq!(state(&trio, new, log).isr.len(), 3);

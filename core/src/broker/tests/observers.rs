@@ -4,6 +4,7 @@
 use super::replicas::{commit, committed, coordinator, create, ends, leader_of};
 use super::trio::{Trio, address};
 use super::{Rig, batch};
+use crate::broker::controller::decide::decide;
 use crate::broker::interface::Input;
 use crate::cluster::membership;
 use crate::cluster::view::ControllerView;
@@ -74,7 +75,7 @@ fn writes(all: &mut Trio, at: usize, topic: &str, offset: i64) {
 #[test]
 fn observer_joins_and_is_known_to_all() {
     let mut all = Trio::new();
-    let epoch = |all: &Trio| all.rigs[0].broker.cluster.quorum.as_ref().map(Quorum::epoch);
+    let epoch = |all: &Trio| all.rigs[0].broker.parts.metadata_log.quorum().map(Quorum::epoch);
     let before = epoch(&all);
     all.add(FOURTH);
     assert_eq!(all.rigs[FOURTH].broker.me().address, Some(address(4)));
@@ -141,7 +142,7 @@ fn observer_follows_another_at_its_registered_address() {
 fn new_controller_keeps_observers_registered() {
     let mut all = four();
     let log = place(&mut all, FOURTH, "t", &[4, 1, 2, 3]);
-    let run = |all: &Trio| all.rigs[FOURTH].broker.cluster.member.run;
+    let run = |all: &Trio| all.rigs[FOURTH].broker.parts.lifecycle.run();
     let before = run(&all);
     for (in_order, refused) in [(false, false), (true, false), (false, true), (true, true)] {
         let leader = all.leader();
@@ -168,7 +169,7 @@ fn new_controller_keeps_observers_registered() {
         assert_eq!(isr(&all, 0, log), [1, 2, 3, 4]);
     }
     assert_eq!(run(&all), before);
-    assert!(!all.rigs[FOURTH].broker.cluster.quorum.as_ref().unwrap().is_leader());
+    assert!(!all.rigs[FOURTH].broker.parts.metadata_log.quorum().unwrap().is_leader());
 }
 
 #[test]
@@ -264,13 +265,11 @@ fn unregistered_observer_may_join_again() {
     all.crash(FOURTH);
     all.run(4_000);
     let leader = all.leader();
-    all.act(leader, |broker, step| {
-        let view = ControllerView {
-            image: broker.cluster.controller.draft(),
-            config: &broker.cluster.config,
-        };
+    all.act(leader, |parts, step| {
+        let view =
+            ControllerView { image: parts.metadata.draft(), config: parts.metadata.config() };
         let records = membership::unregister(&view, BrokerId(4)).expect("it is fenced");
-        broker.cluster.decide(&mut broker.logs, step, records);
+        decide(&mut parts.metadata, &mut parts.logs, step, records);
     });
     all.run(1_000);
     for at in 0..3 {

@@ -102,7 +102,7 @@ fn clients_get_no_empty_metadata_after_a_full_restart() {
     trio.run(8_000);
     for (rig, to) in trio.rigs.iter_mut().zip(asked) {
         let Response::Metadata(told) = rig.answer(to) else { panic!("not an answer to Metadata") };
-        let me = rig.broker.cluster.me.0;
+        let me = rig.broker.parts.metadata.me().0;
         assert!(
             told.brokers.iter().any(|broker| broker.node_id == me),
             "{me} is told of: {:?}",
@@ -118,8 +118,8 @@ fn all_registered_brokers_are_listed_if_none_is_active() {
     let rig = &mut trio.rigs[0];
     let runs = rig.broker.image().brokers().iter().map(|(id, r)| (*id, r.incarnation));
     for (broker, incarnation) in runs.collect::<Vec<_>>() {
-        let (next, epoch) = rig.broker.cluster.controller.position();
-        rig.broker.cluster.controller.replay(
+        let (next, epoch) = rig.broker.parts.metadata.position();
+        rig.broker.parts.metadata.replay(
             &MetadataRecord::BrokerFenced { broker, incarnation },
             next,
             epoch,
@@ -214,7 +214,7 @@ fn hanging_controller_gets_no_second_session() {
     }
     // This is the fetch time-out of the quorum and an election, without another session time-out.
     let took = trio.now.since(since).as_millis();
-    let config = &trio.rigs[other].broker.cluster.config;
+    let config = trio.rigs[other].broker.parts.metadata.config();
     let quorum = u128::from(config.quorum.fetch_timeout_ms + config.quorum.election_timeout_ms);
     assert!(took < quorum + config.cluster.session_ms as u128 / 2, "{took} ms");
 }

@@ -188,10 +188,11 @@ fn broker_registers_again_after_a_snapshot_with_an_older_run() {
     let mut trio = Trio::new();
     let away = trio.others()[0];
     let leader = trio.leader();
-    let me = trio.rigs[away].broker.cluster.me;
+    let me = trio.rigs[away].broker.parts.metadata.me();
     trio.cut_off.insert(away);
     // This registration was sent before the current run began, and arrives late.
-    let mut late = trio.rigs[away].broker.cluster.registration();
+    let mut late =
+        trio.rigs[away].broker.parts.lifecycle.registration(&trio.rigs[away].broker.parts.metadata);
     late.incarnation ^= 1;
     trio.rigs[leader].step(Input::Peer {
         from: me,
@@ -201,7 +202,7 @@ fn broker_registers_again_after_a_snapshot_with_an_older_run() {
     trio.cut_off.clear();
     trio.run(10_000);
     assert!(told(&trio.rigs[away], RESTARTS_AT_THE_LEADERS), "{:?}", trio.rigs[away].notes);
-    let run = trio.rigs[away].broker.cluster.member.run.0;
+    let run = trio.rigs[away].broker.parts.lifecycle.run().0;
     let known = &trio.rigs[leader].broker.image().brokers()[&me];
     assert!(known.incarnation == run && !known.fenced, "{known:?}");
 }

@@ -39,7 +39,7 @@ fn topics_configs_and_records_survive_a_restart() {
     rig.wake();
     assert!(rig.broker.status().ready);
     assert_eq!(rig.log("t", 2).topic, id);
-    assert_eq!(rig.broker.cluster.topic_config(id).retention_ms, Some(1234));
+    assert_eq!(rig.broker.parts.metadata.topic_config(id).retention_ms, Some(1234));
     let to = rig.produce("t", -1, batch(&["c"]));
     assert_eq!(rig.produced(to).base_offset, 2);
     let epochs: Vec<LeaderEpoch> =
@@ -209,8 +209,8 @@ fn gap_between_snapshot_and_metadata_log_prevents_the_start() {
 fn behind_its_snapshot() -> (Rig, (Offset, LeaderEpoch, bytes::Bytes)) {
     let mut rig = Rig::new(&[]);
     ["t", "u"].into_iter().for_each(|topic| rig.create(topic, 1, &[]));
-    let (at, epoch) = rig.broker.cluster.controller.position();
-    let snapshot = (at, epoch, bytes::Bytes::from(rig.broker.cluster.controller.image().encode()));
+    let (at, epoch) = rig.broker.parts.metadata.position();
+    let snapshot = (at, epoch, bytes::Bytes::from(rig.broker.parts.metadata.image().encode()));
     rig.disk.get_mut(&LogId::METADATA).expect("the metadata log").truncate(1);
     (restart_with(rig, snapshot.clone()), snapshot)
 }
@@ -237,7 +237,7 @@ fn metadata_log_that_ends_before_its_snapshot_restarts_after_it() {
     let mut next = restart_with(rig, snapshot);
     next.wake();
     assert!(!next.notes.iter().any(|n| matches!(n, Note::Warn(_))), "{:?}", next.notes);
-    let topics = ["t", "u", "v"].map(|topic| next.broker.cluster.log_of(topic, 0).is_ok());
+    let topics = ["t", "u", "v"].map(|topic| next.broker.parts.metadata.log_of(topic, 0).is_ok());
     assert_eq!(topics, [true; 3]);
 }
 
@@ -252,13 +252,13 @@ fn restart_of_the_metadata_log_precedes_every_append() {
         panic!("{:?}", rig.queued)
     };
     assert_eq!((to, of), (at, epoch));
-    let log = &rig.broker.logs.partitions[&LogId::METADATA].log;
+    let log = &rig.broker.parts.logs.partitions[&LogId::METADATA].log;
     assert_eq!(
         (log.start(), log.high_watermark(), log.end(), log.flushed()),
         (at, at, at, Offset(0))
     );
     rig.complete(&[]);
-    assert_eq!(rig.broker.logs.partitions[&LogId::METADATA].log.flushed(), at);
+    assert_eq!(rig.broker.parts.logs.partitions[&LogId::METADATA].log.flushed(), at);
 }
 
 #[test]
@@ -270,7 +270,7 @@ fn voter_counts_up_to_its_snapshot_while_its_log_restarts() {
     let voters = [("node.id", "1"), ("quipu.voters", "1@a:1,2@b:1,3@c:1")];
     let mut rig = Rig::over_kept(&voters, vec![metadata], (Ok(alone.election.clone()), 42));
     rig.wake();
-    let log = &rig.broker.logs.partitions[&LogId::METADATA].log;
+    let log = &rig.broker.parts.logs.partitions[&LogId::METADATA].log;
     let newest = log.epochs().last().map(|last| (last.epoch, last.start));
     assert_eq!((newest, log.end()), (Some((snapshot.1, snapshot.0)), snapshot.0));
 }

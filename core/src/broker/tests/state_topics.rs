@@ -18,7 +18,7 @@ fn small_segments_of_coordinators_are_allowed() {
         });
         rig.ask(find("x"));
         for topic in ["__consumer_offsets", "__transaction_state"] {
-            let config = rig.broker.cluster.topic_config(rig.log(topic, 0).topic);
+            let config = rig.broker.parts.metadata.topic_config(rig.log(topic, 0).topic);
             assert_eq!(config.segment_bytes, bytes, "{topic}");
         }
     }

@@ -118,7 +118,7 @@ fn added_partitions_are_writable_at_once() {
         panic!()
     };
     assert_eq!(r.results[0].error_code, ErrorCode::NONE, "{:?}", r.results[0].error_message);
-    assert!(rig.broker.logs.usable(&rig.broker.cluster, rig.log("t", 2)).is_ok());
+    assert!(rig.broker.parts.logs.usable(&rig.broker.parts.metadata, rig.log("t", 2)).is_ok());
 }
 
 #[test]
@@ -196,7 +196,8 @@ fn retention_moves_the_log_start() {
         rig.produce("large", 1, batch(&[&value]));
     }
     rig.pass_ms(2_000);
-    let start = |rig: &Rig, topic| rig.broker.logs.partitions[&rig.log(topic, 0)].log.start().0;
+    let start =
+        |rig: &Rig, topic| rig.broker.parts.logs.partitions[&rig.log(topic, 0)].log.start().0;
     assert_eq!(start(&rig, "aged"), 0);
     assert!((1..6).contains(&start(&rig, "large")), "{}", start(&rig, "large"));
     rig.pass_ms(7_000);

@@ -3,8 +3,12 @@
 use std::collections::BTreeSet;
 
 use super::{Rig, recovered};
-use crate::broker::Broker;
+
+use crate::broker::controller::decide::decide;
 use crate::broker::interface::Input;
+use crate::broker::metadata_log::snapshots::keep_own_snapshot;
+use crate::broker::parts::Parts;
+use crate::broker::settle::settle;
 use crate::broker::step_context::StepContext;
 use crate::cluster::records::MetadataRecord;
 use crate::ids::{BrokerId, LogId};
@@ -59,7 +63,8 @@ fn start(
     let all: Vec<String> = (1..=voters).map(|id| format!("{id}@{}", address(id))).collect();
     // An empty disk gets a new directory id.
     let new = if run < FIRST_RESTART { [at as u8 + 1; 16] } else { u128::from(run).to_le_bytes() };
-    let directory = before.as_ref().map_or(new, |rig| rig.broker.cluster.identity.directory_id);
+    let directory =
+        before.as_ref().map_or(new, |rig| rig.broker.parts.lifecycle.identity().directory_id);
     let starts = before.as_ref().map_or_else(Default::default, |rig| rig.starts.clone());
     let (disk, election, snapshot, metadata_start) = before.map_or_else(Default::default, |rig| {
         (rig.disk, rig.election, rig.snapshot, rig.metadata_start)
@@ -208,7 +213,7 @@ impl Trio {
 
     pub(super) fn leader(&self) -> usize {
         let leads = |at: &usize| {
-            self.rigs[*at].broker.cluster.quorum.as_ref().is_some_and(|q| q.is_leader())
+            self.rigs[*at].broker.parts.metadata_log.quorum().is_some_and(|q| q.is_leader())
         };
         let leaders: Vec<usize> = self.up().into_iter().filter(leads).collect();
         assert_eq!(leaders.len(), 1, "one of them leads");
@@ -223,9 +228,10 @@ impl Trio {
     /// Lets the leader decide that all producer ids below this one are given out.
     pub(super) fn decide(&mut self, next: i64) {
         let leader = self.leader();
-        self.act(leader, |broker, step| {
-            broker.cluster.decide(
-                &mut broker.logs,
+        self.act(leader, |parts, step| {
+            decide(
+                &mut parts.metadata,
+                &mut parts.logs,
                 step,
                 vec![MetadataRecord::ProducerIdsAllocated { next }],
             );
@@ -234,15 +240,18 @@ impl Trio {
 
     /// Lets a broker store a snapshot of its metadata.
     pub(super) fn keep_snapshot(&mut self, at: usize) {
-        self.act(at, |broker, step| broker.cluster.keep_own_snapshot(&mut broker.logs, step));
+        self.act(at, |parts, step| {
+            keep_own_snapshot(&parts.metadata, &mut parts.metadata_log, &mut parts.logs, step)
+        });
     }
 
-    pub(super) fn act(&mut self, at: usize, act: impl FnOnce(&mut Broker, &mut StepContext)) {
+    pub(super) fn act(&mut self, at: usize, act: impl FnOnce(&mut Parts, &mut StepContext)) {
         let rig = &mut self.rigs[at];
         let mut out = Vec::new();
-        let step = &mut StepContext { now: rig.now, out: &mut out };
-        act(&mut rig.broker, step);
-        rig.broker.settle(step);
+        let parts = &mut rig.broker.parts;
+        let step = &mut StepContext::new(rig.now, &mut rig.broker.outbox, &mut out);
+        act(parts, step);
+        settle(parts, step);
         out.into_iter().for_each(|effect| rig.effect(effect));
         if rig.prompt {
             rig.complete(&[]);
@@ -250,10 +259,7 @@ impl Trio {
     }
 
     pub(super) fn known(&self) -> Vec<i64> {
-        self.rigs
-            .iter()
-            .map(|rig| rig.broker.cluster.controller.image().next_producer_id())
-            .collect()
+        self.rigs.iter().map(|rig| rig.broker.parts.metadata.image().next_producer_id()).collect()
     }
 
     pub(super) fn crash(&mut self, at: usize) {

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::broker::interface::Caller;
+use crate::caller::ReplyTo;
 use crate::ids::ConnId;
 use crate::time::Instant;
 use crate::wire::Response;
@@ -14,7 +14,7 @@ pub(crate) struct AnswerId(u64);
 
 /// One thing that an answer waits for: the answer, and one of its topics and partitions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Part {
+pub(crate) struct AnswerPart {
     pub(crate) answer: AnswerId,
     /// Index of the topic in the response, where it has topics.
     pub(crate) topic: usize,
@@ -26,7 +26,7 @@ pub(crate) struct Part {
 #[derive(Debug)]
 pub(crate) struct Pending {
     /// The request that it answers.
-    pub(crate) to: Caller,
+    pub(crate) to: ReplyTo,
     /// The response if all parts succeed. The errors of failed parts are written into it.
     pub(crate) response: Response,
     /// The number of parts that are missing.
@@ -53,7 +53,7 @@ impl Answers {
     pub(crate) fn wait(
         &mut self,
         id: AnswerId,
-        to: Caller,
+        to: ReplyTo,
         response: Response,
         parts: usize,
         deadline: Option<Instant>,
@@ -108,7 +108,7 @@ impl Answers {
     }
 
     /// Returns the requests whose answers wait.
-    pub(crate) fn callers(&self) -> impl Iterator<Item = Caller> {
+    pub(crate) fn callers(&self) -> impl Iterator<Item = ReplyTo> {
         self.pending.values().map(|pending| pending.to)
     }
 
@@ -120,7 +120,7 @@ impl Answers {
     /// Forgets the answers of a closed connection.
     pub(crate) fn gone(&mut self, conn: ConnId) {
         let its: Vec<AnswerId> =
-            self.pending.iter().filter(|(_, p)| p.to.conn == conn).map(|(id, _)| *id).collect();
+            self.pending.iter().filter(|(_, p)| p.to.is_on(conn)).map(|(id, _)| *id).collect();
         its.into_iter().for_each(|id| drop(self.take(id)));
     }
 }

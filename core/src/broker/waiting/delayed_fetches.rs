@@ -3,32 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::broker::api::fetch_sessions::{FetchSessions, SessionId};
-use crate::broker::interface::Caller;
-use crate::caller::Client;
+use crate::broker::waiting::fetch_id::FetchId;
+use crate::broker::waiting::fetch_sessions::{FetchSessions, SessionId};
+use crate::caller::{Client, ReplyTo};
 use crate::ids::{ConnId, LogId};
 use crate::time::Instant;
 use crate::wire::messages::fetch::{FetchPartition, FetchRequest};
 use crate::wire::version_flags::VersionFlags;
 
-/// The id of a parked fetch. Ids are ordered by age.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct FetchId {
-    number: u64,
-    conn: ConnId,
-}
-
-impl FetchId {
-    /// Returns a key by which the fetches of a connection are neighbours.
-    fn key(self) -> (ConnId, u64) {
-        (self.conn, self.number)
-    }
-}
-
 /// A fetch that found too few bytes.
 #[derive(Debug)]
 pub(crate) struct Parked {
-    pub(crate) to: Caller,
+    pub(crate) to: ReplyTo,
     pub(crate) from: Arc<Client>,
     pub(crate) request: FetchRequest,
     /// The fetch session, which contains the partitions.
@@ -39,7 +25,7 @@ pub(crate) struct Parked {
     pub(crate) logs: Vec<LogId>,
     /// What its partitions have for it, once a change has left it with too few bytes.
     pub(crate) available: Option<Available>,
-    deadline: Instant,
+    pub(crate) deadline: Instant,
 }
 
 /// The bytes that each partition has for a parked fetch.
@@ -84,20 +70,12 @@ pub(crate) struct Fetches {
 
 impl Fetches {
     /// Parks a fetch.
-    pub(crate) fn park(
-        &mut self,
-        (to, from): (Caller, Arc<Client>),
-        (request, session, version_flags): (FetchRequest, Option<SessionId>, VersionFlags),
-        logs: Vec<LogId>,
-        deadline: Instant,
-    ) -> FetchId {
+    pub(crate) fn park(&mut self, parked: Parked) -> FetchId {
         self.next += 1;
-        let id = FetchId { number: self.next, conn: to.conn };
-        self.deadlines.insert((deadline, id));
-        self.parked.insert(
-            id.key(),
-            Parked { to, from, request, session, version_flags, logs, available: None, deadline },
-        );
+        let id = FetchId { number: self.next, conn: parked.to.connection() };
+
+        self.deadlines.insert((parked.deadline, id));
+        self.parked.insert(id.key(), parked);
         id
     }
 

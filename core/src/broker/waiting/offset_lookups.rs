@@ -2,22 +2,22 @@
 
 use std::collections::BTreeMap;
 
-use crate::broker::interface::Caller;
-use crate::broker::waiting::delayed_answers::Part;
+use crate::broker::waiting::delayed_answers::AnswerPart;
+use crate::caller::ReplyTo;
 use crate::ids::{ConnId, LeaderEpoch, LogId, LookupId};
 
 /// The lookups under way.
 #[derive(Debug, Default)]
 pub(crate) struct OffsetLookups {
     next: u64,
-    under_way: BTreeMap<LookupId, AskedOffset>,
+    under_way: BTreeMap<LookupId, OffsetLookup>,
 }
 
 /// One lookup: the request that it belongs to, and the leader epoch in which it began.
 #[derive(Debug)]
-pub(crate) struct AskedOffset {
-    pub(crate) to: Caller,
-    pub(crate) part: Part,
+pub(crate) struct OffsetLookup {
+    pub(crate) to: ReplyTo,
+    pub(crate) part: AnswerPart,
     pub(crate) log: LogId,
     pub(crate) epoch: LeaderEpoch,
 }
@@ -25,11 +25,11 @@ pub(crate) struct AskedOffset {
 impl OffsetLookups {
     /// Forgets the lookups of a closed connection.
     pub(crate) fn gone(&mut self, conn: ConnId) {
-        self.under_way.retain(|_, asked| asked.to.conn != conn);
+        self.under_way.retain(|_, asked| !asked.to.is_on(conn));
     }
 
     /// Adds a lookup and returns its id.
-    pub(crate) fn begin(&mut self, asked: AskedOffset) -> LookupId {
+    pub(crate) fn begin(&mut self, asked: OffsetLookup) -> LookupId {
         let id = self.next_id();
         self.under_way.insert(id, asked);
         id
@@ -42,7 +42,7 @@ impl OffsetLookups {
     }
 
     /// Removes a completed lookup. Returns `None` if its connection was closed.
-    pub(crate) fn end(&mut self, lookup: LookupId) -> Option<AskedOffset> {
+    pub(crate) fn end(&mut self, lookup: LookupId) -> Option<OffsetLookup> {
         self.under_way.remove(&lookup)
     }
 }

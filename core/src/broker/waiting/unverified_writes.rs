@@ -4,23 +4,24 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use crate::broker::interface::{Caller, Client, Produce};
+use crate::broker::interface::Produce;
+use crate::caller::{Client, ReplyTo};
 use crate::ids::{ConnId, Offset, ProducerId};
 use crate::time::Instant;
 use crate::wire::messages::txn_offset_commit::TxnOffsetCommitRequest;
 use crate::wire::version_flags::VersionFlags;
 
 /// A partition, by topic name and index.
-pub(crate) type Place = (String, i32);
+pub(crate) type TopicPartition = (String, i32);
 
 /// A request that writes in a transaction.
 #[derive(Debug)]
 pub(crate) enum TxnWrite {
     /// Records.
-    Produce { to: Caller, from: Arc<Client>, version_flags: VersionFlags, produce: Produce },
+    Produce { to: ReplyTo, from: Arc<Client>, version_flags: VersionFlags, produce: Produce },
     /// Offsets of a group.
     Offsets {
-        to: Caller,
+        to: ReplyTo,
         from: Arc<Client>,
         version_flags: VersionFlags,
         request: TxnOffsetCommitRequest,
@@ -45,21 +46,21 @@ impl TxnWrite {
         }
     }
 
-    fn conn(&self) -> ConnId {
+    fn to(&self) -> ReplyTo {
         match self {
-            TxnWrite::Produce { to, .. } | TxnWrite::Offsets { to, .. } => to.conn,
+            TxnWrite::Produce { to, .. } | TxnWrite::Offsets { to, .. } => *to,
         }
     }
 }
 
 /// What the coordinator is asked to confirm.
 #[derive(Debug)]
-pub(crate) struct Question {
+pub(crate) struct TransactionCheck {
     /// The producer id and epoch of the writes.
     pub(crate) producer: (ProducerId, i16),
     /// The partitions. Each has the offset of the producer's last marker there: if another one
     /// arrives before the response, the transaction that was confirmed is over.
-    pub(crate) partitions: BTreeMap<Place, Option<Offset>>,
+    pub(crate) partitions: BTreeMap<TopicPartition, Option<Offset>>,
 }
 
 /// A write that waits for the coordinator, and the writes of the same transactional id that arrived
@@ -67,7 +68,7 @@ pub(crate) struct Question {
 /// connections bound their number.
 #[derive(Debug)]
 pub(crate) struct Verification {
-    pub(crate) question: Question,
+    pub(crate) question: TransactionCheck,
     /// How often the coordinator was asked before.
     pub(crate) attempts: u32,
     /// The write, or `None` if its connection is closed.
@@ -97,7 +98,7 @@ impl UnverifiedWrites {
     }
 
     /// Lets a write wait for the coordinator.
-    pub(crate) fn wait(&mut self, write: TxnWrite, question: Question, attempts: u32) {
+    pub(crate) fn wait(&mut self, write: TxnWrite, question: TransactionCheck, attempts: u32) {
         let id = write.transactional_id().to_owned();
         let write = Some(write);
         let behind = VecDeque::new();
@@ -111,13 +112,13 @@ impl UnverifiedWrites {
     }
 
     /// Returns when a coordinator is asked again.
-    pub(crate) fn next_deadline(&self) -> Option<Instant> {
+    pub(crate) fn next_retry(&self) -> Option<Instant> {
         self.postponed.first().map(|(at, _)| *at)
     }
 
     /// Removes and returns a write whose coordinator is asked again now.
     pub(crate) fn next_due(&mut self, now: Instant) -> Option<Verification> {
-        while self.next_deadline().is_some_and(|at| at <= now) {
+        while self.next_retry().is_some_and(|at| at <= now) {
             let (_, id) = self.postponed.pop_first()?;
             if let Some(verification) = self.take(&id) {
                 return Some(verification);
@@ -134,8 +135,8 @@ impl UnverifiedWrites {
     /// Forgets the writes of a closed connection.
     pub(crate) fn gone(&mut self, conn: ConnId) {
         for verification in self.by_id.values_mut() {
-            verification.write.take_if(|write| write.conn() == conn);
-            verification.behind.retain(|write| write.conn() != conn);
+            verification.write.take_if(|write| write.to().is_on(conn));
+            verification.behind.retain(|write| !write.to().is_on(conn));
         }
     }
 }

@@ -161,7 +161,7 @@ impl World {
             self.log.push((shard, record, transaction));
         }
         for answer in decision.replies {
-            let number = answer.to.conn.0;
+            let number = answer.to.connection().0;
             assert!(!self.gone.contains(&number), "the connection of request {number} is closed");
             let (key, version) = self.open[&number];
             let mut out = Out::default();

@@ -77,8 +77,8 @@ impl World {
             self.log.push((record, self.now.wall));
         }
         for answer in outcome.decision.replies {
-            let before = self.answers.insert(answer.to.conn.0, answer.response);
-            assert!(before.is_none(), "request {} is answered twice", answer.to.conn.0);
+            let before = self.answers.insert(answer.to.connection().0, answer.response);
+            assert!(before.is_none(), "request {} is answered twice", answer.to.connection().0);
         }
         self.markers.extend(outcome.markers);
         while self.transactions.wants_producer_id() {

@@ -1,0 +1,75 @@
+//! AddRaftVoter (KIP-853): an operator gives a broker a vote in the metadata quorum.
+
+use crate::broker::controller::state::ActiveController;
+use crate::broker::controller::{decide, voter_changes};
+use crate::broker::metadata::state::Metadata;
+use crate::broker::metadata_log::state::MetadataLog;
+use crate::broker::partitions::logs::Logs;
+use crate::broker::request_context::RequestContext;
+use crate::cluster::api_error::ApiError;
+use crate::cluster::records::MetadataRecord;
+use crate::cluster::registration::DirectoryId;
+use crate::ids::BrokerId;
+use crate::wire::ErrorCode;
+use crate::wire::messages::add_raft_voter::{AddRaftVoterRequest, AddRaftVoterResponse};
+
+/// Handles AddRaftVoter.
+pub(crate) fn handle(
+    context: RequestContext,
+    metadata: &mut Metadata,
+    metadata_log: &MetadataLog,
+    controller: &ActiveController,
+    logs: &mut Logs,
+    request: &AddRaftVoterRequest,
+) {
+    let broker = BrokerId(request.voter_id);
+    let checked = voter_changes::check_cluster(metadata, request.cluster_id.as_deref());
+    let decided = checked
+        .and_then(|()| add_voter(metadata, metadata_log, broker, request.voter_directory_id));
+    let (records, error_code, error_message) = voter_changes::split_result(decided);
+    let response = AddRaftVoterResponse { error_code, error_message, ..Default::default() };
+
+    decide::decide_and_answer(context, metadata, controller, logs, records, response.into());
+}
+
+fn add_voter(
+    metadata: &Metadata,
+    metadata_log: &MetadataLog,
+    broker: BrokerId,
+    directory: DirectoryId,
+) -> Result<Vec<MetadataRecord>, ApiError> {
+    let image = metadata.draft();
+    let registered = image.brokers().get(&broker).filter(|r| r.is_active());
+    let Some(now) =
+        registered.and_then(|r| r.directory).filter(|now| voter_changes::is_meant(directory, *now))
+    else {
+        let why = format!(
+            "Broker {broker} does not run with that directory: start it first, without a vote."
+        );
+        return Err((ErrorCode::INVALID_REQUEST, why));
+    };
+
+    if image.voters().get(&broker) == Some(&now) {
+        return Err((ErrorCode::DUPLICATE_VOTER, format!("Broker {broker} has a vote already.")));
+    }
+
+    if image.voters().contains_key(&broker) {
+        let why = format!(
+            "The vote of broker {broker} belongs to another directory: remove that voter first."
+        );
+        return Err((ErrorCode::DUPLICATE_VOTER, why));
+    }
+
+    voter_changes::check_voters_may_change(metadata, metadata_log)?;
+    if !voter_changes::has_all_metadata(metadata, metadata_log, broker, now) {
+        let why = format!(
+            "Broker {broker} has not caught up with the metadata yet. Try again in a moment."
+        );
+        return Err((ErrorCode::REQUEST_TIMED_OUT, why));
+    }
+
+    let mut voters = image.voters().clone();
+    voters.insert(broker, now);
+    let allowed = image.is_removed_voter(broker).then_some(MetadataRecord::VoterAllowed { broker });
+    Ok(allowed.into_iter().chain([voter_changes::voters_are(metadata, voters)]).collect())
+}

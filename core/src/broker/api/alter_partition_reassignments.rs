@@ -1,0 +1,119 @@
+//! AlterPartitionReassignments (KIP-455): an operator moves replicas.
+
+use std::collections::BTreeSet;
+
+use crate::broker::controller::decide;
+use crate::broker::controller::state::ActiveController;
+use crate::broker::metadata::state::Metadata;
+use crate::broker::partitions::logs::Logs;
+use crate::broker::repeated_names;
+use crate::broker::request_context::RequestContext;
+use crate::cluster::api_error::ApiError;
+use crate::cluster::creation_limits::MAX_PARTITIONS;
+use crate::cluster::reassign::{Reassignment, reassign};
+use crate::cluster::records::MetadataRecord;
+use crate::time::Instant;
+use crate::wire::ErrorCode;
+use crate::wire::messages::alter_partition_reassignments::{
+    AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse,
+    ReassignablePartitionResponse, ReassignableTopic, ReassignableTopicResponse,
+};
+
+/// Partitions, each by its topic's name and its number.
+pub(crate) type Named<'a> = BTreeSet<(&'a str, i32)>;
+
+/// The partitions that a request names more than once, and those that are answered so far.
+struct Names<'a> {
+    twice: Named<'a>,
+    seen: Named<'a>,
+}
+
+/// Handles AlterPartitionReassignments (KIP-455; Kafka:
+/// `ReplicationControlManager.alterPartitionReassignments`). Each partition is decided
+/// separately. A partition that is named twice is refused, since it is unclear which entry
+/// counts.
+pub(crate) fn handle(
+    context: RequestContext,
+    metadata: &mut Metadata,
+    controller: &ActiveController,
+    logs: &mut Logs,
+    request: AlterPartitionReassignmentsRequest,
+) {
+    let factor_may_change = request.allow_replication_factor_change;
+    let mut response = AlterPartitionReassignmentsResponse {
+        allow_replication_factor_change: factor_may_change,
+        ..Default::default()
+    };
+    if request.topics.iter().map(|t| t.partitions.len()).sum::<usize>() > MAX_PARTITIONS {
+        let why = format!("A request moves {MAX_PARTITIONS} partitions at most.");
+        (response.error_code, response.error_message) = (ErrorCode::POLICY_VIOLATION, Some(why));
+        return context.reply(metadata, response.into());
+    }
+
+    let named = request.topics.iter();
+    let named =
+        named.flat_map(|t| t.partitions.iter().map(|p| (t.name.as_str(), p.partition_index)));
+    let mut names = Names { twice: repeated_names::repeated(named), seen: Named::new() };
+    let mut records = Vec::new();
+
+    for topic in &request.topics {
+        let told = reassign_topic(
+            metadata,
+            controller,
+            context.step.now.mono,
+            topic,
+            factor_may_change,
+            &mut names,
+            &mut records,
+        );
+
+        response.responses.push(told);
+    }
+
+    decide::decide_and_answer(context, metadata, controller, logs, records, response.into());
+}
+
+pub(crate) fn error_fields(decided: Result<(), ApiError>) -> (ErrorCode, Option<String>) {
+    decided.map_or_else(|(code, why)| (code, Some(why)), |()| (ErrorCode::NONE, None))
+}
+
+fn reassign_topic<'a>(
+    metadata: &Metadata,
+    controller: &ActiveController,
+    now: Instant,
+    topic: &'a ReassignableTopic,
+    factor_may_change: bool,
+    names: &mut Names<'a>,
+    records: &mut Vec<MetadataRecord>,
+) -> ReassignableTopicResponse {
+    let mut told = ReassignableTopicResponse { name: topic.name.clone(), partitions: Vec::new() };
+    let silent = controller.late_brokers(now);
+    for asked in &topic.partitions {
+        let named = (topic.name.as_str(), asked.partition_index);
+        if !names.seen.insert(named) {
+            continue;
+        }
+
+        let reassignment = Reassignment {
+            topic: topic.name.clone(),
+            partition: asked.partition_index,
+            replicas: asked.replicas.clone(),
+        };
+
+        let decided = if names.twice.contains(&named) {
+            Err((ErrorCode::INVALID_REQUEST, "The partition is named more than once.".into()))
+        } else {
+            reassign(&controller.view(metadata), &reassignment, factor_may_change, &silent)
+                .map(|record| records.extend(record))
+        };
+
+        let (error_code, error_message) = error_fields(decided);
+        told.partitions.push(ReassignablePartitionResponse {
+            partition_index: asked.partition_index,
+            error_code,
+            error_message,
+        });
+    }
+
+    told
+}

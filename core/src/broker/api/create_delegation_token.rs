@@ -1,0 +1,40 @@
+//! CreateDelegationToken (KIP-48, KIP-373): a token that logs in as its owner.
+
+use crate::broker::authorization::delegation_tokens::Tokens;
+use crate::broker::authorization::refusals::refusal;
+use crate::broker::controller::security_changes;
+use crate::broker::controller::state::ActiveController;
+use crate::broker::metadata::state::Metadata;
+use crate::broker::partitions::logs::Logs;
+use crate::broker::request_context::RequestContext;
+use crate::ids::base64;
+use crate::wire::messages::create_delegation_token::CreateDelegationTokenRequest;
+
+/// Handles CreateDelegationToken.
+pub(crate) fn handle(
+    context: RequestContext,
+    metadata: &mut Metadata,
+    controller: &ActiveController,
+    logs: &mut Logs,
+    request: CreateDelegationTokenRequest,
+) {
+    let mut records = Vec::new();
+    let decided = security_changes::check_security_level(metadata).and_then(|()| {
+        let id = base64::encode16(&context.step.draw_bytes());
+        let state = metadata.draft().security();
+        Tokens::open(state, &metadata.config().security, context.client, context.step.now.wall)?
+            .create(id, &request, &mut records)
+    });
+
+    match decided {
+        Ok(response) => security_changes::commit_security(
+            context,
+            metadata,
+            controller,
+            logs,
+            records,
+            response.into(),
+        ),
+        Err((code, why)) => context.reply(metadata, refusal(&request.into(), code, &why)),
+    }
+}

@@ -1,0 +1,130 @@
+//! CreateTopics: new topics, with their configs and replicas.
+
+use crate::broker::controller::state::ActiveController;
+use crate::broker::controller::{decide, topic_creation};
+use crate::broker::metadata::state::Metadata;
+use crate::broker::partitions::logs::Logs;
+use crate::broker::repeated_names;
+use crate::broker::request_context::RequestContext;
+use crate::broker::step_context::StepContext;
+use crate::cluster::api_error::ApiError;
+use crate::cluster::creation_limits::Additions;
+use crate::cluster::image::Configs;
+use crate::cluster::records::MetadataRecord;
+use crate::cluster::topics::NewTopic;
+use crate::config::{describe_topic, validate_overrides};
+use crate::ids::TopicId;
+use crate::wire::ErrorCode;
+use crate::wire::messages::create_topics::{
+    CreatableTopic, CreatableTopicConfigs, CreatableTopicResult, CreateTopicsRequest,
+    CreateTopicsResponse,
+};
+
+/// Handles CreateTopics.
+pub(crate) fn handle(
+    context: RequestContext,
+    metadata: &mut Metadata,
+    controller: &ActiveController,
+    logs: &mut Logs,
+    mut request: CreateTopicsRequest,
+) {
+    let twice = repeated_names::repeated(request.topics.iter().map(|t| t.name.clone()));
+    repeated_names::keep_first(&mut request.topics, |t| t.name.clone());
+    let mut additions = topic_creation::additions(metadata, logs);
+    let mut response = CreateTopicsResponse::default();
+
+    for topic in &request.topics {
+        let decided = if twice.contains(&topic.name) {
+            Err(repeated_names::named_twice())
+        } else {
+            decide_topic(metadata, context.step, topic, &mut additions)
+        };
+        response.topics.push(created(metadata, &topic.name, decided, request.validate_only));
+    }
+
+    let records = if request.validate_only { Vec::new() } else { additions.into_records() };
+    decide::decide_and_answer(context, metadata, controller, logs, records, response.into());
+}
+
+fn decide_topic<'a>(
+    metadata: &Metadata,
+    step: &mut StepContext,
+    asked: &CreatableTopic,
+    additions: &'a mut Additions,
+) -> Result<&'a MetadataRecord, ApiError> {
+    let mut configs = Configs::new();
+    for config in &asked.configs {
+        let Some(value) = &config.value else {
+            return Err((
+                ErrorCode::INVALID_CONFIG,
+                format!("Null value not supported for topic configs: {}", config.name),
+            ));
+        };
+        configs.insert(config.name.clone(), value.clone());
+    }
+
+    validate_overrides(metadata.config(), &configs)
+        .map_err(|why| (ErrorCode::INVALID_CONFIG, why))?;
+
+    // Defaults apply in every version, as in Kafka: KIP-464 begins with version 4, but clients
+    // of version 3 use them too.
+    let defaults = asked.assignments.is_empty();
+    let or_default = |given, default| if given == -1 && defaults { default } else { given };
+    let topic = NewTopic {
+        name: asked.name.clone(),
+        partitions: or_default(asked.num_partitions, metadata.config().num_partitions),
+        replication_factor: or_default(
+            i32::from(asked.replication_factor),
+            i32::from(metadata.default_factor()),
+        ) as i16,
+        assignments: asked
+            .assignments
+            .iter()
+            .map(|a| (a.partition_index, a.broker_ids.clone()))
+            .collect(),
+        configs,
+    };
+
+    topic_creation::decide_new(metadata, step, topic, additions)
+}
+
+fn created(
+    metadata: &Metadata,
+    name: &str,
+    decided: Result<&MetadataRecord, ApiError>,
+    validate_only: bool,
+) -> CreatableTopicResult {
+    let name = name.to_string();
+    match decided {
+        Err((error_code, why)) => CreatableTopicResult {
+            name,
+            error_code,
+            error_message: Some(why),
+            configs: Some(Vec::new()),
+            ..Default::default()
+        },
+        Ok(MetadataRecord::TopicCreated { id, replicas, configs, .. }) => CreatableTopicResult {
+            name,
+            topic_id: if validate_only { TopicId::ZERO } else { *id },
+            error_message: None,
+            num_partitions: replicas.len() as i32,
+            replication_factor: replicas.first().map_or(-1, |r| r.len() as i16),
+            configs: Some(created_configs(metadata, configs)),
+            ..Default::default()
+        },
+        Ok(other) => panic!("a topic was decided as {other:?}"),
+    }
+}
+
+fn created_configs(metadata: &Metadata, configs: &Configs) -> Vec<CreatableTopicConfigs> {
+    let entries = describe_topic(metadata.config(), configs).into_iter();
+    entries
+        .map(|entry| CreatableTopicConfigs {
+            name: entry.name.to_string(),
+            value: entry.value,
+            read_only: entry.read_only,
+            config_source: entry.source.code(),
+            is_sensitive: entry.sensitive,
+        })
+        .collect()
+}

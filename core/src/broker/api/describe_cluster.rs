@@ -1,0 +1,64 @@
+//! DescribeCluster: the cluster id and the brokers.
+
+use crate::broker::api::metadata;
+use crate::broker::api::metadata::CLUSTER_OPERATIONS;
+use crate::broker::lifecycle::state::Lifecycle;
+use crate::broker::metadata::endpoints;
+use crate::broker::metadata::endpoints::Reached;
+use crate::broker::metadata::state::Metadata;
+use crate::broker::metadata_log::state::MetadataLog;
+use crate::broker::request_context::RequestContext;
+use crate::wire::ErrorCode;
+use crate::wire::messages::describe_cluster::{
+    DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse,
+};
+
+/// DescribeCluster's endpoint type for brokers.
+const BROKERS: i8 = 1;
+
+/// Handles DescribeCluster.
+pub(crate) fn handle(
+    context: RequestContext,
+    metadata: &Metadata,
+    metadata_log: &MetadataLog,
+    lifecycle: &Lifecycle,
+    request: DescribeClusterRequest,
+) {
+    let mut response = DescribeClusterResponse {
+        endpoint_type: request.endpoint_type,
+        cluster_id: lifecycle.identity().cluster_id.clone(),
+        controller_id: endpoints::advertised_controller(metadata, metadata_log),
+        cluster_authorized_operations: metadata::granted(
+            request.include_cluster_authorized_operations,
+            CLUSTER_OPERATIONS,
+        ),
+        ..Default::default()
+    };
+
+    if request.endpoint_type == BROKERS {
+        response.brokers = metadata
+            .reached_by(context.client)
+            .into_iter()
+            .map(|at| described(at, false))
+            .collect();
+
+        if request.include_fenced_brokers {
+            response
+                .brokers
+                .extend(metadata.fenced(context.client).into_iter().map(|at| described(at, true)));
+        }
+    } else {
+        response.error_code = ErrorCode::MISMATCHED_ENDPOINT_TYPE;
+        response.error_message = Some(
+            "this listener belongs to a broker; controllers have no listeners for clients".into(),
+        );
+    }
+
+    context.reply(metadata, response.into());
+}
+
+fn described(broker: Reached, is_fenced: bool) -> DescribeClusterBroker {
+    let (id, host, port, rack) = broker;
+
+    DescribeClusterBroker { broker_id: id.0, host, port: i32::from(port), rack, is_fenced }
+}

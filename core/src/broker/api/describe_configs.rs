@@ -1,0 +1,225 @@
+//! DescribeConfigs: the configs of topics, groups, this broker and all brokers.
+//!
+//! Kafka has no request for the history of a group, so that is a config which must be asked for by
+//! name.
+
+use crate::broker::controller::config_owners;
+use crate::broker::metadata::state::Metadata;
+use crate::broker::parts::Parts;
+use crate::broker::request_context::RequestContext;
+use crate::broker::status_configs;
+use crate::cluster::api_error::ApiError;
+use crate::cluster::image::Configs;
+use crate::cluster::records::ConfigOwner;
+use crate::config::broker_table::broker_def;
+use crate::config::listener_security::split_store_config;
+use crate::config::{
+    BrokerConfig, ConfigEntry, Kind, Settings, Source, describe_broker, describe_topic,
+};
+use crate::group::{Groups, HISTORY};
+use crate::wire::ErrorCode;
+use crate::wire::messages::describe_configs::{
+    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
+    DescribeConfigsResponse, DescribeConfigsResult, DescribeConfigsSynonym,
+};
+use crate::wire::resource_type::GROUP;
+
+/// What a response shows of each config besides its value.
+#[derive(Clone, Copy)]
+struct Details {
+    has_synonyms: bool,
+    has_documentation: bool,
+}
+
+/// Handles DescribeConfigs.
+pub(crate) fn handle(context: RequestContext, parts: &Parts, request: DescribeConfigsRequest) {
+    let details = Details {
+        has_synonyms: request.include_synonyms,
+        has_documentation: request.include_documentation,
+    };
+    let resources = request.resources.into_iter();
+    let results = resources.map(|asked| describe_resource(parts, asked, details)).collect();
+
+    context.reply(&parts.metadata, DescribeConfigsResponse { throttle_time_ms: 0, results }.into());
+}
+
+/// Returns the altered configs that are in no table. Their values may be secrets, as Kafka
+/// assumes, except for the locations and types of stores.
+fn unknown_configs(
+    metadata: &Metadata,
+    of: ConfigOwner,
+    source: Source,
+) -> Vec<DescribeConfigsResourceResult> {
+    let unknown =
+        metadata.dynamic_configs(of).into_iter().filter(|(name, _)| broker_def(name).is_none());
+    let shown = unknown.map(|(name, value)| {
+        let def = split_store_config(&name).and_then(|(_, rest)| broker_def(rest));
+        let is_sensitive = def.is_none_or(|def| def.kind == Kind::Password);
+
+        DescribeConfigsResourceResult {
+            name,
+            value: (!is_sensitive).then_some(value),
+            read_only: def.is_none(),
+            config_source: source.code(),
+            is_sensitive,
+            config_type: def.map(|def| def.kind.code()).unwrap_or_default(),
+            documentation: None,
+            ..Default::default()
+        }
+    });
+
+    shown.collect()
+}
+
+fn describe_resource(
+    parts: &Parts,
+    asked: DescribeConfigsResource,
+    show: Details,
+) -> DescribeConfigsResult {
+    let described = match asked.resource_type {
+        GROUP => describe_group_configs(&parts.metadata, &parts.coordinators.groups, &asked),
+        kind => described(parts, kind, &asked.resource_name, show),
+    };
+    let (error_code, error_message, configs) = match described {
+        Ok(configs) => (ErrorCode::NONE, None, configs),
+        Err((code, why)) => (code, Some(why), Vec::new()),
+    };
+    let wanted = |config: &DescribeConfigsResourceResult| match &asked.configuration_keys {
+        Some(keys) if !keys.is_empty() => keys.contains(&config.name),
+        _ => true,
+    };
+
+    DescribeConfigsResult {
+        error_code,
+        error_message,
+        resource_type: asked.resource_type,
+        resource_name: asked.resource_name,
+        configs: configs.into_iter().filter(wanted).collect(),
+    }
+}
+
+fn described(
+    parts: &Parts,
+    kind: i8,
+    name: &str,
+    show: Details,
+) -> Result<Vec<DescribeConfigsResourceResult>, ApiError> {
+    let Parts { metadata, metadata_log, controller, lifecycle, logs, .. } = parts;
+
+    let (entries, unknown) =
+        match config_owners::owner(metadata, controller, metadata.image(), kind, name)? {
+            ConfigOwner::Topic(id) => {
+                let topic = metadata.image().topic_by_id(id);
+                (
+                    topic
+                        .map(|t| describe_topic(metadata.config(), &t.configs))
+                        .unwrap_or_default(),
+                    Vec::new(),
+                )
+            }
+            ConfigOwner::Broker(id) if id == metadata.me() => {
+                let mut entries = describe_broker(metadata.config());
+                entries.extend(status_configs::status_entries(
+                    metadata,
+                    metadata_log,
+                    lifecycle,
+                    logs,
+                ));
+
+                let own = unknown_configs(metadata, ConfigOwner::Broker(id), Source::DynamicBroker);
+                (
+                    entries,
+                    [
+                        own,
+                        unknown_configs(
+                            metadata,
+                            ConfigOwner::Cluster,
+                            Source::DynamicDefaultBroker,
+                        ),
+                    ]
+                    .concat(),
+                )
+            }
+            ConfigOwner::Broker(_) => return Err(config_owners::not_known_here(metadata, name)),
+            // For the default of all brokers, only the configs that were altered for all of them
+            // are shown.
+            ConfigOwner::Cluster => {
+                let altered = metadata.dynamic_configs(ConfigOwner::Cluster);
+                let (config, _) =
+                    BrokerConfig::new(Settings::new()).altered(&altered, &Configs::new());
+                let mut set = describe_broker(&config);
+                set.retain(|entry| altered.contains_key(entry.name));
+
+                for entry in &mut set {
+                    entry.synonyms.retain(|(.., source)| *source == Source::DynamicDefaultBroker);
+                }
+
+                (set, unknown_configs(metadata, ConfigOwner::Cluster, Source::DynamicDefaultBroker))
+            }
+        };
+
+    Ok(entries.into_iter().map(|entry| described_config(entry, show)).chain(unknown).collect())
+}
+
+fn described_config(entry: ConfigEntry, show: Details) -> DescribeConfigsResourceResult {
+    let synonym = |(name, value, source): (&'static str, Option<String>, crate::config::Source)| {
+        DescribeConfigsSynonym { name: name.to_string(), value, source: source.code() }
+    };
+    DescribeConfigsResourceResult {
+        name: entry.name.to_string(),
+        value: entry.value,
+        read_only: entry.read_only,
+        config_source: entry.source.code(),
+        is_sensitive: entry.sensitive,
+        synonyms: if show.has_synonyms {
+            entry.synonyms.into_iter().map(synonym).collect()
+        } else {
+            Vec::new()
+        },
+        config_type: entry.kind.code(),
+        documentation: show.has_documentation.then(|| entry.doc.to_string()),
+    }
+}
+
+fn describe_group_configs(
+    metadata: &Metadata,
+    groups: &Groups,
+    asked: &DescribeConfigsResource,
+) -> Result<Vec<DescribeConfigsResourceResult>, ApiError> {
+    let id = &asked.resource_name;
+    let own = metadata.image().group_configs().get(id);
+    let entry = |name: &str, value, kind: Kind| DescribeConfigsResourceResult {
+        name: name.into(),
+        value: Some(value),
+        read_only: name == HISTORY,
+        config_source: if own.is_some_and(|own| own.contains_key(name)) {
+            Source::Group
+        } else {
+            Source::Default
+        }
+        .code(),
+        config_type: kind.code(),
+        documentation: None,
+        ..Default::default()
+    };
+
+    let config = &metadata.config().groups.consumer;
+    let mut all: Vec<_> = config
+        .defs
+        .iter()
+        .map(|(name, def)| entry(name, config.text(own, name).to_owned(), def.kind()))
+        .collect();
+
+    if asked.configuration_keys.iter().flatten().any(|name| name == HISTORY) {
+        let events = groups
+            .history(id)
+            .map_err(|code| (code, "Only the coordinator has the history.".into()))?;
+        all.push(entry(
+            HISTORY,
+            events.iter().map(|(at, event)| format!("{} {event}\n", at.0)).collect(),
+            Kind::String,
+        ));
+    }
+
+    Ok(all)
+}

@@ -1,0 +1,59 @@
+//! DescribeUserScramCredentials (KIP-554): the SCRAM users, without their secrets.
+
+use std::collections::BTreeSet;
+
+use crate::broker::api::alter_user_scram_credentials::TWICE;
+use crate::broker::metadata::state::Metadata;
+use crate::broker::repeated_names;
+use crate::broker::request_context::RequestContext;
+use crate::security::scram::Scram;
+use crate::security::state::SecurityState;
+use crate::wire::ErrorCode;
+use crate::wire::messages::describe_user_scram_credentials::{
+    CredentialInfo, DescribeUserScramCredentialsRequest as Describe,
+    DescribeUserScramCredentialsResponse as Described, DescribeUserScramCredentialsResult,
+};
+
+/// Handles DescribeUserScramCredentials.
+pub(crate) fn handle(context: RequestContext, metadata: &Metadata, request: Describe) {
+    let response = describe(metadata.image().security(), &request);
+
+    context.reply(metadata, response.into());
+}
+
+fn describe(state: &SecurityState, request: &Describe) -> Described {
+    let named = request.users.iter().flatten().map(|user| &user.name);
+    let twice = repeated_names::repeated(named.clone());
+    let mut users = named.collect::<BTreeSet<_>>();
+
+    if users.is_empty() {
+        users.extend(state.credentials.keys().map(|(user, _)| user));
+    }
+
+    let results = users.into_iter().map(|user| {
+        let own =
+            state.credentials.range((user.clone(), Scram::Sha256)..=(user.clone(), Scram::Sha512));
+        let own = own.map(|((_, scram), c)| CredentialInfo {
+            mechanism: *scram as i8,
+            iterations: c.iterations,
+        });
+        let (error_code, why, credential_infos) = match own.collect::<Vec<_>>() {
+            _ if twice.contains(user) => (ErrorCode::DUPLICATE_RESOURCE, Some(TWICE), Vec::new()),
+            none if none.is_empty() => (
+                ErrorCode::RESOURCE_NOT_FOUND,
+                Some("Attempt to describe a user credential that does not exist"),
+                none,
+            ),
+            some => (ErrorCode::NONE, None, some),
+        };
+
+        DescribeUserScramCredentialsResult {
+            user: user.clone(),
+            error_code,
+            error_message: why.map(Into::into),
+            credential_infos,
+        }
+    });
+
+    Described { error_message: None, results: results.collect(), ..Default::default() }
+}

@@ -1,0 +1,57 @@
+//! OffsetForLeaderEpoch (KIP-320): the end offset of a leader epoch.
+
+use crate::broker::metadata::state::Metadata;
+use crate::broker::partitions::fetch_reads;
+use crate::broker::partitions::logs::Logs;
+use crate::broker::request_context::RequestContext;
+use crate::ids::LeaderEpoch;
+use crate::wire::ErrorCode;
+use crate::wire::messages::offset_for_leader_epoch::{
+    EpochEndOffset, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse,
+    OffsetForLeaderPartition, OffsetForLeaderTopicResult,
+};
+
+/// Handles OffsetForLeaderEpoch (KIP-320).
+pub(crate) fn handle(
+    context: RequestContext,
+    metadata: &Metadata,
+    logs: &Logs,
+    request: OffsetForLeaderEpochRequest,
+) {
+    let mut response = OffsetForLeaderEpochResponse::default();
+    for topic in request.topics {
+        let partitions = topic
+            .partitions
+            .iter()
+            .map(|asked| epoch_end(metadata, logs, &topic.topic, asked))
+            .collect();
+        response.topics.push(OffsetForLeaderTopicResult { topic: topic.topic, partitions });
+    }
+
+    context.reply(metadata, response.into());
+}
+
+fn epoch_end(
+    metadata: &Metadata,
+    logs: &Logs,
+    topic: &str,
+    asked: &OffsetForLeaderPartition,
+) -> EpochEndOffset {
+    let found = metadata.log_of(topic, asked.partition).and_then(|log| {
+        let partition = logs.usable(metadata, log).map_err(|(code, _)| code)?;
+        fetch_reads::check_epoch(partition, asked.current_leader_epoch)?;
+        // This is the log end offset and not the high watermark, as in Kafka: a new leader may
+        // not know yet what was committed, and would tell a consumer that records it has read
+        // are gone.
+        let end = partition.log.end();
+        Ok(partition.log.epochs().end_of(LeaderEpoch(asked.leader_epoch), partition.epoch, end))
+    });
+
+    let (error_code, end) = match found {
+        Ok(end) => (ErrorCode::NONE, end),
+        Err(code) => (code, None),
+    };
+    let (leader_epoch, end_offset) = end.map_or((-1, -1), |(epoch, offset)| (epoch.0, offset.0));
+
+    EpochEndOffset { error_code, partition: asked.partition, leader_epoch, end_offset }
+}

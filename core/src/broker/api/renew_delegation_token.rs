@@ -1,0 +1,38 @@
+//! RenewDelegationToken (KIP-48): a later expiry for a token.
+
+use crate::broker::authorization::delegation_tokens::Tokens;
+use crate::broker::authorization::refusals::refusal;
+use crate::broker::controller::security_changes;
+use crate::broker::controller::state::ActiveController;
+use crate::broker::metadata::state::Metadata;
+use crate::broker::partitions::logs::Logs;
+use crate::broker::request_context::RequestContext;
+use crate::wire::messages::renew_delegation_token::RenewDelegationTokenRequest;
+
+/// Handles RenewDelegationToken.
+pub(crate) fn handle(
+    context: RequestContext,
+    metadata: &mut Metadata,
+    controller: &ActiveController,
+    logs: &mut Logs,
+    request: RenewDelegationTokenRequest,
+) {
+    let mut records = Vec::new();
+    let decided = security_changes::check_security_level(metadata).and_then(|()| {
+        let state = metadata.draft().security();
+        Tokens::open(state, &metadata.config().security, context.client, context.step.now.wall)?
+            .renew(&request, &mut records)
+    });
+
+    match decided {
+        Ok(response) => security_changes::commit_security(
+            context,
+            metadata,
+            controller,
+            logs,
+            records,
+            response.into(),
+        ),
+        Err((code, why)) => context.reply(metadata, refusal(&request.into(), code, &why)),
+    }
+}

@@ -1,0 +1,69 @@
+//! Taking over as the active controller.
+
+use std::collections::BTreeMap;
+
+use crate::broker::controller::decide;
+use crate::broker::controller::log_reports::LogComparisons;
+use crate::broker::controller::pending_fences::FenceRequests;
+use crate::broker::controller::state::{Active, ActiveController, Relieved};
+use crate::broker::lifecycle::state::Lifecycle;
+use crate::broker::metadata::state::Metadata;
+use crate::broker::partitions::logs::Logs;
+use crate::broker::step_context::StepContext;
+use crate::cluster::clock_check::Clocks;
+use crate::cluster::compaction_watermarks::CompactionReports;
+use crate::cluster::elections::settle_eligible;
+use crate::cluster::image::Configs;
+use crate::cluster::liveness::Liveness;
+use crate::cluster::records::ConfigOwner;
+use crate::config::BrokerConfig;
+
+/// Applies a change of the dynamic configs of all brokers.
+pub(crate) fn reconfigure_active(metadata: &Metadata, controller: &mut ActiveController) {
+    let config = common_config(metadata);
+    if let Some(active) = &mut controller.active {
+        active.config = config;
+    }
+}
+
+/// Takes over as the active controller.
+pub(crate) fn become_active(
+    metadata: &mut Metadata,
+    controller: &mut ActiveController,
+    lifecycle: &mut Lifecycle,
+    logs: &mut Logs,
+    step: &mut StepContext,
+) {
+    let session = metadata.config().cluster.session_ms;
+    let mut liveness = Liveness::new(metadata.me(), metadata.draft(), session, step.now.mono)
+        .with_heartbeat_interval(metadata.config().cluster.heartbeat_ms);
+    lifecycle.absent().for_each(|absent| liveness.lost(absent));
+
+    if let Some((before, at)) = lifecycle.previous_controller() {
+        liveness.silent_since(before, at);
+    }
+
+    controller.active = Some(Active {
+        liveness,
+        config: common_config(metadata),
+        reports: BTreeMap::new(),
+        clocks: Clocks::default(),
+        returning: BTreeMap::new(),
+        extends_later: false,
+        awaits_voters_until: Some(step.now.mono.after_ms(session)),
+        comparisons: LogComparisons::default(),
+        fence_requests: FenceRequests::default(),
+        relieved: Relieved::new(),
+        compactions: CompactionReports::default(),
+    });
+
+    // The previous controller may have had another `min.insync.replicas` in its file.
+    let settled = settle_eligible(&controller.view(metadata));
+    decide::decide_some(metadata, logs, step, settled);
+}
+
+fn common_config(metadata: &Metadata) -> BrokerConfig {
+    let altered =
+        metadata.draft().broker_configs(ConfigOwner::Cluster).cloned().unwrap_or_default();
+    metadata.config().altered(&altered, &Configs::new()).0
+}

@@ -1,0 +1,247 @@
+//! Decisions about altered configs of topics, groups and brokers, and what follows from them for
+//! partitions.
+
+use crate::broker::controller::config_owners;
+use crate::broker::controller::state::ActiveController;
+use crate::broker::metadata::state::Metadata;
+use crate::broker::{listener_stores, repeated_names};
+use crate::cluster::api_error::ApiError;
+use crate::cluster::creation_limits::MAX_PARTITIONS;
+use crate::cluster::elections::{elect_leaderless, settle_eligible};
+use crate::cluster::image::Configs;
+use crate::cluster::records::{ConfigOwner, MetadataRecord};
+use crate::cluster::view::ControllerView;
+use crate::config::{AlterOp, Unalterable, alter_broker, alter_topic, validate_overrides};
+use crate::quoted::quoted;
+use crate::wire::ErrorCode;
+use crate::wire::resource_type::{GROUP, TOPIC};
+
+/// The config for how many replicas must be in sync.
+const MIN_ISR: &str = "min.insync.replicas";
+
+/// The result of altering one resource.
+type Outcome = (Resource, ErrorCode, Option<String>);
+
+/// One alteration: the config name, the operation, and its value.
+type Alteration = (String, AlterOp, Option<String>);
+
+/// The most groups with configs, and the longest id of one. Configs outlive their group.
+const MAX_GROUPS: usize = 100_000;
+
+const MAX_ID_BYTES: usize = 1_000;
+
+/// A resource that has configs: its type and its name.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Resource(pub(crate) i8, pub(crate) String);
+
+/// The configs of a resource that a request alters.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum AlterScope {
+    /// Those that it names.
+    NamedConfigs,
+    /// All of them: those that it does not name return to their defaults.
+    AllConfigs,
+}
+
+/// Adds what follows for partitions from altered configs (KIP-966). With a lower
+/// `min.insync.replicas`, leaders commit without the eligible leader replicas, so those must
+/// not be elected any more. Where unclean elections are now allowed, a leaderless partition may
+/// get a leader.
+pub(crate) fn with_what_follows(
+    metadata: &Metadata,
+    mut records: Vec<MetadataRecord>,
+) -> Vec<MetadataRecord> {
+    let of_leaders = |record: &MetadataRecord| matches!(record, MetadataRecord::ConfigSet { name, .. } if matters_to_leaders(name));
+    if metadata.is_alone() || !records.iter().any(of_leaders) {
+        return records;
+    }
+
+    let mut after = metadata.draft().clone();
+    records.iter().for_each(|record| after.apply(record));
+    let common = after.broker_configs(ConfigOwner::Cluster).cloned().unwrap_or_default();
+    let config = metadata.config().altered(&common, &Configs::new()).0;
+    let settled = settle_eligible(&ControllerView { image: &after, config: &config });
+
+    settled.iter().for_each(|record| after.apply(record));
+    records.extend(settled);
+    records.extend(elect_leaderless(
+        &ControllerView { image: &after, config: &config },
+        MAX_PARTITIONS,
+    ));
+    records
+}
+
+/// Decides the alterations of each resource separately. A resource that is named twice is
+/// refused (Kafka: `ControllerApis`).
+pub(crate) fn decide_resources(
+    metadata: &Metadata,
+    controller: &ActiveController,
+    mut asked: Vec<(Resource, Result<Vec<Alteration>, ApiError>)>,
+    scope: AlterScope,
+) -> (Vec<Outcome>, Vec<MetadataRecord>) {
+    let twice = repeated_names::repeated(asked.iter().map(|(resource, _)| resource.clone()));
+    repeated_names::keep_first(&mut asked, |(resource, _)| resource.clone());
+    let mut records = Vec::new();
+    let decided = asked.into_iter().map(|(resource, alterations)| {
+        let decided = if twice.contains(&resource) {
+            Err((ErrorCode::INVALID_REQUEST, "Each resource must appear at most once.".into()))
+        } else {
+            decide_alterations(metadata, controller, &resource, alterations, scope)
+        };
+
+        match decided {
+            Ok(more) => {
+                records.extend(more);
+                (resource, ErrorCode::NONE, None)
+            }
+            Err((code, why)) => (resource, code, Some(why)),
+        }
+    });
+
+    (decided.collect(), records)
+}
+
+/// Decides the alterations of one resource: all of them or none.
+fn decide_alterations(
+    metadata: &Metadata,
+    controller: &ActiveController,
+    Resource(kind, name): &Resource,
+    alterations: Result<Vec<Alteration>, ApiError>,
+    scope: AlterScope,
+) -> Result<Vec<MetadataRecord>, ApiError> {
+    if (*kind, name.as_str()) == (TOPIC, "") {
+        return Err((
+            ErrorCode::INVALID_REQUEST,
+            "Default topic resources are not allowed.".into(),
+        ));
+    }
+
+    if *kind == GROUP {
+        return alter_group_configs(metadata, name, alterations?, scope);
+    }
+
+    let owner = config_owners::owner(metadata, controller, metadata.draft(), *kind, name)?;
+    let alterations = alterations?;
+    let invalid = |why: String| (ErrorCode::INVALID_CONFIG, why);
+
+    if let Some(twice) = repeated_names::repeated(alterations.iter().map(|(name, ..)| name)).first()
+    {
+        return Err((
+            ErrorCode::INVALID_REQUEST,
+            format!("The config '{}' is named twice.", quoted(twice)),
+        ));
+    }
+
+    let before = configs_of(metadata, owner);
+    let mut after = if scope == AlterScope::AllConfigs { Configs::new() } else { before.clone() };
+    for alteration in &alterations {
+        alter(metadata, owner, &mut after, alteration)?;
+        listener_stores::check_store_config(metadata, owner, &alteration.0, alteration.1)?;
+    }
+
+    match owner {
+        ConfigOwner::Topic(_) => validate_overrides(metadata.config(), &after).map_err(invalid)?,
+        // The active controller uses this value to decide who may lead, so leaders must not
+        // commit by another one (KIP-966).
+        ConfigOwner::Broker(_) if !metadata.is_alone() && after.contains_key(MIN_ISR) => {
+            return Err(invalid(format!(
+                "{MIN_ISR} cannot be altered for one broker of a cluster; alter it for all of \
+                 them, or for a topic"
+            )));
+        }
+        ConfigOwner::Broker(_) | ConfigOwner::Cluster => {}
+    }
+
+    Ok(difference(owner, &before, &after))
+}
+
+fn alter(
+    metadata: &Metadata,
+    owner: ConfigOwner,
+    configs: &mut Configs,
+    alteration: &Alteration,
+) -> Result<(), ApiError> {
+    let (name, op, value) = alteration;
+    let value = value.as_deref();
+    let altered = match owner {
+        ConfigOwner::Topic(_) => alter_topic(metadata.config(), configs, name, *op, value),
+        _ => alter_broker(metadata.config(), configs, name, *op, value),
+    };
+
+    altered.map_err(|refused| match refused {
+        Unalterable::Request(why) => (ErrorCode::INVALID_REQUEST, why),
+        Unalterable::Config(why) => (ErrorCode::INVALID_CONFIG, why),
+    })
+}
+
+/// Returns the configs that are set for a resource, including decisions that are not committed
+/// yet.
+fn configs_of(metadata: &Metadata, owner: ConfigOwner) -> Configs {
+    let draft = metadata.draft();
+    match owner {
+        ConfigOwner::Topic(id) => {
+            draft.topic_by_id(id).map(|t| t.configs.clone()).unwrap_or_default()
+        }
+        other => draft.dynamic_configs(other),
+    }
+}
+
+fn matters_to_leaders(config: &str) -> bool {
+    matches!(config, MIN_ISR | "unclean.leader.election.enable")
+}
+
+fn difference(of: ConfigOwner, before: &Configs, after: &Configs) -> Vec<MetadataRecord> {
+    let set = after.iter().filter(|(name, value)| before.get(*name) != Some(value));
+    let set = set.map(|(name, value)| MetadataRecord::ConfigSet {
+        of,
+        name: name.clone(),
+        value: Some(value.clone()),
+    });
+
+    let unset = before.keys().filter(|name| !after.contains_key(*name));
+    let unset = unset.map(|name| MetadataRecord::ConfigSet { of, name: name.clone(), value: None });
+    set.chain(unset).collect()
+}
+
+fn alter_group_configs(
+    metadata: &Metadata,
+    group: &str,
+    alterations: Vec<(String, AlterOp, Option<String>)>,
+    scope: AlterScope,
+) -> Result<Vec<MetadataRecord>, ApiError> {
+    metadata.check_consumer_groups()?;
+    let all = metadata.draft().group_configs();
+    if !(1..=MAX_ID_BYTES).contains(&group.len())
+        || all.len() >= MAX_GROUPS && !all.contains_key(group)
+    {
+        return Err((
+            ErrorCode::INVALID_REQUEST,
+            format!("{MAX_GROUPS} groups can have configs, with ids of 1 to {MAX_ID_BYTES} bytes."),
+        ));
+    }
+
+    let mut configs: Configs =
+        all.get(group).filter(|_| scope == AlterScope::NamedConfigs).cloned().unwrap_or_default();
+    for (name, op, value) in alterations {
+        match (op, value) {
+            (AlterOp::Delete, _) => configs.remove(&name),
+            (AlterOp::Set, Some(value)) => {
+                let value = metadata
+                    .config()
+                    .groups
+                    .consumer
+                    .check(&name, &value)
+                    .map_err(|why| (ErrorCode::INVALID_CONFIG, why))?;
+                configs.insert(name, value)
+            }
+            _ => {
+                return Err((
+                    ErrorCode::INVALID_CONFIG,
+                    "A group's config can only be set or deleted.".into(),
+                ));
+            }
+        };
+    }
+
+    Ok(vec![MetadataRecord::GroupConfigured { group: group.into(), configs }])
+}

@@ -1,0 +1,69 @@
+//! The owner of the configs that a request names: a topic, a broker, or all brokers.
+
+use crate::broker::controller::state::ActiveController;
+use crate::broker::metadata::state::Metadata;
+use crate::cluster::api_error::ApiError;
+use crate::cluster::image::MetadataImage;
+use crate::cluster::records::ConfigOwner;
+use crate::cluster::topic_names;
+use crate::ids::BrokerId;
+use crate::quoted::quoted;
+use crate::wire::ErrorCode;
+use crate::wire::resource_type::{BROKER, TOPIC};
+
+/// Returns the owner of a resource's configs. Describing uses the committed image; altering
+/// uses the draft, since a new active controller may not know yet what is committed.
+pub(crate) fn owner(
+    metadata: &Metadata,
+    controller: &ActiveController,
+    image: &MetadataImage,
+    kind: i8,
+    name: &str,
+) -> Result<ConfigOwner, ApiError> {
+    match kind {
+        TOPIC => image.topic(name).map(|t| ConfigOwner::Topic(t.id)).ok_or_else(|| {
+            match topic_names::refuse(name) {
+                Some(why) => (ErrorCode::INVALID_TOPIC_EXCEPTION, why),
+                None => (
+                    ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+                    format!("There is no topic '{}'.", quoted(name)),
+                ),
+            }
+        }),
+        BROKER if name.is_empty() => Ok(ConfigOwner::Cluster),
+        BROKER if name.parse() == Ok(metadata.me().0) => Ok(ConfigOwner::Broker(metadata.me())),
+        // The active controller also decides for other brokers.
+        BROKER if controller.is_active() && other_broker(metadata, name).is_some() => {
+            Ok(ConfigOwner::Broker(other_broker(metadata, name).unwrap_or(metadata.me())))
+        }
+        BROKER => Err(not_known_here(metadata, name)),
+        other => {
+            let what = match other {
+                8 => "log levels",
+                16 => "configs of client metrics",
+                _ => {
+                    return Err((
+                        ErrorCode::INVALID_REQUEST,
+                        format!("Unknown resource type {other}"),
+                    ));
+                }
+            };
+
+            Err((ErrorCode::INVALID_REQUEST, format!("This version of Quipu has no {what}.")))
+        }
+    }
+}
+
+pub(crate) fn not_known_here(metadata: &Metadata, broker: &str) -> ApiError {
+    let why = format!(
+        "Unexpected broker id, expected {} or empty string, but received {}",
+        metadata.me(),
+        quoted(broker)
+    );
+    (ErrorCode::INVALID_REQUEST, why)
+}
+
+fn other_broker(metadata: &Metadata, name: &str) -> Option<BrokerId> {
+    let id = BrokerId(name.parse().ok()?);
+    metadata.draft().brokers().contains_key(&id).then_some(id)
+}

@@ -1,0 +1,127 @@
+//! Decisions of the active controller: it appends them to the metadata log, and answers once they
+//! are committed.
+
+use crate::broker::controller::state::{Active, ActiveController};
+use crate::broker::metadata::state::Metadata;
+use crate::broker::partitions::logs::{DecisionAnswer, Logs};
+use crate::broker::reply::reply;
+use crate::broker::request_context::RequestContext;
+use crate::broker::step_context::StepContext;
+use crate::cluster::liveness::Liveness;
+use crate::cluster::records::MetadataRecord;
+use crate::cluster::view::ControllerView;
+use crate::ids::{BrokerId, LogId, Offset};
+use crate::record::build::BatchBuilder;
+use crate::time::Instant;
+use crate::wire::Response;
+
+impl ActiveController {
+    /// Returns whether this broker decides the metadata: as the active controller, or standalone.
+    pub(crate) fn decides_here(&self, metadata: &Metadata) -> bool {
+        self.active.is_some() || metadata.is_alone()
+    }
+
+    /// Returns the state that decisions are based on. A standalone broker uses its own configs.
+    pub(crate) fn view<'a>(&'a self, metadata: &'a Metadata) -> ControllerView<'a> {
+        let config = self.active.as_ref().map_or(metadata.config(), |active| &active.config);
+        ControllerView { image: metadata.draft(), config }
+    }
+
+    pub(crate) fn deciding<T>(
+        &mut self,
+        metadata: &Metadata,
+        logs: &Logs,
+        now: Instant,
+        decide: impl FnOnce(&ControllerView<'_>, &mut Liveness, (Instant, Offset)) -> T,
+    ) -> Option<T> {
+        let end = logs.partitions.get(&LogId::METADATA)?.log.end();
+        let Active { liveness, config, .. } = self.active.as_mut()?;
+        let view = ControllerView { image: metadata.draft(), config };
+        Some(decide(&view, liveness, (now, end)))
+    }
+}
+
+/// Appends records to the metadata log, and returns its end. The next decision takes the
+/// records into account at once, all other brokers do once they are committed.
+pub(crate) fn decide(
+    metadata: &mut Metadata,
+    logs: &mut Logs,
+    step: &mut StepContext,
+    records: Vec<MetadataRecord>,
+) -> Offset {
+    let values: Vec<Vec<u8>> = records.iter().map(MetadataRecord::encode).collect();
+    let entries: Vec<_> = values.into_iter().map(|v| (None, Some(v.into()))).collect();
+    let batch = BatchBuilder::plain(step.now.wall, &entries);
+    let appended = logs.append(metadata, step, LogId::METADATA, batch);
+    let epoch = logs.partitions[&LogId::METADATA].epoch;
+    metadata.append(records, appended.end, epoch);
+
+    appended.end
+}
+
+/// Decides records, and answers once they are committed.
+///
+/// An answer without new records reports earlier decisions, and a controller must know that
+/// they still hold: see [`Broker::confirm_office`]. A standalone broker only waits until all
+/// earlier decisions are committed (Kafka: `QuorumController`, whose answers wait for the
+/// highest pending offset). Metadata and FindCoordinator do not wait: they report only
+/// committed metadata, and are most needed when nothing can be committed.
+pub(crate) fn decide_and_answer(
+    context: RequestContext,
+    metadata: &mut Metadata,
+    controller: &ActiveController,
+    logs: &mut Logs,
+    mut records: Vec<MetadataRecord>,
+    response: Response,
+) {
+    let RequestContext { step, to, .. } = context;
+
+    let of_committed = matches!(response, Response::Metadata(_) | Response::FindCoordinator(_));
+    if records.is_empty() && !of_committed {
+        records.extend(confirm_office(metadata, controller, logs));
+    }
+
+    let replica = &logs.partitions[&LogId::METADATA].log;
+    let waits = metadata.is_alone() && replica.high_watermark() < replica.end() && !of_committed;
+    if records.is_empty() && !waits {
+        return reply(metadata, step, to, response);
+    }
+
+    let end =
+        if records.is_empty() { replica.end() } else { decide(metadata, logs, step, records) };
+    logs.answers.push_back(DecisionAnswer { to, response, end });
+}
+
+/// Returns what the active controller of a cluster appends if it has nothing to decide: its own
+/// election once more.
+///
+/// Another controller may have been elected without this one knowing it, and may have made
+/// decisions that make "there is nothing to do" untrue. Once this record is committed, there
+/// was no other controller when the request arrived. An earlier decision that is still pending
+/// does not prove that: a majority may have had it before.
+pub(crate) fn confirm_office(
+    metadata: &Metadata,
+    controller: &ActiveController,
+    logs: &Logs,
+) -> Option<MetadataRecord> {
+    let epoch = logs.partitions[&LogId::METADATA].epoch;
+    let leads = controller.is_active();
+    leads.then_some(MetadataRecord::LeaderElected { leader: metadata.me(), epoch })
+}
+
+pub(crate) fn decide_some(
+    metadata: &mut Metadata,
+    logs: &mut Logs,
+    step: &mut StepContext,
+    records: Vec<MetadataRecord>,
+) {
+    if !records.is_empty() {
+        decide(metadata, logs, step, records);
+    }
+}
+
+/// Returns whether this run of a broker is registered and not fenced, by the latest decisions.
+pub(crate) fn is_unfenced_run(metadata: &Metadata, broker: BrokerId, incarnation: u64) -> bool {
+    let registration = metadata.draft().brokers().get(&broker);
+    registration.is_some_and(|known| known.incarnation == incarnation && !known.fenced)
+}

@@ -1,0 +1,69 @@
+//! Raising the feature level once all brokers support the next one.
+
+use crate::broker::controller::decide::decide;
+use crate::broker::controller::state::ActiveController;
+use crate::broker::lifecycle::state::Lifecycle;
+use crate::broker::metadata::state::Metadata;
+use crate::broker::partitions::logs::Logs;
+use crate::broker::step_context::StepContext;
+use crate::cluster::features::FeatureLevel;
+use crate::cluster::records::MetadataRecord;
+use crate::ids::BrokerId;
+
+/// Returns the newest level that all brokers with a report support, and a registered broker
+/// without a report, if there is one.
+pub(crate) fn supported_by_all(
+    metadata: &Metadata,
+    controller: &ActiveController,
+) -> (FeatureLevel, Option<BrokerId>) {
+    let Some(active) = &controller.active else { return (FeatureLevel::FIRST, None) };
+    let mut level = metadata.supports();
+    let mut silent = None;
+
+    for (id, registration) in metadata.draft().brokers() {
+        match active.reports.get(id).filter(|(run, _)| *run == registration.incarnation) {
+            Some((_, report)) => level = level.min(report.supports),
+            None => silent = Some(*id),
+        }
+    }
+
+    (level, silent)
+}
+
+/// Raises the feature level, as the active controller, once every registered broker supports a
+/// later one.
+pub(crate) fn raise_feature_level(
+    metadata: &mut Metadata,
+    controller: &ActiveController,
+    logs: &mut Logs,
+    step: &mut StepContext,
+) {
+    let (level, blocked_by) = supported_by_all(metadata, controller);
+    let now = metadata.draft().level();
+    if level > now && blocked_by.is_none() {
+        step.info(format!("every broker supports feature level {level}: it is raised from {now}"));
+        decide(metadata, logs, step, vec![MetadataRecord::FeatureLevelRaised { level }]);
+    }
+}
+
+/// Raises the feature level of a new cluster before its first broker registers, if all voters
+/// run this release. Otherwise a broker that dies between its registration and its first report
+/// would hold the level back, and with it the comparison of logs after a crash.
+pub(crate) fn set_first_feature_level(
+    metadata: &mut Metadata,
+    controller: &ActiveController,
+    lifecycle: &Lifecycle,
+    logs: &mut Logs,
+    step: &mut StepContext,
+) {
+    if metadata.is_alone() || !metadata.draft().brokers().is_empty() {
+        return;
+    }
+
+    let protocol = metadata.supports().oldest_protocol();
+    let is_current =
+        |voter: &BrokerId| *voter == metadata.me() || lifecycle.peers().reads(*voter, protocol);
+    if metadata.config().voters.keys().all(is_current) && lifecycle.peers().all_read(protocol) {
+        raise_feature_level(metadata, controller, logs, step);
+    }
+}

@@ -1,0 +1,213 @@
+//! Fencing the brokers that are silent, and registering those that return.
+//!
+//! A broker that returns after a crash leaves the ISR together with the others that have crashed,
+//! so that all of them stay eligible to lead.
+
+use std::collections::BTreeSet;
+
+use crate::broker::controller::decide::decide;
+use crate::broker::controller::state::ActiveController;
+use crate::broker::controller::{decide, feature_level};
+use crate::broker::lifecycle::state::Lifecycle;
+use crate::broker::metadata::state::Metadata;
+use crate::broker::partitions::logs::Logs;
+use crate::broker::step_context::StepContext;
+use crate::cluster::{heartbeats, membership};
+use crate::ids::BrokerId;
+use crate::peer::message::FromController;
+use crate::time::Instant;
+
+impl ActiveController {
+    /// Returns the brokers that the active controller has not heard from for a while.
+    pub(crate) fn late_brokers(&self, now: Instant) -> Vec<BrokerId> {
+        self.active.as_ref().map(|active| active.liveness.late(now)).unwrap_or_default()
+    }
+
+    /// Notes that a broker is known to be gone, so that it is fenced next.
+    pub(crate) fn lost_connection_to(&mut self, broker: BrokerId) {
+        if let Some(active) = &mut self.active {
+            active.liveness.lost(broker);
+        }
+    }
+
+    /// Returns whether the active controller knows of trouble with a broker's disk.
+    pub(crate) fn has_disk_trouble(&self, broker: BrokerId, now: Instant) -> bool {
+        self.active.as_ref().is_some_and(|active| {
+            active.fence_requests.asks(broker)
+                || active.relieved.get(&broker).is_some_and(|until| now < *until)
+        })
+    }
+}
+
+/// Registers the returning brokers. If only silent replicas would remain in an ISR without
+/// them, they wait until those are heard from or fenced.
+pub(crate) fn let_return(
+    metadata: &mut Metadata,
+    controller: &mut ActiveController,
+    lifecycle: &Lifecycle,
+    logs: &mut Logs,
+    step: &mut StepContext,
+) {
+    let ended = ended_runs(metadata, controller);
+    let leaving: Vec<BrokerId> = ended.iter().map(|(broker, _)| *broker).collect();
+    if controller.view(metadata).leaves_only_silent(
+        &leaving,
+        &silent_brokers(metadata, controller, lifecycle, step.now.mono),
+    ) {
+        return;
+    }
+
+    if ended.len() > 1 {
+        let records = heartbeats::fence_together(&controller.view(metadata), &ended);
+        decide::decide_some(metadata, logs, step, records);
+    }
+
+    let returning = controller.active.as_mut().map(|active| std::mem::take(&mut active.returning));
+    for (broker, request) in returning.unwrap_or_default() {
+        decide_registration(metadata, controller, lifecycle, logs, step, broker, &request);
+    }
+}
+
+/// Returns whether a broker that is not fenced registers as another run, with the same
+/// directory.
+pub(crate) fn is_another_run(
+    metadata: &Metadata,
+    request: &membership::RegistrationRequest,
+) -> bool {
+    let known = metadata.draft().brokers().get(&request.broker).filter(|known| !known.fenced);
+    known.is_some_and(|known| {
+        known.directory == Some(request.directory) && known.incarnation != request.incarnation
+    })
+}
+
+pub(crate) fn decide_registration(
+    metadata: &mut Metadata,
+    controller: &mut ActiveController,
+    lifecycle: &Lifecycle,
+    logs: &mut Logs,
+    step: &mut StepContext,
+    from: BrokerId,
+    request: &membership::RegistrationRequest,
+) {
+    feature_level::set_first_feature_level(metadata, controller, lifecycle, logs, step);
+
+    let now = step.now.mono;
+    match controller.deciding(metadata, logs, now, |view, liveness, (now, at)| {
+        membership::register(view, liveness, request, now, at)
+    }) {
+        Some(Ok(records)) if records.is_empty() => {}
+        Some(Ok(records)) => {
+            step.cluster_changed(format!("broker {from} registers"));
+            decide(metadata, logs, step, records);
+            if !request.lost_tail {
+                let held = metadata.draft().returned(
+                    from,
+                    request.directory,
+                    lifecycle.runs_of(metadata, from),
+                );
+                decide::decide_some(metadata, logs, step, held);
+            }
+        }
+        Some(Err((_, why))) => {
+            step.send_as_controller(from, FromController::NotRegistered(why));
+        }
+        None => {}
+    }
+}
+
+/// Fences the brokers that were silent for too long, in one decision. If only silent replicas
+/// would remain in an ISR, it waits until one of them is heard from or has been silent for too
+/// long as well. Otherwise a controller that is cut off would leave each partition to the
+/// replica that it heard from last, which may have lost its disk meanwhile.
+pub(crate) fn wake_active(
+    metadata: &mut Metadata,
+    controller: &mut ActiveController,
+    lifecycle: &Lifecycle,
+    logs: &mut Logs,
+    step: &mut StepContext,
+) {
+    let now = step.now.mono;
+    if lifecycle.after_grace(now) > now {
+        return;
+    }
+
+    let expired = controller
+        .deciding(metadata, logs, now, |view, liveness, _| liveness.expired(view.image, now));
+    let expired = expired.unwrap_or_default();
+    if expired.is_empty() {
+        return;
+    }
+    // The earlier runs of returning brokers have ended, too. They must not be left as the only
+    // ones in sync.
+    let ended: BTreeSet<(BrokerId, u64)> =
+        expired.iter().copied().chain(ended_runs(metadata, controller)).collect();
+    let ended: Vec<(BrokerId, u64)> = ended.into_iter().collect();
+    let leaving: Vec<BrokerId> = ended.iter().map(|(broker, _)| *broker).collect();
+    let silent = silent_brokers(metadata, controller, lifecycle, now);
+    // Other replicas may have the records that this broker has lost. They stay in the ISR until
+    // it has left.
+    let has_to_leave_first = lifecycle.lost_tail() && !lifecycle.is_registered(metadata);
+    if has_to_leave_first || controller.view(metadata).leaves_only_silent(&leaving, &silent) {
+        return controller.active.iter_mut().for_each(|active| active.liveness.wait(now));
+    }
+    let returning = ended_runs(metadata, controller);
+    for (broker, _) in expired.iter().filter(|run| !returning.contains(run)) {
+        let why = match lifecycle.is_absent(*broker) {
+            true => "its address refuses connections".to_owned(),
+            false => {
+                let session = metadata.config().cluster.session_ms;
+                format!("it sent no heartbeat for {session} ms (broker.session.timeout.ms)")
+            }
+        };
+
+        step.warn(format!(
+            "broker {broker} is fenced: {why}; other replicas become leaders of its partitions"
+        ));
+    }
+    let records = controller.deciding(metadata, logs, now, |view, liveness, (_, end)| {
+        expired.iter().for_each(|(broker, _)| liveness.fenced(*broker, end));
+        heartbeats::fence_together(view, &ended)
+    });
+    decide::decide_some(metadata, logs, step, records.unwrap_or_default());
+    let_return(metadata, controller, lifecycle, logs, step);
+}
+
+/// Returns the registered runs of the brokers that wait to return as another run.
+fn ended_runs(metadata: &Metadata, controller: &ActiveController) -> Vec<(BrokerId, u64)> {
+    let returning = controller.active.iter().flat_map(|active| active.returning.values());
+    let brokers = metadata.draft().brokers();
+
+    returning
+        .filter(|request| is_another_run(metadata, request))
+        .map(|request| (request.broker, brokers[&request.broker].incarnation))
+        .collect()
+}
+
+/// Returns the brokers that may be gone. A broker that waits to return is alive. The registered
+/// run of this broker is gone if it is an earlier one.
+fn silent_brokers(
+    metadata: &Metadata,
+    controller: &ActiveController,
+    lifecycle: &Lifecycle,
+    now: Instant,
+) -> Vec<BrokerId> {
+    let Some(active) = &controller.active else { return Vec::new() };
+
+    let mut silent = active.liveness.silent(now);
+    silent.extend(
+        is_another_run(metadata, &lifecycle.registration(metadata)).then_some(metadata.me()),
+    );
+    silent.retain(|broker| !active.returning.contains_key(broker));
+    silent
+}
+
+/// Returns when the next broker may have been silent for too long.
+pub(crate) fn next_expiry(
+    metadata: &Metadata,
+    controller: &ActiveController,
+    lifecycle: &Lifecycle,
+) -> Option<Instant> {
+    let expiry = controller.active.as_ref()?.liveness.next_expiry(metadata.draft())?;
+
+    Some(lifecycle.after_grace(expiry))
+}

@@ -1,0 +1,120 @@
+//! The active controller's handling of heartbeats, and of the reports that they carry.
+
+use crate::broker::controller::decide::decide;
+use crate::broker::controller::{
+    clock_checks, decide, feature_level, fence_requests, replication_factor, security_changes,
+    voter_changes,
+};
+use crate::broker::parts::Parts;
+use crate::broker::step_context::StepContext;
+use crate::cluster::heartbeats;
+use crate::cluster::records::MetadataRecord;
+use crate::ids::BrokerId;
+use crate::peer::message::{FromController, Report};
+use crate::replica::messages::Incarnation;
+
+pub(crate) fn heartbeat(
+    parts: &mut Parts,
+    step: &mut StepContext,
+    from: BrokerId,
+    beat: heartbeats::Heartbeat,
+) {
+    if beat.broker != from {
+        return;
+    }
+    let Some(beat) = fence_requests::weigh_fence_request(parts, step, beat) else { return };
+
+    let now = step.now.mono;
+    let decided = parts.controller.deciding(
+        &parts.metadata,
+        &parts.logs,
+        now,
+        |view, liveness, (now, end)| heartbeats::heartbeat(view, liveness, beat, now, end),
+    );
+
+    let standing = match decided {
+        Some(Ok((standing, records))) => {
+            if !records.is_empty() {
+                step.cluster_changed(format!("broker {from} is {standing:?} now"));
+            }
+
+            let joins = records
+                .iter()
+                .any(|record| matches!(record, MetadataRecord::BrokerUnfenced { .. }));
+            decide::decide_some(&mut parts.metadata, &mut parts.logs, step, records);
+
+            if joins {
+                replication_factor::extend_internal_topics(
+                    &mut parts.metadata,
+                    &mut parts.controller,
+                    &mut parts.logs,
+                    step,
+                );
+            }
+
+            voter_changes::give_back_vote(
+                &mut parts.metadata,
+                &parts.metadata_log,
+                &parts.controller,
+                &mut parts.logs,
+                step,
+                from,
+            );
+
+            voter_changes::resign_without_vote(parts, step);
+            Some(standing)
+        }
+        _ => None,
+    };
+
+    let run = Incarnation(beat.incarnation);
+    step.send_as_controller(from, FromController::Standing(run, standing));
+}
+
+/// Handles a heartbeat with a report.
+pub(crate) fn reported(
+    parts: &mut Parts,
+    step: &mut StepContext,
+    from: BrokerId,
+    beat: heartbeats::Heartbeat,
+    report: Report,
+) {
+    let Parts { metadata, controller, logs, .. } = parts;
+
+    let registered = metadata.draft().brokers().get(&from).map(|r| r.incarnation);
+    if let Some(active) =
+        controller.active.as_mut().filter(|_| registered == Some(beat.incarnation))
+    {
+        active.clocks.reported(from, report.clock, step.now.mono);
+        let mark = report.mark;
+        let clock = report.clock;
+        let said = |(run, report): &(u64, Report)| (*run, report.supports, report.voters.clone());
+        let now = (beat.incarnation, report);
+        let is_news = active.reports.get(&from).map(said) != Some(said(&now));
+
+        active.reports.insert(from, now);
+        if is_news {
+            voter_changes::compare_voter_lists(metadata, controller, step, from);
+            feature_level::raise_feature_level(metadata, controller, logs, step);
+
+            security_changes::create_initial_users(metadata, logs, step);
+        }
+
+        if metadata.draft().is_new_mark(from, mark) {
+            let incarnation = beat.incarnation;
+            decide(
+                metadata,
+                logs,
+                step,
+                vec![MetadataRecord::DirectoryMarked { broker: from, incarnation, mark }],
+            );
+        }
+
+        if let Some(verdict) = clock_checks::check_clock(metadata, controller, logs, step, from) {
+            let run = Incarnation(beat.incarnation);
+            step.send_as_controller(from, FromController::Clock(run, verdict, clock));
+        }
+    }
+
+    heartbeat(parts, step, from, beat);
+}

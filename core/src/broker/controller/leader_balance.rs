@@ -1,0 +1,51 @@
+//! Elections that the active controller starts by itself: preferred leaders, and leaders for
+//! partitions without one.
+
+use crate::broker::controller::decide::decide;
+use crate::broker::controller::state::ActiveController;
+use crate::broker::metadata::state::Metadata;
+use crate::broker::partitions::logs::Logs;
+use crate::broker::step_context::StepContext;
+use crate::cluster::elections::{elect_leaderless, rebalance};
+
+/// Elects leaders for leaderless partitions where that has become possible, and returns
+/// partitions to their preferred leaders (Kafka: `maybeElectUncleanLeaders`,
+/// `maybeBalancePartitionLeaders`). Only the active controller does so. Returns whether there
+/// may be more to do.
+pub(crate) fn look_at_leaders(
+    metadata: &mut Metadata,
+    controller: &ActiveController,
+    logs: &mut Logs,
+    step: &mut StepContext,
+) -> bool {
+    if !controller.is_active() {
+        return false;
+    }
+
+    let view = controller.view(metadata);
+    let at_once = metadata.bounds().elections_at_once;
+    let mut records = elect_leaderless(&view, at_once);
+    let found = records.len();
+
+    if view.config.cluster.balance {
+        let percent = view.config.cluster.imbalance_percent;
+        // A leaderless partition is never one whose leader is replaced.
+        let fit = |broker| {
+            !controller.has_wrong_clock(metadata, broker)
+                && !controller.has_disk_trouble(broker, step.now.mono)
+        };
+        records.extend(rebalance(&view, Some(percent), at_once, fit));
+    }
+
+    if records.is_empty() {
+        return false;
+    }
+
+    let back = records.len() - found;
+    step.info(format!(
+        "elected the preferred leaders of {back} partitions, and new leaders for {found} \
+         partitions without one"
+    ));
+    decide(metadata, logs, step, records);
+    found.max(back) == at_once
+}

@@ -1,0 +1,138 @@
+//! The messages of brokers to the active controller, each passed to the module that decides it.
+
+use crate::broker::controller::decide::decide;
+use crate::broker::controller::hand_over::hand_over;
+use crate::broker::controller::{
+    compaction_watermarks, heartbeats, isr_changes, log_comparisons, registrations, topic_creation,
+};
+use crate::broker::coordinators;
+use crate::broker::metadata::state::Metadata;
+use crate::broker::partitions::logs::Logs;
+use crate::broker::parts::Parts;
+use crate::broker::step_context::StepContext;
+use crate::cluster::producer_ids;
+use crate::cluster::records::MetadataRecord;
+use crate::ids::BrokerId;
+use crate::peer::message::ToController;
+use crate::replica::messages::Incarnation;
+use crate::time::Instant;
+
+/// Handles a broker's message to the active controller. Any other broker ignores it, and the
+/// sender finds the right one.
+pub(crate) fn handle(
+    parts: &mut Parts,
+    step: &mut StepContext,
+    from: BrokerId,
+    message: ToController,
+) {
+    if !parts.controller.is_active() {
+        return;
+    }
+
+    match message {
+        ToController::Register(request) => registrations::register(
+            &mut parts.metadata,
+            &mut parts.controller,
+            &parts.lifecycle,
+            &mut parts.logs,
+            step,
+            from,
+            &request,
+        ),
+        ToController::Heartbeat(beat) => heartbeats::heartbeat(parts, step, from, beat),
+        ToController::Report(beat, report) => heartbeats::reported(parts, step, from, beat, report),
+        ToController::ProducerIds(run) => {
+            let lowest = coordinators::producer_ids::lowest_producer_id(&parts.metadata_log, step);
+            let decided = parts.controller.deciding(
+                &parts.metadata,
+                &parts.logs,
+                step.now.mono,
+                |view, _, _| producer_ids::grant_from(view, from, run.0, lowest),
+            );
+
+            if let Some(Ok(record)) = decided {
+                decide(&mut parts.metadata, &mut parts.logs, step, vec![record]);
+            }
+        }
+        ToController::Isr(run, proposals) => isr_changes::decide_isr(
+            &mut parts.metadata,
+            &mut parts.controller,
+            &mut parts.logs,
+            step,
+            from,
+            run,
+            proposals,
+        ),
+        ToController::Topics(names) => {
+            topic_creation::make_topics(parts, step, &names, parts.metadata.topic_shape())
+        }
+        ToController::ShapedTopics(names, shape) => {
+            topic_creation::make_topics(parts, step, &names, shape)
+        }
+        ToController::Lease(run, since) => {
+            grant_lease(&mut parts.metadata, &mut parts.logs, step, from, run, since)
+        }
+        ToController::Logs(run, reports) => log_comparisons::compare_logs(
+            &mut parts.metadata,
+            &mut parts.controller,
+            &mut parts.logs,
+            step,
+            from,
+            run,
+            reports,
+        ),
+        ToController::HandOver(run, request) => hand_over(
+            &mut parts.metadata,
+            &mut parts.controller,
+            &mut parts.logs,
+            step,
+            from,
+            run,
+            request,
+        ),
+        ToController::NoRoom(run, full) => isr_changes::remove_full_follower(
+            &mut parts.metadata,
+            &parts.controller,
+            &mut parts.logs,
+            step,
+            from,
+            run,
+            full,
+        ),
+        ToController::Compacted(run, reports) => compaction_watermarks::compactions_reported(
+            &mut parts.metadata,
+            &mut parts.controller,
+            &mut parts.logs,
+            step,
+            from,
+            run,
+            reports,
+        ),
+        ToController::Damaged(run, logs) => isr_changes::replace_damaged(
+            &mut parts.metadata,
+            &parts.controller,
+            &mut parts.logs,
+            step,
+            from,
+            run,
+            logs,
+        ),
+    }
+}
+
+/// Grants a lease, as the active controller.
+fn grant_lease(
+    metadata: &mut Metadata,
+    logs: &mut Logs,
+    step: &mut StepContext,
+    broker: BrokerId,
+    run: Incarnation,
+    since: Instant,
+) {
+    decide(
+        metadata,
+        logs,
+        step,
+        vec![MetadataRecord::LeaseGranted { broker, incarnation: run.0, since }],
+    );
+}

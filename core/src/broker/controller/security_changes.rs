@@ -1,0 +1,84 @@
+//! Decisions about ACLs, SCRAM users, quotas and delegation tokens, with their lines in the audit
+//! log.
+
+use crate::broker::audit_log;
+use crate::broker::controller::decide;
+use crate::broker::controller::decide::decide;
+use crate::broker::controller::state::ActiveController;
+use crate::broker::interface::Note;
+use crate::broker::metadata::state::Metadata;
+use crate::broker::partitions::logs::Logs;
+use crate::broker::request_context::RequestContext;
+use crate::broker::step_context::StepContext;
+use crate::cluster::api_error::ApiError;
+use crate::cluster::features::FeatureLevel;
+use crate::cluster::records::MetadataRecord;
+use crate::security::initial_users;
+use crate::security::state::SecurityRecord;
+use crate::wire::{ErrorCode, Response};
+
+/// Creates `quipu.scram.initial.users`, as the active controller of a cluster that has never
+/// had a SCRAM user.
+pub(crate) fn create_initial_users(
+    metadata: &mut Metadata,
+    logs: &mut Logs,
+    step: &mut StepContext,
+) {
+    let is_due = metadata.draft_has_feature(FeatureLevel::SECURITY)
+        && !metadata.draft().security().had_users;
+    let Some(list) = metadata.config().security.initial_users.clone().filter(|_| is_due) else {
+        return;
+    };
+
+    let users = match initial_users::parse(&list.0, &step.draw_bytes()) {
+        Ok(users) => users,
+        Err(why) => return step.warn(format!("quipu.scram.initial.users: {why}")),
+    };
+    let records = users.into_iter().map(|user| {
+        let credential = user.scram.credential(&user.salted, &user.salt, user.iterations);
+        let record = SecurityRecord::CredentialSet(user.name, user.scram, Some(credential));
+        step.note(Note::Audit(format!("{record} by quipu.scram.initial.users")));
+        MetadataRecord::Security(record)
+    });
+
+    let records = records.collect();
+    decide(metadata, logs, step, records);
+}
+
+/// Checks that all brokers can read the records of ACLs, quotas, users and tokens.
+pub(crate) fn check_security_level(metadata: &Metadata) -> Result<(), ApiError> {
+    if metadata.draft_has_feature(FeatureLevel::SECURITY) {
+        return Ok(());
+    }
+
+    let why = "Not all brokers support this yet; finish the upgrade first.";
+    Err((ErrorCode::UNSUPPORTED_VERSION, why.into()))
+}
+
+/// Checks that ACLs can be changed.
+pub(crate) fn check_acl_changes(metadata: &Metadata) -> Result<(), ApiError> {
+    // Scripts look for Kafka's words about the authorizer.
+    if !metadata.config().security.has_authorizer {
+        return Err((ErrorCode::SECURITY_DISABLED, "No Authorizer is configured.".into()));
+    }
+
+    check_security_level(metadata)
+}
+
+/// Logs and decides the changes of a request, and answers once they are committed.
+pub(crate) fn commit_security(
+    context: RequestContext,
+    metadata: &mut Metadata,
+    controller: &ActiveController,
+    logs: &mut Logs,
+    records: Vec<SecurityRecord>,
+    response: Response,
+) {
+    // These lines have no limit, so that no flood of others can hide them.
+    for record in &records {
+        context.step.note(Note::Audit(format!("{record} {}", audit_log::by(context.client))));
+    }
+
+    let records = records.into_iter().map(MetadataRecord::Security).collect();
+    decide::decide_and_answer(context, metadata, controller, logs, records, response);
+}

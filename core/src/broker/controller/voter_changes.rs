@@ -1,0 +1,231 @@
+//! AddRaftVoter and RemoveRaftVoter: an operator gives a broker a vote in the metadata quorum, or
+//! removes it (KIP-853).
+//!
+//! `quipu.voters` gives a removed voter no vote until it is added again, so its id may stay in the
+//! lists for a while.
+
+use std::collections::BTreeMap;
+
+use crate::broker::controller::decide::decide;
+use crate::broker::controller::state::ActiveController;
+use crate::broker::metadata::state::Metadata;
+use crate::broker::metadata_log::driver::drive_quorum;
+use crate::broker::metadata_log::state::MetadataLog;
+use crate::broker::partitions::logs::Logs;
+use crate::broker::parts::Parts;
+use crate::broker::step_context::StepContext;
+use crate::cluster::api_error::ApiError;
+use crate::cluster::records::MetadataRecord;
+use crate::cluster::registration::DirectoryId;
+use crate::ids::BrokerId;
+use crate::quorum::Quorum;
+use crate::quoted::quoted;
+use crate::wire::ErrorCode;
+
+/// The directory id in a request that means any directory of the broker.
+const ANY_DIRECTORY: DirectoryId = [0; 16];
+
+type Electorate = BTreeMap<BrokerId, DirectoryId>;
+
+pub(crate) fn check_cluster(metadata: &Metadata, named: Option<&str>) -> Result<(), ApiError> {
+    if metadata.is_alone() {
+        let why = "This broker is a cluster by itself: it has no voters.";
+        return Err((ErrorCode::INVALID_REQUEST, why.into()));
+    }
+
+    let ours = metadata.draft().cluster_id().unwrap_or_default();
+    match named.filter(|named| *named != ours) {
+        Some(other) => {
+            let why = format!("This is the cluster {ours}, not {}.", quoted(other));
+            Err((ErrorCode::INCONSISTENT_CLUSTER_ID, why))
+        }
+        None => Ok(()),
+    }
+}
+
+/// Allows only one voter change at a time: any majority before it and any majority after it
+/// have a voter in common.
+pub(crate) fn check_voters_may_change(
+    metadata: &Metadata,
+    metadata_log: &MetadataLog,
+) -> Result<(), ApiError> {
+    if voters_may_change(metadata, metadata_log) {
+        return Ok(());
+    }
+    let why = "Another change of the voters is in progress, or the active controller is new. Try \
+               again in a moment.";
+    Err((ErrorCode::REQUEST_TIMED_OUT, why.into()))
+}
+
+pub(crate) fn voters_are(
+    metadata: &Metadata,
+    voters: BTreeMap<BrokerId, DirectoryId>,
+) -> MetadataRecord {
+    let cluster_id = metadata.draft().cluster_id().unwrap_or_default().to_owned();
+    MetadataRecord::QuorumFormed { cluster_id, voters }
+}
+
+/// Resigns as the active controller once the removal of this broker's vote is committed: it
+/// counts for no majority.
+pub(crate) fn resign_without_vote(parts: &mut Parts, step: &mut StepContext) {
+    let image = parts.metadata.image();
+    let has_none = !image.voters().is_empty() && !image.voters().contains_key(&parts.metadata.me());
+    let leads = parts.metadata_log.quorum().is_some_and(|quorum| quorum.is_leader());
+    if leads && has_none && parts.metadata.draft().voters() == image.voters() {
+        step.info("this broker is no voter any more: another broker becomes the active controller");
+        drive_quorum(parts, step, |quorum, now, _, out| quorum.resign(now, out));
+    }
+}
+
+pub(crate) fn is_meant(asked: DirectoryId, now: DirectoryId) -> bool {
+    asked == ANY_DIRECTORY || asked == now
+}
+
+pub(crate) fn split_result(
+    decided: Result<Vec<MetadataRecord>, ApiError>,
+) -> (Vec<MetadataRecord>, ErrorCode, Option<String>) {
+    match decided {
+        Ok(records) => (records, ErrorCode::NONE, None),
+        Err((code, why)) => (Vec::new(), code, Some(why)),
+    }
+}
+
+/// Warns if a broker is configured with other voters than this one: which of them count would
+/// depend on who leads.
+pub(crate) fn compare_voter_lists(
+    metadata: &Metadata,
+    controller: &ActiveController,
+    step: &mut StepContext,
+    broker: BrokerId,
+) {
+    let Some((_, report)) =
+        controller.active.as_ref().and_then(|active| active.reports.get(&broker))
+    else {
+        return;
+    };
+
+    let words = |ids: &mut dyn Iterator<Item = &BrokerId>| {
+        ids.map(ToString::to_string).collect::<Vec<String>>().join(",")
+    };
+
+    if !report.voters.iter().eq(metadata.config().voters.keys()) {
+        step.warn(format!(
+            "quipu.voters (--voters) is {} at broker {broker}, but {} at broker {}: give all \
+             brokers the same list. Until then, no other broker gets a vote",
+            words(&mut report.voters.iter()),
+            words(&mut metadata.config().voters.keys()),
+            metadata.me()
+        ));
+    }
+}
+
+/// Returns whether all committed metadata is on a broker's disk.
+pub(crate) fn has_all_metadata(
+    metadata: &Metadata,
+    metadata_log: &MetadataLog,
+    broker: BrokerId,
+    directory: DirectoryId,
+) -> bool {
+    let (known, _) = metadata.position();
+    let mut heard = metadata_log.quorum().into_iter().flat_map(Quorum::progress);
+    heard.any(|(id, p)| id == broker && p.directory == directory && p.flushed >= known)
+}
+
+/// Gives an active broker the vote that the configs assign to it, one step with each heartbeat.
+pub(crate) fn give_back_vote(
+    metadata: &mut Metadata,
+    metadata_log: &MetadataLog,
+    controller: &ActiveController,
+    logs: &mut Logs,
+    step: &mut StepContext,
+    broker: BrokerId,
+) {
+    let Some(cluster_id) = metadata.image().cluster_id().map(str::to_owned) else {
+        return;
+    };
+    let Some(directory) = may_vote(metadata, metadata_log, controller, broker) else { return };
+    let Some((voters, why)) = next_electorate(metadata.image().voters(), broker, directory) else {
+        return;
+    };
+
+    step.info(format!("broker {broker} {why}"));
+    decide(metadata, logs, step, vec![MetadataRecord::QuorumFormed { cluster_id, voters }]);
+}
+
+/// Returns the directory for which a broker may get a vote now. `None` if it has not caught up,
+/// or while the voters may not change.
+fn may_vote(
+    metadata: &Metadata,
+    metadata_log: &MetadataLog,
+    controller: &ActiveController,
+    broker: BrokerId,
+) -> Option<DirectoryId> {
+    let registered = metadata.image().brokers().get(&broker).filter(|r| r.is_active())?;
+    let directory = registered.directory?;
+    let may = is_to_vote(metadata, controller, broker)
+        && voters_may_change(metadata, metadata_log)
+        && has_all_metadata(metadata, metadata_log, broker, directory);
+    may.then_some(directory)
+}
+
+/// Returns whether every broker names this one in `quipu.voters`, and no operator has removed
+/// its vote. Brokers of an earlier release do not report their lists.
+fn is_to_vote(metadata: &Metadata, controller: &ActiveController, broker: BrokerId) -> bool {
+    let names = |voters: &[BrokerId]| voters.contains(&broker);
+    let reports = controller.active.iter().flat_map(|active| active.reports.iter());
+    let mut live = reports.filter(|(id, _)| metadata.image().is_active(**id));
+    metadata.config().voters.contains_key(&broker)
+        && !metadata.draft().is_removed_voter(broker)
+        && live.all(|(_, (_, report))| names(&report.voters))
+}
+
+/// Returns whether the voters may change now: no other change may be pending. Only a leader
+/// that has committed something in its epoch knows that.
+fn voters_may_change(metadata: &Metadata, metadata_log: &MetadataLog) -> bool {
+    let image = metadata.image();
+    let draft = metadata.draft();
+    let leads = metadata_log.quorum().filter(|quorum| quorum.is_leader()).map(Quorum::epoch);
+    image.voters() == draft.voters() && leads == Some(metadata.position().1)
+}
+
+/// Returns the voters after the next step towards this vote, and a description of the step. `None`
+/// if there is nothing to do.
+fn next_electorate(
+    voters: &Electorate,
+    broker: BrokerId,
+    directory: DirectoryId,
+) -> Option<(Electorate, &'static str)> {
+    let mut next = voters.clone();
+    match next.remove(&broker) {
+        Some(known) if known == directory => None,
+        Some(_) => Some((
+            next,
+            "has returned with another log directory: the vote of the previous directory is \
+             removed",
+        )),
+        None => {
+            next.insert(broker, directory);
+            Some((next, "has all metadata on its disk: it gets a vote"))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn vote_moves_to_another_directory_in_two_steps() {
+        let b = BrokerId;
+        let old = [7; 16];
+        let new = [8; 16];
+        let voters = Electorate::from([(b(1), [1; 16]), (b(2), [2; 16]), (b(3), old)]);
+        assert_eq!(next_electorate(&voters, b(3), old), None);
+
+        let (without, _) = next_electorate(&voters, b(3), new).unwrap();
+        assert_eq!(without.keys().copied().collect::<Vec<_>>(), [b(1), b(2)]);
+        let (with, _) = next_electorate(&without, b(3), new).unwrap();
+        assert_eq!(with, Electorate::from([(b(1), [1; 16]), (b(2), [2; 16]), (b(3), new)]));
+        assert_eq!(next_electorate(&with, b(3), new), None);
+    }
+}

@@ -1,0 +1,85 @@
+//! This broker's trust in its wall clock: it deletes nothing by a clock that the other brokers do
+//! not agree with.
+
+use crate::broker::lifecycle::clock_verdict::ReceivedVerdict;
+use crate::broker::lifecycle::state::Lifecycle;
+use crate::broker::metadata::state::Metadata;
+use crate::broker::step_context::StepContext;
+use crate::cluster::clock_check::ClockVerdict;
+use crate::cluster::features::FeatureLevel;
+use crate::time::{Now, Timestamp};
+
+/// The number of heartbeat intervals for which a verdict is valid.
+const VERDICT_BEATS: i64 = 20;
+
+impl Lifecycle {
+    /// Returns whether records, producers and offsets may be deleted by their age now. A standalone
+    /// broker trusts its clock, since it has no other to compare with. So does a cluster during an
+    /// upgrade, while its active controller may not compare clocks yet.
+    pub(crate) fn clock_is_trusted(&self, metadata: &Metadata, now: Now) -> bool {
+        let is_compared = self.clock.is_some() || metadata.image().level() > FeatureLevel::FIRST;
+        if metadata.is_alone() || !is_compared {
+            return true;
+        }
+
+        let limit = metadata.config().cluster.clock_offset_ms;
+        let patience = metadata.config().cluster.heartbeat_ms.saturating_mul(VERDICT_BEATS);
+        self.clock.is_some_and(|judged| {
+            matches!(judged.verdict, ClockVerdict::Right { .. })
+                && now.mono < judged.at.mono.after_ms(patience)
+                && !judged.has_jumped(now, limit)
+        })
+    }
+
+    /// Returns how many milliseconds this clock is ahead of the other brokers. `None` before the
+    /// first verdict, `Some(None)` if no majority of the clocks agrees.
+    pub(crate) fn clock_ahead_ms(&self) -> Option<Option<i64>> {
+        Some(match self.clock?.verdict {
+            ClockVerdict::Right { ahead_ms } | ClockVerdict::Wrong { ahead_ms } => Some(ahead_ms),
+            ClockVerdict::Unknown => None,
+        })
+    }
+}
+
+/// Handles the active controller's verdict on this broker's clock, which showed `clock` in the
+/// broker's report.
+pub(crate) fn take_verdict(
+    lifecycle: &mut Lifecycle,
+    step: &mut StepContext,
+    verdict: ClockVerdict,
+    clock: Timestamp,
+) {
+    let before = lifecycle.clock.map(|judged| judged.verdict);
+    lifecycle.clock = Some(ReceivedVerdict { verdict, at: Now { wall: clock, ..step.now } });
+    let changed =
+        before.map(|v| std::mem::discriminant(&v)) != Some(std::mem::discriminant(&verdict));
+
+    match verdict {
+        ClockVerdict::Wrong { ahead_ms } if changed => step.warn(format!(
+            "the clock of this machine is {}: this broker deletes no records by their age, and \
+             other replicas lead where they can. Set the clock, for example with NTP",
+            shown(ahead_ms)
+        )),
+        ClockVerdict::Unknown if changed => step.warn(
+            "the clocks of the brokers differ, and no majority of them agrees: no broker deletes \
+             records by their age. Set the clocks of all machines, for example with NTP",
+        ),
+        ClockVerdict::Right { .. } if changed && before.is_some() => {
+            step.info("the clock of this machine agrees with the other brokers again");
+        }
+        _ => {}
+    }
+}
+
+/// Describes how far a clock is off.
+fn shown(ahead_ms: i64) -> String {
+    let seconds = ahead_ms.unsigned_abs() / 1000;
+    let much = match seconds {
+        0..120 => format!("{seconds} seconds"),
+        120..7200 => format!("{} minutes", seconds / 60),
+        7200..172_800 => format!("{} hours", seconds / 3600),
+        _ => format!("{} days", seconds / 86_400),
+    };
+
+    format!("{much} {} the other brokers", if ahead_ms < 0 { "behind" } else { "ahead of" })
+}

@@ -1,0 +1,45 @@
+//! The active controller's responses to this broker's heartbeats and ISR proposals.
+
+use crate::broker::lifecycle::{clock_check, self_fencing, shutdown};
+use crate::broker::parts::Parts;
+use crate::broker::replication::high_watermark;
+use crate::broker::step_context::StepContext;
+use crate::cluster::heartbeats::BrokerControlState;
+use crate::peer::message::FromController;
+
+/// Handles an answer of the active controller.
+pub(crate) fn handle(parts: &mut Parts, step: &mut StepContext, message: FromController) {
+    match message {
+        FromController::NotRegistered(why) => {
+            if parts.lifecycle.refused != why {
+                step.warn(format!(
+                    "the cluster has refused to register this broker; it tries again: {why}"
+                ));
+                parts.lifecycle.refused = why;
+            }
+        }
+        FromController::Standing(run, Some(BrokerControlState::MayStop))
+            if run == parts.lifecycle.run && parts.lifecycle.is_leaving() =>
+        {
+            shutdown::stop_at_once(parts, step);
+        }
+        FromController::Standing(run, standing) if run == parts.lifecycle.run => {
+            self_fencing::standing_received(
+                &mut parts.lifecycle,
+                &parts.logs,
+                &mut parts.waiting,
+                step,
+                standing,
+            );
+        }
+        FromController::Standing(..) => {}
+        FromController::NotChanged(run, refused) if run == parts.lifecycle.run => {
+            high_watermark::isr_refused(&parts.metadata, &mut parts.logs, step, &refused);
+        }
+        FromController::NotChanged(..) => {}
+        FromController::Clock(run, verdict, clock) if run == parts.lifecycle.run => {
+            clock_check::take_verdict(&mut parts.lifecycle, step, verdict, clock)
+        }
+        FromController::Clock(..) => {}
+    }
+}

@@ -1,0 +1,27 @@
+//! What each other broker has said of itself in its newest handshake.
+
+use std::collections::BTreeMap;
+
+use crate::ids::BrokerId;
+use crate::peer::handshake::PeerIdentity;
+
+/// The most greetings that are remembered. No cluster has more brokers than this.
+pub(crate) const MAX_REMEMBERED: usize = 10_000;
+
+/// The newest greeting of each other broker.
+#[derive(Debug, Default)]
+pub(crate) struct PeerIdentities {
+    pub(super) newest: BTreeMap<BrokerId, PeerIdentity>,
+}
+
+impl PeerIdentities {
+    /// Returns whether a broker supports this version of the protocol.
+    pub(crate) fn reads(&self, broker: BrokerId, protocol: u16) -> bool {
+        self.newest.get(&broker).is_some_and(|speaker| speaker.protocol >= protocol)
+    }
+
+    /// Returns whether all brokers that have greeted support this version of the protocol.
+    pub(crate) fn all_read(&self, protocol: u16) -> bool {
+        self.newest.values().all(|speaker| speaker.protocol >= protocol)
+    }
+}

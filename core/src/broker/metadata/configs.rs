@@ -1,0 +1,126 @@
+//! The effective configs of this broker and of its topics, and the rules that connections get from
+//! them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use crate::broker::controller::activation;
+use crate::broker::controller::state::ActiveController;
+use crate::broker::interface::Effect;
+use crate::broker::metadata::state::Metadata;
+use crate::broker::partitions::logs::Logs;
+use crate::broker::replication::state::Replication;
+use crate::broker::replication::throttled_replicas;
+use crate::broker::step_context::StepContext;
+use crate::cluster::image::MetadataImage;
+use crate::cluster::records::ConfigOwner;
+use crate::config::TopicConfig;
+use crate::config::consumer_groups::ShareRules;
+use crate::config::listener_security::{StoreConfigs, split_store_config};
+use crate::ids::TopicId;
+use crate::peer::message::TopicShape;
+use crate::record::check::{Rules, TopicRules};
+
+impl Metadata {
+    /// Returns the dynamic configs of this broker's stores.
+    pub(crate) fn store_configs(&self, image: &MetadataImage) -> StoreConfigs {
+        let mut configs = image.dynamic_configs(ConfigOwner::Broker(self.me));
+
+        configs.retain(|name, _| split_store_config(name).is_some());
+        configs
+    }
+
+    pub(crate) fn default_factor(&self) -> i16 {
+        self.config.default_replication_factor
+    }
+
+    /// Returns the shape that this broker's configs give a topic on first use.
+    pub(crate) fn topic_shape(&self) -> TopicShape {
+        TopicShape { partitions: self.config.num_partitions, factor: self.default_factor() }
+    }
+
+    /// Publishes the current rules by which connections check record batches, and the quotas, if
+    /// they may have changed.
+    pub(crate) fn publish_rules(&mut self, step: &mut StepContext) {
+        if !std::mem::take(&mut self.rules_stale) {
+            return;
+        }
+
+        let image = self.image();
+        let by_id: BTreeMap<TopicId, TopicRules> = self
+            .topic_configs
+            .iter()
+            .map(|(id, c)| (*id, c.rules(self.config.validation)))
+            .collect();
+        let named = by_id
+            .iter()
+            .filter_map(|(id, rules)| Some((image.topic_by_id(*id)?.name.clone(), rules.clone())));
+        let rules = Rules {
+            default: self.default_topic_config.rules(self.config.validation),
+            topics: named.collect(),
+            by_id,
+            max_decompressed_bytes: self.config.limits.decompressed_bytes as usize,
+            itself: self.itself(),
+        };
+        step.emit(Effect::Rules(Arc::new(rules)));
+        step.emit(Effect::Quotas(
+            Arc::clone(&image.security().quotas),
+            self.config.security.quota_window,
+        ));
+    }
+
+    pub(crate) fn share_rules(&self, group: &str) -> ShareRules {
+        self.config.groups.consumer.share_rules(self.image().group_configs().get(group))
+    }
+}
+
+/// Applies a change of a topic's configs.
+pub(crate) fn reconfigure_topic(
+    metadata: &mut Metadata,
+    logs: &mut Logs,
+    replication: &mut Replication,
+    id: TopicId,
+) {
+    let Some(topic) = metadata.image().topic_by_id(id) else { return };
+    if topic.configs.is_empty() {
+        metadata.rules_stale |= metadata.topic_configs.remove(&id).is_some();
+    } else {
+        metadata
+            .topic_configs
+            .insert(id, Arc::new(TopicConfig::resolve(metadata.config(), &topic.configs)));
+        metadata.rules_stale = true;
+    }
+
+    throttled_replicas::throttle_changed(metadata, replication);
+    logs.touched.extend(logs.logs_of(id));
+}
+
+/// Applies the broker's configs, and with them those of every topic, when they have changed or
+/// are first known.
+pub(crate) fn reconfigure(
+    metadata: &mut Metadata,
+    controller: &mut ActiveController,
+    logs: &mut Logs,
+    replication: &mut Replication,
+    step: &mut StepContext,
+) {
+    let cluster = metadata.dynamic_configs(ConfigOwner::Cluster);
+    let own = metadata.dynamic_configs(ConfigOwner::Broker(metadata.me()));
+    let (config, left_out) = metadata.config().altered(&cluster, &own);
+    let left_out: BTreeSet<String> = left_out.into_iter().collect();
+    left_out.difference(&metadata.left_out).for_each(|why| step.warn(why));
+    metadata.left_out = left_out;
+    metadata.config = config;
+    activation::reconfigure_active(metadata, controller);
+    step.emit(Effect::ListenerStores(metadata.store_configs(metadata.image())));
+    metadata.default_topic_config = Arc::new(metadata.config().topic_defaults().clone());
+
+    let image = metadata.image();
+    let own = image.topics().filter(|t| !t.configs.is_empty());
+    metadata.topic_configs = own
+        .map(|t| (t.id, Arc::new(TopicConfig::resolve(metadata.config(), &t.configs))))
+        .collect();
+    metadata.rules_stale = true;
+    throttled_replicas::throttle_changed(metadata, replication);
+    logs.touched.extend(logs.partitions.keys());
+}

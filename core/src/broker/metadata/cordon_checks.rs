@@ -1,0 +1,130 @@
+//! Checks of the paths that clients name in a cordon (KIP-1066): only this broker knows its data
+//! directory.
+
+use crate::broker::metadata::state::Metadata;
+use crate::broker::step_context::StepContext;
+use crate::caller::ReplyTo;
+use crate::cluster::cordon::STATIC_CORDON;
+use crate::config::AlterOp;
+use crate::config::cordon::CORDONED_LOG_DIRS;
+use crate::wire::messages::{alter_configs as replacing, incremental_alter_configs as incremental};
+use crate::wire::resource_type::BROKER;
+use crate::wire::{ErrorCode, Request as Api};
+
+/// Refuses the resources of a request whose cordon is wrong, before the rest goes to the active
+/// controller (Kafka: `ConfigAdminManager.preprocess`).
+pub(crate) fn refuse_wrong_cordons(
+    metadata: &Metadata,
+    step: &mut StepContext,
+    to: ReplyTo,
+    api: &mut Api,
+) {
+    let refused = match api {
+        Api::IncrementalAlterConfigs(request) => {
+            let responses = take_wrong_incremental(metadata, request);
+            (!responses.is_empty()).then(|| {
+                incremental::IncrementalAlterConfigsResponse { responses, ..Default::default() }
+                    .into()
+            })
+        }
+        Api::AlterConfigs(request) => {
+            let responses = take_wrong_replacing(metadata, request);
+            (!responses.is_empty())
+                .then(|| replacing::AlterConfigsResponse { responses, ..Default::default() }.into())
+        }
+        _ => None,
+    };
+
+    if let Some(refused) = refused {
+        step.replies().amendments.entry(to).or_default().add_refused(refused);
+    }
+}
+
+/// Returns why a client may not give a config of a resource this value, as far as cordons are
+/// concerned.
+fn wrong_cordon(
+    metadata: &Metadata,
+    resource: &str,
+    name: &str,
+    value: Option<&str>,
+) -> Option<String> {
+    match (name, value) {
+        (STATIC_CORDON, _) => {
+            Some(format!("{STATIC_CORDON} cannot be altered; alter {CORDONED_LOG_DIRS}"))
+        }
+        (CORDONED_LOG_DIRS, Some(_)) if resource.is_empty() => Some(format!(
+            "Cannot update these configs at default cluster level, broker id must be specified: \
+             [{name}]"
+        )),
+        (CORDONED_LOG_DIRS, Some(value)) if resource.parse() == Ok(metadata.me().0) => {
+            metadata.config().settings().check_cordon(value).err()
+        }
+        _ => None,
+    }
+}
+
+/// Takes the resources with a wrong cordon out of a request, and returns their results.
+fn take_wrong_incremental(
+    metadata: &Metadata,
+    request: &mut incremental::IncrementalAlterConfigsRequest,
+) -> Vec<incremental::AlterConfigsResourceResponse> {
+    let mut refused = Vec::new();
+    request.resources.retain(|resource| {
+        let why = resource.configs.iter().filter(|_| resource.resource_type == BROKER).find_map(
+            |config| {
+                let adds = matches!(
+                    AlterOp::from_code(config.config_operation),
+                    Some(AlterOp::Set | AlterOp::Append)
+                );
+                wrong_cordon(
+                    metadata,
+                    &resource.resource_name,
+                    &config.name,
+                    config.value.as_deref().filter(|_| adds),
+                )
+            },
+        );
+        let Some(why) = why else { return true };
+
+        refused.push(incremental::AlterConfigsResourceResponse {
+            error_code: ErrorCode::INVALID_REQUEST,
+            error_message: Some(why),
+            resource_type: BROKER,
+            resource_name: resource.resource_name.clone(),
+        });
+        false
+    });
+
+    refused
+}
+
+/// Does the same for a request that replaces all configs of its resources.
+fn take_wrong_replacing(
+    metadata: &Metadata,
+    request: &mut replacing::AlterConfigsRequest,
+) -> Vec<replacing::AlterConfigsResourceResponse> {
+    let mut refused = Vec::new();
+    request.resources.retain(|resource| {
+        let why = resource.configs.iter().filter(|_| resource.resource_type == BROKER).find_map(
+            |config| {
+                wrong_cordon(
+                    metadata,
+                    &resource.resource_name,
+                    &config.name,
+                    config.value.as_deref(),
+                )
+            },
+        );
+        let Some(why) = why else { return true };
+
+        refused.push(replacing::AlterConfigsResourceResponse {
+            error_code: ErrorCode::INVALID_REQUEST,
+            error_message: Some(why),
+            resource_type: BROKER,
+            resource_name: resource.resource_name.clone(),
+        });
+        false
+    });
+
+    refused
+}

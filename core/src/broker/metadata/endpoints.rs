@@ -1,0 +1,118 @@
+//! The addresses that clients get for brokers, the controller and group coordinators, and the
+//! addresses between brokers.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::broker::interface::Effect;
+use crate::broker::metadata::state::Metadata;
+use crate::broker::metadata_log::state::MetadataLog;
+use crate::broker::step_context::StepContext;
+use crate::broker::waiting::state::DelayedRequests;
+use crate::caller::Client;
+use crate::cluster::records::MetadataRecord;
+use crate::cluster::registration::Endpoint;
+use crate::ids::BrokerId;
+use crate::time::Instant;
+
+/// A broker as clients see it: its id, host, port and rack.
+pub(crate) type Reached = (BrokerId, String, u16, Option<String>);
+
+impl Metadata {
+    /// Returns the active brokers, with their addresses for the client's listener. A standalone
+    /// broker returns only itself. If no broker is active, returns all registered ones, since a
+    /// client without any address cannot ask again.
+    pub(crate) fn reached_by(&self, from: &Client) -> Vec<Reached> {
+        if self.is_alone() {
+            let (host, port) = from.advertised.clone();
+            return vec![(self.me, host, port, None)];
+        }
+        let reached = self.advertised(from, |_, fenced| !fenced);
+        if reached.is_empty() { self.fenced(from) } else { reached }
+    }
+
+    /// Returns the brokers that are registered but fenced, such as those that are down.
+    pub(crate) fn fenced(&self, from: &Client) -> Vec<Reached> {
+        self.advertised(from, |_, fenced| fenced)
+    }
+
+    /// Notes that a committed record may have changed the address of a broker.
+    pub(crate) fn learn_endpoints(&mut self, record: &MetadataRecord) {
+        self.addresses_stale |= matches!(
+            record,
+            MetadataRecord::BrokerRegistered { .. } | MetadataRecord::BrokerUnregistered { .. }
+        );
+    }
+
+    /// Publishes the addresses of the other brokers if they have changed. The addresses of voters
+    /// come from the configs, all others from the registrations.
+    pub(crate) fn publish_peer_addresses(&mut self, step: &mut StepContext) {
+        if !std::mem::take(&mut self.addresses_stale) {
+            return;
+        }
+
+        let registered = self.image().brokers().iter();
+        let at = registered.filter_map(|(id, r)| Some((*id, r.peer.as_ref()?)));
+        let at = at.map(|(id, peer)| (id, format!("{}:{}", peer.host, peer.port)));
+        let mut all: BTreeMap<BrokerId, String> = at.chain(self.config.voters.clone()).collect();
+        all.remove(&self.me);
+        if self.peer_addresses != all {
+            self.peer_addresses.clone_from(&all);
+            step.emit(Effect::Peers(all));
+        }
+    }
+
+    /// Returns the addresses of these brokers, as the client reaches them.
+    pub(crate) fn found_at(
+        &self,
+        from: &Client,
+        brokers: &BTreeSet<BrokerId>,
+    ) -> impl Iterator<Item = Reached> {
+        let all = if brokers.is_empty() { Vec::new() } else { self.reached_by(from) };
+        all.into_iter().filter(|(id, ..)| brokers.contains(id))
+    }
+
+    fn advertised(&self, from: &Client, wanted: impl Fn(BrokerId, bool) -> bool) -> Vec<Reached> {
+        let brokers = self.image().brokers().iter().filter(|(id, r)| wanted(**id, r.fenced));
+        let told = brokers.filter_map(|(id, registration)| {
+            let at = self.endpoint_for(from, &registration.endpoints)?;
+            Some((*id, at.host.clone(), at.port, registration.rack.clone()))
+        });
+        told.collect()
+    }
+
+    /// Returns the endpoint with the name of the listener that this client uses (Kafka:
+    /// `listener.name`), or the first one if there is none of that name.
+    fn endpoint_for<'a>(&self, from: &Client, endpoints: &'a [Endpoint]) -> Option<&'a Endpoint> {
+        let mine = self.endpoints.iter();
+        let name = mine
+            .filter(|e| {
+                (e.host.as_str(), e.port) == (from.advertised.0.as_str(), from.advertised.1)
+            })
+            .map(|e| e.listener.as_str())
+            .next();
+
+        endpoints.iter().find(|e| Some(e.listener.as_str()) == name).or(endpoints.first())
+    }
+}
+
+/// Returns the controller id for clients. It may be any broker, since any broker accepts
+/// requests for the controller.
+pub(crate) fn advertised_controller(metadata: &Metadata, metadata_log: &MetadataLog) -> i32 {
+    let active = metadata_log
+        .known_controller()
+        .filter(|id| metadata.alive.contains_key(id) && !metadata.is_controller_only(*id));
+    active.unwrap_or(metadata.me()).0
+}
+
+/// Returns the brokers for a Metadata response: the active ones, and those that were active a
+/// moment ago.
+pub(crate) fn listed(
+    metadata: &Metadata,
+    waiting: &DelayedRequests,
+    now: Instant,
+    from: &Client,
+) -> Vec<Reached> {
+    let listed = metadata
+        .advertised(from, |broker, fenced| !fenced || waiting.metadata.was_there(broker, now));
+    if metadata.is_alone() || listed.is_empty() { metadata.reached_by(from) } else { listed }
+}

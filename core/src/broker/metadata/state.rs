@@ -1,0 +1,295 @@
+//! This broker's copy of the metadata, and its configs (Kafka: `KRaftMetadataCache`).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use crate::broker::bounds::Bounds;
+use crate::broker::coordinators::state_topic::StateTopic;
+use crate::broker::metadata::topic_changes::TopicChanges;
+use crate::cluster::controller::Controller;
+use crate::cluster::features::FeatureLevel;
+use crate::cluster::image::{Configs, MetadataImage};
+use crate::cluster::log_comparison::MetadataPosition;
+use crate::cluster::records::{ConfigOwner, MetadataRecord};
+use crate::cluster::registration::{DirectoryId, Endpoint, PeerAddress, Registration};
+use crate::config::min_isr::MinIsr;
+use crate::config::{BrokerConfig, TopicConfig};
+use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset, TopicId};
+use crate::replica::divergence::OffsetAndEpoch;
+use crate::replica::messages::Incarnation;
+use crate::time::Instant;
+use crate::wire::ErrorCode;
+
+/// The port that a broker registers for clients if it was given no endpoints.
+const DEFAULT_PORT: u16 = 9092;
+
+/// The metadata of the cluster as this broker has it, and the configs that follow from it.
+pub(crate) struct Metadata {
+    pub(super) me: BrokerId,
+    pub(super) config: BrokerConfig,
+    bounds: Bounds,
+    /// The most memory that the process may use, if that is known.
+    memory_bytes: Option<u64>,
+    /// The newest feature level that this broker supports.
+    pub(super) supports: FeatureLevel,
+    /// Where clients reach this broker.
+    pub(super) endpoints: Vec<Endpoint>,
+
+    /// The committed image, and the draft with the records that are not committed yet.
+    pub(super) images: Controller,
+    /// The image that a snapshot has replaced, until everything that depends on it is updated.
+    replaced_image: Option<MetadataImage>,
+    /// The effective configs of each topic that overrides any.
+    pub(super) topic_configs: BTreeMap<TopicId, Arc<TopicConfig>>,
+    pub(super) default_topic_config: Arc<TopicConfig>,
+    pub(super) topic_changes: TopicChanges,
+    /// The active brokers by the committed metadata, each with its incarnation.
+    pub(super) alive: BTreeMap<BrokerId, Incarnation>,
+    /// The broker has all ACLs that were committed before this time. A standalone broker needs no
+    /// lease.
+    pub(super) acl_lease: Option<Instant>,
+    /// The warnings about altered configs without effect that were logged last.
+    pub(super) left_out: BTreeSet<String>,
+    /// The addresses of the other brokers, as they were last passed to the peer links.
+    pub(super) peer_addresses: BTreeMap<BrokerId, String>,
+
+    /// True if the rules for connections must be published again at the end of the step.
+    pub(super) rules_stale: bool,
+    /// True if the addresses of the other brokers may have changed since they were last published.
+    pub(super) addresses_stale: bool,
+    /// True if the log has named other voters since the quorum last got them.
+    voters_stale: bool,
+}
+
+impl Metadata {
+    /// Returns the state of a broker that has not read its metadata log yet.
+    pub(crate) fn new(me: BrokerId, config: BrokerConfig) -> Metadata {
+        let mut peer_addresses = config.voters.clone();
+        peer_addresses.remove(&config.node_id);
+
+        let host = peer_address(&config).host;
+        let endpoint = Endpoint { listener: "PLAINTEXT".into(), host, port: DEFAULT_PORT };
+        let endpoints = if config.cluster.is_controller_only { Vec::new() } else { vec![endpoint] };
+
+        Metadata {
+            me,
+            bounds: Bounds::default(),
+            memory_bytes: None,
+            supports: FeatureLevel::NEWEST,
+            endpoints,
+            images: Controller::default(),
+            replaced_image: None,
+            topic_configs: BTreeMap::new(),
+            default_topic_config: Arc::new(config.topic_defaults().clone()),
+            topic_changes: TopicChanges::default(),
+            alive: BTreeMap::new(),
+            acl_lease: None,
+            left_out: BTreeSet::new(),
+            peer_addresses,
+            rules_stale: false,
+            addresses_stale: false,
+            voters_stale: false,
+            config,
+        }
+    }
+
+    /// Replaces the internal bounds, before the first step.
+    pub(crate) fn set_bounds(&mut self, bounds: Bounds) {
+        self.bounds = bounds;
+    }
+
+    /// Sets the most memory that the process may use, before the first step.
+    pub(crate) fn set_memory_bytes(&mut self, limit_bytes: Option<u64>) {
+        self.memory_bytes = limit_bytes;
+    }
+
+    /// Limits the feature level that the broker supports, before the first step.
+    pub(crate) fn set_supported_level(&mut self, level: FeatureLevel) {
+        self.supports = level;
+    }
+
+    /// Sets the endpoints for clients, before the first step. A dedicated controller has none.
+    pub(crate) fn set_endpoints(&mut self, endpoints: Vec<Endpoint>) {
+        if !self.config.cluster.is_controller_only {
+            self.endpoints = endpoints;
+        }
+    }
+
+    pub(crate) fn me(&self) -> BrokerId {
+        self.me
+    }
+
+    /// Returns this broker's configs, with the dynamic ones.
+    pub(crate) fn config(&self) -> &BrokerConfig {
+        &self.config
+    }
+
+    pub(crate) fn bounds(&self) -> &Bounds {
+        &self.bounds
+    }
+
+    pub(crate) fn memory_bytes(&self) -> Option<u64> {
+        self.memory_bytes
+    }
+
+    /// Returns the newest feature level that this broker supports.
+    pub(crate) fn supports(&self) -> FeatureLevel {
+        self.supports
+    }
+
+    /// Returns where clients reach this broker.
+    pub(crate) fn endpoints(&self) -> &[Endpoint] {
+        &self.endpoints
+    }
+
+    /// Returns the committed metadata.
+    pub(crate) fn image(&self) -> &MetadataImage {
+        self.images.image()
+    }
+
+    /// Returns the metadata with all records of the log, committed or not.
+    pub(crate) fn draft(&self) -> &MetadataImage {
+        self.images.draft()
+    }
+
+    /// Returns the offset after the last record that is applied, and that record's epoch.
+    pub(crate) fn position(&self) -> (Offset, LeaderEpoch) {
+        self.images.position()
+    }
+
+    /// Returns the active brokers, each with its incarnation.
+    pub(crate) fn alive(&self) -> &BTreeMap<BrokerId, Incarnation> {
+        &self.alive
+    }
+
+    /// Returns a place in the committed log since which a broker that is not active has been in no
+    /// ISR.
+    pub(crate) fn away_since(&self, broker: BrokerId) -> Option<MetadataPosition> {
+        self.images.away_since(broker)
+    }
+
+    /// Returns whether a record that is not committed yet removes the vote of a directory.
+    pub(crate) fn is_losing_vote(&self, broker: BrokerId, directory: DirectoryId) -> bool {
+        self.images.is_losing_vote(broker, directory)
+    }
+
+    /// Returns the records that a truncation to an offset would remove from the draft.
+    pub(crate) fn records_beyond(&self, to: Offset) -> impl Iterator<Item = &MetadataRecord> {
+        self.images.records_beyond(to)
+    }
+
+    pub(crate) fn topic_changes(&self) -> &TopicChanges {
+        &self.topic_changes
+    }
+
+    /// Returns the effective configs of a topic.
+    pub(crate) fn topic_config(&self, topic: TopicId) -> &TopicConfig {
+        self.topic_configs.get(&topic).unwrap_or(&self.default_topic_config)
+    }
+
+    /// Returns the effective configs of each topic that overrides any.
+    pub(crate) fn topic_configs(&self) -> &BTreeMap<TopicId, Arc<TopicConfig>> {
+        &self.topic_configs
+    }
+
+    /// Returns the dynamic configs that are set for `of`: one broker, or all brokers.
+    pub(crate) fn dynamic_configs(&self, of: ConfigOwner) -> Configs {
+        self.image().dynamic_configs(of)
+    }
+
+    /// Begins with the image of a snapshot that a start has found.
+    pub(crate) fn restore(&mut self, image: MetadataImage, at: OffsetAndEpoch) {
+        self.images.restore(image, (at.end, at.epoch));
+    }
+
+    /// Applies a committed record that a start reads from the log. `next` is the offset after it.
+    pub(crate) fn replay(&mut self, record: &MetadataRecord, next: Offset, epoch: LeaderEpoch) {
+        self.images.replay(record, next, epoch);
+    }
+
+    /// Adds records to the draft that were appended to the log, which now ends at `end`.
+    pub(crate) fn append(&mut self, records: Vec<MetadataRecord>, end: Offset, epoch: LeaderEpoch) {
+        self.voters_stale |=
+            records.iter().any(|record| matches!(record, MetadataRecord::QuorumFormed { .. }));
+        self.images.decided(records, end, epoch);
+    }
+
+    /// Removes the records from the draft that the log has lost by a truncation.
+    pub(crate) fn truncate(&mut self, to: Offset) {
+        self.images.cut(to);
+    }
+
+    /// Replaces all metadata by the image of the leader's snapshot.
+    pub(crate) fn replace(&mut self, image: MetadataImage, at: OffsetAndEpoch) {
+        let before = self.images.replace(image, (at.end, at.epoch));
+        self.replaced_image.get_or_insert(before);
+    }
+
+    /// Forgets all metadata, because its log is set aside.
+    pub(crate) fn clear(&mut self) {
+        self.images = Controller::default();
+    }
+
+    /// Takes the image that a snapshot has replaced, to apply the differences.
+    pub(crate) fn take_replaced_image(&mut self) -> Option<MetadataImage> {
+        self.replaced_image.take()
+    }
+
+    /// Returns true once after records were appended that name other voters.
+    pub(crate) fn take_voters_changed(&mut self) -> bool {
+        std::mem::take(&mut self.voters_stale)
+    }
+
+    /// Notes that the addresses of other brokers may have changed.
+    pub(crate) fn addresses_changed(&mut self) {
+        self.addresses_stale = true;
+    }
+
+    /// Begins the first lease on the ACLs, unless it has begun.
+    pub(crate) fn begin_lease(&mut self, now: Instant) {
+        self.acl_lease.get_or_insert(now);
+    }
+
+    /// Returns the log of a partition by its topic's name.
+    pub(crate) fn log_of(&self, topic: &str, partition: i32) -> Result<LogId, ErrorCode> {
+        let state = self.image().topic(topic).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
+        let exists = usize::try_from(partition).is_ok_and(|i| i < state.partitions.len());
+        if exists {
+            Ok(LogId { topic: state.id, partition })
+        } else {
+            Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
+        }
+    }
+
+    /// Returns the log of a shard, if its topic exists.
+    pub(crate) fn shard_log(&self, topic: StateTopic, shard: i32) -> Option<LogId> {
+        let topic = self.image().topic(topic.name())?;
+        Some(LogId { topic: topic.id, partition: shard })
+    }
+
+    /// Returns whether a node is registered as a dedicated controller.
+    pub(crate) fn is_controller_only(&self, node: BrokerId) -> bool {
+        self.image().brokers().get(&node).is_some_and(Registration::is_controller_only)
+    }
+
+    /// Returns whether this broker is standalone. The only voter of a cluster that others may join
+    /// is not.
+    pub(crate) fn is_alone(&self) -> bool {
+        self.config.is_alone()
+    }
+
+    /// Returns the `min.insync.replicas` that applies to a partition.
+    pub(crate) fn min_isr(&self, log: LogId) -> MinIsr {
+        let min_isr = MinIsr::of(self.topic_config(log.topic));
+        let held = self.image().partition(log).filter(|state| !state.elr.is_empty());
+        held.map_or(min_isr, |state| min_isr.with_eligible_leaders(state.isr.len()))
+    }
+}
+
+/// Returns the address at which the other brokers reach this one.
+pub(crate) fn peer_address(config: &BrokerConfig) -> PeerAddress {
+    let own = config.peer_address.as_deref().and_then(|address| address.rsplit_once(':'));
+    let (host, port) = own.unwrap_or(("localhost", "0"));
+
+    PeerAddress { host: host.to_string(), port: port.parse().unwrap_or(0) }
+}

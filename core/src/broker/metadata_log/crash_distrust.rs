@@ -1,0 +1,77 @@
+//! How far a voter trusts its own metadata log after a crash, by the signs of a loss that its start
+//! has found.
+
+use std::collections::BTreeSet;
+
+use crate::broker::lifecycle::phase::Phase;
+use crate::broker::metadata::state::Metadata;
+use crate::broker::metadata_log::state::MetadataLog;
+use crate::broker::partitions::logs::Logs;
+use crate::broker::step_context::StepContext;
+use crate::ids::LogId;
+use crate::quorum::Quorum;
+use crate::replica::divergence::OffsetAndEpoch;
+use crate::storage::ops::TailKind;
+
+/// Makes the quorum vote cautiously if the metadata log may have lost records.
+pub(crate) fn distrust_after_crash(
+    metadata: &Metadata,
+    metadata_log: &MetadataLog,
+    logs: &Logs,
+    step: &mut StepContext,
+    quorum: &mut Quorum,
+) {
+    if logs.reports.has_lost_metadata() {
+        step.warn(
+            "this broker has lost its metadata, so it votes for no controller before it has heard \
+             from all other voters. If one of them is gone for good, start a broker that has the \
+             metadata once with --recover-quorum",
+        );
+        quorum.know_cluster();
+        return quorum.distrust_log(None, BTreeSet::new());
+    }
+
+    // Most crashes lose nothing that was synced, so they must not stop a majority for good.
+    let patience = metadata.config().cluster.crash_wait;
+
+    match logs.truncations.of_metadata().map(|tail| tail.kind) {
+        Some(TailKind::Damaged) => quorum.distrust_log(None, BTreeSet::new()),
+        Some(_) => quorum.distrust_log(Some(patience), BTreeSet::new()),
+        None if logs.reports.has_crashed() => {
+            let image = metadata.draft();
+            let gone = quorum.voters().nodes().filter(|voter| !image.is_active(*voter)).collect();
+
+            quorum.distrust_log(Some(patience), gone);
+        }
+        None => return,
+    }
+
+    // Whatever this broker has synced may have been committed with its help.
+    if let Some(synced) = logs.truncations.lost_end(LogId::METADATA) {
+        quorum.lacks_committed(OffsetAndEpoch { epoch: synced.epoch, end: synced.end });
+    }
+
+    if let Some(committed) = lost_committed_metadata(metadata, metadata_log, logs) {
+        step.warn(format!(
+            "the metadata log ends at offset {}, but this broker has a partition that was created \
+             at offset {}. It votes for a controller without that metadata only after it has \
+             heard from all other voters",
+            metadata_log.end_at_start, committed.end
+        ));
+        quorum.lacks_committed(committed);
+    }
+}
+
+/// Returns a committed end of the metadata log that the log no longer reaches. Each partition
+/// with records stores how far the metadata was committed when it was created.
+fn lost_committed_metadata(
+    metadata: &Metadata,
+    metadata_log: &MetadataLog,
+    logs: &Logs,
+) -> Option<OffsetAndEpoch> {
+    let Phase::Starting { logs: found_logs } = &logs.phase else { return None };
+    let (end, epoch) = found_logs.values().filter_map(|log| log.known_at).max()?;
+
+    (end > metadata_log.end_at_start && !metadata.is_alone())
+        .then_some(OffsetAndEpoch { epoch, end })
+}

@@ -1,0 +1,97 @@
+//! Answers to other nodes that fetch the metadata log or its snapshot.
+
+use crate::broker::interface::Effect;
+use crate::broker::metadata::state::Metadata;
+use crate::broker::metadata_log::state::MetadataLog;
+use crate::broker::partitions::loads::{LoadPurpose, Loads};
+use crate::broker::partitions::logs::Logs;
+use crate::broker::step_context::StepContext;
+use crate::ids::BrokerId;
+use crate::log::ForReplica;
+use crate::peer::message::PeerMessage;
+use crate::quorum::messages::{Body, Message, Piece, QuorumAnswer};
+use crate::quorum::{ServingPiece, ServingRecords};
+use crate::record::Batch;
+use crate::storage::error::ReadError;
+
+/// The sizes in bytes of the smallest and the largest piece of a snapshot in one answer.
+const PIECES: (u64, u64) = (256, 1 << 20);
+
+/// A piece is this fraction of the bytes appended between two snapshots. With Kafka's default, that
+/// gives the largest piece.
+const PIECES_BETWEEN: u64 = 20;
+
+/// Answers another node's fetch.
+pub(crate) fn answer_metadata_fetch(
+    metadata: &Metadata,
+    logs: &mut Logs,
+    loads: &mut Loads,
+    step: &mut StepContext,
+    serving: ServingRecords,
+) {
+    let log = logs.metadata_log();
+    if serving.from < log.start() {
+        // The log was trimmed in the meantime. The next fetch is answered with the snapshot.
+        return;
+    }
+
+    match log.read_for_replica(serving.from, metadata.bounds().metadata_fetch_bytes) {
+        ForReplica::Held(batches) => serve(step, serving, batches),
+        ForReplica::OnDisk(range) => loads.read(step, range, LoadPurpose::Serve(serving)),
+    }
+}
+
+/// Answers another node's fetch with records from disk. If this broker does not lead any more,
+/// the epoch shows it.
+pub(crate) fn metadata_read(
+    step: &mut StepContext,
+    serving: ServingRecords,
+    result: Result<Vec<Batch>, ReadError>,
+) {
+    match result {
+        Ok(batches) => serve(step, serving, batches),
+        Err(why) => {
+            step.warn(format!("the metadata log cannot be read for broker {}: {why}", serving.to))
+        }
+    }
+}
+
+pub(crate) fn send(step: &mut StepContext, to: BrokerId, message: Message) {
+    step.emit(Effect::Send { to, message: PeerMessage::Quorum(message) });
+}
+
+/// Answers another node's request for a piece of the newest snapshot.
+pub(crate) fn serve_piece(
+    metadata: &Metadata,
+    metadata_log: &MetadataLog,
+    step: &mut StepContext,
+    serving: ServingPiece,
+) {
+    let Some(newest) = &metadata_log.snapshots.newest else { return };
+    let whole = newest.bytes.len() as u64;
+    let answer = if newest.of == serving.of && serving.from < whole {
+        let most = (metadata.config().snapshot_bytes / PIECES_BETWEEN).clamp(PIECES.0, PIECES.1);
+        let range = serving.from as usize..serving.from.saturating_add(most).min(whole) as usize;
+        let of = newest.of;
+        let from = serving.from;
+        let crc = newest.crc;
+        let bytes = newest.bytes[range].to_vec();
+        QuorumAnswer::Piece(Piece { of, from, whole, crc, bytes })
+    } else {
+        QuorumAnswer::Snapshot(newest.of)
+    };
+
+    let correlation = serving.correlation;
+    let epoch = serving.epoch;
+    let body = Body::Answer(answer);
+    send(step, serving.to, Message { correlation, epoch, body });
+}
+
+fn serve(step: &mut StepContext, serving: ServingRecords, batches: Vec<Batch>) {
+    let body = Body::Answer(QuorumAnswer::Records { batches, high: serving.high });
+    send(
+        step,
+        serving.to,
+        Message { correlation: serving.correlation, epoch: serving.epoch, body },
+    );
+}

@@ -1,0 +1,156 @@
+//! Joining the quorum once the metadata log is replayed, with the election state from disk.
+
+use std::time::Duration;
+
+use crate::broker::lifecycle::{cluster_id, failure, handshakes};
+use crate::broker::metadata::state::Metadata;
+use crate::broker::metadata_log::driver::drive_quorum;
+use crate::broker::metadata_log::state::MetadataLog;
+use crate::broker::metadata_log::voters::voters;
+use crate::broker::metadata_log::{crash_distrust, start_options, voters};
+use crate::broker::partitions::logs::Logs;
+use crate::broker::parts::Parts;
+use crate::broker::step_context::StepContext;
+use crate::config::BrokerConfig;
+use crate::ids::{LeaderEpoch, LogId};
+use crate::quorum::{Config, ElectionState, Quorum, QuorumTimeouts, Voter};
+
+/// How long a voter that could form a cluster alone waits first. Brokers of an older cluster
+/// connect to it at least once a second.
+const LEADS_AFTER: Duration = Duration::from_millis(1_500);
+
+/// Joins the quorum, once the metadata on this broker's disk is replayed.
+pub(crate) fn join(parts: &mut Parts, step: &mut StepContext) {
+    let Parts { metadata, metadata_log, controller, lifecycle, logs, waiting, .. } = parts;
+
+    if let Err(why) = start_options::check_voter_list(metadata, metadata_log) {
+        return failure::refuse(metadata_log, controller, lifecycle, logs, waiting, step, why);
+    }
+
+    if logs.reports.has_lost_metadata()
+        && (metadata.is_alone() || metadata_log.options.recover_quorum)
+    {
+        let why = "this broker has lost its metadata, and has not finished copying it. Start it \
+                   with --voters and without --recover-quorum, beside a broker that has the \
+                   metadata";
+        return failure::refuse(
+            metadata_log,
+            controller,
+            lifecycle,
+            logs,
+            waiting,
+            step,
+            why.into(),
+        );
+    }
+
+    cluster_id::find_cluster(metadata, lifecycle, logs, step);
+    if let Err(why) = cluster_id::check_cluster_id(metadata, lifecycle) {
+        return failure::refuse(metadata_log, controller, lifecycle, logs, waiting, step, why);
+    }
+
+    // A snapshot may contain addresses of brokers.
+    metadata.addresses_changed();
+    let me = Voter { id: metadata.me(), directory: lifecycle.identity().directory_id };
+    let election = match election_found(&parts.metadata, &mut parts.metadata_log, &parts.logs, step)
+    {
+        Ok(election) => election,
+        Err(why) => return failure::die(parts, step, why),
+    };
+
+    let Parts { metadata, metadata_log, lifecycle, logs, .. } = parts;
+
+    // A snapshot contains only committed metadata. The log reaches its end, or has restarted
+    // there.
+    let known = metadata.position().0;
+    logs.metadata_log().raise_high(known);
+
+    let leads_after =
+        if has_no_others(metadata, metadata_log) { Duration::ZERO } else { LEADS_AFTER };
+
+    let listed = metadata.config().voters.keys().copied().collect();
+    let config =
+        Config { me, times: times(metadata.config()), seed: step.draw(), listed, leads_after };
+
+    let mut quorum =
+        Quorum::new(config, voters(metadata, metadata_log, lifecycle), election, step.now.mono);
+
+    if let Some(newest) = metadata_log.snapshots.newest() {
+        quorum.set_snapshot(newest);
+    }
+
+    crash_distrust::distrust_after_crash(metadata, metadata_log, logs, step, &mut quorum);
+
+    metadata_log.quorum = Some(quorum);
+    if !metadata.is_alone() {
+        voters::voters_changed(metadata, metadata_log, lifecycle);
+        lifecycle.beat_at(step.now.mono);
+        metadata.feature_level_changed(step);
+        handshakes::validate_handshakes(metadata, metadata_log, lifecycle, step);
+    }
+
+    drive_quorum(parts, step, |quorum, now, log, out| quorum.tick(now, log, out));
+}
+
+/// Returns whether no other broker can know more about the cluster than this one, or none has
+/// to be asked.
+fn has_no_others(metadata: &Metadata, metadata_log: &MetadataLog) -> bool {
+    let image = metadata.draft();
+    let has_formed = !image.voters().is_empty();
+    let is_only_one = has_formed && image.brokers().keys().all(|id| *id == metadata.me());
+    metadata.is_alone()
+        || is_only_one
+        || metadata_log.options.new_cluster
+        || metadata_log.options.recover_quorum
+}
+
+/// Returns the election state from disk, with at least the newest epoch of the metadata log.
+fn election_found(
+    metadata: &Metadata,
+    metadata_log: &mut MetadataLog,
+    logs: &Logs,
+    step: &mut StepContext,
+) -> Result<ElectionState, String> {
+    let newest = logs.partitions[&LogId::METADATA].epoch;
+    let kept = match std::mem::replace(&mut metadata_log.election_kept, Ok(None)) {
+        Ok(Some(bytes)) => ElectionState::decode(&bytes),
+        Ok(None) if metadata.is_alone() || newest == LeaderEpoch::default() => {
+            Ok(ElectionState::default())
+        }
+        Ok(None) => Err("quorum-state is empty, but there is a metadata log".to_string()),
+        Err(why) => Err(why),
+    };
+
+    let election = match kept {
+        Ok(election) => election,
+        // A standalone broker has promised nothing to other nodes.
+        Err(why) if metadata.is_alone() => {
+            step.warn(format!(
+                "the election state is lost: {why}. A quorum of one continues without it"
+            ));
+            ElectionState::default()
+        }
+        Err(why) => {
+            return Err(format!(
+                "the votes of this broker are lost: {why}. Voting again could elect two leaders. \
+                 Empty the data directory, and the broker joins as a new one"
+            ));
+        }
+    };
+
+    let is_behind = election.epoch < newest;
+    Ok(if is_behind {
+        ElectionState { epoch: newest, voted: None, leader: None }
+    } else {
+        election
+    })
+}
+
+fn times(config: &BrokerConfig) -> QuorumTimeouts {
+    let ms = Duration::from_millis;
+    QuorumTimeouts {
+        election: ms(config.quorum.election_timeout_ms),
+        fetch: ms(config.quorum.fetch_timeout_ms),
+        request: ms(config.quorum.request_timeout_ms),
+    }
+}

@@ -1,0 +1,15 @@
+//! The metadata log: its replay, its snapshots, and this broker's part in its quorum.
+
+pub(super) mod batches;
+pub(super) mod crash_distrust;
+pub(super) mod driver;
+pub(super) mod fetches;
+pub(super) mod join_quorum;
+pub(super) mod lost_votes;
+pub(super) mod replay;
+pub(super) mod snapshots;
+pub(super) mod start_options;
+pub(super) mod state;
+pub(super) mod stored_snapshots;
+pub(super) mod vote_checks;
+pub(super) mod voters;

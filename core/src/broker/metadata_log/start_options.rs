@@ -1,0 +1,111 @@
+//! Checks of the operator's start options against what the data directory and the other brokers
+//! know.
+//!
+//! An existing cluster takes precedence over flags: a broker that would leave its cluster, or form
+//! a second one beside it, refuses to start or waits.
+
+use std::collections::BTreeMap;
+
+use crate::broker::lifecycle::state::Lifecycle;
+use crate::broker::metadata::state::Metadata;
+use crate::broker::metadata_log::state::MetadataLog;
+use crate::broker::step_context::StepContext;
+use crate::ids::BrokerId;
+use crate::quorum::Voters;
+
+/// Checks that the configured list of voters contains every committed voter. Otherwise the
+/// broker would run apart from its cluster.
+///
+/// # Errors
+/// Returns the reason, with the voters and the correct list.
+pub(crate) fn check_voter_list(
+    metadata: &Metadata,
+    metadata_log: &MetadataLog,
+) -> Result<(), String> {
+    let image = metadata.draft();
+    let Some(cluster) = image.cluster_id().filter(|_| !image.voters().is_empty()) else {
+        return Ok(());
+    };
+
+    let has_others =
+        image.voters().keys().chain(image.brokers().keys()).any(|id| *id != metadata.me());
+    let named = |id: &&BrokerId| metadata.config().voters.contains_key(*id);
+
+    if metadata_log.options.recover_quorum && !metadata.config().voters.contains_key(&metadata.me())
+    {
+        let id = metadata.me();
+        return Err(format!(
+            "--recover-quorum makes broker {id} the only voter, but --voters does not name it. \
+             Add {id}@HOST:PORT to --voters of all brokers"
+        ));
+    }
+
+    let missing: Vec<&BrokerId> = image.voters().keys().filter(|id| !named(id)).collect();
+    if missing.is_empty()
+        || metadata_log.options.recover_quorum
+        || metadata.is_alone() && !has_others
+    {
+        return Ok(());
+    }
+
+    let list = committed_voters(metadata);
+    let list: Vec<String> = list.iter().map(|(id, address)| format!("{id}@{address}")).collect();
+    let id = metadata.me();
+    let list = list.join(",");
+    let what = match metadata.is_alone() {
+        true => "--voters is not set".to_string(),
+        false => {
+            let missing: Vec<String> = missing.into_iter().map(ToString::to_string).collect();
+            format!("--voters does not name {}", missing.join(" and "))
+        }
+    };
+
+    Err(format!(
+        "broker {id} belongs to the cluster {cluster}, whose voters are {list}; {what}. Start it \
+         with --voters {list}, or first remove a voter with `quipu cluster remove-voter`"
+    ))
+}
+
+/// Handles the cluster id of another broker: if this broker does not know a cluster yet, it
+/// must not form a second one.
+pub(crate) fn check_cluster_of_peer(
+    metadata: &Metadata,
+    metadata_log: &mut MetadataLog,
+    lifecycle: &Lifecycle,
+    step: &mut StepContext,
+    from: BrokerId,
+    cluster: &str,
+) {
+    let Some(quorum) = &mut metadata_log.quorum else { return };
+    let is_new = matches!(quorum.voters(), Voters::Forming(_)) && lifecycle.cluster_id().is_none();
+    if !is_new || metadata_log.options.new_cluster {
+        return;
+    }
+
+    let only_voter = quorum.voters().others(metadata.me()).is_empty();
+    quorum.know_cluster();
+    if only_voter {
+        step.warn(format!(
+            "broker {from} belongs to the cluster {cluster}, whose only voter is this broker, but \
+             the data directory of this broker is empty. It waits, because it would form a second \
+             cluster. Start it on its old directory. If that is lost, start another broker of the \
+             cluster once with --recover-quorum. To form a new cluster, start this broker once \
+             with --new-cluster"
+        ));
+    }
+}
+
+/// Returns the committed voters with their addresses, from the configs or from their
+/// registrations.
+fn committed_voters(metadata: &Metadata) -> BTreeMap<BrokerId, String> {
+    let image = metadata.draft();
+    let registered = |id: &BrokerId| {
+        let peer = image.brokers().get(id)?.peer.as_ref()?;
+        Some(format!("{}:{}", peer.host, peer.port))
+    };
+    let address =
+        |id: &BrokerId| metadata.config().voters.get(id).cloned().or_else(|| registered(id));
+    let unknown = || "HOST:PORT".to_string();
+
+    image.voters().keys().map(|id| (*id, address(id).unwrap_or_else(unknown))).collect()
+}

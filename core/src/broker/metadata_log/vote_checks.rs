@@ -1,0 +1,145 @@
+//! A quorum that cannot elect a leader although voters run: too many have lost their votes, or one
+//! withholds its vote after a crash.
+//!
+//! A vote belongs to a data directory. A voter on an empty directory, or on an older copy of its
+//! own, gets its vote back only from a leader. Backups that were taken one broker after the other
+//! are such copies: each knows later runs of the brokers before it. No broker can tell that from
+//! voters whose newer directories still exist, so an operator decides.
+
+use crate::broker::lifecycle::state::Lifecycle;
+use crate::broker::metadata::state::Metadata;
+use crate::broker::metadata_log::state::MetadataLog;
+use crate::broker::partitions::logs::Logs;
+use crate::broker::step_context::StepContext;
+use crate::cluster::registration::DirectoryId;
+use crate::ids::{BrokerId, LogId, Offset};
+
+/// How long the votes must be missing before it is reported, in milliseconds. A broker that was
+/// away may know outdated voters until it has found the leader.
+const PATIENCE_MS: i64 = 2_000;
+
+/// The same for a vote that is withheld. It is longer than the default of
+/// `quipu.voter.crash.wait.ms`.
+const CRASH_PATIENCE_MS: i64 = 10_000;
+
+/// Logs the way out if too few voters can vote to elect a leader.
+pub(crate) fn check_votes(
+    metadata: &Metadata,
+    metadata_log: &mut MetadataLog,
+    lifecycle: &Lifecycle,
+    logs: &Logs,
+    step: &mut StepContext,
+) {
+    let lost_votes =
+        voters_without_majority(metadata, metadata_log, lifecycle).map(|(lost, kept)| {
+            (
+                way_out(metadata, &lost, &kept, logs.partitions[&LogId::METADATA].log.end()),
+                PATIENCE_MS,
+            )
+        });
+    let withheld_vote = || {
+        why_vote_is_withheld(metadata, metadata_log, logs).map(|report| (report, CRASH_PATIENCE_MS))
+    };
+
+    let Some((report, patience_ms)) = lost_votes.or_else(withheld_vote) else {
+        metadata_log.lost_votes.since = None;
+        metadata_log.lost_votes.report = None;
+        return;
+    };
+
+    let since = *metadata_log.lost_votes.since.get_or_insert(step.now.mono);
+    if step.now.mono < since.after_ms(patience_ms) {
+        return;
+    }
+
+    if metadata_log.lost_votes.report.as_ref() != Some(&report) {
+        step.warn(report.clone());
+        metadata_log.lost_votes.report = Some(report);
+        metadata_log.lost_votes.was_reported = true;
+    }
+}
+
+/// Explains which voters this broker waits for after its crash, if it does.
+fn why_vote_is_withheld(
+    metadata: &Metadata,
+    metadata_log: &MetadataLog,
+    logs: &Logs,
+) -> Option<String> {
+    let quorum = metadata_log.quorum.as_ref().filter(|quorum| !quorum.has_leader())?;
+    let awaited: Vec<String> = quorum.awaited_voters().iter().map(ToString::to_string).collect();
+    let remedy = match quorum.has_wait_limit() {
+        true => "restart the running brokers with a lower quipu.voter.crash.wait.ms".to_string(),
+        false => format!(
+            "stop the running brokers, and start broker {} once with --recover-quorum: it has the \
+             longest metadata log. Changes that it lacks are undone, deletions too",
+            quorum.longest_log(&logs.partitions.get(&LogId::METADATA)?.log)
+        ),
+    };
+
+    (!awaited.is_empty()).then(|| {
+        format!(
+            "the metadata quorum cannot elect a leader: broker {} may have lost committed \
+             metadata in a crash, so it does not vote before it has seen the logs of these \
+             voters: {}. Start them. If they are gone for good, {remedy}",
+            metadata.me(),
+            awaited.join(", ")
+        )
+    })
+}
+
+/// Returns the voters that have lost their votes and the others, if the others are no majority
+/// and none leads.
+fn voters_without_majority(
+    metadata: &Metadata,
+    metadata_log: &MetadataLog,
+    lifecycle: &Lifecycle,
+) -> Option<(Vec<BrokerId>, Vec<BrokerId>)> {
+    let voters = metadata_log.quorum.as_ref().filter(|quorum| !quorum.has_leader())?.voters();
+    let has_lost_vote = |id: &BrokerId| {
+        voters.directory(*id).is_some_and(|votes| runs_elsewhere(metadata, lifecycle, *id, votes))
+    };
+
+    let (lost, kept): (Vec<_>, Vec<_>) = voters.nodes().partition(has_lost_vote);
+    (!lost.is_empty() && !voters.are_majority(kept.len())).then_some((lost, kept))
+}
+
+/// Returns true if a broker is known to run on another directory than this one, or on an older
+/// copy of it.
+fn runs_elsewhere(
+    metadata: &Metadata,
+    lifecycle: &Lifecycle,
+    broker: BrokerId,
+    directory: DirectoryId,
+) -> bool {
+    if broker == metadata.me() {
+        return lifecycle.identity().directory_id != directory;
+    }
+    lifecycle.is_older_copy(metadata, broker)
+        || lifecycle.directory_of(broker).is_some_and(|greeted| greeted != directory)
+}
+
+fn way_out(
+    metadata: &Metadata,
+    lost: &[BrokerId],
+    kept: &[BrokerId],
+    metadata_end: Offset,
+) -> String {
+    let lost: Vec<String> = lost.iter().map(ToString::to_string).collect();
+    let newest = match kept {
+        [only] => format!("broker {only}"),
+        _ => format!(
+            "the broker with the longest metadata log (that of broker {} ends at offset \
+             {metadata_end})",
+            metadata.me()
+        ),
+    };
+
+    format!(
+        "the metadata quorum cannot elect a leader: these voters run on empty data directories or \
+         on older copies, which have no vote: {}. Start those brokers on their newest \
+         directories. If these are lost, as after restoring backups: stop all brokers, start \
+         {newest} once with --recover-quorum, run `quipu cluster elect --unclean --all`, and \
+         start the others (\"Backups\" in docs/operating.md)",
+        lost.join(", ")
+    )
+}

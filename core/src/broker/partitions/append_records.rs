@@ -1,0 +1,471 @@
+//! The appends of a produce request: each batch is validated against its partition and its
+//! producer, appended, and acknowledged once it is durable (Kafka: `ReplicaManager.appendRecords`).
+
+use std::collections::BTreeMap;
+
+use crate::broker::interface::Produce;
+use crate::broker::metadata::state::Metadata;
+use crate::broker::metadata::topic_ids;
+use crate::broker::partitions::logs::Logs;
+use crate::broker::replication::high_watermark;
+use crate::broker::reply::reply;
+use crate::broker::request_context::RequestContext;
+use crate::broker::step_context::StepContext;
+use crate::broker::waiting::delayed_answers::{AnswerId, AnswerPart};
+use crate::broker::waiting::state::DelayedRequests;
+use crate::broker::waiting::unverified_writes::TopicPartition;
+use crate::caller::{Client, ReplyTo};
+use crate::cluster::topic_names;
+use crate::config::min_isr::TooFew;
+use crate::ids::{LogId, Offset};
+use crate::log::Log;
+use crate::producer_state::{Admission, last_sequence};
+use crate::quoted::quoted;
+use crate::record::check::{Refused, RefusedKind};
+use crate::record::{Batch, BatchHeader};
+use crate::replica::Role;
+use crate::replica::refused_batches::Sequence;
+use crate::time::{Instant, Timestamp};
+use crate::wire::ErrorCode;
+use crate::wire::messages::produce::{
+    BatchIndexAndErrorMessage, PartitionProduceResponse, ProduceResponse, TopicProduceResponse,
+};
+
+/// The client id of Kafka's admin client, which may write to internal topics.
+const ADMIN_CLIENT: &str = "__admin_client";
+
+/// The value of acks for every in-sync replica.
+const ALL: i16 = -1;
+
+/// An error code for the response, and its message.
+type Refusal = (ErrorCode, String);
+
+/// The partitions of a request whose batches are refused, each with the error.
+pub(crate) type Refusals = BTreeMap<TopicPartition, Refusal>;
+
+type Verdict = Result<(LogId, Placed), Refusal>;
+
+/// The parts of a request that apply to all of its batches.
+#[derive(Clone, Copy)]
+struct AppendRules<'a> {
+    acks: i16,
+    /// True if the request names a transaction.
+    in_transaction: bool,
+    /// Why the request is refused, if it is.
+    refusal: Option<&'a Refusal>,
+}
+
+impl<'a> AppendRules<'a> {
+    /// Returns the same for one partition, which may be refused by itself.
+    fn of(self, refused: &'a Refusals, topic: &str, index: i32) -> AppendRules<'a> {
+        if refused.is_empty() || self.refusal.is_some() {
+            return self;
+        }
+        AppendRules { refusal: refused.get(&(topic.to_owned(), index)), ..self }
+    }
+}
+
+/// The partition that a batch is for, and its producer.
+#[derive(Clone, Copy)]
+struct Target<'a> {
+    from: &'a Client,
+    topic: &'a str,
+    index: i32,
+}
+
+/// What a response waits for.
+struct Waits {
+    answer: AnswerId,
+    acks: i16,
+    timeout_ms: i64,
+    /// Each appended batch: its log, its end offset, and its place in the response.
+    batches: Vec<(LogId, Offset, AnswerPart)>,
+}
+
+/// The position of a batch in the log.
+struct Placed {
+    base: Offset,
+    end: Offset,
+    /// The broker's timestamp, if the topic uses log append time; else -1.
+    appended_at: i64,
+}
+
+/// Handles a produce request. The batches for the partitions in `refused` are not appended.
+pub(crate) fn append_records(
+    context: RequestContext,
+    metadata: &Metadata,
+    logs: &mut Logs,
+    waiting: &mut DelayedRequests,
+    request: Produce,
+    refused: &Refusals,
+) {
+    let acks = request.acks;
+    let timeout_ms = i64::from(request.timeout_ms);
+    let in_transaction = request.transactional_id.is_some();
+    let refusal = refuse_request(metadata, logs, acks, in_transaction);
+    let terms = AppendRules { acks, in_transaction, refusal: refusal.as_ref() };
+    let answer = waiting.answers.reserve();
+    let mut response = ProduceResponse::default();
+    let mut waits = Vec::new();
+    logs.tails.arrive(Some(request.frame_bytes));
+    for (t, topic) in request.topics.into_iter().enumerate() {
+        let mut results = Vec::with_capacity(topic.partitions.len());
+        for (p, (index, batch)) in topic.partitions.into_iter().enumerate() {
+            let target = Target { from: context.client, topic: &topic.name, index };
+            let terms = terms.of(refused, &topic.name, index);
+            let verdict = append_checked(metadata, logs, context.step, target, terms, batch);
+
+            if let Ok(Ok((log, placed))) = &verdict {
+                waits.push((*log, placed.end, AnswerPart { answer, topic: t, partition: p }));
+            }
+
+            let by_id = |refusal| topic_ids::error_by_id(topic.id, &topic.name, refusal);
+            results.push(match verdict {
+                Ok(verdict) => partition_result(logs, index, verdict.map_err(by_id)),
+                Err(refused) => refused_batch(index, refused),
+            });
+        }
+
+        let name = topic.name;
+        let topic_id = topic.id.unwrap_or_default();
+        response.responses.push(TopicProduceResponse {
+            name,
+            topic_id,
+            partition_responses: results,
+        });
+    }
+    logs.tails.arrive(None);
+
+    // Only a late answer slows a producer down. Otherwise the followers would fall behind until
+    // they leave the ISR.
+    let is_overloaded = |(log, ..): &(LogId, _, _)| {
+        high_watermark::is_overloaded(metadata, logs, context.step.now.mono, *log)
+    };
+    let acks = if acks == 1 && waits.iter().any(is_overloaded) { ALL } else { acks };
+
+    match acks {
+        0 => close_on_error(context.step, context.to, &response),
+        _ => {
+            let waits = Waits { answer, acks, timeout_ms, batches: waits };
+            answer_when_durable(metadata, logs, waiting, context.step, context.to, response, waits);
+        }
+    }
+}
+
+/// Returns the position of a batch that an idempotent producer has sent before, or an error if
+/// the batch does not follow the producer's last one.
+fn known_already(
+    logs: &mut Logs,
+    now: Instant,
+    log: LogId,
+    batch: &BatchHeader,
+) -> Result<Option<Placed>, Refusal> {
+    let partition = &logs.partitions[&log];
+    let Some(sequence) = Sequence::of(&partition.topic, log.partition, batch) else {
+        return Ok(None);
+    };
+
+    let first = batch.base_sequence;
+    let who =
+        format_args!("producer {} (epoch {})", batch.producer_id, batch.producer_epoch).to_string();
+
+    match partition.log.producers().check(batch) {
+        Admission::Next => Ok(None),
+        Admission::Midway => match logs.gaps.before(now, sequence, first) {
+            Some(missing) => Err(behind_refused(&who, first, missing)),
+            None => Ok(None),
+        },
+        Admission::Duplicate(past) => {
+            let appended_at = appended_at(batch, past.timestamp);
+            Ok(Some(Placed { base: past.base_offset, end: past.last_offset + 1, appended_at }))
+        }
+        Admission::OutOfOrder { expected }
+            if logs.gaps.has_made(now, sequence, expected, first) =>
+        {
+            Err(behind_refused(&who, first, expected))
+        }
+        Admission::OutOfOrder { expected } => Err((
+            ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER,
+            format!(
+                "{who} sent sequence {} to {}-{}; {expected} is next",
+                first, partition.topic, log.partition
+            ),
+        )),
+        Admission::Fenced { current } => Err((
+            ErrorCode::INVALID_PRODUCER_EPOCH,
+            format!("{who} is fenced: a producer with epoch {current} has written since"),
+        )),
+    }
+}
+
+fn partition_result(logs: &Logs, index: i32, verdict: Verdict) -> PartitionProduceResponse {
+    match verdict {
+        Ok((log, placed)) => PartitionProduceResponse {
+            index,
+            base_offset: placed.base.0,
+            log_append_time_ms: placed.appended_at,
+            log_start_offset: logs.partitions[&log].log.start().0,
+            ..Default::default()
+        },
+        Err((error_code, why)) => PartitionProduceResponse {
+            index,
+            error_code,
+            base_offset: -1,
+            error_message: Some(why),
+            ..Default::default()
+        },
+    }
+}
+
+/// Validates what the connection has checked: a batch, or why it is damaged. That is an error of
+/// its own, unless the whole request is refused.
+fn append_checked(
+    metadata: &Metadata,
+    logs: &mut Logs,
+    step: &mut StepContext,
+    target: Target<'_>,
+    terms: AppendRules<'_>,
+    batch: Result<Batch, Refused>,
+) -> Result<Verdict, Refused> {
+    let judged = match (batch, terms.refusal) {
+        (Ok(batch), _) => Ok(append_in_sequence(metadata, logs, step, target, terms, batch)),
+        (Err(refused), _)
+            if matches!(refused.kind, RefusedKind::Denied | RefusedKind::Transactional) =>
+        {
+            Err(refused)
+        }
+        (Err(_), Some(refusal)) => Ok(Err(refusal.clone())),
+        (Err(refused), None) => Err(refused),
+    };
+
+    if !matches!(judged, Ok(Ok(_)))
+        && let Some(topic) = metadata.image().topic(target.topic)
+    {
+        logs.counters.produced.entry(topic.id).or_default().refused += 1;
+    }
+
+    judged
+}
+
+/// Appends a batch or refuses it. Remembers the sequence number of a batch that was refused
+/// with a retriable error: the producer has already sent the batches that follow it
+/// ([`crate::replica::gaps`]).
+fn append_in_sequence(
+    metadata: &Metadata,
+    logs: &mut Logs,
+    step: &mut StepContext,
+    target: Target<'_>,
+    terms: AppendRules<'_>,
+    batch: Batch,
+) -> Verdict {
+    let first = batch.header().base_sequence;
+    let last = last_sequence(batch.header());
+    let sequence = Sequence::of(target.topic, target.index, batch.header());
+    let verdict = match terms.refusal {
+        Some(refusal) => Err(refusal.clone()),
+        None => validate_and_append(metadata, logs, step, target, terms, batch),
+    };
+
+    match (sequence, &verdict) {
+        (Some(sequence), Ok(_)) => logs.gaps.appended(sequence, last),
+        (Some(sequence), Err((code, _))) if code.retriable() => {
+            logs.gaps.refused(step.now.mono, sequence, first);
+        }
+        _ => {}
+    }
+
+    verdict
+}
+
+fn refuse_request(
+    metadata: &Metadata,
+    logs: &Logs,
+    acks: i16,
+    transactional: bool,
+) -> Option<Refusal> {
+    if !matches!(acks, -1..=1) {
+        return Some((
+            ErrorCode::INVALID_REQUIRED_ACKS,
+            format!("acks is {acks}; it must be 0, 1 or -1 (all)"),
+        ));
+    }
+
+    if transactional && let Err((_, why)) = metadata.check_transactions() {
+        return Some((ErrorCode::INVALID_TXN_STATE, why));
+    }
+    if transactional && acks != ALL {
+        let why = "a transaction needs acks=all: with fewer, a failover could lose a part of it";
+        return Some((ErrorCode::INVALID_REQUIRED_ACKS, why.into()));
+    }
+
+    logs.disk_is_low(metadata).then(|| {
+        let why = format!(
+            "the disk is nearly full: {} bytes are free; free some space on the broker",
+            logs.space.free
+        );
+        (ErrorCode::KAFKA_STORAGE_ERROR, why)
+    })
+}
+
+fn validate_and_append(
+    metadata: &Metadata,
+    logs: &mut Logs,
+    step: &mut StepContext,
+    target: Target<'_>,
+    terms: AppendRules<'_>,
+    batch: Batch,
+) -> Verdict {
+    let log = writable(metadata, logs, target, terms.acks)?;
+    if batch.header().is_transactional() && !terms.in_transaction {
+        let why = "the batch belongs to a transaction that the request does not name";
+        return Err((ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED, why.into()));
+    }
+
+    let transactions = logs.partitions[&log].log.producers().transactions();
+    if !batch.header().is_transactional()
+        && transactions.open_of(batch.header().producer_id).is_some()
+    {
+        let why = "the batch belongs to no transaction, but its producer has an open one in this \
+                   partition";
+        return Err((ErrorCode::INVALID_TXN_STATE, why.into()));
+    }
+
+    if let Some(placed) = known_already(logs, step.now.mono, log, batch.header())? {
+        return Ok((log, placed));
+    }
+
+    let appended_at = appended_at(batch.header(), batch.header().max_timestamp);
+    let counted = logs.counters.produced.entry(log.topic).or_default();
+    counted.batches += 1;
+    counted.records += batch.header().count as u64;
+    counted.bytes += batch.size() as u64;
+    let appended = logs.append(metadata, step, log, batch);
+
+    Ok((log, Placed { base: appended.base, end: appended.end, appended_at }))
+}
+
+fn writable(
+    metadata: &Metadata,
+    logs: &Logs,
+    target: Target<'_>,
+    acks: i16,
+) -> Result<LogId, Refusal> {
+    let Target { from, topic, index } = target;
+    let unknown = || {
+        let why = format!("there is no partition {}-{index}", quoted(topic));
+        (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, why)
+    };
+    let state = metadata.image().topic(topic).ok_or_else(unknown)?;
+
+    usize::try_from(index).ok().and_then(|i| state.partitions.get(i)).ok_or_else(unknown)?;
+    if topic_names::is_internal(topic) && from.client_id != ADMIN_CLIENT {
+        return Err((ErrorCode::INVALID_TOPIC_EXCEPTION, format!("only brokers write to {topic}")));
+    }
+
+    let log = LogId { topic: state.id, partition: index };
+    let min_isr = metadata.min_isr(log);
+    let enough = match &logs.usable(metadata, log)?.role {
+        Role::Leads(leading) if acks == ALL => leading.check_isr(min_isr),
+        _ => Ok(()),
+    };
+
+    match enough {
+        Ok(()) => Ok(log),
+        Err(TooFew { in_sync, needed }) => {
+            let why = format!(
+                "{topic}-{index} has {in_sync} in-sync replica(s), min.insync.replicas is \
+                 {needed}"
+            );
+            Err((ErrorCode::NOT_ENOUGH_REPLICAS, why))
+        }
+    }
+}
+
+/// Answers once the batches are durable: with acks=1 on this broker's disk, with acks=all on
+/// every in-sync replica's.
+fn answer_when_durable(
+    metadata: &Metadata,
+    logs: &mut Logs,
+    waiting: &mut DelayedRequests,
+    step: &mut StepContext,
+    to: ReplyTo,
+    response: ProduceResponse,
+    waits: Waits,
+) {
+    let Waits { answer, acks, timeout_ms, batches } = waits;
+    let far = |log: &Log| if acks == ALL { log.high_watermark() } else { log.flushed() };
+    let missing: Vec<_> =
+        batches.into_iter().filter(|(log, end, _)| far(&logs.partitions[log].log) < *end).collect();
+    if missing.is_empty() {
+        return reply(metadata, step, to, response.into());
+    }
+
+    let parts = missing.len();
+    for (log, _, part) in missing {
+        // A duplicate may end below the offsets that others already wait for. It waits for no
+        // less than they do.
+        let partition = logs.partitions.get_mut(&log).expect("it was appended to");
+        let end = partition.log.end();
+
+        if acks == ALL {
+            partition.waiters.push(end, part)
+        } else {
+            partition.local.push(end, part)
+        }
+    }
+
+    let deadline = step.now.mono.after_ms(timeout_ms);
+    waiting.answers.wait(answer, to, response.into(), parts, Some(deadline));
+}
+
+/// Returns the broker's timestamp of a batch for the response, or -1 if timestamps are the
+/// producer's.
+fn appended_at(batch: &BatchHeader, stored: Timestamp) -> i64 {
+    if batch.is_log_append_time() { stored.0 } else { -1 }
+}
+
+/// Returns the error for a batch behind a gap that this broker has caused. The producer must send
+/// both batches again, and must not get an out-of-order error.
+fn behind_refused(who: &str, first: i32, missing: i32) -> Refusal {
+    let why = format!(
+        "{who} sent sequence {first} after sequence {missing}, which this broker has just \
+         refused; send both again, in order"
+    );
+    (ErrorCode::LEADER_NOT_AVAILABLE, why)
+}
+
+fn refused_batch(index: i32, refused: Refused) -> PartitionProduceResponse {
+    let record_errors =
+        refused.record_errors.iter().map(|(batch_index, message)| BatchIndexAndErrorMessage {
+            batch_index: *batch_index,
+            batch_index_error_message: message.clone(),
+        });
+
+    PartitionProduceResponse {
+        index,
+        error_code: ErrorCode(refused.code()),
+        base_offset: -1,
+        record_errors: record_errors.collect(),
+        error_message: Some(refused.message),
+        ..Default::default()
+    }
+}
+
+/// Closes the connection if a partition failed: a produce request with acks=0 has no response that
+/// could contain the error.
+fn close_on_error(step: &mut StepContext, to: ReplyTo, response: &ProduceResponse) {
+    let results = response
+        .responses
+        .iter()
+        .flat_map(|t| t.partition_responses.iter().map(move |p| (&t.name, p)));
+
+    if let Some((topic, failed)) =
+        results.into_iter().find(|(_, p)| p.error_code != ErrorCode::NONE)
+    {
+        let why = failed.error_message.as_deref().unwrap_or(failed.error_code.message());
+        step.close(
+            to,
+            format!("a produce with acks=0 to {}-{} failed: {why}", quoted(topic), failed.index),
+        );
+    }
+}

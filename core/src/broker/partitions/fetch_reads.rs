@@ -1,0 +1,361 @@
+//! Reads for consumers: the response that a fetch would get now, from memory and disk.
+
+use crate::broker::authorization::fetch_topics::FetchTopics;
+use crate::broker::metadata::state::Metadata;
+use crate::broker::partitions::logs::Logs;
+use crate::broker::partitions::replica::Replica;
+use crate::broker::replication::preferred_read_replica;
+use crate::broker::waiting::fetch_sessions::{LastSent, SessionId};
+use crate::broker::waiting::state::DelayedRequests;
+use crate::ids::{BrokerId, LeaderEpoch, LogId, LogRange, Offset, TopicId};
+use crate::log::Slice;
+use crate::record::check::CompressionType;
+use crate::replica::Role;
+use crate::wire::ErrorCode;
+use crate::wire::messages::fetch::{
+    AbortedTransaction, EpochEndOffset, FetchPartition, FetchRequest, FetchResponse,
+    FetchableTopicResponse, LeaderIdAndEpoch, PartitionData,
+};
+use crate::wire::records::Records;
+use crate::wire::version_flags::VersionFlags;
+
+/// The value of `isolation_level` for read_committed.
+const READ_COMMITTED: i8 = 1;
+
+/// A response as far as it is known, and whether it may wait for more records.
+#[derive(Default)]
+pub(crate) struct Plan {
+    pub(crate) response: FetchResponse,
+    /// The number of bytes found. Records on disk count with the size that is reserved for them.
+    bytes: usize,
+    /// True if the client should get the response at once: for an error, a diverging log or a
+    /// preferred read replica.
+    urgent: bool,
+    pub(crate) logs: Vec<LogId>,
+}
+
+/// One requested partition.
+pub(crate) struct RequestedPartition<'a> {
+    topic: &'a str,
+    topic_id: TopicId,
+    pub(crate) partition: &'a FetchPartition,
+    /// What the client was told last, in a session whose responses contain only changes.
+    told: Option<LastSent>,
+}
+
+/// What a client wants to read, and what it supports.
+#[derive(Clone, Copy)]
+pub(crate) struct Reader<'a> {
+    committed: bool,
+    knows_zstd: bool,
+    /// The client's rack. `None` for a client that reads from leaders only.
+    rack: Option<&'a str>,
+}
+
+impl Reader<'_> {
+    pub(crate) fn of(request: &FetchRequest, version_flags: VersionFlags) -> Reader<'_> {
+        Reader {
+            committed: request.isolation_level == READ_COMMITTED,
+            knows_zstd: version_flags.fetch_zstd,
+            rack: version_flags.fetch_followers.then_some(request.rack_id.as_str()),
+        }
+    }
+}
+
+/// The result of reading one partition.
+struct Read {
+    /// The high watermark and the last stable offset, if this broker knows them.
+    marks: Option<(Offset, Offset)>,
+    start: Offset,
+    slice: Slice,
+    /// The aborted transactions among records that are held in memory.
+    aborted: Vec<AbortedTransaction>,
+    diverging: Option<(LeaderEpoch, Offset)>,
+    /// The replica to read from instead.
+    preferred: Option<BrokerId>,
+}
+
+impl Read {
+    pub(crate) fn of(
+        partition: &Replica,
+        slice: Slice,
+        diverging: Option<(LeaderEpoch, Offset)>,
+    ) -> Read {
+        let log = &partition.log;
+        // A consumer would take a high watermark that is too low for the end of the log.
+        let marks = partition.knows_end().then(|| (log.high_watermark(), log.last_stable_offset()));
+        Read { marks, start: log.start(), slice, aborted: Vec::new(), diverging, preferred: None }
+    }
+}
+
+impl Plan {
+    pub(crate) fn is_enough(&self, request: &FetchRequest) -> bool {
+        self.urgent || self.bytes >= request.min_bytes.max(0) as usize
+    }
+
+    /// Adds a partition to the response.
+    fn add(&mut self, topic: &str, topic_id: TopicId, data: PartitionData) {
+        let all = &mut self.response.responses;
+        match all.last_mut().filter(|last| last.topic_id == topic_id && last.topic == topic) {
+            Some(last) => last.partitions.push(data),
+            None => {
+                let topic = topic.to_string();
+                all.push(FetchableTopicResponse { topic, topic_id, partitions: vec![data] });
+            }
+        }
+    }
+
+    fn take(
+        &mut self,
+        log: LogId,
+        reader: Reader<'_>,
+        read: Result<Read, ErrorCode>,
+    ) -> PartitionData {
+        let partition_index = log.partition;
+        let read = match read {
+            Ok(read) => read,
+            Err(error_code) => {
+                self.urgent = true;
+                return failed(partition_index, error_code);
+            }
+        };
+
+        self.logs.push(log);
+        self.urgent |= read.diverging.is_some() || read.preferred.is_some();
+        let records = match read.slice {
+            Slice::Empty => Records::default(),
+            Slice::Held(chunks) => Records::Held(chunks),
+            Slice::OnDisk(range) => Records::OnDisk(range),
+        };
+
+        self.bytes += match &records {
+            Records::OnDisk(range) => range.max_bytes.max(1),
+            held => held.held_bytes(),
+        };
+
+        let (high, stable) = read.marks.map_or((-1, -1), |(high, stable)| (high.0, stable.0));
+        let (epoch, end) = read.diverging.map_or((-1, -1), |(epoch, end)| (epoch.0, end.0));
+        PartitionData {
+            partition_index,
+            high_watermark: high,
+            last_stable_offset: stable,
+            log_start_offset: read.start.0,
+            // For records on disk, the list is added when they are read.
+            aborted_transactions: reader.committed.then_some(read.aborted),
+            records: Some(records),
+            diverging_epoch: EpochEndOffset { epoch, end_offset: end },
+            preferred_read_replica: read.preferred.map_or(-1, |id| id.0),
+            ..Default::default()
+        }
+    }
+}
+
+/// Returns the partitions of a fetch: those that it names, or those of its session.
+pub(crate) fn asked<'a>(
+    waiting: &'a DelayedRequests,
+    request: &'a FetchRequest,
+    session: Option<SessionId>,
+) -> Box<dyn Iterator<Item = RequestedPartition<'a>> + 'a> {
+    if let Some(session) = session.and_then(|id| waiting.fetches.sessions.get(id)) {
+        return Box::new(session.in_turn().map(|(place, known)| RequestedPartition {
+            topic: &place.topic,
+            topic_id: place.topic_id,
+            partition: &known.asked,
+            told: Some(known.told),
+        }));
+    }
+
+    Box::new(request.topics.iter().flat_map(|topic| {
+        topic.partitions.iter().map(|partition| RequestedPartition {
+            topic: &topic.topic,
+            topic_id: topic.topic_id,
+            partition,
+            told: None,
+        })
+    }))
+}
+
+/// Plans the response that a fetch would get now. Changes nothing.
+pub(crate) fn plan(
+    metadata: &Metadata,
+    logs: &Logs,
+    waiting: &DelayedRequests,
+    topics: &FetchTopics<'_>,
+    request: &FetchRequest,
+    session: Option<SessionId>,
+) -> Plan {
+    let version_flags = topics.version_flags;
+    let most = request.max_bytes.min(metadata.config().fetch_max_bytes).max(0) as usize;
+    let mut plan = Plan::default();
+    let reader = Reader::of(request, version_flags);
+    let mut topic = None;
+
+    for asked in asked(waiting, request, session) {
+        let named = (asked.topic, asked.topic_id);
+        let (id, unknown) = match topic {
+            Some((of, found)) if of == named => found,
+            _ => topic.insert((named, topics.find(asked.topic, asked.topic_id))).1,
+        };
+        let log = LogId { topic: id, partition: asked.partition.partition };
+        let read = match unknown {
+            Some(code) => Err(code),
+            None => {
+                let room = (most.saturating_sub(plan.bytes), plan.bytes == 0);
+                read(metadata, logs, asked.partition, log, reader, room)
+            }
+        };
+
+        let data = plan.take(log, reader, read);
+        if asked.told.is_none_or(|told| told.is_news(&data)) {
+            plan.add(asked.topic, asked.topic_id, data);
+        }
+    }
+
+    plan
+}
+
+/// Returns the most bytes that a partition adds to a response. An urgent answer counts as
+/// enough for any fetch.
+pub(crate) fn available_bytes(
+    metadata: &Metadata,
+    logs: &Logs,
+    asked: &FetchPartition,
+    log: LogId,
+    reader: Reader<'_>,
+) -> u64 {
+    let mut plan = Plan::default();
+    plan.take(log, reader, read(metadata, logs, asked, log, reader, (usize::MAX, true)));
+
+    if plan.urgent { u64::from(u32::MAX) } else { plan.bytes as u64 }
+}
+
+/// Checks the leader epoch that a client knows. With another epoch, the client must look up the
+/// leader again (KIP-320).
+pub(crate) fn check_epoch(partition: &Replica, known: i32) -> Result<(), ErrorCode> {
+    match known {
+        -1 => Ok(()),
+        older if older < partition.epoch.0 => Err(ErrorCode::FENCED_LEADER_EPOCH),
+        newer if newer > partition.epoch.0 => Err(ErrorCode::UNKNOWN_LEADER_EPOCH),
+        _ => Ok(()),
+    }
+}
+
+fn read(
+    metadata: &Metadata,
+    logs: &Logs,
+    asked: &FetchPartition,
+    log: LogId,
+    reader: Reader<'_>,
+    room: (usize, bool),
+) -> Result<Read, ErrorCode> {
+    let partition = found(metadata, logs, log, reader)?;
+    check_epoch(partition, asked.current_leader_epoch)?;
+    let from = Offset(asked.fetch_offset);
+    if let Some(diverging) = diverges(partition, asked.last_fetched_epoch, from) {
+        return Ok(Read::of(partition, Slice::Empty, Some(diverging)));
+    }
+    if let Some(nearer) =
+        preferred_read_replica::nearer_replica(metadata, partition, reader.rack, from)
+    {
+        return Ok(Read { preferred: Some(nearer), ..Read::of(partition, Slice::Empty, None) });
+    }
+
+    // A log that was just restarted is committed up to its start offset, but nothing of it is
+    // on disk yet.
+    let start = partition.log.start();
+    let end = partition.log.high_watermark().min(partition.log.flushed());
+
+    // An offset between the high watermark and the log end offset is valid: its records are not
+    // committed yet.
+    if from < start || from > partition.log.end() {
+        return Err(ErrorCode::OFFSET_OUT_OF_RANGE);
+    }
+
+    let below = if reader.committed { partition.log.last_stable_offset().min(end) } else { end };
+    let (left, nothing_yet) = room;
+    let max_bytes = left.min(asked.partition_max_bytes.max(0) as usize);
+    let slice = if left == 0 && !nothing_yet {
+        Slice::Empty
+    } else {
+        match partition.log.read(LogRange {
+            log,
+            from,
+            below,
+            max_bytes,
+            at_least_one: nothing_yet,
+        }) {
+            Slice::OnDisk(range) => {
+                let max_bytes = max_bytes.min(metadata.bounds().fetch_from_disk_bytes);
+                Slice::OnDisk(LogRange { max_bytes, ..range })
+            }
+            held => held,
+        }
+    };
+
+    let aborted =
+        if reader.committed { aborted(partition, &slice, from, below) } else { Vec::new() };
+    Ok(Read { aborted, ..Read::of(partition, slice, None) })
+}
+
+/// Returns the partition, if this broker may serve it to this reader.
+fn found<'a>(
+    metadata: &Metadata,
+    logs: &'a Logs,
+    log: LogId,
+    reader: Reader<'_>,
+) -> Result<&'a Replica, ErrorCode> {
+    let found = if reader.rack.is_some() {
+        logs.readable(metadata, log)
+    } else {
+        logs.usable(metadata, log)
+    };
+
+    let compression = metadata.topic_config(log.topic).compression;
+    match found.map_err(|(code, _)| code)? {
+        _ if matches!(compression, CompressionType::Zstd { .. }) && !reader.knows_zstd => {
+            Err(ErrorCode::UNSUPPORTED_COMPRESSION_TYPE)
+        }
+        partition => Ok(partition),
+    }
+}
+
+/// Returns the aborted transactions among records that are held in memory.
+fn aborted(
+    partition: &Replica,
+    slice: &Slice,
+    from: Offset,
+    below: Offset,
+) -> Vec<AbortedTransaction> {
+    match slice {
+        Slice::Held(_) => partition.log.aborted(from, below).into_iter().map(Into::into).collect(),
+        Slice::Empty | Slice::OnDisk(_) => Vec::new(),
+    }
+}
+
+fn failed(partition_index: i32, error_code: ErrorCode) -> PartitionData {
+    PartitionData {
+        partition_index,
+        error_code,
+        high_watermark: -1,
+        last_stable_offset: -1,
+        log_start_offset: -1,
+        aborted_transactions: Some(Vec::new()),
+        records: Some(Records::default()),
+        current_leader: LeaderIdAndEpoch::default(),
+        ..Default::default()
+    }
+}
+
+/// Returns where this log diverges from that of a reader that has fetched up to `from` in epoch
+/// `last`, if it does (KIP-595).
+fn diverges(partition: &Replica, last: i32, from: Offset) -> Option<(LeaderEpoch, Offset)> {
+    // A follower may be behind the reader: an earlier end of its log does not mean that the logs
+    // diverge.
+    if last < 0 || !matches!(partition.role, Role::Leads(_)) {
+        return None;
+    }
+
+    let log = &partition.log;
+    let (epoch, end) = log.epochs().end_of(LeaderEpoch(last), partition.epoch, log.end())?;
+    (epoch < LeaderEpoch(last) || end < from).then_some((epoch, end))
+}

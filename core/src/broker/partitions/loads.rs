@@ -1,0 +1,100 @@
+//! Reads of logs from disk: to replay them, and to answer other brokers.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use crate::broker::bounds::Bounds;
+use crate::broker::interface::Effect;
+use crate::broker::step_context::StepContext;
+use crate::ids::{LoadId, LogId, LogRange, Offset};
+use crate::quorum::ServingRecords;
+use crate::time::Instant;
+
+/// The reads that are under way, each with its log and purpose.
+#[derive(Debug, Default)]
+pub(crate) struct Loads {
+    next: u64,
+    under_way: BTreeMap<LoadId, Load>,
+    /// The logs whose replay has failed, and when it begins again.
+    retries: BTreeMap<LogId, Instant>,
+}
+
+/// A read that is under way.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Load {
+    pub(crate) log: LogId,
+    pub(crate) purpose: LoadPurpose,
+    pub(crate) began: Instant,
+}
+
+/// The purpose of a read.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum LoadPurpose {
+    /// To replay the log up to this offset.
+    Replay(Offset),
+    /// To answer another broker's fetch of the metadata.
+    Serve(ServingRecords),
+    /// To answer a follower's fetch. The number names the answer that waits for the records from
+    /// this offset on.
+    Follower(u64, Offset),
+    /// To continue the copy of this log, which ends at this offset, with records of its old log.
+    OldRecords(LogId, Offset),
+}
+
+impl Loads {
+    /// Reads the first piece of these offsets, to replay them.
+    pub(crate) fn begin(
+        &mut self,
+        step: &mut StepContext,
+        bounds: &Bounds,
+        log: LogId,
+        offsets: Range<Offset>,
+    ) {
+        let Range { start: from, end: upto } = offsets;
+        let range =
+            LogRange { log, from, below: upto, max_bytes: bounds.replay_bytes, at_least_one: true };
+
+        self.read(step, range, LoadPurpose::Replay(upto));
+    }
+
+    /// Reads a range of a log.
+    pub(crate) fn read(&mut self, step: &mut StepContext, range: LogRange, purpose: LoadPurpose) {
+        self.next += 1;
+        let load = LoadId(self.next);
+        self.under_way.insert(load, Load { log: range.log, purpose, began: step.now.mono });
+        step.emit(Effect::Load { load, range });
+    }
+
+    /// Ends a read, and returns it. Returns `None` if it was cancelled.
+    pub(crate) fn take(&mut self, load: LoadId) -> Option<Load> {
+        self.under_way.remove(&load)
+    }
+
+    /// Returns when the oldest read that is under way began.
+    pub(crate) fn oldest(&self) -> Option<Instant> {
+        self.under_way.values().next().map(|load| load.began)
+    }
+
+    /// Schedules another replay of a log.
+    pub(crate) fn retry_at(&mut self, log: LogId, at: Instant) {
+        self.retries.insert(log, at);
+    }
+
+    /// Returns when the next replay is retried.
+    pub(crate) fn next_retry(&self) -> Option<Instant> {
+        self.retries.values().copied().min()
+    }
+
+    /// Takes the logs whose replay is due to be retried.
+    pub(crate) fn take_due_retries(&mut self, now: Instant) -> Vec<LogId> {
+        self.retries.extract_if(.., |_, at| *at <= now).map(|(log, _)| log).collect()
+    }
+
+    /// Cancels the reads of a log: their results are ignored. Reads for followers continue, since
+    /// the other partitions in the same answer wait for them.
+    pub(crate) fn cancel(&mut self, log: LogId) {
+        self.under_way
+            .retain(|_, load| load.log != log || matches!(load.purpose, LoadPurpose::Follower(..)));
+        self.retries.remove(&log);
+    }
+}

@@ -1,0 +1,197 @@
+//! The partitions on this broker, and their disk.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use crate::broker::counters::Counters;
+use crate::broker::lifecycle::phase::Phase;
+use crate::broker::metadata::state::Metadata;
+use crate::broker::partitions::compaction_state::Compactions;
+use crate::broker::partitions::disk_space::DiskSpace;
+use crate::broker::partitions::disk_stall::DiskStall;
+use crate::broker::partitions::failing_logs::FailingLogs;
+use crate::broker::partitions::known_damage::DamagedLogs;
+use crate::broker::partitions::lanes::Lanes;
+use crate::broker::partitions::log_reports::LogReports;
+use crate::broker::partitions::pending_truncations::TruncateRetries;
+use crate::broker::partitions::replica::Replica;
+use crate::broker::partitions::replica_map::ReplicaMap;
+use crate::broker::partitions::task_schedule::PeriodicTasks;
+use crate::broker::partitions::truncation_reports::Truncations;
+use crate::caller::ReplyTo;
+use crate::cluster::partition::PartitionState;
+use crate::config::BrokerConfig;
+use crate::ids::{LogId, Offset, TopicId};
+use crate::log::Log;
+use crate::log::tail::TailSpace;
+use crate::replica::Role;
+use crate::replica::overload::FollowerLags;
+use crate::replica::refused_batches::Gaps;
+use crate::storage::lanes::LaneLayout;
+use crate::storage::ops::Recovered;
+use crate::wire::{ErrorCode, Response};
+
+/// The partitions on this broker, and their disk.
+pub(crate) struct Logs {
+    pub(crate) phase: Phase,
+    pub(crate) partitions: ReplicaMap<Replica>,
+    /// The batches that this broker has refused with a retriable error.
+    pub(crate) gaps: Gaps,
+    pub(crate) tails: TailSpace,
+    pub(crate) lanes: Lanes,
+    /// The high watermarks that an earlier run stored: of logs that are not open yet, and of those
+    /// that have lost records below them and may still be elected.
+    pub(crate) marks: BTreeMap<LogId, Offset>,
+    pub(crate) tasks: PeriodicTasks,
+    pub(crate) damaged: DamagedLogs,
+    pub(crate) reports: LogReports,
+    pub(crate) truncations: Truncations,
+    pub(crate) compactions: Compactions,
+    pub(crate) truncate_retries: TruncateRetries,
+    /// The logs whose high watermark has advanced in this step.
+    pub(crate) moved: BTreeSet<LogId>,
+    /// The partitions to check before the step ends, since something about them has changed.
+    pub(crate) touched: BTreeSet<LogId>,
+    /// The partitions led here that may have something new for their followers.
+    pub(crate) news: Vec<LogId>,
+    /// The lags of the followers of the partitions that are led here.
+    pub(crate) follower_lags: FollowerLags,
+    pub(crate) counters: Counters,
+    pub(crate) space: DiskSpace,
+    pub(crate) stall: DiskStall,
+    pub(crate) failing: FailingLogs,
+    /// True if the metadata log has changed since the quorum last looked at it.
+    pub(crate) metadata_changed: bool,
+    /// Answers to decisions of this step, which wait until those are committed.
+    pub(crate) answers: VecDeque<DecisionAnswer>,
+}
+
+/// An answer that waits until the metadata log is committed up to an offset.
+pub(crate) struct DecisionAnswer {
+    pub(crate) to: ReplyTo,
+    pub(crate) response: Response,
+    pub(crate) end: Offset,
+}
+
+impl Logs {
+    /// Returns the state after a start has scanned the disk, before any log is open.
+    pub(crate) fn new(config: &BrokerConfig, found: &mut Recovered) -> Logs {
+        Logs {
+            phase: Phase::Found { logs: std::mem::take(&mut found.logs) },
+            partitions: ReplicaMap::new(),
+            gaps: Gaps::default(),
+            tails: TailSpace::new(usize::try_from(config.hot_tail_bytes).unwrap_or(usize::MAX)),
+            lanes: Lanes::new(LaneLayout::Single),
+            marks: found.marks.clone(),
+            tasks: PeriodicTasks::default(),
+            damaged: DamagedLogs::new(std::mem::take(&mut found.unreadable)),
+            reports: LogReports::new(found.crash),
+            truncations: Truncations::new(
+                found.damaged_journal.take(),
+                std::mem::take(&mut found.lost_ends),
+            ),
+            compactions: Compactions::default(),
+            truncate_retries: TruncateRetries::default(),
+            moved: BTreeSet::new(),
+            touched: BTreeSet::new(),
+            news: Vec::new(),
+            follower_lags: FollowerLags::default(),
+            counters: Counters::default(),
+            space: DiskSpace::new(found.space),
+            stall: DiskStall::default(),
+            failing: FailingLogs::default(),
+            metadata_changed: false,
+            answers: VecDeque::new(),
+        }
+    }
+
+    /// Returns whether the log directory has failed, or the broker has refused to start.
+    pub(crate) fn is_dead(&self) -> bool {
+        matches!(self.phase, Phase::Dead(_))
+    }
+
+    /// Returns whether the broker is stopping or dead, so that nothing more may be appended.
+    pub(crate) fn has_ended(&self) -> bool {
+        matches!(self.phase, Phase::Stopping | Phase::Dead(_))
+    }
+
+    /// Returns whether the broker answers clients.
+    pub(crate) fn is_ready(&self) -> bool {
+        matches!(self.phase, Phase::Ready)
+    }
+
+    /// Returns whether the disk takes no writes, so that the broker's metadata stands still.
+    pub(crate) fn cannot_write(&self) -> bool {
+        let runs = matches!(self.phase, Phase::Starting { .. } | Phase::Ready);
+        runs && (self.stall.is_stalled() || self.failing.refuses_metadata())
+    }
+
+    pub(crate) fn metadata_log(&mut self) -> &mut Log {
+        &mut self.partitions.get_mut(&LogId::METADATA).expect("the quorum looks at it").log
+    }
+
+    /// Returns the partitions of a topic that are on this broker.
+    pub(crate) fn logs_of(&self, topic: TopicId) -> Vec<LogId> {
+        let all = LogId { topic, partition: 0 }..=LogId { topic, partition: i32::MAX };
+        self.partitions.range(all).map(|(log, _)| *log).collect()
+    }
+
+    /// Returns the partition for a request that reads or writes it, or why this broker cannot serve
+    /// it.
+    pub(crate) fn usable(
+        &self,
+        metadata: &Metadata,
+        log: LogId,
+    ) -> Result<&Replica, (ErrorCode, String)> {
+        if let Phase::Dead(why) = &self.phase {
+            return Err((ErrorCode::KAFKA_STORAGE_ERROR, why.clone()));
+        }
+        let Some(partition) = self.partitions.get(&log) else {
+            return Err(match metadata.image().partition(log) {
+                Some(state) => elsewhere(state),
+                None => {
+                    let why = "this broker has no replica of that topic or partition";
+                    (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, why.into())
+                }
+            });
+        };
+
+        if let Some(why) = &partition.offline {
+            return Err((
+                ErrorCode::KAFKA_STORAGE_ERROR,
+                format!("the partition is offline: {why}"),
+            ));
+        }
+
+        if matches!(partition.role, Role::Leads(_)) {
+            return Ok(partition);
+        }
+
+        Err(match metadata.image().partition(log) {
+            Some(state) => elsewhere(state),
+            None => (ErrorCode::NOT_LEADER_OR_FOLLOWER, "another broker leads it".into()),
+        })
+    }
+
+    /// Returns the partition for a consumer, which may also read committed records from a follower
+    /// (KIP-392).
+    pub(crate) fn readable(
+        &self,
+        metadata: &Metadata,
+        log: LogId,
+    ) -> Result<&Replica, (ErrorCode, String)> {
+        let followed = self.partitions.get(&log).filter(|p| matches!(p.role, Role::Follows(_)));
+        match followed.filter(|partition| partition.offline.is_none() && self.is_ready()) {
+            Some(partition) => Ok(partition),
+            None => self.usable(metadata, log),
+        }
+    }
+
+    pub(crate) fn keep(&mut self, partition: Replica) {
+        self.partitions.insert(partition.log.id(), partition);
+    }
+}
+
+fn elsewhere(state: &PartitionState) -> (ErrorCode, String) {
+    let who = state.leader.map_or("nobody".to_string(), |leader| format!("broker {leader}"));
+    (ErrorCode::NOT_LEADER_OR_FOLLOWER, format!("the partition is led by {who}"))
+}

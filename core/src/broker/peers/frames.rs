@@ -1,0 +1,54 @@
+//! Kafka's requests and responses as frames inside messages between brokers.
+
+use crate::wire::frame::{RequestHeader, encode_request};
+use crate::wire::{ApiKey, Out, Request as Api};
+
+/// The versions of the requests. They belong to version 3 of the brokers' protocol, whatever
+/// clients use by now.
+const VERSIONS: [(ApiKey, i16); 3] =
+    [(ApiKey::ListOffsets, 7), (ApiKey::AddPartitionsToTxn, 5), (ApiKey::WriteTxnMarkers, 2)];
+
+/// The size in bytes of a frame's length field.
+const LENGTH_BYTES: usize = 4;
+
+pub(crate) fn version(key: ApiKey) -> i16 {
+    let known = VERSIONS.iter().find(|(known, _)| *known == key);
+    known.map(|(_, version)| *version).expect("brokers send only the requests that are listed")
+}
+
+/// Encodes a request in its newest version.
+pub(crate) fn framed(api: &Api, client_id: &str) -> Result<Vec<u8>, String> {
+    let key = api.key();
+    let header = RequestHeader {
+        api_key: key,
+        version: newest(key),
+        correlation_id: 0,
+        client_id: Some(client_id.into()),
+    };
+
+    let mut out = Out::new();
+    encode_request(&mut out, &header, api).map_err(|why| why.to_string())?;
+    Ok(joined(out))
+}
+
+pub(crate) fn newest(key: ApiKey) -> i16 {
+    *key.accepted().end()
+}
+
+/// Returns a frame in one piece, without its length field.
+pub(crate) fn joined(mut out: Out) -> Vec<u8> {
+    let mut chunks = Vec::new();
+    out.take(&mut chunks);
+    chunks.concat().split_off(LENGTH_BYTES)
+}
+
+/// Encodes a response in a version of its API.
+pub(crate) fn encode(
+    response: &crate::wire::Response,
+    version: i16,
+) -> Result<Vec<u8>, crate::wire::WireError> {
+    let mut out = Out::new();
+    crate::wire::encode_response(&mut out, 0, version, response)?;
+
+    Ok(joined(out))
+}

@@ -1,0 +1,144 @@
+//! Messages from other brokers and changes of the links to them, each passed to the part that
+//! handles it.
+
+use crate::broker::coordinators::share_state;
+use crate::broker::lifecycle::state::Sender;
+use crate::broker::lifecycle::{controller_responses, handshakes};
+use crate::broker::metadata_log::driver::drive_quorum;
+use crate::broker::partitions::disk_timing;
+use crate::broker::parts::Parts;
+use crate::broker::peers::pending_requests::ReceivedRequest;
+use crate::broker::peers::{broker_responses, forwarding, received_requests};
+use crate::broker::replication::high_watermark;
+use crate::broker::step_context::StepContext;
+use crate::broker::waiting::leader_doubts;
+use crate::broker::{controller, replication};
+use crate::ids::BrokerId;
+use crate::peer::message::{Origin, PeerMessage};
+
+/// Routes a message from another broker, or from this one to itself.
+pub(crate) fn dispatch(
+    parts: &mut Parts,
+    step: &mut StepContext,
+    from: BrokerId,
+    message: PeerMessage,
+) {
+    match message {
+        PeerMessage::Quorum(message) => {
+            drive_quorum(parts, step, |quorum, now, log, out| {
+                quorum.receive(now, from, message, log, out)
+            });
+        }
+        PeerMessage::ToController(message) => {
+            controller::messages::handle(parts, step, from, message)
+        }
+        PeerMessage::FromController(message) => controller_responses::handle(parts, step, message),
+        PeerMessage::ReplicaFetch(fetch) => replication::leader::follower_fetches(
+            &parts.metadata,
+            &mut parts.logs,
+            &mut parts.replication,
+            step,
+            from,
+            &fetch,
+        ),
+        // The records would pile up in memory. They are fetched again once the disk responds.
+        PeerMessage::ReplicaAnswer(_)
+            if disk_timing::disk_hangs(
+                &parts.metadata,
+                &parts.logs,
+                &parts.loads,
+                step.now.mono,
+            ) => {}
+        PeerMessage::ReplicaAnswer(answer) => {
+            replication::follower::leader_answers(parts, step, from, answer)
+        }
+        PeerMessage::ReplicaFlushed(flushed) => {
+            high_watermark::follower_flushed(&mut parts.logs, step, from, &flushed)
+        }
+        PeerMessage::Forward { id, frame } => {
+            received_requests::serve_forwarded(parts, step, from, id, frame, Origin::default())
+        }
+        PeerMessage::ForwardFor { id, frame, origin } => {
+            received_requests::serve_forwarded(parts, step, from, id, frame, origin)
+        }
+        PeerMessage::ForwardForRenamed { id, frame, origin, former_user } => {
+            let origin = Origin { former_user: Some(former_user), ..origin };
+            received_requests::serve_forwarded(parts, step, from, id, frame, origin)
+        }
+        PeerMessage::Forwarded { correlation, outcome } => {
+            forwarding::forwarded(&parts.metadata, &mut parts.forwards, step, correlation, outcome)
+        }
+        PeerMessage::OlderCopy { directory, incarnation } => {
+            handshakes::runs_on_older_copy(parts, step, directory, incarnation);
+        }
+        PeerMessage::ShareState { id, group, question } => share_state::serve_share_state(
+            parts,
+            step,
+            ReceivedRequest { to: from, id },
+            &group,
+            question,
+        ),
+        PeerMessage::Request { id, frame } => {
+            received_requests::serve_broker(parts, step, from, id, frame)
+        }
+        PeerMessage::Response { run, number, frame } => {
+            broker_responses::broker_responded(parts, step, run, number, frame)
+        }
+    }
+}
+
+/// Handles a message from another broker. A broker that is stopping or has lost its disk
+/// ignores it, so that nothing is appended after the last checkpoint.
+pub(crate) fn receive(
+    parts: &mut Parts,
+    step: &mut StepContext,
+    from: BrokerId,
+    message: PeerMessage,
+) {
+    if !parts.logs.has_ended() && !parts.lifecycle.is_older_copy(&parts.metadata, from) {
+        parts.lifecycle.mark_present(from);
+        dispatch(parts, step, from, message);
+        let leads = parts.metadata_log.quorum().is_some_and(|quorum| quorum.leader() == Some(from));
+        parts.lifecycle.heard_from(
+            from,
+            if leads { Sender::Controller } else { Sender::Other },
+            step.now.mono,
+        );
+    }
+}
+
+/// Handles a broker whose address refuses connections: its session need not time out first.
+pub(crate) fn absent(parts: &mut Parts, step: &mut StepContext, broker: BrokerId) {
+    let is_known = parts.metadata.config().voters.contains_key(&broker)
+        || parts.metadata.draft().brokers().contains_key(&broker);
+    if is_known && !parts.logs.has_ended() {
+        parts.lifecycle.mark_absent(broker);
+        drive_quorum(parts, step, |quorum, now, _, _| quorum.lost(now, broker));
+        parts.controller.lost_connection_to(broker);
+    }
+}
+
+/// Handles a broken link to another broker. The last messages on it may be lost, and waiting
+/// for them to time out would take long. So leaders are asked again, a follower is told to ask
+/// again, and pending ISR proposals are sent again.
+pub(crate) fn peer_link_broken(parts: &mut Parts, step: &mut StepContext, broker: BrokerId) {
+    if parts.logs.has_ended() {
+        return;
+    }
+
+    broker_responses::broker_requests_lost(parts, step, broker);
+    leader_doubts::leader_may_be_gone(&parts.metadata, &mut parts.waiting, step, broker);
+    drive_quorum(parts, step, |quorum, now, log, out| quorum.unlinked(now, broker, log, out));
+
+    if let Some(asking) = parts.replication.asking.get_mut(&broker) {
+        asking.disconnected();
+    }
+
+    if let Some(answer) = parts.replication.serving.disconnected(broker) {
+        step.send(broker, PeerMessage::ReplicaAnswer(answer));
+    }
+
+    if parts.metadata_log.known_controller() == Some(broker) {
+        high_watermark::propose_again(&mut parts.logs);
+    }
+}

@@ -1,0 +1,110 @@
+//! What only a broker knows about itself, shown among its configs: its clock, its disk, its damaged
+//! logs and its voters.
+
+use crate::broker::lifecycle::state::Lifecycle;
+use crate::broker::metadata::state::Metadata;
+use crate::broker::metadata_log::state::MetadataLog;
+use crate::broker::partitions::logs::Logs;
+use crate::config::{ConfigEntry, Kind, Source};
+use crate::ids::BrokerId;
+
+/// How far a broker's wall clock is from the others. It is shown among the configs, since Kafka has
+/// no request for it.
+const CLOCK_AHEAD: &str = "quipu.clock.ahead.ms";
+
+const CLOCK_DOC: &str = "Milliseconds that the wall clock of this broker is ahead of the median \
+                         of the cluster; null when no majority agrees. Not a setting.";
+
+/// The free space on the volume of the data directory.
+const DISK_FREE: &str = "quipu.disk.free.bytes";
+
+const DISK_DOC: &str = "Bytes that are free on the volume of the data directory. Not a setting.";
+
+/// Whether the disk is stalled.
+const STALLED: &str = "quipu.disk.stalled";
+
+const STALLED_DOC: &str =
+    "Whether the disk has needed longer than quipu.disk.timeout.ms. Not a setting.";
+
+/// The partitions whose logs keep failing on this broker.
+const FAILING: &str = "quipu.failing.partitions";
+
+const FAILING_DOC: &str = "Partitions that this broker keeps failing to read or write, as \
+                           topic-partition. Not a setting.";
+
+/// The partitions whose logs are damaged on this broker.
+const DAMAGED: &str = "quipu.damaged.partitions";
+
+const DAMAGED_DOC: &str =
+    "Partitions whose logs on this broker are damaged, as topic-partition. Not a setting.";
+
+/// The records that this broker has lost at its start.
+const LOSSES: &str = "quipu.lost.records";
+
+const LOSSES_DOC: &str = "Records that this start has truncated and no other replica had, \
+                          separated by semicolons. Not a setting.";
+
+/// The records that this broker has given up because the cluster lacks them, although they may have
+/// been acknowledged.
+const DIVERGED: &str = "quipu.diverged.records";
+
+const DIVERGED_DOC: &str = "Records that this broker has put aside because the cluster lacks \
+                            them, separated by semicolons. Not a setting.";
+
+/// The logs that are offline because they have committed records which their leaders lack.
+const AHEAD: &str = "quipu.logs.ahead";
+
+const AHEAD_DOC: &str =
+    "Logs with committed records that their leaders lack, separated by semicolons. Not a setting.";
+
+/// The voters of the metadata quorum. `quipu.voters` may still name brokers whose votes were
+/// removed.
+const QUORUM: &str = "quipu.quorum.voters";
+
+const QUORUM_DOC: &str = "Ids of the voters of the metadata quorum, by the metadata that this \
+                          broker has. Not a setting.";
+
+/// Returns the status values of this broker.
+pub(crate) fn status_entries(
+    metadata: &Metadata,
+    metadata_log: &MetadataLog,
+    lifecycle: &Lifecycle,
+    logs: &Logs,
+) -> impl Iterator<Item = ConfigEntry> {
+    let ahead = lifecycle.clock_ahead_ms().map(|ms| ConfigEntry {
+        value: ms.map(|ms| ms.to_string()),
+        ..entry(CLOCK_AHEAD, Kind::Long, String::new(), CLOCK_DOC)
+    });
+    let voters = metadata_log.quorum().map(|quorum| {
+        let ids: Vec<String> = quorum.voters().ids().iter().map(BrokerId::to_string).collect();
+        entry(QUORUM, Kind::List, ids.join(","), QUORUM_DOC)
+    });
+
+    let damaged: Vec<String> = logs.damaged_partitions().collect();
+    let losses = logs.truncations.losses(metadata.image(), logs.partitions.keys().copied());
+    let of_disk = [
+        entry(DISK_FREE, Kind::Long, logs.space.free.to_string(), DISK_DOC),
+        entry(STALLED, Kind::Boolean, logs.stall.is_stalled().to_string(), STALLED_DOC),
+        entry(FAILING, Kind::List, logs.failing_partitions().join(","), FAILING_DOC),
+        entry(DAMAGED, Kind::List, damaged.join(","), DAMAGED_DOC),
+        entry(LOSSES, Kind::String, losses.join("; "), LOSSES_DOC),
+        entry(DIVERGED, Kind::String, logs.truncations.diverged_tails().join("; "), DIVERGED_DOC),
+        entry(AHEAD, Kind::String, logs.truncations.logs_ahead().join("; "), AHEAD_DOC),
+    ];
+
+    ahead.into_iter().chain(of_disk).chain(voters)
+}
+
+/// Returns a status value as a read-only config, since tools already ask for configs.
+fn entry(name: &'static str, kind: Kind, value: String, doc: &'static str) -> ConfigEntry {
+    ConfigEntry {
+        name,
+        value: Some(value),
+        source: Source::Default,
+        read_only: true,
+        sensitive: false,
+        kind,
+        doc,
+        synonyms: Vec::new(),
+    }
+}

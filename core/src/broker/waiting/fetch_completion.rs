@@ -1,0 +1,150 @@
+//! Completing parked fetches, with work in proportion to the change that wakes them.
+//!
+//! The first change plans the whole response, which is enough for most fetches. One that waits on
+//! for `min_bytes` then keeps the bytes of each partition, and is planned again only once their sum
+//! may be enough.
+
+use crate::broker::authorization::fetch_topics::FetchTopics;
+use crate::broker::metadata::state::Metadata;
+use crate::broker::partitions::fetch_reads;
+use crate::broker::partitions::fetch_reads::{Plan, Reader};
+use crate::broker::partitions::logs::Logs;
+use crate::broker::reply::reply;
+use crate::broker::step_context::StepContext;
+use crate::broker::waiting::delayed_fetches::{Available, Parked};
+use crate::broker::waiting::fetch_id::FetchId;
+use crate::broker::waiting::fetch_sessions::SessionId;
+use crate::broker::waiting::state::DelayedRequests;
+use crate::caller::ReplyTo;
+use crate::ids::LogId;
+
+/// Answers the fetches parked at a log that has advanced, if they have enough bytes now.
+pub(crate) fn wake_fetches(
+    metadata: &Metadata,
+    logs: &mut Logs,
+    waiting: &mut DelayedRequests,
+    step: &mut StepContext,
+    log: LogId,
+) {
+    let Some(partition) = logs.partitions.get(&log) else { return };
+    let ids: Vec<FetchId> = partition.parked.iter().copied().collect();
+
+    for id in ids {
+        if !may_have_enough(metadata, logs, waiting, id, log) {
+            continue;
+        }
+
+        let Some(parked) = waiting.fetches.get(id) else { continue };
+        let topics = FetchTopics::of(metadata, step, &parked.from, parked.version_flags);
+        let plan =
+            fetch_reads::plan(metadata, logs, waiting, &topics, &parked.request, parked.session);
+
+        if plan.is_enough(&parked.request) {
+            answer_fetch(metadata, logs, waiting, step, id, plan);
+        } else if parked.available.is_none() {
+            count_available(metadata, logs, waiting, id);
+        }
+    }
+}
+
+pub(crate) fn reply_fetch(
+    metadata: &Metadata,
+    waiting: &mut DelayedRequests,
+    step: &mut StepContext,
+    to: ReplyTo,
+    session: Option<SessionId>,
+    plan: Plan,
+) {
+    let mut response = plan.response;
+    response.session_id =
+        session.map_or(0, |session| waiting.fetches.sessions.told(session, &response));
+    reply(metadata, step, to, response.into());
+}
+
+/// Answers a fetch with the records that are available, because it has timed out or its
+/// partition is no longer served.
+pub(crate) fn answer_fetch_now(
+    metadata: &Metadata,
+    logs: &mut Logs,
+    waiting: &mut DelayedRequests,
+    step: &mut StepContext,
+    id: FetchId,
+) {
+    let Some(parked) = waiting.fetches.get(id) else { return };
+    let topics = FetchTopics::of(metadata, step, &parked.from, parked.version_flags);
+    let plan = fetch_reads::plan(metadata, logs, waiting, &topics, &parked.request, parked.session);
+    answer_fetch(metadata, logs, waiting, step, id, plan);
+}
+
+/// Removes a parked fetch from its partitions.
+pub(crate) fn unpark(
+    logs: &mut Logs,
+    waiting: &mut DelayedRequests,
+    id: FetchId,
+) -> Option<ReplyTo> {
+    let Parked { to, logs: parked_at, session, .. } = waiting.fetches.take(id)?;
+    if let Some(session) = session {
+        waiting.fetches.sessions.parks(session, None);
+    }
+
+    for log in parked_at {
+        if let Some(partition) = logs.partitions.get_mut(&log) {
+            partition.parked.remove(&id);
+        }
+    }
+
+    Some(to)
+}
+
+/// Counts the bytes of one partition of a parked fetch again. Returns false if the fetch must
+/// wait on.
+fn may_have_enough(
+    metadata: &Metadata,
+    logs: &Logs,
+    waiting: &mut DelayedRequests,
+    id: FetchId,
+    log: LogId,
+) -> bool {
+    let Some(parked) = waiting.fetches.get_mut(id) else { return false };
+    let Some(available) = &mut parked.available else { return true };
+    let reader = Reader::of(&parked.request, parked.version_flags);
+
+    available.count(log, |asked| fetch_reads::available_bytes(metadata, logs, asked, log, reader));
+    available.bytes() >= parked.request.min_bytes.max(0) as u64
+}
+
+fn count_available(metadata: &Metadata, logs: &Logs, waiting: &mut DelayedRequests, id: FetchId) {
+    let Some(parked) = waiting.fetches.get(id) else { return };
+    let reader = Reader::of(&parked.request, parked.version_flags);
+    let mut available = Available::default();
+
+    // A fetch is parked only if all of its partitions were found, so both lists have the same
+    // order.
+    for (log, asked) in
+        parked.logs.iter().zip(fetch_reads::asked(waiting, &parked.request, parked.session))
+    {
+        available.add(
+            *log,
+            asked.partition,
+            fetch_reads::available_bytes(metadata, logs, asked.partition, *log, reader),
+        );
+    }
+
+    if let Some(parked) = waiting.fetches.get_mut(id) {
+        parked.available = Some(available);
+    }
+}
+
+fn answer_fetch(
+    metadata: &Metadata,
+    logs: &mut Logs,
+    waiting: &mut DelayedRequests,
+    step: &mut StepContext,
+    id: FetchId,
+    plan: Plan,
+) {
+    let session = waiting.fetches.get(id).and_then(|parked| parked.session);
+    if let Some(to) = unpark(logs, waiting, id) {
+        reply_fetch(metadata, waiting, step, to, session, plan);
+    }
+}

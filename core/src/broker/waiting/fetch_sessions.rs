@@ -1,0 +1,356 @@
+//! Fetch sessions (KIP-227): a client names its partitions once. After that, requests and responses
+//! contain only changes.
+//!
+//! A session belongs to the connection on which it was created, and ends with it. A client without
+//! a session, because there is no room or because its connection broke, names all partitions again.
+//! Clients do so when they are told that a session is unknown.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+use std::sync::Arc;
+
+use crate::broker::waiting::fetch_id::FetchId;
+use crate::ids::{ConnId, TopicId};
+use crate::time::Instant;
+use crate::wire::ErrorCode;
+use crate::wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, PartitionData};
+
+/// How long a session is protected from eviction by later ones, in milliseconds (Kafka:
+/// `MIN_INCREMENTAL_FETCH_SESSION_EVICTION_MS`).
+const SAFE_MS: i64 = 120_000;
+
+/// How much all sessions together may hold.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Room {
+    /// The most sessions.
+    pub(crate) slots: usize,
+    /// The most partitions.
+    pub(crate) partitions: usize,
+}
+
+/// How the requests of a session name topics.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum TopicNaming {
+    ByName,
+    ById,
+}
+
+/// The id of a session.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct SessionId {
+    conn: ConnId,
+    id: i32,
+}
+
+/// All fetch sessions.
+#[derive(Debug, Default)]
+pub(crate) struct FetchSessions {
+    last: i32,
+    sessions: BTreeMap<SessionId, Session>,
+    /// The number of partitions in all sessions.
+    partitions: usize,
+    /// The parked fetch of the session that was just evicted.
+    evicted: Option<FetchId>,
+}
+
+/// The fetch session of one client.
+#[derive(Debug)]
+pub(crate) struct Session {
+    /// The session epoch of the next fetch.
+    epoch: i32,
+    naming: TopicNaming,
+    partitions: BTreeMap<SessionPartition, Known>,
+    /// The last partition that had records. The next response starts with the partition after it,
+    /// so that each gets its turn.
+    served: Option<SessionPartition>,
+    begun: Instant,
+    used: Instant,
+    /// The session's parked fetch.
+    parked: Option<FetchId>,
+}
+
+/// A partition as the client names it: by the id of the topic or by its name.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct SessionPartition {
+    pub(crate) topic_id: TopicId,
+    pub(crate) topic: Arc<str>,
+    pub(crate) partition: i32,
+}
+
+/// The client's last request for a partition, and what it was told.
+#[derive(Debug)]
+pub(crate) struct Known {
+    pub(crate) asked: FetchPartition,
+    pub(crate) told: LastSent,
+}
+
+/// What a client was last told about a partition.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum LastSent {
+    /// Nothing, or an error.
+    #[default]
+    Nothing,
+    /// The high watermark and the log start offset.
+    Marks(i64, i64),
+}
+
+impl LastSent {
+    fn by(data: &PartitionData) -> LastSent {
+        match data.error_code {
+            ErrorCode::NONE => LastSent::Marks(data.high_watermark, data.log_start_offset),
+            _ => LastSent::Nothing,
+        }
+    }
+
+    /// Returns whether a response contains something that the client does not know.
+    pub(crate) fn is_news(self, data: &PartitionData) -> bool {
+        let has_records = data.records.as_ref().is_some_and(|records| !records.is_empty());
+        has_records
+            || data.preferred_read_replica >= 0
+            || data.diverging_epoch.epoch >= 0
+            || self != LastSent::by(data)
+            || self == LastSent::Nothing
+    }
+}
+
+impl Known {
+    fn ask_again(&mut self, asked: FetchPartition) {
+        // A failed read replaces a response after it was noted here. The client may have read on at
+        // another leader.
+        if asked.current_leader_epoch != self.asked.current_leader_epoch {
+            self.told = LastSent::Nothing;
+        }
+        self.asked = asked;
+    }
+}
+
+impl Session {
+    /// Applies the partitions that a fetch adds, changes and removes. Returns the change in the
+    /// number of partitions.
+    fn amend(&mut self, request: &mut FetchRequest) -> isize {
+        let before = self.partitions.len() as isize;
+        for topic in std::mem::take(&mut request.topics) {
+            let name: Arc<str> = topic.topic.into();
+            for asked in topic.partitions {
+                let place = SessionPartition {
+                    topic_id: topic.topic_id,
+                    topic: name.clone(),
+                    partition: asked.partition,
+                };
+
+                let known = self.partitions.entry(place);
+                known
+                    .and_modify(|known| known.ask_again(asked.clone()))
+                    .or_insert(Known { asked, told: LastSent::Nothing });
+            }
+        }
+
+        for topic in std::mem::take(&mut request.forgotten_topics_data) {
+            let name: Arc<str> = topic.topic.into();
+            for partition in topic.partitions {
+                let place =
+                    SessionPartition { topic_id: topic.topic_id, topic: name.clone(), partition };
+                self.partitions.remove(&place);
+            }
+        }
+
+        self.partitions.len() as isize - before
+    }
+
+    /// Returns the partitions in the order in which they are served.
+    pub(crate) fn in_turn(&self) -> impl Iterator<Item = (&SessionPartition, &Known)> {
+        let (behind, up_to) = match &self.served {
+            Some(served) => (Bound::Excluded(served), Some(served)),
+            None => (Bound::Unbounded, None),
+        };
+        let rest = up_to.map(|served| self.partitions.range(..=served)).into_iter().flatten();
+        self.partitions.range::<SessionPartition, _>((behind, Bound::Unbounded)).chain(rest)
+    }
+}
+
+impl FetchSessions {
+    /// Returns the session of a fetch: an existing one, or a new one if there is room. The
+    /// partitions in the request move into the session. `None` if there is no session: then the
+    /// request names all partitions.
+    ///
+    /// # Errors
+    /// Returns the error code on which the client names all partitions again.
+    pub(crate) fn take_up(
+        &mut self,
+        now: Instant,
+        conn: ConnId,
+        request: &mut FetchRequest,
+        naming: TopicNaming,
+        room: Room,
+    ) -> Result<Option<SessionId>, ErrorCode> {
+        let named = SessionId { conn, id: request.session_id };
+        match request.session_epoch {
+            // The client wants no session, or a new one: the session that it names ends.
+            -1 => {
+                self.end(named);
+                Ok(None)
+            }
+            0 => {
+                self.end(named);
+                Ok(self.begin(now, conn, request, naming, room))
+            }
+            epoch => self.go_on(now, named, request, naming, epoch, room),
+        }
+    }
+
+    fn begin(
+        &mut self,
+        now: Instant,
+        conn: ConnId,
+        request: &mut FetchRequest,
+        naming: TopicNaming,
+        room: Room,
+    ) -> Option<SessionId> {
+        let count = request.topics.iter().map(|topic| topic.partitions.len()).sum::<usize>();
+        if count == 0 || !self.make_room(now, count, room) {
+            return None;
+        }
+
+        self.last = if self.last == i32::MAX { 1 } else { self.last + 1 };
+        let id = SessionId { conn, id: self.last };
+        let mut session = Session {
+            epoch: 1,
+            naming,
+            partitions: BTreeMap::new(),
+            served: None,
+            begun: now,
+            used: now,
+            parked: None,
+        };
+
+        session.amend(request);
+        self.partitions += session.partitions.len();
+        self.sessions.insert(id, session);
+        Some(id)
+    }
+
+    /// Returns whether there is room for a session with `count` partitions. Evicts a session that
+    /// was not used for a long time, or an old one with fewer partitions (Kafka:
+    /// `FetchSessionCache.tryEvict`).
+    fn make_room(&mut self, now: Instant, count: usize, room: Room) -> bool {
+        let fits = |all: &FetchSessions| {
+            all.sessions.len() < room.slots
+                && all.partitions.saturating_add(count) <= room.partitions
+        };
+        if fits(self) || room.slots == 0 {
+            return room.slots > 0;
+        }
+
+        let safe = |since: Instant| now < since.after_ms(SAFE_MS);
+        let idle = self.sessions.iter().min_by_key(|(_, s)| s.used).filter(|(_, s)| !safe(s.used));
+        let small = || {
+            self.sessions
+                .iter()
+                .filter(|(_, s)| !safe(s.begun))
+                .min_by_key(|(_, s)| s.partitions.len())
+        };
+
+        let gives_way =
+            idle.or_else(|| small().filter(|(_, s)| s.partitions.len() < count)).map(|(id, _)| *id);
+        if let Some(id) = gives_way {
+            self.evicted = self.sessions[&id].parked;
+            self.end(id);
+        }
+
+        fits(self)
+    }
+
+    fn go_on(
+        &mut self,
+        now: Instant,
+        id: SessionId,
+        request: &mut FetchRequest,
+        naming: TopicNaming,
+        epoch: i32,
+        room: Room,
+    ) -> Result<Option<SessionId>, ErrorCode> {
+        let session = self.sessions.get_mut(&id).ok_or(ErrorCode::FETCH_SESSION_ID_NOT_FOUND)?;
+        if session.epoch != epoch {
+            return Err(ErrorCode::INVALID_FETCH_SESSION_EPOCH);
+        }
+        if session.naming != naming {
+            return Err(ErrorCode::FETCH_SESSION_TOPIC_ID_ERROR);
+        }
+
+        session.epoch = if epoch == i32::MAX { 1 } else { epoch + 1 };
+        session.used = now;
+        let more = session.amend(request);
+        self.partitions = self.partitions.saturating_add_signed(more);
+
+        if session.partitions.is_empty() || self.partitions > room.partitions {
+            let is_empty = session.partitions.is_empty();
+            self.end(id);
+            // A client whose session exceeds the limit names all partitions again, and gets no
+            // session for them.
+            return if is_empty { Ok(None) } else { Err(ErrorCode::FETCH_SESSION_ID_NOT_FOUND) };
+        }
+
+        Ok(Some(id))
+    }
+
+    /// Returns a session, if it exists.
+    pub(crate) fn get(&self, id: SessionId) -> Option<&Session> {
+        self.sessions.get(&id)
+    }
+
+    /// Returns the parked fetch of a session on this connection.
+    pub(crate) fn waiting(&self, conn: ConnId, id: i32) -> Option<FetchId> {
+        self.sessions.get(&SessionId { conn, id })?.parked
+    }
+
+    /// Takes the parked fetch whose session [`FetchSessions::take_up`] has evicted. Its partitions
+    /// are no longer known.
+    pub(crate) fn take_evicted(&mut self) -> Option<FetchId> {
+        self.evicted.take()
+    }
+
+    /// Sets or clears the parked fetch of a session.
+    pub(crate) fn parks(&mut self, id: SessionId, fetch: Option<FetchId>) {
+        if let Some(session) = self.sessions.get_mut(&id) {
+            session.parked = fetch;
+        }
+    }
+
+    /// Remembers what a response tells the client. Returns the session id, or 0 if the session has
+    /// ended.
+    pub(crate) fn told(&mut self, id: SessionId, response: &FetchResponse) -> i32 {
+        let Some(session) = self.sessions.get_mut(&id) else { return 0 };
+        for topic in &response.responses {
+            let mut place = SessionPartition {
+                topic_id: topic.topic_id,
+                topic: topic.topic.as_str().into(),
+                partition: 0,
+            };
+
+            for data in &topic.partitions {
+                place.partition = data.partition_index;
+                if let Some(known) = session.partitions.get_mut(&place) {
+                    known.told = LastSent::by(data);
+                }
+                if data.records.as_ref().is_some_and(|records| !records.is_empty()) {
+                    session.served = Some(place.clone());
+                }
+            }
+        }
+
+        id.id
+    }
+
+    /// Ends the sessions of a closed connection.
+    pub(crate) fn gone(&mut self, conn: ConnId) {
+        let all = SessionId { conn, id: i32::MIN }..=SessionId { conn, id: i32::MAX };
+        let ids: Vec<SessionId> = self.sessions.range(all).map(|(id, _)| *id).collect();
+        ids.into_iter().for_each(|id| self.end(id));
+    }
+
+    fn end(&mut self, id: SessionId) {
+        if let Some(session) = self.sessions.remove(&id) {
+            self.partitions -= session.partitions.len();
+        }
+    }
+}
