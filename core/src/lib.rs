@@ -1,7 +1,8 @@
 //! Quipu's core: a replicated, partitioned commit log as a deterministic state machine.
 //!
-//! This crate contains no clock, socket, file, thread, async code or ambient randomness. Time,
-//! bytes and the results of disk operations are inputs; replies and disk operations are outputs.
+//! This crate contains no clock, socket, file, thread, lock, async code or ambient randomness.
+//! Time, bytes and the results of disk operations are inputs; replies and disk operations are
+//! outputs.
 
 #![forbid(unsafe_code)]
 
@@ -10,7 +11,6 @@ pub mod caller;
 pub mod cluster;
 pub mod config;
 pub mod coordinator;
-pub mod disk;
 pub mod exchange;
 pub mod group;
 pub mod log;
@@ -19,7 +19,8 @@ pub mod quorum;
 pub mod replica;
 pub mod security;
 pub mod share;
-pub mod storage;
 pub mod transaction;
 
 pub use quipu_protocol::{ids, mix, producer_state, quoted, record, time, wire};
+pub use quipu_storage as storage;
+pub use quipu_storage::disk;

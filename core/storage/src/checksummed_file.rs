@@ -1,0 +1,167 @@
+//! A small file with a checksum: a header with version, length and CRC before the contents.
+//!
+//! The file is written under a temporary name, synced and then renamed, so that it is never
+//! incomplete under its own name.
+
+use bytes::Bytes;
+use quipu_protocol::record::batch::crc32c;
+
+use crate::disk::{Disk, DiskError, DiskErrorKind, DiskResult};
+use crate::names;
+
+/// The size of the header: magic, version, length (8 bytes), and the CRC of everything but itself.
+pub(crate) const FRAME_BYTES: usize = 20;
+const MAGIC: &[u8; 4] = b"QPFR";
+
+/// Returns the contents with a header before them.
+pub(crate) fn seal(version: u32, contents: &[u8]) -> Bytes {
+    let mut out = Vec::with_capacity(FRAME_BYTES + contents.len());
+    out.extend_from_slice(&[0; FRAME_BYTES]);
+    out.extend_from_slice(contents);
+
+    seal_in_place(version, &mut out);
+    Bytes::from(out)
+}
+
+/// Writes the header of a frame whose contents are in place already.
+pub(crate) fn seal_in_place(version: u32, frame: &mut [u8]) {
+    let length = (frame.len() - FRAME_BYTES) as u64;
+    frame[..4].copy_from_slice(MAGIC);
+    frame[4..8].copy_from_slice(&version.to_be_bytes());
+    frame[8..16].copy_from_slice(&length.to_be_bytes());
+    frame[16..20].fill(0);
+
+    let crc = crc32c(frame);
+    frame[16..20].copy_from_slice(&crc.to_be_bytes());
+}
+
+/// Returns the length of the contents, according to the header that `bytes` begin with.
+pub(crate) fn length(bytes: &[u8]) -> Option<usize> {
+    let length: [u8; 8] = bytes.get(..FRAME_BYTES).filter(|header| header.starts_with(MAGIC))?
+        [8..16]
+        .try_into()
+        .ok()?;
+    usize::try_from(u64::from_be_bytes(length)).ok()
+}
+
+/// Returns the contents of a file, or the reason why it is damaged or has another version, for
+/// people.
+pub(crate) fn unseal(version: u32, file: &Bytes) -> Result<Bytes, String> {
+    if file.len() < FRAME_BYTES || &file[..4] != MAGIC {
+        return Err(format!("it is {} bytes and does not begin as such a file does", file.len()));
+    }
+    let word = |at: usize| u32::from_be_bytes([file[at], file[at + 1], file[at + 2], file[at + 3]]);
+    let claimed = word(16);
+    let length = (u64::from(word(8)) << 32) | u64::from(word(12));
+    if length != (file.len() - FRAME_BYTES) as u64 {
+        return Err(format!(
+            "it is {} bytes, its header says {length} after the first {FRAME_BYTES}",
+            file.len()
+        ));
+    }
+    let mut copy = file.to_vec();
+    copy[16..20].fill(0);
+    if crc32c(&copy) != claimed {
+        return Err("its checksum does not match its contents".to_string());
+    }
+    if word(4) != version {
+        return Err(format!(
+            "it has format version {}, this program reads version {version}",
+            word(4)
+        ));
+    }
+    Ok(file.slice(FRAME_BYTES..))
+}
+
+/// Reads a file with a checksum. Returns `None` if it is missing or damaged.
+pub(crate) fn read_sealed<D: Disk>(
+    disk: &D,
+    path: &str,
+    version: u32,
+) -> DiskResult<Option<Bytes>> {
+    let file = read_whole(disk, path)?;
+    Ok(file.and_then(|bytes| unseal(version, &bytes).ok()))
+}
+
+/// Writes a file, replacing one with the same name. With `sync`, the contents are durable before
+/// the file is renamed; the name is durable only after the caller has synced the directory. If the
+/// disk is full, nothing has changed.
+pub(crate) fn replace<D: Disk>(
+    disk: &D,
+    path: &str,
+    contents: Bytes,
+    sync: bool,
+) -> DiskResult<()> {
+    let tmp = format!("{path}{}", names::TMP);
+    let written = (|| {
+        let file = disk.create(&tmp)?;
+        disk.write_at(&file, 0, &[contents])?;
+        if sync { disk.sync(&[file], &[]) } else { Ok(()) }
+    })();
+    match written {
+        Ok(()) => disk.rename(&tmp, path),
+        Err(e) if e.is_shortage() => {
+            remove_if_there(disk, &tmp)?;
+            Err(e)
+        }
+        Err(e) => Err(e),
+    }
+}
+
+/// Creates a file. If the disk is full, it returns `None` and leaves no file.
+pub(crate) fn write_new<D: Disk>(
+    disk: &D,
+    path: &str,
+    contents: Bytes,
+) -> DiskResult<Option<D::File>> {
+    let written =
+        disk.create(path).and_then(|file| disk.write_at(&file, 0, &[contents]).map(|()| file));
+    match written {
+        Ok(file) => Ok(Some(file)),
+        Err(e) if e.is_shortage() => remove_if_there(disk, path).map(|()| None),
+        Err(e) => Err(e),
+    }
+}
+
+/// Reads a whole file, or returns `None` if it does not exist.
+pub(crate) fn read_whole<D: Disk>(disk: &D, path: &str) -> DiskResult<Option<Bytes>> {
+    let file = match disk.open(path) {
+        Ok(file) => file,
+        Err(DiskError { kind: DiskErrorKind::NotFound, .. }) => return Ok(None),
+        Err(e) => return Err(e),
+    };
+    let len = disk.len(&file)?;
+    disk.read_at(&file, 0, usize::try_from(len).unwrap_or(usize::MAX)).map(Some)
+}
+
+/// Removes a file. A missing file is not an error.
+pub(crate) fn remove_if_there<D: Disk>(disk: &D, path: &str) -> DiskResult<()> {
+    match disk.remove(path) {
+        Err(DiskError { kind: DiskErrorKind::NotFound, .. }) => Ok(()),
+        other => other,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_flipped_bit_anywhere_is_noticed() {
+        let good = seal(3, b"the contents");
+        assert_eq!(unseal(3, &good), Ok(Bytes::from_static(b"the contents")));
+        for bit in 0..good.len() * 8 {
+            let mut bad = good.to_vec();
+            bad[bit / 8] ^= 1 << (bit % 8);
+            assert!(unseal(3, &Bytes::from(bad)).is_err(), "bit {bit}");
+        }
+    }
+
+    #[test]
+    fn a_file_cut_short_or_of_another_version_is_refused_with_the_reason() {
+        let good = seal(3, b"the contents");
+        assert!(unseal(3, &good.slice(..good.len() - 1)).unwrap_err().contains("header says 12"));
+        assert!(unseal(3, &Bytes::new()).unwrap_err().contains("0 bytes"));
+        assert!(unseal(4, &good).unwrap_err().contains("format version 3"));
+    }
+}
