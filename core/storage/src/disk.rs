@@ -6,13 +6,12 @@
 //! was created, renamed or removed there may or may not appear so. After a failed sync, the state
 //! of these files is unknown, and a later `Ok` does not change that.
 
-use std::fmt;
-
 use bytes::Bytes;
 use quipu_protocol::time::Timestamp;
 
 /// The error of a disk operation.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
 pub struct DiskError {
     /// The kind of failure.
     pub kind: DiskErrorKind,
@@ -41,14 +40,6 @@ impl DiskError {
         matches!(self.kind, DiskErrorKind::Full | DiskErrorKind::TooManyOpen)
     }
 }
-
-impl fmt::Display for DiskError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.message)
-    }
-}
-
-impl std::error::Error for DiskError {}
 
 /// The result of a disk operation.
 pub type DiskResult<T> = Result<T, DiskError>;

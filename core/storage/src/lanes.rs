@@ -68,8 +68,9 @@ pub fn round_length(queue: &[(WriteSequence, StoreOp)], round_bytes: usize) -> u
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use quipu_protocol::ids::Offset;
+
+    use super::*;
 
     #[test]
     fn full_round_ends_after_an_append() {

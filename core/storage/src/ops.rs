@@ -225,7 +225,7 @@ impl StoreOp {
     }
 }
 
-/// The result of a round of operations. Every operation of its lane with a mark up to `done` is
+/// The result of a round of operations. Every operation of its lane with a sequence up to `done` is
 /// durable, except for the logs in `failed`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Stored {
@@ -411,8 +411,8 @@ pub struct CleanedSegment {
     /// The new segment. It has the base offset of the first old one.
     pub span: SegmentSpan,
     /// A number that no other file of a cleaned segment has, nor any state of a segment.
-    pub birth: u64,
-    /// The base offset and the birth number of each segment that it replaces.
+    pub generation: u64,
+    /// The base offset and the generation of each segment that it replaces.
     pub replaces: Vec<(Offset, u64)>,
     /// Where the last of them ends.
     pub end: Offset,

@@ -53,6 +53,7 @@ impl KeyOffsets {
                 self.slots[at] = slot;
             }
         }
+
         let hash = hash(key);
         let at = self.place(hash);
         self.used += usize::from(self.slots[at].offset < 0);
@@ -107,6 +108,7 @@ mod tests {
         for offset in 0..30_000_i64 {
             keys.put(&(offset % 10_000).to_be_bytes(), Offset(offset));
         }
+
         assert!(
             (0..10_000_i64)
                 .all(|key| keys.newest(&key.to_be_bytes()) == Some(Offset(20_000 + key)))
@@ -120,6 +122,7 @@ mod tests {
         let mut keys = KeyOffsets::new(1 << 20);
         let mut most = 0;
         let mut offset = 0_i64;
+
         while !keys.is_full() {
             let before = keys.slots.len();
             keys.put(&offset.to_be_bytes(), Offset(offset));
@@ -127,6 +130,7 @@ mod tests {
             most = most.max(during * size_of::<Slot>());
             offset += 1;
         }
+
         assert!(offset > 20_000 && most <= limit, "{offset} keys in {most} bytes");
     }
 }

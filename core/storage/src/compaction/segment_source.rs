@@ -8,13 +8,15 @@ use quipu_protocol::record::Batch;
 use crate::compaction::progress::CleanerError;
 use crate::disk::{Disk, DiskErrorKind};
 use crate::error::ReadError;
-use crate::index::Place;
-use crate::shared_state::{LogState, Shelf, View, read, stumbled};
+use crate::locks::read;
+use crate::segment::index::IndexEntry;
+use crate::segment::log_state::{LogState, SegmentView, read_error};
+use crate::segment::shared_logs::SharedLogs;
 
 /// A closed segment, as it was when the compaction began.
 #[derive(Clone, Debug)]
 pub(super) struct Source {
-    pub(super) view: View,
+    pub(super) view: SegmentView,
     /// Where the next segment begins.
     pub(super) end: Offset,
 }
@@ -43,31 +45,32 @@ impl Source {
     /// Reads about `bytes` of the segment, at least one batch. Returns no batches at its end.
     pub(super) fn read<D: Disk>(
         &self,
-        shelf: &Shelf<D>,
+        shared: &SharedLogs<D>,
         at: &mut Position,
         bytes: usize,
     ) -> Result<Vec<Batch>, CleanerError> {
         // A file of the same name may belong to another log by now.
-        if !self.exists(shelf) {
+        if !self.exists(shared) {
             return Err(CleanerError::Changed);
         }
 
-        let file = shelf.file(&self.view).map_err(|e| match e.kind {
-            DiskErrorKind::NotFound => self.gone(shelf, e.to_string()),
+        let file = shared.file(&self.view).map_err(|e| match e.kind {
+            DiskErrorKind::NotFound => self.gone(shared, e.to_string()),
             _ => CleanerError::Failed(e.to_string()),
         })?;
-        let place = Place { last: at.next, position: at.byte };
-        let walk = self.view.walk(&shelf.disk, file, Some(place)).whole(bytes);
-        let mut walk = walk.expecting(at.next);
+        let place = IndexEntry { last: at.next, position: at.byte };
+        let scanner = self.view.scanner(&shared.disk, file, Some(place)).whole(bytes);
+        let mut scanner = scanner.expecting(at.next);
         let limit = at.byte + bytes as u64;
         let mut batches = Vec::new();
         while at.byte < limit {
             let step =
-                walk.next().map_err(|stumble| match stumbled(&self.view, at.next, stumble) {
-                    ReadError::Gone(why) | ReadError::Damaged(why) => self.gone(shelf, why),
+                scanner.next().map_err(|error| match read_error(&self.view, at.next, error) {
+                    ReadError::Gone(why) | ReadError::Damaged(why) => self.gone(shared, why),
                     ReadError::Io(e) => CleanerError::Failed(e.to_string()),
                 })?;
             let Some(step) = step else { break };
+
             (at.byte, at.next) = (step.position + step.size, step.header.next_offset());
             batches.extend(step.batch);
         }
@@ -76,13 +79,13 @@ impl Source {
 
     /// Returns the error for a segment that is not as it was. If the lane has changed it, that is
     /// no damage.
-    fn gone<D: Disk>(&self, shelf: &Shelf<D>, why: String) -> CleanerError {
-        if self.exists(shelf) { CleanerError::Damaged(why) } else { CleanerError::Changed }
+    fn gone<D: Disk>(&self, shared: &SharedLogs<D>, why: String) -> CleanerError {
+        if self.exists(shared) { CleanerError::Damaged(why) } else { CleanerError::Changed }
     }
 
     /// Returns whether the log still has the segment as it was.
-    fn exists<D: Disk>(&self, shelf: &Shelf<D>) -> bool {
+    fn exists<D: Disk>(&self, shared: &SharedLogs<D>) -> bool {
         let key = &self.view.key;
-        shelf.log(key.log).is_some_and(|state| read(&state).has(key.base, key.birth))
+        shared.log(key.log).is_some_and(|state| read(&state).has(key.base, key.generation))
     }
 }

@@ -12,15 +12,15 @@ use quipu_protocol::ids::{LeaderEpoch, Offset};
 use quipu_protocol::record::Batch;
 use quipu_protocol::time::Timestamp;
 
-use crate::aborted::aborted_by;
 use crate::compaction::progress::CleanerError;
-use crate::compaction::retention::Rest;
+use crate::compaction::record_filter::Rest;
 use crate::compaction::room::Room;
 use crate::disk::{Disk, DiskError, DiskErrorKind};
-use crate::file_cache::SegmentKey;
-use crate::index::Indexes;
-use crate::names;
+use crate::files::names;
 use crate::ops::SegmentSpan;
+use crate::segment::file_cache::SegmentKey;
+use crate::segment::index::Indexes;
+use crate::segment::transaction_index::aborted_by;
 
 /// The number of bytes that are written at once.
 const CHUNK: usize = 1 << 20;
@@ -66,6 +66,7 @@ impl<D: Disk> SegmentWriter<D> {
             first_timestamp: Timestamp(-1),
             max_timestamp: Timestamp(-1),
         };
+
         SegmentWriter {
             disk,
             dir,
@@ -92,10 +93,12 @@ impl<D: Disk> SegmentWriter<D> {
     pub(super) fn add(&mut self, batch: &Batch, rest: Rest) -> Result<(), CleanerError> {
         let header = *batch.header();
         let begins = self.epoch != Some(header.leader_epoch);
+
         // The batch before this one was the last of its epoch.
         if let Some(last) = self.last.take().filter(|_| begins) {
             self.put(&last)?;
         }
+
         self.epoch = Some(header.leader_epoch);
         let had_records = header.count > 0;
         match rest {
@@ -106,10 +109,12 @@ impl<D: Disk> SegmentWriter<D> {
             }
             Rest::Header | Rest::Nothing => self.changed |= had_records,
         }
+
         let empty = if had_records { Batch::without_records(header) } else { batch.clone() };
         if begins || rest == Rest::Header {
             return self.put(&empty);
         }
+
         self.last = Some(empty);
         Ok(())
     }
@@ -118,12 +123,14 @@ impl<D: Disk> SegmentWriter<D> {
         let header = batch.header();
         let position = self.span.bytes;
         let size = batch.size() as u64;
+
         if position == 0 {
             self.span.first_timestamp = header.max_timestamp;
         }
+
         self.span.max_timestamp = self.span.max_timestamp.max(header.max_timestamp);
         self.span.bytes += size;
-        self.indexes.note(header, (position, size), self.interval);
+        self.indexes.note(header, position, size, self.interval);
         aborted_by(batch).into_iter().for_each(|aborted| self.indexes.note_aborted(aborted));
         batch.write_to(&mut self.pending);
         if self.pending.len() >= CHUNK { self.flush() } else { Ok(()) }
@@ -164,15 +171,18 @@ impl<D: Disk> SegmentWriter<D> {
         if let Some(last) = self.last.take() {
             self.put(&last)?;
         }
+
         if !merges && !self.changed && self.span.bytes == old_bytes {
             self.discard();
             return Ok(None);
         }
+
         self.flush()?;
         assert!(
             self.written == self.span.bytes && self.span.base < end,
             "a segment is written whole"
         );
+
         let file = self.file.take().expect("created by the flush");
         self.disk.sync(&[file], &[&self.dir]).map_err(|e| failed(&e))?;
         self.indexes.note_peak();
@@ -187,7 +197,7 @@ impl<D: Disk> SegmentWriter<D> {
     }
 
     fn path(&self) -> String {
-        names::cleaned(&self.dir, self.key.base, self.key.birth)
+        names::cleaned(&self.dir, self.key.base, self.key.generation)
     }
 }
 

@@ -1,0 +1,182 @@
+//! The identity of a log directory: `meta.properties`, as in Kafka, with a checksum in its last
+//! line.
+
+use bytes::Bytes;
+use quipu_protocol::ids::base64;
+use quipu_protocol::record::batch::crc32c;
+
+use crate::disk::Disk;
+use crate::error::{IdentityError, Refusal};
+use crate::error::{LogDirFailure, StorageError};
+use crate::files::checksummed_file::{self, Durability};
+use crate::files::names;
+use crate::ops::Identity;
+
+/// The version of the data format that this program writes, and the newest one that it reads.
+pub const FORMAT: u32 = 1;
+
+/// The identity that a new log directory gets, and that an existing one must have.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FreshIdentity {
+    /// The cluster that the directory must belong to. `None` accepts the cluster of an existing
+    /// directory, and uses `new_cluster_id` for a new one.
+    pub cluster_id: Option<String>,
+    /// The cluster id of a new directory if `cluster_id` is `None`.
+    pub new_cluster_id: String,
+    /// The `node.id` of the broker that the directory must belong to.
+    pub node_id: i32,
+    /// The id of a new directory. An existing directory keeps its own.
+    pub directory_id: [u8; 16],
+}
+
+impl FreshIdentity {
+    /// Returns the identity of a new directory.
+    pub(crate) fn make(&self) -> Identity {
+        Identity {
+            format: FORMAT,
+            cluster_id: self.cluster_id.clone().unwrap_or_else(|| self.new_cluster_id.clone()),
+            node_id: self.node_id,
+            directory_id: self.directory_id,
+        }
+    }
+
+    /// Returns an error if an existing directory belongs to another broker or cluster.
+    pub(crate) fn check(&self, found: &Identity) -> Result<(), Refusal> {
+        if found.node_id != self.node_id {
+            return Err(Refusal::OtherBroker { found: found.node_id, expected: self.node_id });
+        }
+
+        match &self.cluster_id {
+            Some(wanted) if *wanted != found.cluster_id => Err(Refusal::OtherCluster {
+                found: found.cluster_id.clone(),
+                expected: wanted.clone(),
+            }),
+            _ => Ok(()),
+        }
+    }
+}
+
+/// Reads the identity, or returns `None` if the directory has none yet.
+pub(crate) fn load<D: Disk>(disk: &D) -> Result<Option<Identity>, StorageError> {
+    match checksummed_file::read_whole(disk, names::IDENTITY)? {
+        None => Ok(None),
+        Some(bytes) => Ok(Some(parse(&bytes).map_err(Refusal::Identity)?)),
+    }
+}
+
+/// Writes the identity, durably.
+pub(crate) fn save<D: Disk>(disk: &D, identity: &Identity) -> Result<(), StorageError> {
+    checksummed_file::replace(
+        disk,
+        names::IDENTITY,
+        Bytes::from(format(identity)),
+        Durability::Synced,
+    )?;
+    Ok(disk.sync(&[], &[""])?)
+}
+
+/// Changes the id of the log directory, durably. The file is overwritten in place and needs no disk
+/// space: its length stays the same, and it fits in one sector, which a disk writes whole or not at
+/// all.
+pub(crate) fn change_directory_id<D: Disk>(
+    disk: &D,
+    directory_id: [u8; 16],
+) -> Result<(), LogDirFailure> {
+    let before = load(disk).map_err(|error| LogDirFailure::IdentityUnreadable(error.into()))?;
+    let before = before.ok_or(LogDirFailure::IdentityMissing)?;
+
+    let file = disk.open(names::IDENTITY)?;
+    let contents = Bytes::from(format(&Identity { directory_id, ..before }));
+    assert!(contents.len() <= 512, "{} is longer than a sector", names::IDENTITY);
+
+    disk.write_at(&file, 0, &[contents])?;
+    Ok(disk.sync(&[file], &[])?)
+}
+
+fn format(identity: &Identity) -> String {
+    let body = format!(
+        "# Whose log directory this is. Made by the first start; do not edit.\n\
+         version={}\ncluster.id={}\nnode.id={}\ndirectory.id={}\n",
+        identity.format,
+        identity.cluster_id,
+        identity.node_id,
+        base64::encode16(&identity.directory_id)
+    );
+
+    let crc = crc32c(body.as_bytes());
+    format!("{body}crc32c={crc:08x}\n")
+}
+
+fn parse(bytes: &[u8]) -> Result<Identity, IdentityError> {
+    let text = std::str::from_utf8(bytes).map_err(|_| IdentityError::NotText)?;
+    let field = |key: &'static str| {
+        let line = text.lines().find_map(|l| l.strip_prefix(key)?.strip_prefix('='));
+        line.ok_or(IdentityError::MissingKey(key))
+    };
+    let number = |key| field(key)?.parse::<i64>().map_err(|_| IdentityError::NotANumber(key));
+
+    // Another format may have another checksum, so the version comes first.
+    let format = number("version")?;
+    if format != i64::from(FORMAT) {
+        return Err(IdentityError::OtherFormat { found: format, expected: FORMAT });
+    }
+
+    let sum = u32::from_str_radix(field("crc32c")?, 16)
+        .map_err(|_| IdentityError::NotANumber("crc32c"))?;
+    let body = text.find("crc32c=").map_or("", |at| &text[..at]);
+    if crc32c(body.as_bytes()) != sum {
+        return Err(IdentityError::ChecksumMismatch);
+    }
+
+    Ok(Identity {
+        format: FORMAT,
+        cluster_id: field("cluster.id")?.to_string(),
+        node_id: i32::try_from(number("node.id")?).map_err(|_| IdentityError::NodeIdTooLarge)?,
+        directory_id: base64::decode16(field("directory.id")?)
+            .ok_or(IdentityError::InvalidDirectoryId)?,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn sample() -> Identity {
+        Identity { format: FORMAT, cluster_id: "abc".into(), node_id: 3, directory_id: [9; 16] }
+    }
+
+    #[test]
+    fn an_identity_reads_back_and_an_edited_one_is_refused() {
+        let text = format(&sample());
+        assert_eq!(parse(text.as_bytes()), Ok(sample()));
+        let edited = text.replace("node.id=3", "node.id=4");
+        assert!(parse(edited.as_bytes()).unwrap_err().to_string().contains("checksum"));
+    }
+
+    #[test]
+    fn a_newer_format_is_refused_by_its_number() {
+        let newer = format(&Identity { format: 2, ..sample() });
+        assert!(
+            parse(newer.as_bytes())
+                .unwrap_err()
+                .to_string()
+                .contains("version 2, this program knows only version 1")
+        );
+    }
+
+    #[test]
+    fn another_broker_or_cluster_is_refused_with_what_to_do() {
+        let fresh = FreshIdentity {
+            cluster_id: Some("abc".into()),
+            new_cluster_id: "new".into(),
+            node_id: 3,
+            directory_id: [1; 16],
+        };
+
+        assert_eq!(fresh.check(&sample()), Ok(()));
+        let other = Identity { node_id: 5, ..sample() };
+        assert!(fresh.check(&other).unwrap_err().to_string().contains("set node.id=5"));
+        let other = Identity { cluster_id: "xyz".into(), ..sample() };
+        assert!(fresh.check(&other).unwrap_err().to_string().contains("cluster xyz, not to abc"));
+    }
+}

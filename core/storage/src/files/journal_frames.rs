@@ -1,0 +1,60 @@
+//! The frames in the files of the append journal.
+
+use bytes::Bytes;
+use quipu_protocol::ids::{LogId, Offset};
+use serde::{Deserialize, Serialize};
+
+use crate::files::checksummed_file::{self, FRAME_BYTES};
+use crate::segment::file_cache::SegmentKey;
+
+/// The version of the journal's frames.
+const VERSION: u32 = 1;
+
+/// A write to a segment, at the end of its batches.
+pub(crate) struct SegmentWrite {
+    pub(crate) key: SegmentKey,
+    pub(crate) position: u64,
+    pub(crate) parts: Vec<Bytes>,
+}
+
+/// The head of a frame. The bytes of all writes follow it.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Head {
+    pub(crate) generation: u64,
+    pub(crate) writes: Vec<Place>,
+}
+
+/// Where a write belongs.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Place {
+    pub(crate) log: LogId,
+    pub(crate) base: Offset,
+    pub(crate) position: u64,
+    pub(crate) bytes: u64,
+}
+
+/// Returns the next frame.
+pub(crate) fn encode(generation: u64, writes: &[SegmentWrite]) -> Bytes {
+    let place = |write: &SegmentWrite| Place {
+        log: write.key.log,
+        base: write.key.base,
+        position: write.position,
+        bytes: write.parts.iter().map(|part| part.len() as u64).sum(),
+    };
+
+    let head = Head { generation, writes: writes.iter().map(place).collect() };
+    let mut contents = postcard::to_stdvec(&head).expect("plain values always encode");
+    writes.iter().flat_map(|write| &write.parts).for_each(|part| contents.extend_from_slice(part));
+    checksummed_file::seal(VERSION, &contents)
+}
+
+/// Returns the first frame, and what follows it. `None` if there is no whole one.
+pub(crate) fn decode(journal: &Bytes) -> Option<(Head, Bytes, Bytes)> {
+    let length = checksummed_file::length(journal)?;
+    let end = FRAME_BYTES.checked_add(length).filter(|end| *end <= journal.len())?;
+    let contents = checksummed_file::unseal(VERSION, &journal.slice(..end)).ok()?;
+    let (head, rest): (Head, &[u8]) = postcard::take_from_bytes(&contents).ok()?;
+    let bytes = contents.slice(contents.len() - rest.len()..);
+    let wanted = head.writes.iter().try_fold(0_u64, |sum, write| sum.checked_add(write.bytes));
+    (wanted == Some(bytes.len() as u64)).then(|| (head, bytes, journal.slice(end..)))
+}

@@ -1,0 +1,7 @@
+//! Reading logs from any thread, while their lanes write them.
+
+mod aborted_lookup;
+pub(crate) mod batches;
+mod time_lookup;
+
+pub use batches::{Chunks, Reader, Sources, Stretch};

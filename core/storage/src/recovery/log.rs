@@ -1,0 +1,294 @@
+//! Recovery of one log: the files are checked against the recovery point, and the valid batches
+//! after it are kept.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use quipu_protocol::ids::{LogId, Offset};
+use quipu_protocol::producer_state::ProducerTable;
+use quipu_protocol::time::Timestamp;
+
+use crate::disk::Disk;
+use crate::error::LogDamage;
+use crate::error::SalvageRefusal;
+use crate::error::StorageError;
+use crate::files::names::{self, FileKind};
+use crate::files::recovery_point::LogPoint;
+use crate::files::{epoch_file, truncated_tails};
+use crate::ops::RecoveredLog;
+use crate::recovery::compaction::{SegmentFiles, finish_compaction};
+use crate::recovery::error::RecoveryError;
+use crate::recovery::log_files::{
+    FoundLog, LogFiles, check_last_batch, check_lengths, drop_trimmed, list_files, newest_snapshot,
+    standing, truncate_preallocated,
+};
+use crate::recovery::producers::recover_producers;
+use crate::recovery::scan::{ScannedLog, scan};
+use crate::recovery::write_times::written;
+use crate::segment::log_state::{LogState, Segment};
+use crate::writer::log_writer::LogWriter;
+use crate::writer::pending_reset::{NewStart, PendingReset, sweep};
+use crate::writer::store::Store;
+
+/// Recovers a log and adds it to the store. Returns `None` if the log does not exist because its
+/// creation was not finished. Files that can be removed once the new recovery point is written are
+/// added to `leftovers`.
+pub(crate) fn recover_log<D: Disk>(
+    store: &mut Store<D>,
+    found: FoundLog,
+    now: Timestamp,
+    leftovers: &mut Vec<String>,
+) -> Result<Option<RecoveredLog>, StorageError> {
+    let Some(dir) = found.dir.clone() else {
+        let damage = LogDamage::DirectoryMissing;
+        return Ok(found.salvage.is_none().then(|| offline(store, found, &damage)));
+    };
+
+    let mut own = Vec::new();
+    let mut files = list_files(&store.shared.disk, &dir, &mut own)?;
+
+    // An entry without segments belongs to a restart that was not finished.
+    if let Some(point) = found.point.as_ref().filter(|point| point.segments.is_empty()) {
+        let restarted = finish_restart(store, point, &dir, &files, leftovers);
+        let log = or_offline(store, found, restarted)?;
+        return Ok(Some(RecoveredLog { known_at: files.known_at, ..log }));
+    }
+
+    drop_trimmed(&mut files, &found, &dir, &mut own);
+    if files.segments.is_empty() && found.trusted_point().is_none() {
+        if let Some(salvage) = found.salvage.as_ref().filter(|_| !files.tails.is_empty()) {
+            return Err(salvage.refusal(SalvageRefusal::OnlyTruncatedTails { dir }).into());
+        }
+        if !files.are_all_foreign {
+            leftovers.push(dir);
+        }
+        return Ok(None);
+    }
+
+    let segments = SegmentFiles { segments: &mut files.segments, cleaned: &files.cleaned };
+    finish_compaction(&store.shared.disk, &dir, found.point.as_ref(), segments, &mut own)?;
+    if let Some(point) = &found.point {
+        truncate_preallocated(&store.shared.disk, &dir, point, &mut files)?;
+    }
+    if let Some((salvage, first)) = found.salvage.as_ref().zip(files.segments.keys().next()) {
+        let expected = found
+            .point
+            .as_ref()
+            .and_then(|point| standing(point, &files).first().map(|span| span.base));
+        salvage.check_start(expected.unwrap_or(*first), *first)?;
+    }
+
+    let recovered = recover_files(store, &found, &dir, &files, now, &mut own);
+    // The files of a damaged log are left as they are.
+    if recovered.is_ok() {
+        leftovers.extend(own);
+    }
+    or_offline(store, found, recovered).map(Some)
+}
+
+/// Returns a recovered log as it is, and takes a damaged one offline.
+fn or_offline<D: Disk>(
+    store: &mut Store<D>,
+    found: FoundLog,
+    recovered: Result<RecoveredLog, RecoveryError>,
+) -> Result<RecoveredLog, StorageError> {
+    match recovered {
+        Ok(log) => Ok(log),
+        Err(RecoveryError::Damaged(damage)) => Ok(offline(store, found, &damage)),
+        Err(RecoveryError::Fatal(error)) => Err(error),
+    }
+}
+
+/// Checks and reads the files of a log.
+fn recover_files<D: Disk>(
+    store: &mut Store<D>,
+    found: &FoundLog,
+    dir: &str,
+    files: &LogFiles,
+    now: Timestamp,
+    leftovers: &mut Vec<String>,
+) -> Result<RecoveredLog, RecoveryError> {
+    if let Some(point) = found.trusted_point() {
+        check_lengths(dir, point, files)?;
+        if !found.clean {
+            check_last_batch(&store.shared.disk, dir, point, files)?;
+        }
+    }
+
+    let point = found.point.as_ref();
+    let snapshot = newest_snapshot(&store.shared.disk, dir, files, point, leftovers)?;
+    let mut scanned = scan(store, found, dir, files)?;
+    leftovers.extend(unused_aborted(dir, files, &scanned));
+
+    let start =
+        point.map_or(Offset(0), |p| p.start.min(scanned.end)).max(scanned.segments[0].span.base);
+    LogState::trim_epochs(&mut scanned.epochs, start);
+
+    // The producers are replayed by a reader, which needs the shared state.
+    let state = store.shared.put(found.log, log_state(store, found, dir, start, &scanned));
+    let producers = recover_producers(&store.shared, found, files, now, leftovers)?;
+    let writer = LogWriter {
+        last: scanned.last,
+        epochs_changed: !epoch_file::may_have(files.epochs, &scanned.epochs),
+        producers: producers.kept,
+        producer_files: producers.files,
+        snapshot: snapshot.as_ref().map(|(at, epoch, _)| (*at, *epoch)),
+        ..LogWriter::new(state, scanned.end)
+    };
+    store.logs.insert(found.log, writer);
+
+    let tails = files.tails.iter().cloned().chain(scanned.truncated.take()).collect();
+    let truncated = truncated_tails::at_end(scanned.end, tails, leftovers);
+    let log = recovered_log(found.log, start, scanned);
+
+    Ok(RecoveredLog {
+        written: written(&store.shared.disk, dir, &log.segments)?,
+        producers: producers.table,
+        snapshot,
+        compacted_to: compacted_to(point, log.end),
+        truncated,
+        known_at: files.known_at,
+        ..log
+    })
+}
+
+/// Recovers a log whose restart was not finished. Its files are either old or empty.
+fn finish_restart<D: Disk>(
+    store: &mut Store<D>,
+    point: &LogPoint,
+    dir: &str,
+    files: &LogFiles,
+    leftovers: &mut Vec<String>,
+) -> Result<RecoveredLog, RecoveryError> {
+    let snapshot = newest_snapshot(&store.shared.disk, dir, files, Some(point), leftovers)?;
+
+    let new = NewStart { at: point.end, epoch: point.epochs.last().map(|e| e.epoch) };
+    let pending_reset = match sweep(&store.shared.disk, dir, new.at) {
+        Ok(file) => {
+            store.shared.disk.sync(&[file], &["", dir])?;
+            PendingReset::Made
+        }
+        // A full disk must not keep a broker from starting. The first append tries again.
+        Err(e) if e.is_shortage() => PendingReset::Due(new),
+        Err(e) => return Err(e.into()),
+    };
+
+    let empty = LogState::empty(dir, new.at, point.interval, store.next_generation());
+    let state = LogState { epochs: new.epochs(), compacted: files.compacted, ..empty };
+    let recovered = unscanned_log(point.log, &state);
+
+    let writer = LogWriter {
+        epochs_changed: true,
+        snapshot: snapshot.as_ref().map(|(at, epoch, _)| (*at, *epoch)),
+        pending_reset: Some(pending_reset),
+        ..LogWriter::new(store.shared.put(point.log, state), new.at)
+    };
+    store.logs.insert(point.log, writer);
+
+    Ok(RecoveredLog { snapshot, ..recovered })
+}
+
+/// Returns the recovery result for a log whose segments were not read.
+fn unscanned_log(log: LogId, state: &LogState) -> RecoveredLog {
+    RecoveredLog {
+        segments: state.segments.iter().map(|s| s.span).collect(),
+        epochs: state.epochs.clone(),
+        ..recovered_log(log, state.start, ScannedLog::empty(state.end))
+    }
+}
+
+/// Returns the index files with aborted transactions that do not belong to the log as it is now.
+/// Such a file would not match the checksum of the index files that are written next.
+fn unused_aborted(dir: &str, files: &LogFiles, scanned: &ScannedLog) -> Vec<String> {
+    let is_filed =
+        |base: Offset| scanned.segments.iter().any(|s| s.span.base == base && s.filed.is_some());
+    let unused =
+        files.aborted.iter().filter(|base| !(scanned.aborted.contains(base) && is_filed(**base)));
+    unused.map(|base| names::file(dir, *base, FileKind::Aborted)).collect()
+}
+
+/// Returns the first offset that was not compacted yet, in a log that ends at `end`.
+fn compacted_to(point: Option<&LogPoint>, end: Offset) -> Offset {
+    point.map_or(Offset(0), |point| point.compaction.to.min(end))
+}
+
+/// Returns the recovery result for a scanned log.
+fn recovered_log(log: LogId, start: Offset, scanned: ScannedLog) -> RecoveredLog {
+    RecoveredLog {
+        log,
+        start,
+        end: scanned.end,
+        segments: scanned.segments.iter().map(|s| s.span).collect(),
+        written: BTreeMap::new(),
+        compacted_to: Offset(0),
+        epochs: scanned.epochs,
+        producers: ProducerTable::default(),
+        snapshot: None,
+        damage: None,
+        truncated: None,
+        known_at: None,
+    }
+}
+
+fn log_state<D: Disk>(
+    store: &Store<D>,
+    found: &FoundLog,
+    dir: &str,
+    start: Offset,
+    scanned: &ScannedLog,
+) -> LogState {
+    LogState {
+        dir: Arc::from(dir),
+        start,
+        end: scanned.end,
+        interval: found.point.as_ref().map_or(store.options.index_interval_bytes, |p| p.interval),
+        segments: scanned.segments.clone(),
+        epochs: scanned.epochs.clone(),
+        compacted: scanned.compacted,
+        aborted: scanned.aborted.clone(),
+        moving: BTreeMap::new(),
+        compacted_to: compacted_to(found.point.as_ref(), scanned.end),
+        replacements: 0,
+        offline: None,
+    }
+}
+
+/// Adds a damaged log as offline. The damage is below its recovery point or, without one, before
+/// its last segment. None of its files are changed.
+fn offline<D: Disk>(store: &mut Store<D>, found: FoundLog, damage: &LogDamage) -> RecoveredLog {
+    let dir = found.dir.or_else(|| found.point.as_ref().map(|p| p.dir.clone())).unwrap_or_default();
+    let why = format!("{damage}. The log {dir} is offline; its files are left as they are");
+    let points = found.point.as_ref().map(|p| p.segments.clone()).unwrap_or_default();
+    let mut segments: Vec<Segment> = points
+        .iter()
+        .map(|s| Segment { span: s.span, loaded: None, ..Segment::empty(s.span.base, 0) })
+        .collect();
+    if segments.is_empty() {
+        segments.push(Segment::empty(found.point.as_ref().map_or(Offset(0), |p| p.start), 0));
+    }
+    let point = found.point.as_ref();
+    let state = LogState {
+        dir: Arc::from(dir),
+        start: point.map_or(Offset(0), |p| p.start),
+        end: point.map_or(Offset(0), |p| p.end),
+        interval: point.map_or(store.options.index_interval_bytes, |p| p.interval),
+        segments,
+        epochs: point.map(|p| p.epochs.clone()).unwrap_or_default(),
+        compacted: false,
+        aborted: BTreeSet::new(),
+        moving: BTreeMap::new(),
+        compacted_to: Offset(0),
+        replacements: 0,
+        offline: Some(why.clone()),
+    };
+
+    let recovered = RecoveredLog { damage: Some(why), ..unscanned_log(found.log, &state) };
+
+    let writer = LogWriter {
+        has_no_files: found.point.is_none(),
+        damaged: found.point,
+        ..LogWriter::new(store.shared.put(found.log, state), recovered.end)
+    };
+    store.logs.insert(found.log, writer);
+    recovered
+}

@@ -1,0 +1,278 @@
+//! Opening a log directory: reads its identity and its recovery point, and recovers each log.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quipu_protocol::ids::LogId;
+use quipu_protocol::time::Timestamp;
+
+use crate::disk::{Disk, DiskResult};
+use crate::error::StorageError;
+use crate::error::{RecoveryPointError, Refusal};
+use crate::files::checksummed_file::{self, remove_dir_if_there};
+use crate::files::election::{self, Kept};
+use crate::files::identity::{self, FreshIdentity};
+use crate::files::recovery_point::{self, Ending, LogPoint, RecoveryPoint};
+use crate::files::{crash_file, high_watermark_file, names, unreadable_records};
+use crate::locks::{read, write};
+use crate::ops::{Identity, Recovered};
+use crate::options::StoreOptions;
+use crate::recovery::log::recover_log;
+use crate::recovery::log_files::FoundLog;
+use crate::recovery::outdated_dir::OutdatedDir;
+use crate::recovery::{journal_replay, salvage};
+use crate::segment::shared_logs::SharedLogs;
+use crate::writer::pending_deletions::Deleted;
+use crate::writer::removals::Removals;
+use crate::writer::store::{RunState, Store};
+
+/// The directories in the root of the log directory.
+#[derive(Default)]
+struct Root {
+    logs: BTreeMap<LogId, String>,
+    /// The directories of removed logs, with the number of the removal.
+    deleted: Vec<(LogId, u64, String)>,
+    /// The logs that are set aside, with the number of the removal.
+    aside: Vec<(LogId, u64)>,
+    /// The logs that were being copied anew.
+    outdated: Vec<OutdatedDir>,
+}
+
+/// See [`Store::open`].
+pub(crate) fn open<D: Disk>(
+    disk: D,
+    options: StoreOptions,
+    fresh: &FreshIdentity,
+    now: Timestamp,
+) -> Result<(Store<D>, Recovered), StorageError> {
+    let mut root = list_root(&disk)?;
+    let identity = identify(&disk, &root, fresh)?;
+    let (mut point, rescan) = load_point(&disk, &options)?;
+
+    // Elections must compare a salvaged log with the other replicas, as after a crash.
+    let salvaged = salvage::named_logs(&options.salvage, &root.logs, &point)?;
+    if !salvaged.is_empty() && point.ending == Ending::InOrder {
+        point.ending = Ending::Killed;
+    }
+
+    let journal = journal_replay::replay(&disk, &root.logs, &point, options.max_open_files)?;
+    let crash = crash_file::find(&disk, &point, journal.damaged.is_some())?;
+    let mut unsaved_crash = crash;
+    crash_file::keep(&disk, &mut unsaved_crash)?;
+    let damaged_journal = journal.remove(&disk)?;
+    for outdated in std::mem::take(&mut root.outdated) {
+        outdated.recover(&disk, &point, &mut root.logs)?;
+    }
+
+    let clean = point.ending == Ending::InOrder;
+    let lost_tail = rescan || point.ending == Ending::Unsynced;
+    let removals = removed(&root).map(|(_, n)| n).max().unwrap_or(0).max(point.removals);
+    let shared = SharedLogs::new(disk, options.max_open_files.max(1), options.index_cache_bytes);
+    let mut store = Store::new(shared, options);
+    store.removals = Removals::after(removals);
+    store.lost_tail = lost_tail;
+    store.unsaved_crash = unsaved_crash;
+    store.first_cleaned = first_cleaned(&point);
+    let (election, run) = open_election(&mut store)?;
+
+    let mut logs = Vec::new();
+    let mut leftovers = Vec::new();
+    for (log, dir, point) in pair(&root, point) {
+        let found =
+            FoundLog { log, dir, point, clean, rescan, salvage: salvaged.get(&log).cloned() };
+        logs.extend(recover_log(&mut store, found, now, &mut leftovers)?);
+    }
+
+    let former_ends = salvaged.into_iter().map(|(log, salvage)| (log, salvage.end));
+    let ends_file = write(&store.synced_ends).recover(&logs, crash.is_some(), former_ends)?;
+    store.round.others.extend(ends_file);
+    let lost_ends = read(&store.synced_ends).lost().clone();
+    store.sync_other_files()?;
+
+    if !save_recovered_point(&mut store)? {
+        spare_markers(&mut store, &mut root, &mut leftovers);
+    }
+    clear(&store.shared.disk, root, &leftovers)?;
+
+    let marks = high_watermark_file::load(&store.shared.disk)?;
+    let unreadable = unreadable_records::check(&store.shared)?;
+    store.space = store.shared.disk.space()?;
+
+    let recovered = Recovered {
+        identity,
+        run,
+        clean,
+        lost_tail,
+        crash,
+        damaged_journal,
+        lost_ends,
+        unreadable: unreadable.into_iter().map(|(log, error)| (log, error.to_string())).collect(),
+        logs,
+        election: election.map_err(|error| error.to_string()),
+        marks,
+        space: store.space,
+    };
+    Ok((store, recovered))
+}
+
+/// Opens the election file. Returns the election state, and the number of the run that begins.
+fn open_election<D: Disk>(store: &mut Store<D>) -> DiskResult<(Kept, u32)> {
+    let Some((mut file, kept)) = election::open(&store.shared.disk)? else {
+        return Ok((Ok(None), 0));
+    };
+    let run = file.begin_run(&store.shared.disk, &kept)?;
+
+    store.election = Some(file);
+    Ok((kept, run))
+}
+
+fn list_root<D: Disk>(disk: &D) -> Result<Root, StorageError> {
+    let mut root = Root::default();
+    for (name, bytes) in disk.list("")? {
+        if bytes.is_some() {
+            continue;
+        }
+
+        if let Some(log) = names::parse_log_dir(&name) {
+            if let Some(other) = root.logs.insert(log, name.clone()) {
+                return Err(Refusal::DuplicateLog(other, name).into());
+            }
+        } else if let Some((log, n)) = names::parse_deleted_dir(&name) {
+            root.deleted.push((log, n, name));
+        } else if let Some(aside) = names::parse_aside_dir(&name) {
+            root.aside.push(aside);
+        } else if let Some(outdated) = OutdatedDir::parse(&name) {
+            root.outdated.push(outdated);
+        }
+    }
+
+    Ok(root)
+}
+
+fn identify<D: Disk>(
+    disk: &D,
+    root: &Root,
+    fresh: &FreshIdentity,
+) -> Result<Identity, StorageError> {
+    if let Some(found) = identity::load(disk)? {
+        fresh.check(&found)?;
+        return Ok(found);
+    }
+    if let Some(dir) = root.logs.values().next() {
+        return Err(Refusal::LogsWithoutIdentity { dir: dir.clone() }.into());
+    }
+
+    // Create these files before the identity: a directory with an identity must have a recovery
+    // point, and disk space for election state.
+    election::make(disk)?;
+    recovery_point::save(
+        disk,
+        &[&RecoveryPoint { ending: Ending::InOrder, ..RecoveryPoint::default() }],
+    )?;
+
+    let identity = fresh.make();
+    identity::save(disk, &identity)?;
+    Ok(identity)
+}
+
+/// Loads the recovery point. The flag is true if there is no usable one and `rescan` allows to
+/// start without.
+fn load_point<D: Disk>(
+    disk: &D,
+    options: &StoreOptions,
+) -> Result<(RecoveryPoint, bool), StorageError> {
+    match recovery_point::load(disk) {
+        Ok(Some(point)) => Ok((point, false)),
+        Ok(None) | Err(StorageError::Refused(_)) if options.rescan => {
+            Ok((RecoveryPoint::default(), true))
+        }
+        Ok(None) => Err(Refusal::RecoveryPoint(RecoveryPointError::Missing).into()),
+        Err(e) => Err(e),
+    }
+}
+
+/// Returns an odd number that is greater than that of every compacted segment in the recovery
+/// point.
+fn first_cleaned(point: &RecoveryPoint) -> u64 {
+    let named = point.logs.iter().flat_map(|log| log.compaction.moving.values());
+    named.max().map_or(1, |last| last + 2)
+}
+
+/// Returns the logs that were removed or set aside, with the number of the removal.
+fn removed(root: &Root) -> impl Iterator<Item = (LogId, u64)> + '_ {
+    root.deleted.iter().map(|(log, n, _)| (*log, *n)).chain(root.aside.iter().copied())
+}
+
+/// Returns every log that has a directory or an entry in the recovery point, with both. Entries of
+/// logs that were removed after the recovery point was written are ignored.
+fn pair(root: &Root, point: RecoveryPoint) -> Vec<(LogId, Option<String>, Option<LogPoint>)> {
+    let removed: BTreeSet<LogId> =
+        removed(root).filter(|(_, n)| *n > point.removals).map(|(log, _)| log).collect();
+    let mut points: BTreeMap<LogId, LogPoint> =
+        point.logs.into_iter().filter(|p| !removed.contains(&p.log)).map(|p| (p.log, p)).collect();
+    let mut all: Vec<(LogId, Option<String>, Option<LogPoint>)> = Vec::new();
+
+    for (log, dir) in &root.logs {
+        all.push((*log, Some(dir.clone()), points.remove(log)));
+    }
+
+    all.extend(points.into_iter().map(|(log, point)| (log, None, Some(point))));
+    all
+}
+
+/// Writes the recovered state as the new recovery point, not marked as clean: a crash from now on
+/// is a crash (KAFKA-10471). Returns false if the disk is full.
+fn save_recovered_point<D: Disk>(store: &mut Store<D>) -> Result<bool, StorageError> {
+    if store.save_point(RunState::Running)? {
+        return Ok(true);
+    }
+
+    // A full disk must not keep a broker from starting. The existing recovery point is still right,
+    // except for how the run ended.
+    recovery_point::reopen_in_place(&store.shared.disk, store.ending())?;
+    Ok(false)
+}
+
+/// Keeps the markers of removed segments and directories. The old recovery point stays because the
+/// disk is full, and it still names files that were trimmed or removed since. Without their
+/// markers, these files would be reported as missing. The markers are emptied soon, and removed
+/// after the next recovery point.
+fn spare_markers<D: Disk>(store: &mut Store<D>, root: &mut Root, leftovers: &mut Vec<String>) {
+    for (_, _, dir) in root.deleted.drain(..) {
+        store.deletions.push(Deleted::Directory(dir));
+    }
+
+    leftovers.retain(|path| match path.rsplit_once('/') {
+        Some((dir, name)) if name.ends_with(names::DELETED) => {
+            store.deletions.push(Deleted::Segment { path: path.clone(), dir: dir.to_string() });
+            false
+        }
+        _ => true,
+    });
+}
+
+/// Removes leftover files that the recovery point no longer names. The removal is durable: if a
+/// producer snapshot from beyond the log end offset reappeared later, it would be taken for a
+/// snapshot of the log as it is then.
+fn clear<D: Disk>(disk: &D, root: Root, leftovers: &[String]) -> DiskResult<()> {
+    let mut dirs = BTreeSet::new();
+    for (_, _, dir) in root.deleted {
+        remove_dir_if_there(disk, &dir)?;
+        dirs.insert("");
+    }
+
+    for path in leftovers {
+        match path.rsplit_once('/') {
+            Some((dir, _)) => {
+                checksummed_file::remove_if_there(disk, path)?;
+                dirs.insert(dir);
+            }
+            None => {
+                remove_dir_if_there(disk, path)?;
+                dirs.insert("");
+            }
+        }
+    }
+
+    let dirs: Vec<&str> = dirs.into_iter().collect();
+    disk.sync(&[], &dirs)
+}

@@ -1,0 +1,249 @@
+//! The files that a start finds for one log, and their comparison with the recovery point.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use quipu_protocol::ids::{LeaderEpoch, LogId, Offset};
+use quipu_protocol::record::Batch;
+use quipu_protocol::record::batch::HEADER_BYTES;
+
+use crate::disk::{Disk, DiskResult};
+use crate::error::StorageError;
+use crate::error::{BatchDefect, LogDamage};
+use crate::files::names::{self, FileKind, Named};
+use crate::files::recovery_point::LogPoint;
+use crate::files::snapshot_file;
+use crate::files::zeros::are_zeros;
+use crate::ops::{SegmentSpan, TruncatedTail};
+use crate::recovery::error::RecoveryError;
+use crate::recovery::salvage::Salvage;
+use crate::writer::preallocation::MAX_PREALLOCATED;
+
+/// A log that has a directory, an entry in the recovery point, or both.
+pub(crate) struct FoundLog {
+    pub(crate) log: LogId,
+    pub(crate) dir: Option<String>,
+    pub(crate) point: Option<LogPoint>,
+    /// Whether the last shutdown was orderly.
+    pub(crate) clean: bool,
+    /// Whether there is no usable recovery point, so that the whole log must be read.
+    pub(crate) rescan: bool,
+    /// Set if an operator wants the log truncated at its first damage, wherever that is.
+    pub(crate) salvage: Option<Salvage>,
+}
+
+impl FoundLog {
+    /// Returns the recovery point's entry, if the segments must be as it describes them.
+    pub(crate) fn trusted_point(&self) -> Option<&LogPoint> {
+        self.point.as_ref().filter(|_| self.salvage.is_none())
+    }
+}
+
+/// The files of a log.
+#[derive(Default)]
+pub(crate) struct LogFiles {
+    pub(crate) segments: BTreeMap<Offset, u64>,
+    pub(crate) trimmed: BTreeSet<Offset>,
+    pub(crate) producers: Vec<Offset>,
+    pub(crate) snapshots: Vec<(Offset, LeaderEpoch)>,
+    /// The length of the epoch file.
+    pub(crate) epochs: Option<u64>,
+    /// The end of the metadata log when this log was created here.
+    pub(crate) known_at: Option<(Offset, LeaderEpoch)>,
+    /// Whether the log is marked as compacted.
+    pub(crate) compacted: bool,
+    /// The segments that compaction has written and that are not in their places, each with its
+    /// number.
+    pub(crate) cleaned: BTreeMap<(Offset, u64), u64>,
+    /// The base offsets of the files with aborted transactions.
+    pub(crate) aborted: Vec<Offset>,
+    /// The tails that earlier starts have truncated.
+    pub(crate) tails: Vec<TruncatedTail>,
+    /// Whether the directory holds only what other programs have made. Its name may look like a
+    /// log's by chance.
+    pub(crate) are_all_foreign: bool,
+}
+
+/// Lists the files of a log. Those that are no longer needed are added to `leftovers`.
+pub(crate) fn list_files<D: Disk>(
+    disk: &D,
+    dir: &str,
+    leftovers: &mut Vec<String>,
+) -> Result<LogFiles, StorageError> {
+    let is_own =
+        |(name, bytes): &(String, Option<u64>)| bytes.is_some() && names::parse(name).is_some();
+    let (own, foreign): (Vec<_>, Vec<_>) = disk.list(dir)?.into_iter().partition(is_own);
+
+    let mut files =
+        LogFiles { are_all_foreign: own.is_empty() && !foreign.is_empty(), ..LogFiles::default() };
+    for (name, bytes) in own {
+        match (names::parse(&name), bytes) {
+            (Some(Named::File(base, FileKind::Log)), Some(bytes)) => {
+                files.segments.insert(base, bytes);
+            }
+            (Some(Named::File(base, FileKind::DeletedLog)), _) => {
+                files.trimmed.insert(base);
+                leftovers.push(format!("{dir}/{name}"));
+            }
+            (Some(Named::File(at, FileKind::Producers)), _) => files.producers.push(at),
+            (Some(Named::File(base, FileKind::Aborted)), _) => files.aborted.push(base),
+            (Some(Named::Epochs), bytes) => files.epochs = bytes,
+            (Some(Named::Known(at, epoch)), _) => files.known_at = Some((at, epoch)),
+            (Some(Named::Snapshot(at, epoch)), _) => files.snapshots.push((at, epoch)),
+            (Some(Named::Compacted), _) => files.compacted = true,
+            (Some(Named::Cleaned(base, n)), Some(bytes)) => {
+                files.cleaned.insert((base, n), bytes);
+            }
+            (Some(Named::Tmp), _) => leftovers.push(format!("{dir}/{name}")),
+            (Some(Named::Tail(from, to, kind)), _) => {
+                files.tails.push(TruncatedTail {
+                    from,
+                    to,
+                    kind,
+                    file: Some(format!("{dir}/{name}")),
+                });
+            }
+            _ => {}
+        }
+    }
+    Ok(files)
+}
+
+/// Drops the segments below the log start offset: those below a segment that was being removed must
+/// be removed as well. If neither a recovery point nor a removed segment says where the log starts,
+/// its first segment must begin at offset 0. Otherwise the crash has removed the segment before it.
+pub(crate) fn drop_trimmed(
+    files: &mut LogFiles,
+    found: &FoundLog,
+    dir: &str,
+    leftovers: &mut Vec<String>,
+) {
+    let trimmed = files.trimmed.last().copied();
+    let recorded = found.point.as_ref().map_or(Offset(0), |p| p.segments[0].span.base);
+    let first = trimmed.map_or(Offset(0), |last| Offset(last.0.saturating_add(1))).max(recorded);
+    let vouched = found.point.is_some() || found.rescan || trimmed.is_some();
+    let keep_all = vouched || files.segments.contains_key(&Offset(0));
+    let (gone, kept) =
+        std::mem::take(&mut files.segments).into_iter().partition(|(b, _)| *b < first || !keep_all);
+    let gone: BTreeMap<Offset, u64> = gone;
+
+    leftovers.extend(gone.keys().map(|base| names::file(dir, *base, FileKind::Log)));
+    files.segments = kept;
+}
+
+/// Returns the segments of the recovery point that have not been trimmed since.
+pub(crate) fn standing(point: &LogPoint, files: &LogFiles) -> Vec<SegmentSpan> {
+    let spans = point.segments.iter().map(|s| s.span);
+    spans.filter(|s| files.trimmed.last().is_none_or(|last| s.base > *last)).collect()
+}
+
+/// Truncates closed segments whose files end with zeros.
+///
+/// The truncation at the end of a segment may never have become durable. If the process dies
+/// between the truncation and its sync, the next start still finds the short file, and only a power
+/// loss brings the old length back.
+pub(crate) fn truncate_preallocated<D: Disk>(
+    disk: &D,
+    dir: &str,
+    point: &LogPoint,
+    files: &mut LogFiles,
+) -> DiskResult<()> {
+    let spans = standing(point, files);
+    let sealed = spans.split_last().map_or(&[][..], |(_, sealed)| sealed);
+    for span in sealed {
+        let Some(bytes) = files.segments.get_mut(&span.base) else { continue };
+        if *bytes <= span.bytes || *bytes - span.bytes > MAX_PREALLOCATED {
+            continue;
+        }
+
+        let file = disk.open(&names::file(dir, span.base, FileKind::Log))?;
+        let beyond = (*bytes - span.bytes) as usize;
+        let rest = disk.read_at(&file, span.bytes, beyond)?;
+
+        if rest.len() == beyond && are_zeros(&rest) {
+            disk.set_len(&file, span.bytes)?;
+            *bytes = span.bytes;
+        }
+    }
+
+    Ok(())
+}
+
+/// Compares the files with the recovery point.
+pub(crate) fn check_lengths(
+    dir: &str,
+    point: &LogPoint,
+    files: &LogFiles,
+) -> Result<(), LogDamage> {
+    let active = point.segments.last().map(|segment| segment.span.base);
+
+    for SegmentSpan { base, bytes: synced, .. } in standing(point, files) {
+        let path = || names::file(dir, base, FileKind::Log);
+        let Some(&bytes) = files.segments.get(&base) else {
+            return Err(LogDamage::SegmentMissing { path: path(), base });
+        };
+
+        // Only the active segment may have grown.
+        if bytes < synced || (bytes > synced && Some(base) != active) {
+            return Err(LogDamage::WrongLength { path: path(), base, bytes, synced });
+        }
+    }
+    Ok(())
+}
+
+/// Checks that the last batch of the recovery point is where it was written.
+pub(crate) fn check_last_batch<D: Disk>(
+    disk: &D,
+    dir: &str,
+    point: &LogPoint,
+    files: &LogFiles,
+) -> Result<(), RecoveryError> {
+    let Some((last, witness)) = standing(point, files).pop().zip(point.witness) else {
+        return Ok(());
+    };
+    let path = names::file(dir, last.base, FileKind::Log);
+    let header = disk.read_at(&disk.open(&path)?, witness.position, HEADER_BYTES)?;
+
+    let defect = match Batch::peek(&header) {
+        Err(error) => BatchDefect::Malformed(error),
+        Ok((header, size)) => {
+            let base = header.base_offset;
+            if base == witness.base && header.crc == witness.crc && size as u64 == witness.size {
+                return Ok(());
+            }
+            BatchDefect::OtherLastBatch { base }
+        }
+    };
+
+    Err(LogDamage::BadBatch { path, position: witness.position, offset: witness.base, defect }
+        .into())
+}
+
+pub(crate) type Snapshot = Option<(Offset, LeaderEpoch, Bytes)>;
+
+/// Reads the newest snapshot. Snapshots are complete before they get their name, so an invalid or
+/// missing one is damage.
+pub(crate) fn newest_snapshot<D: Disk>(
+    disk: &D,
+    dir: &str,
+    files: &LogFiles,
+    point: Option<&LogPoint>,
+    leftovers: &mut Vec<String>,
+) -> Result<Snapshot, RecoveryError> {
+    let newest = files.snapshots.iter().max().copied();
+    let recorded = point.and_then(|p| p.snapshot);
+    if newest < recorded {
+        let (at, epoch) = recorded.expect("greater than something");
+        return Err(LogDamage::SnapshotMissing { path: names::snapshot(dir, at, epoch) }.into());
+    }
+    let Some((at, epoch)) = newest else { return Ok(None) };
+
+    let path = names::snapshot(dir, at, epoch);
+    let Some(bytes) = snapshot_file::read(disk, &path)? else {
+        return Err(LogDamage::SnapshotDamaged { path }.into());
+    };
+
+    let older = files.snapshots.iter().filter(|s| **s != (at, epoch));
+    leftovers.extend(older.map(|(at, epoch)| names::snapshot(dir, *at, *epoch)));
+    Ok(Some((at, epoch, bytes)))
+}

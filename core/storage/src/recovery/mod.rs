@@ -1,0 +1,14 @@
+//! Recovery: what a start does to a log directory before it is used. It begins in `log_dir.rs`.
+
+pub(crate) mod compaction;
+pub(crate) mod error;
+pub(crate) mod journal_holes;
+pub(crate) mod journal_replay;
+pub(crate) mod log;
+pub(crate) mod log_dir;
+pub(crate) mod log_files;
+pub(crate) mod outdated_dir;
+pub(crate) mod producers;
+pub(crate) mod salvage;
+pub(crate) mod scan;
+pub(crate) mod write_times;

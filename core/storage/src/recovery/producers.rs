@@ -1,0 +1,145 @@
+//! Recovery of a log's producers: the newest valid snapshot, and every batch after it.
+
+use std::ops::Range;
+
+use quipu_protocol::ids::{LogId, Offset};
+use quipu_protocol::producer_state::ProducerTable;
+use quipu_protocol::record::control::Marker;
+use quipu_protocol::time::Timestamp;
+
+use crate::disk::Disk;
+use crate::error::ReadError;
+use crate::files::names::{self, FileKind};
+use crate::files::producer_file;
+use crate::files::recovery_point::ProducersKept;
+use crate::locks::read;
+use crate::reader::batches::Reader;
+use crate::recovery::error::RecoveryError;
+use crate::recovery::log_files::{FoundLog, LogFiles};
+use crate::segment::batch_scanner::ScannedBatch;
+use crate::segment::log_state::read_error;
+use crate::segment::shared_logs::SharedLogs;
+
+/// The producers of a recovered log.
+pub(crate) struct RecoveredProducers {
+    /// The producers at the end of the log.
+    pub(crate) table: ProducerTable,
+    /// Where the next recovery finds them.
+    pub(crate) kept: ProducersKept,
+    /// The offsets of the snapshots that stay.
+    pub(crate) files: Vec<Offset>,
+}
+
+/// Returns the producers at the end of a log that is already in `shared`, and the snapshots to
+/// keep.
+pub(crate) fn recover_producers<D: Disk>(
+    shared: &SharedLogs<D>,
+    found: &FoundLog,
+    files: &LogFiles,
+    now: Timestamp,
+    leftovers: &mut Vec<String>,
+) -> Result<RecoveredProducers, RecoveryError> {
+    let state = shared.log(found.log).expect("put there by the caller");
+    let (dir, first, end) = {
+        let state = read(&state);
+        // Batches below the log start offset count while they exist: some producers may appear in
+        // no other batch.
+        (state.dir.clone(), state.segments[0].span.base, state.end)
+    };
+    let path = |at: Offset| names::file(&dir, at, FileKind::Producers);
+    let mut kept: Option<(Offset, ProducerTable)> = None;
+    let mut good = Vec::new();
+    let mut at: Vec<Offset> = files.producers.clone();
+    at.sort();
+    for at in at.into_iter().rev() {
+        let wanted = at <= end && good.len() < 2;
+        let table = if wanted { producer_file::read(&shared.disk, &path(at))? } else { None };
+        match table {
+            Some(table) => {
+                good.insert(0, at);
+                kept = kept.or(Some((at, table)));
+            }
+            None => leftovers.push(path(at)),
+        }
+    }
+    let from = replay_from(found, kept.as_ref().map(|k| k.0), first);
+    let (at, mut table) =
+        kept.map_or((None, ProducerTable::default()), |(at, table)| (Some(at), table));
+    let replay_from = replay(shared, found.log, from.max(first)..end, &mut table, now)?;
+
+    Ok(RecoveredProducers { table, kept: ProducersKept { at, replay_from }, files: good })
+}
+
+/// Returns the offset from which batches must be replayed. The recovery point says which batches
+/// have no producer and can be skipped.
+fn replay_from(found: &FoundLog, kept: Option<Offset>, start: Offset) -> Offset {
+    let Some(point) = found.trusted_point() else { return kept.unwrap_or(start) };
+    match kept {
+        Some(at) if at > point.end => at,
+        kept if kept == point.producers.at => point.producers.replay_from.unwrap_or(point.end),
+        Some(at) => at,
+        None => start,
+    }
+}
+
+/// Replays the batches of a range. Returns the offset of the first batch that has a producer.
+fn replay<D: Disk>(
+    shared: &SharedLogs<D>,
+    log: LogId,
+    offsets: Range<Offset>,
+    table: &mut ProducerTable,
+    now: Timestamp,
+) -> Result<Option<Offset>, ReadError> {
+    let Range { start: mut next, end } = offsets;
+    let mut first = None;
+    let reader = Reader::new(shared.clone());
+    let state = shared.log(log).expect("put there by the caller");
+
+    while next < end {
+        let (view, bound) = {
+            let state = read(&state);
+            let i = state.segment_of(next);
+            (state.view(log, i), state.segments.get(i + 1).map_or(end, |s| s.span.base))
+        };
+
+        let mut scanner = reader.scanner_at(&state, &view, next, 0)?;
+        while let Some(step) = scanner.next_header().map_err(|s| read_error(&view, next, s))? {
+            let header = step.header;
+            if header.base_offset < next {
+                continue;
+            }
+
+            next = header.next_offset();
+            if header.has_producer() {
+                first = first.or(Some(header.base_offset));
+                note(table, &step, now);
+            }
+        }
+
+        if next != bound {
+            // Only headers are read here, and this one has changed since it was written.
+            let path = view.path(FileKind::Log);
+            let why = format!(
+                "{path} is damaged: its batches end at offset {next}, and the log goes on at \
+                 {bound}"
+            );
+            return Err(ReadError::Damaged(why));
+        }
+    }
+
+    Ok(first)
+}
+
+fn note(table: &mut ProducerTable, step: &ScannedBatch, now: Timestamp) {
+    let at = last_active(step.header.max_timestamp, now);
+    match step.batch.as_ref().and_then(Marker::read) {
+        Some(marker) => table.end_transaction(&marker, step.header.base_offset, at),
+        None => table.append(&step.header, at),
+    }
+}
+
+/// Returns the time at which a producer was last active, according to a batch. A time in the future
+/// would never expire, and a missing timestamp would expire at once, so both are replaced by `now`.
+fn last_active(batch: Timestamp, now: Timestamp) -> Timestamp {
+    if batch.0 < 0 { now } else { batch.min(now) }
+}

@@ -1,0 +1,162 @@
+//! A cache of open segment files, and of indexes read from disk.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, PoisonError, RwLock, RwLockWriteGuard};
+
+use quipu_protocol::ids::{LogId, Offset};
+
+/// One state of one segment. A segment that is truncated, or created again at the same offset, gets
+/// another `generation`, so that a file or index which a slow reader caches late is never used for
+/// the current segment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct SegmentKey {
+    pub(crate) log: LogId,
+    pub(crate) base: Offset,
+    pub(crate) generation: u64,
+}
+
+impl SegmentKey {
+    /// Returns the entries of a map that belong to the segments of one log.
+    pub(crate) fn of_log<V>(
+        map: &BTreeMap<SegmentKey, V>,
+        log: LogId,
+    ) -> impl Iterator<Item = (&SegmentKey, &V)> {
+        let first = SegmentKey { log, base: Offset(i64::MIN), generation: 0 };
+        map.range(first..).take_while(move |(key, _)| key.log == log)
+    }
+}
+
+/// A cache that drops the least recently used entries when their total cost exceeds its capacity.
+/// Clones share it.
+pub(crate) struct Cache<V> {
+    shared: Arc<RwLock<Held<V>>>,
+}
+
+struct Held<V> {
+    room: usize,
+    cost: usize,
+    tick: u64,
+    by_key: BTreeMap<SegmentKey, (V, u64, usize)>,
+    by_age: BTreeMap<u64, SegmentKey>,
+}
+
+impl<V> Clone for Cache<V> {
+    fn clone(&self) -> Self {
+        Cache { shared: Arc::clone(&self.shared) }
+    }
+}
+
+impl<V: Clone> Cache<V> {
+    /// Creates an empty cache for entries with a total cost of `room`.
+    pub(crate) fn new(room: usize) -> Cache<V> {
+        let held =
+            Held { room, cost: 0, tick: 0, by_key: BTreeMap::new(), by_age: BTreeMap::new() };
+        Cache { shared: Arc::new(RwLock::new(held)) }
+    }
+
+    /// Returns the value of this key and marks it as the most recently used.
+    pub(crate) fn get(&self, key: &SegmentKey) -> Option<V> {
+        let held = &mut *self.lock();
+        let (value, used_at, _) = held.by_key.get_mut(key)?;
+
+        if *used_at != held.tick {
+            held.by_age.remove(used_at);
+            held.tick += 1;
+            held.by_age.insert(held.tick, *key);
+            *used_at = held.tick;
+        }
+        Some(value.clone())
+    }
+
+    /// Adds a value, and drops the least recently used ones while the total cost is too high.
+    pub(crate) fn put(&self, key: SegmentKey, value: V, cost: usize) {
+        let mut held = self.lock();
+        held.put(key, value, cost);
+        while held.cost > held.room && held.by_age.len() > 1 {
+            let Some((_, oldest)) = held.by_age.pop_first() else { break };
+            held.drop_key(&oldest);
+        }
+    }
+
+    /// Drops one entry.
+    pub(crate) fn forget(&self, key: &SegmentKey) {
+        self.lock().drop_key(key);
+    }
+
+    /// Drops all entries.
+    pub(crate) fn forget_all(&self) {
+        let mut held = self.lock();
+        (held.cost, held.by_key, held.by_age) = (0, BTreeMap::new(), BTreeMap::new());
+    }
+
+    /// Drops all entries of one log.
+    pub(crate) fn forget_log(&self, log: LogId) {
+        let mut held = self.lock();
+        let keys: Vec<SegmentKey> =
+            SegmentKey::of_log(&held.by_key, log).map(|(key, _)| *key).collect();
+        keys.iter().for_each(|key| held.drop_key(key));
+    }
+
+    fn lock(&self) -> RwLockWriteGuard<'_, Held<V>> {
+        // No operation in here can panic halfway, so the cache is valid even if another thread has
+        // panicked.
+        self.shared.write().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl<V> Held<V> {
+    fn put(&mut self, key: SegmentKey, value: V, cost: usize) {
+        self.drop_key(&key);
+        self.tick += 1;
+        self.cost += cost;
+        self.by_age.insert(self.tick, key);
+        self.by_key.insert(key, (value, self.tick, cost));
+    }
+
+    fn drop_key(&mut self, key: &SegmentKey) {
+        if let Some((_, tick, cost)) = self.by_key.remove(key) {
+            self.by_age.remove(&tick);
+            self.cost -= cost;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn key(n: i64) -> SegmentKey {
+        SegmentKey { log: LogId::METADATA, base: Offset(n), generation: 0 }
+    }
+
+    #[test]
+    fn what_was_not_used_for_longest_goes_first_and_the_cost_stays_within_the_room() {
+        let cache = Cache::new(3);
+        (0..3).for_each(|n| cache.put(key(n), n, 1));
+        assert_eq!(cache.get(&key(0)), Some(0));
+        cache.put(key(3), 3, 1);
+        assert_eq!(
+            (cache.get(&key(1)), cache.get(&key(0)), cache.get(&key(3))),
+            (None, Some(0), Some(3))
+        );
+        cache.put(key(4), 4, 100);
+        assert_eq!((cache.get(&key(4)), cache.get(&key(3))), (Some(4), None), "one is always kept");
+        cache.forget(&key(4));
+        assert_eq!(cache.lock().cost, 0);
+    }
+
+    #[test]
+    fn a_log_is_forgotten_whole_and_no_other() {
+        let cache = Cache::new(9);
+        let other = SegmentKey {
+            log: LogId { partition: 1, ..LogId::METADATA },
+            base: Offset(0),
+            generation: 0,
+        };
+
+        (0..3).for_each(|n| cache.put(key(n), n, 1));
+        cache.put(other, 7, 1);
+        cache.forget_log(LogId::METADATA);
+        assert_eq!((cache.get(&key(0)), cache.get(&other), cache.lock().cost), (None, Some(7), 1));
+    }
+}

@@ -1,0 +1,81 @@
+//! Removing logs, and setting logs aside.
+
+use quipu_protocol::ids::LogId;
+
+use crate::disk::{Disk, DiskErrorKind};
+use crate::error::StoreError;
+use crate::files::{crash_file, names};
+use crate::lanes::RECORDS_LANE;
+use crate::locks::read;
+use crate::writer::pending_deletions::Deleted;
+use crate::writer::store::Store;
+
+impl<D: Disk> Store<D> {
+    /// Removes a log. Its directory is emptied once the removal is durable.
+    pub(crate) fn remove(&mut self, log: LogId) -> Result<(), StoreError> {
+        if let Some(gone) = self.take_out(log, names::deleted_dir)? {
+            self.deletions.push(Deleted::Directory(gone));
+        }
+        Ok(())
+    }
+
+    /// Takes a log out of use and keeps its files.
+    pub(crate) fn set_aside(&mut self, log: LogId) -> Result<(), StoreError> {
+        if log == LogId::METADATA {
+            crash_file::note_lost_metadata(&self.shared.disk)?;
+
+            if !self.logs.contains_key(&log) {
+                return Ok(());
+            }
+        }
+
+        self.take_out(log, names::aside_dir)?;
+
+        // A recovery point with a later removal by the records' lane must not name this log. That
+        // lane is still idle: only a start sets the metadata aside.
+        if self.id != RECORDS_LANE {
+            self.sync_everything()?;
+            self.share_point();
+        }
+        Ok(())
+    }
+
+    /// Removes a log from the store and renames its directory. Returns the new name, or `None` if
+    /// there was no directory.
+    fn take_out(
+        &mut self,
+        log: LogId,
+        renamed: impl Fn(&str, u64) -> String,
+    ) -> Result<Option<String>, StoreError> {
+        self.writer(log);
+        self.remove_outdated(log)?;
+        self.round.pending.remove(&log);
+        if self.journal.has_log(log) {
+            // Otherwise a start could write its records to a later log with the same id.
+            self.sync_everything()?;
+        }
+
+        let writer = self.logs.remove(&log).expect("looked at just now");
+        self.shared.take(log);
+        self.full.remove(&log);
+        self.replacements.take_of_log(log);
+        self.round.segments_written.retain(|key, _| key.log != log);
+        self.round.writes.retain(|write| write.key.log != log);
+
+        let dir = read(&writer.state).dir.to_string();
+        self.round.dirs.remove(&dir);
+        self.unsynced.remove_log(log, &dir);
+        self.deletions.forget_superseded(&dir);
+
+        let gone = renamed(&dir, self.removals.next());
+        match self.shared.disk.rename(&dir, &gone) {
+            Ok(()) => {}
+            Err(e) if e.kind == DiskErrorKind::NotFound => return Ok(None),
+            Err(e) => return Err(e.into()),
+        }
+
+        self.deletions.take_segments(&dir);
+        self.round.dirs.insert(String::new());
+        Ok(Some(gone))
+    }
+}

@@ -1,0 +1,92 @@
+//! Keeping the records that a truncation is about to remove, in `.diverged` files. The logs of a
+//! round share two syncs.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use quipu_protocol::ids::{LogId, Offset};
+
+use crate::disk::{Disk, DiskErrorKind, DiskResult};
+use crate::error::ReadError;
+use crate::error::StoreError;
+use crate::files::checksummed_file::remove_if_there;
+use crate::files::names::{self, FileKind};
+use crate::files::truncated_tails::{self, FileRange};
+use crate::locks::read;
+use crate::ops::TailKind;
+use crate::segment::log_state::LogState;
+use crate::writer::store::Store;
+use crate::writer::truncate;
+
+/// Keeps these offsets of each log in a file, durably. Batches that are not written yet were
+/// never reported as stored.
+pub(crate) fn save_diverged_tails<D: Disk>(
+    store: &mut Store<D>,
+    tails: BTreeMap<LogId, Range<Offset>>,
+) -> Result<(), StoreError> {
+    let mut copies = Vec::new();
+
+    // The new directory entries of this round must not become durable without their segments.
+    store.sync_round()?;
+
+    for (log, offsets) in tails {
+        let writer = store.writer(log);
+        let state = read(&writer.state).clone();
+        if state.offline.is_some()
+            || writer.pending_reset.is_some()
+            || !(state.start..state.end).contains(&offsets.start)
+        {
+            continue;
+        }
+
+        let path = names::tail(&state.dir, offsets.start, offsets.end, TailKind::Diverged);
+        let tmp = format!("{path}{}", names::TMP);
+        let ranges = ranges_from(store, log, &state, offsets.start)?;
+
+        match truncated_tails::copy(&store.shared.disk, &ranges, &tmp) {
+            Ok(file) => {
+                store.round.others.push(file);
+                copies.push((state.dir, tmp, path));
+            }
+            // A missing segment is damage to one log, and no failure of the disk.
+            Err(error) if error.is_shortage() || error.kind == DiskErrorKind::NotFound => {
+                remove_if_there(&store.shared.disk, &tmp)?;
+            }
+            Err(error) => return Err(error.into()),
+        }
+
+        if store.holds_many_files() {
+            store.sync_other_files()?;
+        }
+    }
+    store.sync_other_files()?;
+
+    for (dir, tmp, path) in copies {
+        store.shared.disk.rename(&tmp, &path)?;
+        store.round.dirs.insert(dir.to_string());
+    }
+    Ok(store.sync_other_files()?)
+}
+
+/// Returns the bytes of a log from an offset on.
+fn ranges_from<D: Disk>(
+    store: &Store<D>,
+    log: LogId,
+    state: &LogState,
+    from: Offset,
+) -> DiskResult<Vec<FileRange>> {
+    let (first, position) = match truncate::find_point(&store.shared, log, state, from) {
+        Ok(point) => (point.segment, point.position),
+        Err(ReadError::Io(error)) => return Err(error),
+        // The offset is inside a batch, or behind damage. The whole segment is kept.
+        Err(_) => (state.segment_of(from), 0),
+    };
+
+    let ranges = (first..state.segments.len()).map(|segment| {
+        let view = state.view(log, segment);
+        let from = if segment == first { position } else { 0 };
+
+        FileRange { path: view.path(FileKind::Log), from, to: Some(view.span.bytes) }
+    });
+    Ok(ranges.filter(|range| range.to > Some(range.from)).collect())
+}

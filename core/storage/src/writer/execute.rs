@@ -1,0 +1,289 @@
+//! Running a round: its operations are executed in order, and then made durable together.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::iter::Peekable;
+use std::mem;
+use std::sync::Arc;
+use std::vec::Drain;
+
+use quipu_protocol::ids::{LogId, WriteSequence};
+
+use crate::compaction::replace;
+use crate::disk::{Disk, DiskResult};
+use crate::error::{LogDirFailure, StoreError};
+use crate::files::{crash_file, election, high_watermark_file, identity, synced_ends};
+use crate::locks::{read, write};
+use crate::ops::{StoreOp, Stored};
+use crate::writer::diverged_tails::save_diverged_tails;
+use crate::writer::pending_reset::NewStart;
+use crate::writer::round::Round;
+use crate::writer::store::{RunState, Store};
+use crate::writer::written_round::{Written, WrittenRound};
+use crate::writer::{round_order, snapshots};
+
+impl<D: Disk> Store<D> {
+    /// Executes the operations in order, makes them durable, and empties `round`.
+    ///
+    /// # Errors
+    /// The disk failed, now or in an earlier call. The log directory is not used any more, and none
+    /// of this round's operations count.
+    pub fn run(
+        &mut self,
+        round: &mut Vec<(WriteSequence, StoreOp)>,
+    ) -> Result<Stored, LogDirFailure> {
+        let Some(done) = round.last().map(|(sequence, _)| *sequence) else {
+            return Ok(self.stored(WriteSequence(0)));
+        };
+
+        self.attempt(round, |store, round| {
+            store.run_ops(round)?;
+            let done = store.finish();
+            store.round.record(done)
+        })?;
+
+        Ok(self.stored(done))
+    }
+
+    /// Returns how many of these operations, from the first one on, can be written while earlier
+    /// ones are synced.
+    pub fn overlapping(&self, round: &[(WriteSequence, StoreOp)]) -> usize {
+        // Without syncs there is nothing to overlap with.
+        let appends =
+            round.iter().take_while(|(_, op)| matches!(op, StoreOp::Append { .. })).count();
+        if self.options.synced { appends } else { 0 }
+    }
+
+    /// Writes a round of appends, and empties `round`. Nothing of it is durable before the result
+    /// was synced. The results must be synced in order.
+    ///
+    /// # Errors
+    /// The disk failed, now or in an earlier call. The log directory is not used any more.
+    pub fn write(&mut self, round: &mut Vec<(WriteSequence, StoreOp)>) -> Written<D> {
+        assert_eq!(self.overlapping(round), round.len(), "only appends overlap with a sync");
+        let done = round.last().expect("a round has an operation").0;
+        let mut ends = Vec::new();
+
+        self.attempt(round, |store, round| {
+            store.run_ops(round)?;
+            store.flush_all()?;
+
+            ends = store.advance_synced_ends()?;
+            Ok(())
+        })?;
+
+        let Round { segments_written, others, dirs, .. } = &mut self.round;
+        let files =
+            mem::take(segments_written).into_iter().map(|(key, (file, _))| (key, file)).collect();
+        let others = mem::take(others);
+        let dirs = mem::take(dirs);
+        let disk = self.shared.disk.clone();
+        let failure = Arc::clone(&self.failure);
+
+        Ok(WrittenRound { disk, files, others, dirs, ends, stored: self.stored(done), failure })
+    }
+
+    /// Does some work, unless the disk has failed before. If it fails now, remembers that.
+    fn attempt(
+        &mut self,
+        round: &mut Vec<(WriteSequence, StoreOp)>,
+        work: impl FnOnce(&mut Self, &mut Vec<(WriteSequence, StoreOp)>) -> Result<(), LogDirFailure>,
+    ) -> Result<(), LogDirFailure> {
+        let result = match self.failure.get() {
+            Some(failure) => Err(failure.clone()),
+            None => work(self, round),
+        };
+        round.clear();
+
+        match result {
+            Ok(()) => {
+                if let Ok(space) = self.shared.disk.space() {
+                    self.space = space;
+                }
+                Ok(())
+            }
+            Err(failure) => {
+                self.round = Round::new();
+                Err(self.failure.get_or_init(|| failure).clone())
+            }
+        }
+    }
+
+    fn finish(&mut self) -> Result<(), StoreError> {
+        self.flush_all()?;
+        self.remove_trimmed()?;
+        self.sync_round()?;
+
+        let ends = self.advance_synced_ends()?;
+        synced_ends::write(&self.shared.disk, ends)?;
+        self.empty_deleted()?;
+
+        Ok(crash_file::keep(&self.shared.disk, &mut self.unsaved_crash)?)
+    }
+
+    fn stored(&mut self, done: WriteSequence) -> Stored {
+        let round = mem::replace(&mut self.round, Round::new());
+        let failed = round.failed.into_values().collect();
+        let kept = !round.is_point_behind;
+
+        // A file that cannot be emptied now is tried again in later rounds.
+        let more = round.emptied && self.deletions.left_to_empty() > 0;
+        let replaced = round.replaced;
+        Stored {
+            done,
+            failed,
+            kept,
+            more,
+            replaced,
+            free_bytes: self.space.0,
+            total_bytes: self.space.1,
+        }
+    }
+
+    fn run_ops(&mut self, round: &mut Vec<(WriteSequence, StoreOp)>) -> Result<(), LogDirFailure> {
+        self.clear_synced_ends(round)?;
+
+        round_order::group_by_kind(round);
+        let mut ops = round.drain(..).peekable();
+
+        while let Some((_, op)) = ops.next() {
+            // Any other operation may rely on the files of a log being those that its state names.
+            if !matches!(
+                op,
+                StoreOp::Trim { .. } | StoreOp::Producers { .. } | StoreOp::Append { .. }
+            ) {
+                let removed = self.remove_trimmed();
+                self.round.record(removed)?;
+            }
+
+            let done = self.execute(op, &mut ops);
+            self.round.record(done)?;
+        }
+        Ok(())
+    }
+
+    /// Clears the synced ends that these operations make wrong or unnecessary. The end of the round
+    /// writes the new ones.
+    fn clear_synced_ends(&mut self, round: &[(WriteSequence, StoreOp)]) -> DiskResult<()> {
+        let mut logs = BTreeSet::new();
+
+        for (_, op) in round {
+            match op {
+                StoreOp::Truncate { log, .. }
+                | StoreOp::Restart { log, .. }
+                | StoreOp::BeginCopy { log }
+                | StoreOp::Remove { log }
+                | StoreOp::SetAside { log } => {
+                    logs.insert(*log);
+                }
+                StoreOp::ForgetCrash => logs.extend(read(&self.synced_ends).lost().keys()),
+                _ => {}
+            }
+        }
+
+        if !logs.is_empty() {
+            write(&self.synced_ends).clear(&logs)?;
+            self.round.moved.extend(logs);
+        }
+        Ok(())
+    }
+
+    /// Executes an operation, with those of `later` that can share its syncs.
+    fn execute(
+        &mut self,
+        op: StoreOp,
+        later: &mut Peekable<Drain<'_, (WriteSequence, StoreOp)>>,
+    ) -> Result<(), StoreError> {
+        match op {
+            StoreOp::Create { log, name, index_interval_bytes, known_at } => {
+                self.create(log, &name, index_interval_bytes);
+                self.writer(log).known_at = Some(known_at);
+                Ok(())
+            }
+            StoreOp::Append { log, batches, roll } => self.append(log, batches, roll),
+            StoreOp::Truncate { .. } => self.truncate_all(together(&op, later, |op| match op {
+                StoreOp::Truncate { to, .. } => Some(*to),
+                _ => None,
+            })),
+            StoreOp::KeepTail { .. } => save_diverged_tails(
+                self,
+                together(&op, later, |op| match op {
+                    StoreOp::KeepTail { from, to, .. } => Some(*from..*to),
+                    _ => None,
+                }),
+            ),
+            StoreOp::Restart { .. } => self.restart_all(together(&op, later, |op| match op {
+                StoreOp::Restart { at, epoch, .. } => Some(NewStart { at: *at, epoch: *epoch }),
+                _ => None,
+            })),
+            StoreOp::Trim { log, start } => self.trim(log, start),
+            StoreOp::Replace { log, with } => replace::replace(self, log, with),
+            StoreOp::Compacted { log, to } => {
+                write(&self.writer(log).state).compacted_to = to;
+                Ok(())
+            }
+            StoreOp::BeginCopy { log } => self.begin_copy(log),
+            StoreOp::FinishCopy { log } => self.finish_copy(log),
+            StoreOp::AbandonCopy { log } => self.abandon_copy(log),
+            StoreOp::Remove { log } => self.remove(log),
+            StoreOp::SetAside { log } => self.set_aside(log),
+            StoreOp::HighWatermarks { marks } => {
+                Ok(high_watermark_file::save(&self.shared.disk, &marks)?)
+            }
+            StoreOp::Producers { log, at, table } => {
+                snapshots::write_producers(self, log, at, &table)
+            }
+            StoreOp::Snapshot { log, at, epoch, bytes } => {
+                snapshots::write_snapshot(self, log, (at, epoch), &bytes)
+            }
+            StoreOp::Election { state } => self.write_election(&state),
+            StoreOp::Directory { directory_id } => {
+                Ok(identity::change_directory_id(&self.shared.disk, directory_id)?)
+            }
+            StoreOp::ForgetCrash => {
+                self.unsaved_crash = None;
+                crash_file::forget(&self.shared.disk).map_err(StoreError::from)
+            }
+            StoreOp::Tidy { logs } => self.tidy(&logs, RunState::Running),
+            StoreOp::Checkpoint { clean } => {
+                let kept = if clean { self.final_checkpoint() } else { self.checkpoint() };
+                self.round.is_point_behind |= !matches!(kept, Ok(true));
+                kept.map(|_| ())
+            }
+        }
+    }
+
+    /// Writes the election state and syncs it at once, because the round itself is not synced if
+    /// `synced` is off.
+    fn write_election(&mut self, state: &[u8]) -> Result<(), StoreError> {
+        let disk = &self.shared.disk;
+        let file = match &mut self.election {
+            Some(file) => file,
+            none => {
+                let made = election::make(disk)?;
+                disk.sync(&[], &[""])?;
+                none.insert(made)
+            }
+        };
+
+        Ok(file.keep(disk, state)?)
+    }
+}
+
+/// Takes the operations of the same kind that follow `first` and concern other logs. Returns the
+/// argument for each log.
+fn together<T>(
+    first: &StoreOp,
+    later: &mut Peekable<Drain<'_, (WriteSequence, StoreOp)>>,
+    argument: impl Fn(&StoreOp) -> Option<T>,
+) -> BTreeMap<LogId, T> {
+    let entry = |op: &StoreOp| op.log().zip(argument(op));
+    let mut logs = BTreeMap::from_iter(entry(first));
+
+    while let Some((log, argument)) = later.peek().and_then(|(_, op)| entry(op))
+        && !logs.contains_key(&log)
+    {
+        logs.insert(log, argument);
+        later.next();
+    }
+    logs
+}

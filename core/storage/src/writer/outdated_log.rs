@@ -1,0 +1,75 @@
+//! A log that is out of use while it is copied anew, and the changes to its directory (see
+//! `copy_logs.rs`).
+
+use std::sync::Arc;
+
+use crate::disk::{Disk, DiskResult};
+use crate::files::checksummed_file::remove_dir_if_there;
+use crate::files::names::{self, Named};
+use crate::locks::read;
+use crate::ops::TailKind;
+use crate::writer::log_writer::LogWriter;
+use crate::writer::pending_deletions::Deleted;
+use crate::writer::replacements::Replaced;
+
+/// The suffix of the directory of an outdated log.
+pub(crate) const OUTDATED: &str = ".outdated";
+
+/// A log that is out of use while it is copied anew.
+pub(crate) struct OutdatedLog {
+    /// The log as it was. Its state has the name that the directory gets back.
+    pub(crate) writer: LogWriter,
+    /// The number in the name of its directory.
+    pub(crate) number: u64,
+    /// Its compacted segments that are not in their places yet.
+    pub(crate) replaced: Vec<Replaced>,
+    /// Its trimmed segments that are not removed yet.
+    pub(crate) trimmed: Vec<Deleted>,
+    /// True once the copy is complete: the next recovery point describes the copy.
+    pub(crate) is_superseded: bool,
+}
+
+impl OutdatedLog {
+    /// Returns the name that the directory gets back.
+    pub(crate) fn own_dir(&self) -> Arc<str> {
+        Arc::clone(&read(&self.writer.state).dir)
+    }
+
+    /// Returns the current name of the directory.
+    pub(crate) fn outdated_dir(&self) -> String {
+        format!("{}.{}{OUTDATED}", self.own_dir(), self.number)
+    }
+}
+
+/// Sets the directory of a replaced log aside if it has truncated tails that only people may
+/// remove, and removes its other files. Returns whether it did.
+pub(crate) fn keep_tails_aside<D: Disk>(disk: &D, dir: &str, aside: &str) -> DiskResult<bool> {
+    let is_kept = |name: &str| match names::parse(name) {
+        Some(Named::Tail(.., kind)) => kind != TailKind::Torn,
+        _ => false,
+    };
+
+    let entries = match disk.list(dir) {
+        Ok(entries) if entries.iter().any(|(name, _)| is_kept(name)) => entries,
+        Ok(_) => return Ok(false),
+        // Nothing is removed unseen.
+        Err(error) if error.is_shortage() => Vec::new(),
+        Err(error) => return Err(error),
+    };
+
+    disk.rename(dir, aside)?;
+    disk.sync(&[], &[""])?;
+
+    for (name, _) in entries.iter().filter(|(name, bytes)| bytes.is_some() && !is_kept(name)) {
+        disk.remove(&format!("{aside}/{name}"))?;
+    }
+    Ok(true)
+}
+
+/// Removes the copy in `dir`, and gives that name to the outdated directory.
+pub(crate) fn put_back<D: Disk>(disk: &D, outdated_dir: &str, dir: &str) -> DiskResult<()> {
+    remove_dir_if_there(disk, dir)?;
+    disk.sync(&[], &[""])?;
+    disk.rename(outdated_dir, dir)?;
+    disk.sync(&[], &[""])
+}

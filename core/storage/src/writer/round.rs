@@ -1,0 +1,79 @@
+//! The changes of the current round, which are synced together at its end.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use quipu_protocol::ids::LogId;
+use quipu_protocol::record::Batch;
+
+use crate::disk::Disk;
+use crate::error::{LogDirFailure, StoreError};
+use crate::files::journal_frames::SegmentWrite;
+use crate::ops::{CleanedSegment, LogFailure};
+use crate::segment::file_cache::SegmentKey;
+use crate::segment::log_state::SegmentView;
+
+/// The changes of a round so far, which must still be made durable.
+pub(crate) struct Round<D: Disk> {
+    pub(crate) pending: BTreeMap<LogId, PendingBatches>,
+    /// The segments to sync, each with its file and directory.
+    pub(crate) segments_written: BTreeMap<SegmentKey, (D::File, Arc<str>)>,
+    /// The appends to these segments.
+    pub(crate) writes: Vec<SegmentWrite>,
+    /// The logs whose ends may have moved.
+    pub(crate) moved: Vec<LogId>,
+    /// The other files to sync.
+    pub(crate) others: Vec<D::File>,
+    /// The directories to sync.
+    pub(crate) dirs: BTreeSet<String>,
+    pub(crate) failed: BTreeMap<LogId, LogFailure>,
+    /// The segments that are below the start of their logs, and still have their files.
+    pub(crate) trimmed: Vec<SegmentView>,
+    /// Logs whose snapshot could not be written. They must not be trimmed, because their records
+    /// are still needed.
+    pub(crate) without_snapshot: BTreeSet<LogId>,
+    /// Whether a checkpoint could not write a recovery point.
+    pub(crate) is_point_behind: bool,
+    /// Whether a removed file or directory was emptied.
+    pub(crate) emptied: bool,
+    /// The segments that compaction has written and that are in use now.
+    pub(crate) replaced: Vec<(LogId, CleanedSegment)>,
+}
+
+/// The batches that will be appended to a log with the next write.
+#[derive(Default)]
+pub(crate) struct PendingBatches {
+    pub(crate) batches: Vec<Batch>,
+    pub(crate) bytes: usize,
+}
+
+impl<D: Disk> Round<D> {
+    pub(crate) fn new() -> Round<D> {
+        Round {
+            pending: BTreeMap::new(),
+            segments_written: BTreeMap::new(),
+            writes: Vec::new(),
+            moved: Vec::new(),
+            others: Vec::new(),
+            dirs: BTreeSet::new(),
+            failed: BTreeMap::new(),
+            trimmed: Vec::new(),
+            without_snapshot: BTreeSet::new(),
+            is_point_behind: false,
+            emptied: false,
+            replaced: Vec::new(),
+        }
+    }
+
+    /// Records a failure that concerns one log, and returns one that concerns the whole directory.
+    pub(crate) fn record(&mut self, result: Result<(), StoreError>) -> Result<(), LogDirFailure> {
+        match result {
+            Ok(()) => Ok(()),
+            Err(StoreError::Log(failure)) => {
+                self.failed.entry(failure.log).or_insert(failure);
+                Ok(())
+            }
+            Err(StoreError::LogDir(failure)) => Err(failure),
+        }
+    }
+}
