@@ -210,15 +210,18 @@ impl<D: Disk> Job<D> {
             let rest = rest.map_err(|why| unreadable(&source.view, &batch, &why))?;
             group.writer.add(&batch, rest)?;
         }
+
         let bytes = (group.at.byte - before) as usize;
         if group.at.next < source.end {
             return Ok(Progress::More { bytes });
         }
+
         group.source += 1;
         if let Some(source) = group.group.get(group.source) {
             (group.at, group.aborted) = (source.begin(), aborted_in(shared, source)?);
             return Ok(Progress::More { bytes });
         }
+
         let done = open.take().expect("looked at just now");
         self.summary.keyless = filter.keyless;
         self.finish(shared, done, bytes)

@@ -96,9 +96,11 @@ impl RecordFilter {
         if header.count == 0 {
             return Ok(self.without_records(header));
         }
+
         if header.has_producer() {
             self.with_records.insert(header.producer_id);
         }
+
         if aborted.has(header) {
             return Ok(self.without_records(header));
         }

@@ -38,7 +38,7 @@ pub(crate) fn replace<D: Disk>(
     let dir = Arc::clone(&read(&state).dir);
     let place = place_of(&read(&state), &new).filter(|_| store.writer(log).pending_reset.is_none());
 
-    // From now on, offsets may have gaps. Without room for the mark, the old segments stay.
+    // From now on, offsets may have gaps. Without room for the marker file, the old segments stay.
     let is_marked = place.is_some() && try_mark_compacted(store, log)?;
     let Some(first) = place.filter(|_| is_marked) else {
         let cleaned = names::cleaned(&dir, new.span.base, new.generation);

@@ -63,6 +63,7 @@ impl Source {
         let mut scanner = scanner.expecting(at.next);
         let limit = at.byte + bytes as u64;
         let mut batches = Vec::new();
+
         while at.byte < limit {
             let step =
                 scanner.next().map_err(|error| match read_error(&self.view, at.next, error) {
@@ -74,6 +75,7 @@ impl Source {
             (at.byte, at.next) = (step.position + step.size, step.header.next_offset());
             batches.extend(step.batch);
         }
+
         Ok(batches)
     }
 

@@ -31,7 +31,10 @@ pub enum Refusal {
         expected: String,
     },
     /// `meta.properties` is invalid.
-    #[error("{file} cannot be used: {0}. Restore it from a copy, or use another log directory", file = names::IDENTITY)]
+    #[error(
+        "{file} cannot be used: {0}. Restore it from a copy, or use another log directory",
+        file = names::IDENTITY
+    )]
     Identity(IdentityError),
     /// There are logs, but `meta.properties` is missing.
     #[error("there are logs here ({dir}) but no {file}: restore it from a copy, or use another \

@@ -22,8 +22,8 @@ pub(crate) const UNREADABLE: &str = "unreadable-records";
 pub(crate) const CRASH: &str = "last-crash";
 /// The start offsets of a log's leader epochs, in Kafka's text format.
 pub(crate) const EPOCHS: &str = "leader-epoch-checkpoint";
-/// The mark of a log whose offsets may have gaps, because compaction has removed batches here or on
-/// its leader.
+/// The marker file of a log whose offsets may have gaps, because compaction has removed batches
+/// here or on its leader.
 pub(crate) const COMPACTED: &str = "compacted";
 /// The suffix of a segment that compaction writes, until it is in its place.
 const CLEANED: &str = ".cleaned";
@@ -161,7 +161,7 @@ pub fn tail(dir: &str, from: Offset, to: Offset, kind: TailKind) -> String {
     format!("{dir}/{:020}-{:020}{suffix}", from.0, to.0)
 }
 
-/// Returns the path of the mark of a compacted log.
+/// Returns the path of the marker file of a compacted log.
 pub(crate) fn compacted(dir: &str) -> String {
     format!("{dir}/{COMPACTED}")
 }
@@ -181,7 +181,7 @@ pub(crate) enum Named {
     Tail(Offset, Offset, TailKind),
     /// The leader epochs.
     Epochs,
-    /// The mark of a compacted log.
+    /// The marker file of a compacted log.
     Compacted,
     /// A file whose writing was not finished.
     Tmp,

@@ -164,12 +164,15 @@ fn encode(parts: &[&RecoveryPoint]) -> Bytes {
     let logs = all.iter().filter(|log| log.compaction != CompactionPoint::default());
     let compactions: BTreeMap<LogId, &CompactionPoint> =
         logs.map(|log| (log.log, &log.compaction)).collect();
+
     if !aborted.is_empty() || !compactions.is_empty() {
         contents.extend(postcard::to_stdvec(&aborted).expect("plain values always encode"));
     }
+
     if !compactions.is_empty() {
         contents.extend(postcard::to_stdvec(&compactions).expect("plain values always encode"));
     }
+
     let version = if ending == Ending::InOrder { STOPPED } else { RUNNING };
     checksummed_file::seal(version, &contents)
 }
@@ -183,12 +186,14 @@ fn parse(file: &Bytes) -> Result<RecoveryPoint, RecoveryPointError> {
     if rest.is_empty() {
         return Ok(point);
     }
+
     let (mut aborted, rest): (BTreeMap<LogId, BTreeSet<Offset>>, &[u8]) =
         postcard::take_from_bytes(rest).map_err(RecoveryPointError::Undecodable)?;
     let mut compactions: BTreeMap<LogId, CompactionPoint> = match rest {
         [] => BTreeMap::new(),
         rest => postcard::from_bytes(rest).map_err(RecoveryPointError::Undecodable)?,
     };
+
     for log in &mut point.logs {
         log.aborted = aborted.remove(&log.log).unwrap_or_default();
         log.compaction = compactions.remove(&log.log).unwrap_or_default();

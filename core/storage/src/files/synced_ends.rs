@@ -118,6 +118,7 @@ impl<D: Disk> SyncedEnds<D> {
                 None => self.free_slots.push(slot),
             }
         }
+
         Ok(entries)
     }
 

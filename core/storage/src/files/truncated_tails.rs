@@ -151,6 +151,7 @@ impl Survey {
                 written_to = Some(at + last as u64 + 1);
                 survey.find_headers(&bytes, (is_first && at == range.from).then_some(at));
             }
+
             survey.written_to.push(written_to);
         }
 

@@ -62,6 +62,7 @@ pub(crate) fn replay<D: Disk>(
     found.sort_by_key(|(_, file)| journal_frames::decode(file).map(|(head, ..)| head.generation));
     let mut files = BTreeMap::new();
     let mut holes = Holes::below(point);
+
     for (name, file) in found {
         let generation = journal_frames::decode(&file).map(|(head, ..)| head.generation);
         let rest = replay_file(disk, dirs, file, at_once, &mut files, &mut holes)?;
@@ -70,6 +71,7 @@ pub(crate) fn replay<D: Disk>(
             replayed.damaged = Some(name);
         }
     }
+
     sync_all(disk, &mut files)?;
     holes.truncate(disk, dirs)?;
 

@@ -263,9 +263,11 @@ fn offline<D: Disk>(store: &mut Store<D>, found: FoundLog, damage: &LogDamage) -
         .iter()
         .map(|s| Segment { span: s.span, loaded: None, ..Segment::empty(s.span.base, 0) })
         .collect();
+
     if segments.is_empty() {
         segments.push(Segment::empty(found.point.as_ref().map_or(Offset(0), |p| p.start), 0));
     }
+
     let point = found.point.as_ref();
     let state = LogState {
         dir: Arc::from(dir),

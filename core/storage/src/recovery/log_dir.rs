@@ -59,6 +59,7 @@ pub(crate) fn open<D: Disk>(
     let mut unsaved_crash = crash;
     crash_file::keep(&disk, &mut unsaved_crash)?;
     let damaged_journal = journal.remove(&disk)?;
+
     for outdated in std::mem::take(&mut root.outdated) {
         outdated.recover(&disk, &point, &mut root.logs)?;
     }
@@ -67,6 +68,7 @@ pub(crate) fn open<D: Disk>(
     let lost_tail = rescan || point.ending == Ending::Unsynced;
     let removals = removed(&root).map(|(_, n)| n).max().unwrap_or(0).max(point.removals);
     let shared = SharedLogs::new(disk, options.max_open_files.max(1), options.index_cache_bytes);
+
     let mut store = Store::new(shared, options);
     store.removals = Removals::after(removals);
     store.lost_tail = lost_tail;
@@ -111,6 +113,7 @@ pub(crate) fn open<D: Disk>(
         marks,
         space: store.space,
     };
+
     Ok((store, recovered))
 }
 

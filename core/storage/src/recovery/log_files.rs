@@ -106,6 +106,7 @@ pub(crate) fn list_files<D: Disk>(
             _ => {}
         }
     }
+
     Ok(files)
 }
 

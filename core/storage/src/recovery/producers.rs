@@ -46,11 +46,13 @@ pub(crate) fn recover_producers<D: Disk>(
         // no other batch.
         (state.dir.clone(), state.segments[0].span.base, state.end)
     };
+
     let path = |at: Offset| names::file(&dir, at, FileKind::Producers);
     let mut kept: Option<(Offset, ProducerTable)> = None;
     let mut good = Vec::new();
     let mut at: Vec<Offset> = files.producers.clone();
     at.sort();
+
     for at in at.into_iter().rev() {
         let wanted = at <= end && good.len() < 2;
         let table = if wanted { producer_file::read(&shared.disk, &path(at))? } else { None };
@@ -62,6 +64,7 @@ pub(crate) fn recover_producers<D: Disk>(
             None => leftovers.push(path(at)),
         }
     }
+
     let from = replay_from(found, kept.as_ref().map(|k| k.0), first);
     let (at, mut table) =
         kept.map_or((None, ProducerTable::default()), |(at, table)| (Some(at), table));

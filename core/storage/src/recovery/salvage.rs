@@ -88,6 +88,7 @@ pub(crate) fn named_logs(
 
         logs.insert(*log, Salvage { name: name.to_string(), from, start, end });
     }
+
     Ok(logs)
 }
 

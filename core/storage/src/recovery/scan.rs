@@ -58,9 +58,11 @@ pub(crate) fn scan<D: Disk>(
             None => scanned.next_segment(store, dir, *base, *bytes)?,
         };
         let next = files.segments.range(Offset(base.0 + 1)..).next().map(|(base, _)| *base);
+
         // If the next segment begins exactly at this offset, nothing is missing. The rest of the
         // file was truncated when the segment was closed, but not durably.
         let torn = read.torn.filter(|_| next != Some(scanned.end));
+
         if let Some(file) = read.file {
             touched.push(Touched { file, from, to: scanned.bytes() });
         } else if next.is_some() && !found.clean && torn.is_none() {
@@ -69,6 +71,7 @@ pub(crate) fn scan<D: Disk>(
             let file = store.shared.disk.open(&names::file(dir, *base, FileKind::Log))?;
             touched.push(Touched { file, from: scanned.bytes(), to: scanned.bytes() });
         }
+
         let Some((from, damage)) = torn else { continue };
         if let Some(salvage) = &found.salvage {
             salvage.check_end(scanned.end, &damage)?;
@@ -363,6 +366,7 @@ fn index_left<D: Disk>(
     else {
         return Ok(scanned);
     };
+
     let state = LogState {
         dir: Arc::from(dir),
         start: point.start,

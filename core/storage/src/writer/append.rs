@@ -188,9 +188,9 @@ impl<D: Disk> Store<D> {
         Ok(())
     }
 
-    /// Marks a log as compacted, so that its offsets may have gaps. The mark is durable with this
-    /// round, as the batches are that follow the first gap; whoever removes synced batches must
-    /// sync the mark before.
+    /// Marks a log as compacted, so that its offsets may have gaps. The marker file becomes durable
+    /// with this round, like the batches after the first gap. It must be synced before synced
+    /// batches are removed.
     pub(crate) fn mark_compacted(&mut self, log: LogId) -> Result<(), StoreError> {
         let state = Arc::clone(&self.writer(log).state);
         if read(&state).compacted {

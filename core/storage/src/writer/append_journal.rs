@@ -76,7 +76,7 @@ impl<F> Default for AppendJournal<F> {
     }
 }
 
-impl<F> AppendJournal<F> {
+impl<F: Clone> AppendJournal<F> {
     /// Returns whether no append depends on the journal.
     pub(crate) fn is_empty(&self) -> bool {
         self.files.iter().all(|file| file.segments.is_empty())
@@ -97,9 +97,7 @@ impl<F> AppendJournal<F> {
         let all = (log, Offset(i64::MIN))..=(log, Offset(i64::MAX));
         self.files.iter().any(|file| file.segments.range(all.clone()).next().is_some())
     }
-}
 
-impl<F: Clone> AppendJournal<F> {
     /// Adapts the limit for each segment to the bytes that the disk stores in a full round.
     pub(crate) fn set_round_bytes(&mut self, round_bytes: usize) {
         self.journaled_bytes = (round_bytes / SYNCS_A_ROUND).clamp(PAGE_BYTES, BYTES_A_SEGMENT);
@@ -140,6 +138,7 @@ impl<F: Clone> AppendJournal<F> {
         if segments.len() < options.journal_from_segments.max(1) {
             return Ok(false);
         }
+
         let bytes: usize = writes.iter().flat_map(|write| &write.parts).map(Bytes::len).sum();
         let is_journaled = |key: &SegmentKey| key.log == LogId::METADATA || segments.contains(key);
         let only_appends = round.dirs.is_empty()

@@ -157,9 +157,7 @@ impl<D: Disk> Store<D> {
         }
         for writer in self.logs.values_mut() {
             writer.point_end = read(&writer.state).end;
-            writer
-                .pending_reset
-                .take_if(|pending_reset| matches!(pending_reset, PendingReset::Made));
+            writer.pending_reset.take_if(|reset| matches!(reset, PendingReset::Made));
         }
 
         // The files that only the previous recovery point has named can go now.

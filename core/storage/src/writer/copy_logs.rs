@@ -5,8 +5,8 @@
 //!               t-0-<id>
 //! FinishCopy    a recovery point names the copy; then the outdated directory is
 //!               removed, but for truncated tails
-//! AbandonCopy   the copy is removed, and the outdated directory gets its name back. A start does the
-//!               same
+//! AbandonCopy   the copy is removed, and the outdated directory gets its name back. A start does
+//!               the same
 //! ```
 //!
 //! Until the copy is finished, every recovery point describes the outdated log and has the name of

@@ -59,6 +59,7 @@ pub(crate) fn save_diverged_tails<D: Disk>(
             store.sync_other_files()?;
         }
     }
+
     store.sync_other_files()?;
 
     for (dir, tmp, path) in copies {

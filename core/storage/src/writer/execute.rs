@@ -21,6 +21,9 @@ use crate::writer::store::{RunState, Store};
 use crate::writer::written_round::{Written, WrittenRound};
 use crate::writer::{round_order, snapshots};
 
+/// The operations of a round, in order.
+type Operations = Vec<(WriteSequence, StoreOp)>;
+
 impl<D: Disk> Store<D> {
     /// Executes the operations in order, makes them durable, and empties `round`.
     ///
@@ -85,8 +88,8 @@ impl<D: Disk> Store<D> {
     /// Does some work, unless the disk has failed before. If it fails now, remembers that.
     fn attempt(
         &mut self,
-        round: &mut Vec<(WriteSequence, StoreOp)>,
-        work: impl FnOnce(&mut Self, &mut Vec<(WriteSequence, StoreOp)>) -> Result<(), LogDirFailure>,
+        round: &mut Operations,
+        work: impl FnOnce(&mut Self, &mut Operations) -> Result<(), LogDirFailure>,
     ) -> Result<(), LogDirFailure> {
         let result = match self.failure.get() {
             Some(failure) => Err(failure.clone()),
@@ -108,6 +111,7 @@ impl<D: Disk> Store<D> {
         }
     }
 
+    /// Makes a round durable after its operations were executed.
     fn finish(&mut self) -> Result<(), StoreError> {
         self.flush_all()?;
         self.remove_trimmed()?;
@@ -120,6 +124,7 @@ impl<D: Disk> Store<D> {
         Ok(crash_file::keep(&self.shared.disk, &mut self.unsaved_crash)?)
     }
 
+    /// Returns the result of the round, and begins the next one.
     fn stored(&mut self, done: WriteSequence) -> Stored {
         let round = mem::replace(&mut self.round, Round::new());
         let failed = round.failed.into_values().collect();
@@ -139,7 +144,7 @@ impl<D: Disk> Store<D> {
         }
     }
 
-    fn run_ops(&mut self, round: &mut Vec<(WriteSequence, StoreOp)>) -> Result<(), LogDirFailure> {
+    fn run_ops(&mut self, round: &mut Operations) -> Result<(), LogDirFailure> {
         self.clear_synced_ends(round)?;
 
         round_order::group_by_kind(round);
@@ -158,6 +163,7 @@ impl<D: Disk> Store<D> {
             let done = self.execute(op, &mut ops);
             self.round.record(done)?;
         }
+
         Ok(())
     }
 
@@ -204,13 +210,13 @@ impl<D: Disk> Store<D> {
                 StoreOp::Truncate { to, .. } => Some(*to),
                 _ => None,
             })),
-            StoreOp::KeepTail { .. } => save_diverged_tails(
-                self,
-                together(&op, later, |op| match op {
+            StoreOp::KeepTail { .. } => {
+                let tails = together(&op, later, |op| match op {
                     StoreOp::KeepTail { from, to, .. } => Some(*from..*to),
                     _ => None,
-                }),
-            ),
+                });
+                save_diverged_tails(self, tails)
+            }
             StoreOp::Restart { .. } => self.restart_all(together(&op, later, |op| match op {
                 StoreOp::Restart { at, epoch, .. } => Some(NewStart { at: *at, epoch: *epoch }),
                 _ => None,

@@ -104,13 +104,16 @@ fn write_files<D: Disk>(
     if files == IndexFiles::default() {
         return Ok(None);
     }
+
     let write_file = |kind, contents| {
         checksummed_file::write_new(disk, &view.path(kind), contents).map(|file| file.is_some())
     };
     let mut written = true;
+
     if !files.aborted.is_empty() {
         written &= write_file(FileKind::Aborted, files.aborted)?;
     }
+
     written &= write_file(FileKind::Index, files.offsets)?;
     written &= write_file(FileKind::TimeIndex, files.times)?;
 

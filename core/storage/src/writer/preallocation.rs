@@ -43,6 +43,7 @@ impl LogWriter {
         if !pays || at + bytes <= self.preallocated_to {
             return Ok(());
         }
+
         let preallocated_to = at + bytes + ahead;
         match disk.set_len(file, preallocated_to) {
             Ok(()) => self.preallocated_to = preallocated_to,
@@ -50,6 +51,7 @@ impl LogWriter {
             Err(e) if e.is_shortage() => {}
             Err(e) => return Err(e),
         }
+
         Ok(())
     }
 

@@ -43,7 +43,7 @@ impl Replacements {
     }
 
     /// Returns whether a compacted segment is to take the place of one with appends in the journal.
-    pub(crate) fn replace_any_in<F>(&self, journal: &AppendJournal<F>) -> bool {
+    pub(crate) fn replace_any_in<F: Clone>(&self, journal: &AppendJournal<F>) -> bool {
         self.replaced.iter().any(|new| {
             let mut old = std::iter::once(&new.base).chain(&new.merged);
             old.any(|base| journal.has(new.log, *base))
@@ -74,9 +74,11 @@ impl Replacements {
             }
             dirs.insert(dir);
         }
+
         if !dirs.is_empty() {
             disk.sync(&[], &dirs.iter().map(|dir| &**dir).collect::<Vec<_>>())?;
         }
+
         for Replaced { log, base, .. } in replaced {
             write(&logs[&log].state).moving.remove(&base);
         }

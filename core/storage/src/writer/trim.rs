@@ -21,6 +21,7 @@ impl<D: Disk> Store<D> {
         if self.writer(log).pending_reset.is_some() {
             return self.check_usable(log);
         }
+
         if self.round.without_snapshot.contains(&log)
             || read(&self.writer(log).state).offline.is_some()
         {
@@ -29,6 +30,7 @@ impl<D: Disk> Store<D> {
                     .to_string();
             return Err(StoreError::Log(LogFailure { log, full: false, message }));
         }
+
         let writer = self.writer(log);
         let below = {
             let mut state = write(&writer.state);
@@ -51,6 +53,7 @@ impl<D: Disk> Store<D> {
             state.aborted = state.aborted.split_off(&first);
             below
         };
+
         writer.epochs_changed = true;
         self.round.trimmed.extend(below);
 

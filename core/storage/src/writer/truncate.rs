@@ -79,15 +79,18 @@ impl<D: Disk> Store<D> {
         if let Some(why) = offline {
             return Err(self.take_offline(log, why));
         }
+
         self.finish_copy_again(log)?;
         if let Some(pending_reset) = self.writer(log).pending_reset.clone() {
             return self.restart_again(log, pending_reset, to).map(|()| None);
         }
+
         let refused = match self.flush(log) {
             Ok(()) => None,
             Err(StoreError::Log(failure)) => Some(failure),
             Err(error) => return Err(error),
         };
+
         let state = Arc::clone(&self.writer(log).state);
         let before = read(&state).clone();
         if let Some((_, epoch)) = self.writer(log).fills_to.take().filter(|(end, _)| *end == to) {
@@ -97,11 +100,13 @@ impl<D: Disk> Store<D> {
         if to > before.end {
             return Err(self.refuse_beyond_end(log, to, refused));
         }
+
         self.full.remove(&log);
         assert!(to >= before.start, "{log:?} is cut to {to}, it begins at {}", before.start);
         if to == before.end {
             return Ok(None);
         }
+
         let before = self.with_segments_in_place(log, before)?;
         let point = match find_point(&self.shared, log, &before, to) {
             Ok(point) => point,
@@ -208,22 +213,27 @@ impl<D: Disk> Store<D> {
             state.view(log, state.segments.len() - 1)
         };
         let kept = self.writer(log).producer_files.clone();
+
         for old in &gone {
             self.shared.forget_segment(&old.key);
         }
+
         let disk = self.shared.disk.clone();
         for old in gone.iter().skip(1).rev() {
             disk.remove(&old.path(FileKind::Log))?;
         }
+
         for old in &gone {
             remove_indexes(&disk, old)?;
         }
+
         for at in producer_files.iter().copied().filter(|at| !kept.contains(at)) {
             checksummed_file::remove_if_there(
                 &disk,
                 &names::file(&view.dir, at, FileKind::Producers),
             )?;
         }
+
         let file = self.shared.file(&view)?;
         disk.set_len(&file, point.position)?;
         self.writer(log).preallocated_to = 0;
