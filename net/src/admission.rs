@@ -28,6 +28,17 @@ pub(crate) struct Ticket {
     ip: IpAddr,
 }
 
+/// The limit that forbids another connection.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum AdmissionError {
+    /// The broker has so many connections.
+    #[error("{0} connections are open already (max.connections)")]
+    Total(usize),
+    /// The address has so many connections.
+    #[error("{0} connections from this address are open already (max.connections.per.ip)")]
+    PerAddress(usize),
+}
+
 impl Admission {
     pub(crate) fn new(limits: &Limits) -> Admission {
         Admission {
@@ -39,18 +50,18 @@ impl Admission {
     }
 
     /// Admits a connection, or returns an error that names the config that forbids it.
-    pub(crate) fn admit(self: &Arc<Admission>, ip: IpAddr) -> Result<Ticket, String> {
+    pub(crate) fn admit(self: &Arc<Admission>, ip: IpAddr) -> Result<Ticket, AdmissionError> {
         let mut counted = self.counted.lock().expect("no panic under this lock");
         if counted.all >= self.limit {
-            return Err(format!("{} connections are open already (max.connections)", counted.all));
+            return Err(AdmissionError::Total(counted.all));
         }
+
         let from_ip = counted.by_ip.get(&ip).copied().unwrap_or(0);
         let limit_per_ip = self.overrides.get(&ip).copied().unwrap_or(self.limit_per_ip);
         if from_ip >= limit_per_ip {
-            return Err(format!(
-                "{from_ip} connections from this address are open already (max.connections.per.ip)"
-            ));
+            return Err(AdmissionError::PerAddress(from_ip));
         }
+
         counted.all += 1;
         counted.by_ip.insert(ip, from_ip + 1);
         Ok(Ticket { admission: Arc::clone(self), ip })
@@ -84,12 +95,14 @@ mod tests {
             connections_per_ip_overrides: BTreeMap::from([(free, 10)]),
             ..Limits::default()
         };
+
         let admission = Arc::new(Admission::new(&limits));
         let first = admission.admit(one).unwrap();
-        assert!(admission.admit(one).unwrap_err().contains("max.connections.per.ip"));
+        assert!(admission.admit(one).unwrap_err().to_string().contains("max.connections.per.ip"));
+
         let _second = admission.admit(two).unwrap();
         let _more = [admission.admit(free).unwrap(), admission.admit(free).unwrap()];
-        assert!(admission.admit(free).unwrap_err().contains("max.connections"));
+        assert!(admission.admit(free).unwrap_err().to_string().contains("max.connections"));
         drop(first);
         assert!(admission.admit(one).is_ok());
         assert_eq!(

@@ -5,12 +5,12 @@ use quipu_core::storage::compaction::cleaner::Cleaner;
 use quipu_core::storage::compaction::progress::{CleanerError, CleanerOrder, Progress};
 
 /// A [`Cleaner`] of a log directory, without its type of disk.
-pub(crate) trait Cleans: Send + 'static {
+pub(crate) trait AnyCleaner: Send + 'static {
     /// Carries out an order: one step of a compaction. It may block on the disk.
     fn run(&mut self, order: CleanerOrder) -> Result<Progress, CleanerError>;
 }
 
-impl<D: Disk> Cleans for Cleaner<D> {
+impl<D: Disk> AnyCleaner for Cleaner<D> {
     fn run(&mut self, order: CleanerOrder) -> Result<Progress, CleanerError> {
         Cleaner::run(self, order)
     }

@@ -1,7 +1,8 @@
 //! The back-pressure that the machine has asked for. Connections read it without the machine's
 //! lock, and wait for it.
 
-use std::sync::atomic::{AtomicBool, AtomicU8, Ordering::Relaxed};
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU8};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use quipu_core::broker::interface::Backpressure;
@@ -21,7 +22,7 @@ pub(crate) struct DiskGate {
 }
 
 /// A produce request in the queue. The next one goes on when this is dropped.
-pub(crate) struct ProducerTurn<'a> {
+pub(crate) struct ProducerPermit<'a> {
     gate: &'a DiskGate,
     place: Place,
 }
@@ -52,16 +53,16 @@ impl DiskGate {
 
     /// Waits until a produce request of this size may go to the machine. The caller keeps the turn
     /// until it has.
-    pub(crate) async fn producer_turn(&self, bytes: usize) -> ProducerTurn<'_> {
+    pub(crate) async fn producer_permit(&self, bytes: usize) -> ProducerPermit<'_> {
         let woken = Arc::new(Notify::new());
         let place = self.producers().push(bytes, Arc::clone(&woken));
-        let turn = ProducerTurn { gate: self, place };
+        let permit = ProducerPermit { gate: self, place };
         let is_first = || self.producers().first().is_some_and(|(first, _)| first == place);
 
         while !is_first() || self.is_full(Backpressure::Producers) {
             woken.notified().await;
         }
-        turn
+        permit
     }
 
     fn wake_first_producer(&self) {
@@ -88,7 +89,7 @@ impl DiskGate {
     }
 }
 
-impl Drop for ProducerTurn<'_> {
+impl Drop for ProducerPermit<'_> {
     fn drop(&mut self) {
         self.gate.producers().remove(self.place);
         self.gate.wake_first_producer();
@@ -107,16 +108,16 @@ mod tests {
         let gate = DiskGate::default();
         gate.set(Some(Backpressure::Producers));
 
-        let mut waiting = [1, 2, 3].map(|bytes| Box::pin(gate.producer_turn(bytes)));
-        assert!(waiting.iter_mut().all(|turn| turn.as_mut().poll(context).is_pending()));
+        let mut waiting = [1, 2, 3].map(|bytes| Box::pin(gate.producer_permit(bytes)));
+        assert!(waiting.iter_mut().all(|permit| permit.as_mut().poll(context).is_pending()));
         let [closed, mut first, mut second] = waiting;
 
         drop(closed);
         gate.set(None);
-        let turn = first.as_mut().poll(context);
-        assert!(turn.is_ready() && second.as_mut().poll(context).is_pending());
+        let permit = first.as_mut().poll(context);
+        assert!(permit.is_ready() && second.as_mut().poll(context).is_pending());
 
-        drop(turn);
+        drop(permit);
         assert!(second.as_mut().poll(context).is_ready());
     }
 }

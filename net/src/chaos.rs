@@ -11,8 +11,6 @@ use std::time::Duration;
 use rand::{Rng, SeedableRng};
 use rand_xoshiro::SplitMix64;
 
-use crate::rt::sleep;
-
 /// One in so many reads and writes is partial, one in so many writes is delayed, and one in so many
 /// breaks its connection.
 const IN_PARTS: u64 = 4;
@@ -59,12 +57,13 @@ pub(crate) fn part() -> usize {
     if one_in(IN_PARTS) { 1 + below(PART).unwrap_or(0) as usize } else { usize::MAX }
 }
 
-/// Delays a write, as if the peer did not read, or breaks the connection. Otherwise returns the
-/// bytes that the operating system takes.
-pub(crate) async fn before_write(parts: &[IoSlice<'_>]) -> io::Result<Vec<u8>> {
-    if one_in(WAITS) {
-        sleep(Duration::from_millis(below(LONGEST_WAIT).unwrap_or(0))).await;
-    }
+/// Returns how long the next write waits, as if the peer did not read.
+pub(crate) fn write_delay() -> Option<Duration> {
+    one_in(WAITS).then(|| Duration::from_millis(below(LONGEST_WAIT).unwrap_or(0)))
+}
+
+/// Returns the bytes of a write that the operating system takes, or breaks the connection.
+pub(crate) fn accepted_bytes(parts: &[IoSlice<'_>]) -> io::Result<Vec<u8>> {
     if one_in(BREAKS) {
         return Err(io::ErrorKind::ConnectionReset.into());
     }
@@ -72,16 +71,16 @@ pub(crate) async fn before_write(parts: &[IoSlice<'_>]) -> io::Result<Vec<u8>> {
     Ok(bytes.take(part().min(SOCKET_BUFFER)).collect())
 }
 
-/// Delays a disk operation. Other operations may use the same files meanwhile.
-pub(crate) async fn before_disk() {
-    let Some(us) = below(DISK_US) else { return };
-    sleep(Duration::from_micros(if one_in(IS_SLOW) { us * 100 } else { us })).await;
+/// Returns how long the next disk operation waits. Other operations may use the same files
+/// meanwhile.
+pub(crate) fn disk_delay() -> Option<Duration> {
+    let us = below(DISK_US)?;
+    Some(Duration::from_micros(if one_in(IS_SLOW) { us * 100 } else { us }))
 }
 
-/// Delays the news that the other side closed the connection. madsim reports it at once, even
-/// across a network partition; a real machine that loses power sends nothing.
-pub(crate) async fn at_end() {
-    if one_in(3) {
-        sleep(Duration::from_millis(below(LONGEST_SILENCE).unwrap_or(0))).await;
-    }
+/// Returns how long it takes to notice that the other side has closed the connection. madsim
+/// reports it at once, even across a network partition; a real machine that loses power sends
+/// nothing.
+pub(crate) fn close_delay() -> Option<Duration> {
+    one_in(3).then(|| Duration::from_millis(below(LONGEST_SILENCE).unwrap_or(0)))
 }

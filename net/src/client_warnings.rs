@@ -14,11 +14,11 @@ const ADDRESSES: usize = 4096;
 
 /// The time of the last log line for each address, and how many were suppressed since.
 #[derive(Debug, Default)]
-pub(crate) struct Complaints {
+pub(crate) struct ClientWarnings {
     by_address: Mutex<BTreeMap<IpAddr, (Instant, u64)>>,
 }
 
-impl Complaints {
+impl ClientWarnings {
     /// Returns the number of lines suppressed since the last one if a line about that address is
     /// due, else `None`.
     pub(crate) fn due(&self, address: IpAddr, now: Instant) -> Option<u64> {
@@ -26,6 +26,7 @@ impl Complaints {
         if by_address.len() >= ADDRESSES && !by_address.contains_key(&address) {
             by_address.clear();
         }
+
         match by_address.get_mut(&address) {
             Some((last, held)) if now.since(*last) < PAUSE => {
                 *held += 1;
@@ -45,11 +46,15 @@ impl Complaints {
     /// Logs a warning if a line about that address is due, else a debug line.
     pub(crate) fn warn(&self, address: IpAddr, now: Instant, what: std::fmt::Arguments<'_>) {
         match self.due(address, now) {
-            Some(0) => tracing::warn!("{what}"),
+            Some(0) => tracing::warn!(peer = %address, "{what}"),
             Some(held) => {
-                tracing::warn!("{what} ({held} similar lines about {address} were suppressed)")
+                tracing::warn!(
+                    peer = %address,
+                    suppressed = held,
+                    "{what} ({held} similar lines about {address} were suppressed)"
+                )
             }
-            None => tracing::debug!("{what}"),
+            None => tracing::debug!(peer = %address, "{what}"),
         }
     }
 }
@@ -60,24 +65,24 @@ mod tests {
 
     #[test]
     fn address_causes_one_warning_a_minute() {
-        let complaints = Complaints::default();
+        let warnings = ClientWarnings::default();
         let one = IpAddr::from([127, 0, 0, 1]);
         let two = IpAddr::from([127, 0, 0, 2]);
         let at = |seconds: u64| Instant(seconds * 1_000_000);
-        assert_eq!(complaints.due(one, at(100)), Some(0));
-        assert_eq!(complaints.due(two, at(100)), Some(0));
-        assert_eq!(complaints.due(one, at(130)), None);
-        assert_eq!(complaints.due(one, at(159)), None);
-        assert_eq!(complaints.due(one, at(160)), Some(2));
-        assert_eq!(complaints.due(one, at(161)), None);
+        assert_eq!(warnings.due(one, at(100)), Some(0));
+        assert_eq!(warnings.due(two, at(100)), Some(0));
+        assert_eq!(warnings.due(one, at(130)), None);
+        assert_eq!(warnings.due(one, at(159)), None);
+        assert_eq!(warnings.due(one, at(160)), Some(2));
+        assert_eq!(warnings.due(one, at(161)), None);
     }
 
     #[test]
     fn warnings_about_many_addresses_use_bounded_memory() {
-        let complaints = Complaints::default();
+        let warnings = ClientWarnings::default();
         for n in 0..20_000u32 {
-            assert!(complaints.due(IpAddr::from(n.to_be_bytes()), Instant(0)).is_some());
+            assert!(warnings.due(IpAddr::from(n.to_be_bytes()), Instant(0)).is_some());
         }
-        assert!(complaints.by_address.lock().unwrap().len() <= ADDRESSES);
+        assert!(warnings.by_address.lock().unwrap().len() <= ADDRESSES);
     }
 }

@@ -4,28 +4,33 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use quipu_core::broker::interface::{Caller, Effect, Input, Note};
-use quipu_core::ids::LogRange;
-use quipu_core::ids::{LoadId, LookupId};
+use quipu_core::ids::{ConnId, LoadId, LogRange, LookupId};
 use quipu_core::storage::compaction::progress::CleanerOrder;
 use quipu_core::wire::Response;
 
-use crate::conn::{Conn, End, INLINE_BYTES};
+use crate::any_reader::TimestampLookup;
+use crate::connection::end::CloseReason;
+use crate::connection::response_writer::{self, INLINE_BYTES};
+use crate::connection::state::Connection;
 use crate::driver::Driver;
 use crate::phase::Phase;
-use crate::reads::Question;
 
 impl Driver {
     /// Carries out all effects. `own` is the connection whose reader task calls this.
-    pub(crate) fn dispatch(self: &Arc<Driver>, own: Option<&Arc<Conn>>, effects: &mut Vec<Effect>) {
+    pub(crate) fn dispatch(
+        self: &Arc<Driver>,
+        own: Option<&Arc<Connection>>,
+        effects: &mut Vec<Effect>,
+    ) {
         let mut touched = Vec::new();
         for effect in effects.drain(..) {
             match effect {
                 Effect::Reply { to, response } => touched.extend(self.complete(own, to, response)),
-                Effect::Close { conn, reason } => self.cut(conn, reason),
+                Effect::Close { conn, reason } => self.close(conn, reason),
                 Effect::Load { load, range } => self.load(load, range),
                 Effect::Read { load, range } => self.read_for_shares(load, range),
                 Effect::Look { lookup, log, what, below } => {
-                    self.look(lookup, Question { log, what, below })
+                    self.look(lookup, TimestampLookup { log, what, below })
                 }
                 Effect::Clean(order) => self.clean(order),
                 Effect::Note(note) => self.note(note),
@@ -45,10 +50,11 @@ impl Driver {
                 Effect::OldestProtocol(oldest) => self.peers().set_oldest_protocol(oldest),
             }
         }
+
         for conn in touched {
             conn.noted.store(false, Relaxed);
             let is_own = own.is_some_and(|own| own.id == conn.id);
-            conn.flush(if is_own { usize::MAX } else { INLINE_BYTES });
+            response_writer::flush(&conn, if is_own { usize::MAX } else { INLINE_BYTES });
         }
     }
 
@@ -56,10 +62,10 @@ impl Driver {
     /// not so if another thread has noted that already.
     fn complete(
         &self,
-        own: Option<&Arc<Conn>>,
+        own: Option<&Arc<Connection>>,
         to: Caller,
         response: Response,
-    ) -> Option<Arc<Conn>> {
+    ) -> Option<Arc<Connection>> {
         let conn = match own {
             Some(own) if own.id == to.conn => Arc::clone(own),
             // A connection that has ended needs no response.
@@ -69,16 +75,16 @@ impl Driver {
         must_flush.then_some(conn)
     }
 
-    fn cut(&self, conn: quipu_core::ids::ConnId, reason: String) {
+    fn close(&self, conn: ConnId, reason: String) {
         if let Some(conn) = self.conn(conn) {
-            conn.end(&End::Cut(reason));
+            conn.end(&CloseReason::Ordered(reason).into());
         }
     }
 
     fn load(self: &Arc<Driver>, load: LoadId, range: LogRange) {
         let driver = Arc::clone(self);
         self.shell.spawner.spawn_blocking(move || {
-            let result = driver.shell.reads.batches(range);
+            let result = driver.shell.reader.batches(range);
             driver.drive([Input::Loaded { load, result }]);
         });
     }
@@ -86,15 +92,15 @@ impl Driver {
     fn read_for_shares(self: &Arc<Driver>, load: LoadId, range: LogRange) {
         let driver = Arc::clone(self);
         self.shell.spawner.spawn_blocking(move || {
-            let result = driver.shell.reads.stretch(range).map(|stretch| stretch.chunks);
+            let result = driver.shell.reader.stretch(range).map(|stretch| stretch.chunks);
             driver.drive([Input::Read { load, result }]);
         });
     }
 
-    fn look(self: &Arc<Driver>, lookup: LookupId, question: Question) {
+    fn look(self: &Arc<Driver>, lookup: LookupId, search: TimestampLookup) {
         let driver = Arc::clone(self);
         self.shell.spawner.spawn_blocking(move || {
-            let result = driver.shell.reads.look(&question);
+            let result = driver.shell.reader.look(&search);
             driver.drive([Input::Looked { lookup, result }]);
         });
     }
@@ -104,7 +110,7 @@ impl Driver {
     fn clean(self: &Arc<Driver>, order: CleanerOrder) {
         let driver = Arc::clone(self);
         self.shell.spawner.spawn_blocking(move || {
-            let result = driver.shell.cleans.lock().expect("no panic under this lock").run(order);
+            let result = driver.shell.cleaner.lock().expect("no panic under this lock").run(order);
             driver.drive([Input::Cleaned { result }]);
         });
     }
@@ -116,7 +122,14 @@ impl Driver {
             Note::Info(what) | Note::ClusterChanged(what) | Note::Audit(what) => {
                 tracing::info!("{what}")
             }
-            Note::Committed { log, high } => tracing::trace!("{log:?}: high watermark {high}"),
+            Note::Committed { log, high } => {
+                tracing::trace!(
+                    topic_id = %log.topic,
+                    partition = log.partition,
+                    high_watermark = high.0,
+                    "{log:?}: high watermark {high}"
+                )
+            }
             Note::DiskDead(why) => {
                 tracing::error!("the broker acknowledges nothing more: {why}");
                 self.phases.reach(Phase::Dead);

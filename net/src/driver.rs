@@ -3,7 +3,9 @@
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::ops::ControlFlow;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, RwLock};
 
 use quipu_core::broker::Broker;
@@ -12,12 +14,13 @@ use quipu_core::exchange::sasl::{Context, Session, Step};
 use quipu_core::ids::{BrokerId, ConnId, WriteSequence};
 use quipu_core::peer::message::PeerMessage;
 use quipu_core::record::check::Rules;
-use quipu_core::storage::ops::StoreOp;
+use quipu_core::storage::error::LogDirFailure;
+use quipu_core::storage::ops::{StoreOp, Stored};
 use quipu_core::time::Instant;
 
 use crate::backpressure::DiskGate;
-use crate::conn::Conn;
-use crate::lane::Lane;
+use crate::connection::state::Connection;
+use crate::lane::queue::Lane;
 use crate::peer::Peers;
 use crate::phase::{Phase, Phases};
 use crate::rt::{self, Either, Notify, Semaphore};
@@ -43,7 +46,7 @@ pub(crate) struct Driver {
     /// One permit, for checking new stores.
     pub(crate) store_checks: Arc<Semaphore>,
     sends: Sends,
-    conns: RwLock<BTreeMap<ConnId, Arc<Conn>>>,
+    conns: RwLock<BTreeMap<ConnId, Arc<Connection>>>,
     rules: RwLock<Arc<Rules>>,
     /// Notifies the timer task when it must wake earlier than planned.
     rearm: Notify,
@@ -108,6 +111,26 @@ impl Driver {
         self.disk_gate.lift();
     }
 
+    /// Passes the result of a round to the machine. Breaks if the lane must end.
+    pub(crate) fn report_round(
+        self: &Arc<Driver>,
+        lane: &Lane,
+        result: Result<Stored, LogDirFailure>,
+        bytes: usize,
+    ) -> ControlFlow<()> {
+        lane.release(bytes);
+
+        let has_failed = result.is_err();
+        if has_failed {
+            // Nothing can be trusted after a failed sync, so this is the directory's last result.
+            self.close_lanes();
+        }
+
+        let result = result.map_err(|failure| failure.to_string());
+        self.drive([Input::Stored { lane: lane.id, result }]);
+        if has_failed { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    }
+
     /// Returns the links to other brokers. Panics on a broker that has none.
     pub(crate) fn peers(&self) -> &Peers {
         self.peers.get().expect("a node alone has nothing to say to others")
@@ -138,24 +161,28 @@ impl Driver {
     /// connection without a limit.
     pub(crate) fn drive_for(
         self: &Arc<Driver>,
-        own: Option<&Arc<Conn>>,
+        own: Option<&Arc<Connection>>,
         inputs: impl IntoIterator<Item = Input>,
     ) {
         let broken = BrokenUnlessDone(&self.phases);
         let mut effects = EFFECTS.take();
         let after = self.step_all(inputs, &mut effects);
         add(&self.stats().drives, 1);
+
         for (index, lane) in self.lanes.iter().enumerate() {
             if after.ring & (1 << index) != 0 {
                 lane.ring();
             }
         }
+
         if after.rearm {
             self.rearm.notify_one();
         }
+
         if after.send {
             self.sends.pass_on(|to, message| self.peers().send(to, message));
         }
+
         self.dispatch(own, &mut effects);
         EFFECTS.set(effects);
         std::mem::forget(broken);
@@ -171,11 +198,14 @@ impl Driver {
         for input in inputs {
             locked.broker.step(now, input, &mut locked.out);
         }
+
         for effect in locked.out.drain(..) {
             match effect {
                 // These effects must be applied in the order of the steps, so they are applied
                 // under the lock.
-                Effect::Store { lane, mark, op } => locked.ops[lane.0 as usize].push((mark, op)),
+                Effect::Store { lane, mark: sequence, op } => {
+                    locked.ops[lane.0 as usize].push((sequence, op))
+                }
                 Effect::Rules(rules) => {
                     *self.rules.write().expect("no panic under this lock") = rules
                 }
@@ -188,6 +218,7 @@ impl Driver {
                 other => effects.push(other),
             }
         }
+
         self.disk_gate.set(locked.broker.backpressure());
         self.round_bytes.store(locked.broker.round_bytes(), Relaxed);
 
@@ -238,7 +269,7 @@ impl Driver {
     }
 
     /// Adds a connection to the list, so that it gets its responses.
-    pub(crate) fn list(&self, conn: &Arc<Conn>) {
+    pub(crate) fn list(&self, conn: &Arc<Connection>) {
         self.conns.write().expect("no panic under this lock").insert(conn.id, Arc::clone(conn));
     }
 
@@ -249,12 +280,12 @@ impl Driver {
     }
 
     /// Returns the connection with that id, if it has not ended.
-    pub(crate) fn conn(&self, conn: ConnId) -> Option<Arc<Conn>> {
+    pub(crate) fn conn(&self, conn: ConnId) -> Option<Arc<Connection>> {
         self.conns.read().expect("no panic under this lock").get(&conn).cloned()
     }
 
     /// Returns all connections.
-    pub(crate) fn conns(&self) -> Vec<Arc<Conn>> {
+    pub(crate) fn conns(&self) -> Vec<Arc<Connection>> {
         self.conns.read().expect("no panic under this lock").values().cloned().collect()
     }
 

@@ -1,6 +1,7 @@
 //! A histogram of durations that any thread can add to without a lock.
 
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 /// The upper bounds of the buckets, in microseconds. One more bucket has everything above.
@@ -56,6 +57,7 @@ impl Durations {
         let rank = quantile * (self.count() - earlier.count()) as f64;
         let mut lower = 0.0;
         let mut below = 0.0;
+
         for (at, bound) in BOUNDS_US.iter().enumerate() {
             let count = (self.up_to[at] - earlier.up_to[at]) as f64;
             if count >= rank {
@@ -63,6 +65,7 @@ impl Durations {
             }
             (lower, below) = (*bound as f64, count);
         }
+
         lower
     }
 }
@@ -73,6 +76,7 @@ fn quantiles_cover_only_the_newer_durations() {
     histogram.add(Duration::from_secs(60));
     let earlier = histogram.read();
     [100, 100, 600, 900].into_iter().for_each(|us| histogram.add(Duration::from_micros(us)));
+
     let now = histogram.read();
     assert_eq!((&now.up_to[..4], now.count(), now.sum_us), (&[2, 2, 2, 4][..], 5, 60_001_700));
     assert_eq!([0.5, 0.75].map(|quantile| now.quantile_us(&earlier, quantile)), [100.0, 750.0]);

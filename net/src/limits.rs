@@ -95,20 +95,20 @@ impl Limits {
     pub fn of(config: &BrokerConfig) -> Limits {
         let set = &config.limits;
         let overrides = &set.connections_per_ip_overrides;
-        let most = |limit: u32| usize::try_from(limit).unwrap_or(usize::MAX);
+        let to_usize = |limit: u32| usize::try_from(limit).unwrap_or(usize::MAX);
         Limits {
-            connections: most(set.connections),
-            connections_per_ip: most(set.connections_per_ip),
+            connections: to_usize(set.connections),
+            connections_per_ip: to_usize(set.connections_per_ip),
             connections_per_ip_overrides: overrides
                 .iter()
-                .filter_map(|(ip, limit)| Some((ip.parse().ok()?, most(*limit))))
+                .filter_map(|(ip, limit)| Some((ip.parse().ok()?, to_usize(*limit))))
                 .collect(),
-            request_bytes: most(set.request_bytes),
+            request_bytes: to_usize(set.request_bytes),
             queued_bytes: set
                 .queued_bytes
                 .map_or(usize::MAX, |bytes| usize::try_from(bytes).unwrap_or(usize::MAX)),
-            requests_in_flight: most(set.requests_per_connection),
-            bytes_in_flight: most(set.bytes_per_connection),
+            requests_in_flight: to_usize(set.requests_per_connection),
+            bytes_in_flight: to_usize(set.bytes_per_connection),
             idle: set.idle_ms.map_or(Duration::MAX, Duration::from_millis),
             ..Limits::default()
         }
@@ -121,7 +121,7 @@ impl Limits {
     }
 
     /// Returns the time between two checks of all connections for missed deadlines.
-    pub(crate) fn patrol(&self) -> Duration {
+    pub(crate) fn deadline_check_interval(&self) -> Duration {
         let shortest = self.idle.min(self.stalled_request).min(self.stalled_answer);
         (shortest / 4).clamp(Duration::from_millis(10), Duration::from_secs(1))
     }

@@ -4,7 +4,8 @@
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use quipu_core::caller::Client;
@@ -12,10 +13,11 @@ use quipu_core::exchange::quota_meter::CONNECTION_WAIT;
 use quipu_core::ids::ConnId;
 
 use crate::admission::{Admission, Ticket};
-use crate::conn::{Conn, End};
-use crate::connection;
+use crate::connection::end::End;
+use crate::connection::login::{self, LoginError};
+use crate::connection::request_reader;
+use crate::connection::state::Connection;
 use crate::driver::Driver;
-use crate::login;
 use crate::phase::Phase;
 use crate::rt::{self, Either, Listener, ReadSide, WriteSide};
 use crate::security::Security;
@@ -25,7 +27,7 @@ use crate::stats::add;
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// A listener for clients.
-pub(crate) struct Entrance {
+pub(crate) struct ClientListener {
     pub(crate) driver: Arc<Driver>,
     pub(crate) admission: Arc<Admission>,
     /// The source of connection ids, shared by all listeners.
@@ -36,16 +38,16 @@ pub(crate) struct Entrance {
     pub(crate) security: Security,
 }
 
-impl Entrance {
+impl ClientListener {
     /// Accepts connections until the node stops.
     pub(crate) async fn serve(self) {
         loop {
             let stopping = self.driver.phases.at_least(Phase::Stopping);
             match rt::first(stopping, self.listener.accept()).await {
                 Either::First(_) => return,
-                Either::Second(Ok((read, write, peer))) => self.enter(read, write, peer),
+                Either::Second(Ok((read, write, peer))) => self.admit(read, write, peer),
                 Either::Second(Err(error)) => {
-                    self.complain(&error);
+                    self.warn_of_failed_accept(&error);
                     rt::sleep(PAUSE).await;
                 }
             }
@@ -53,35 +55,35 @@ impl Entrance {
     }
 
     /// Logs the error at most once a minute, as if the listener were a client.
-    fn complain(&self, error: &io::Error) {
+    fn warn_of_failed_accept(&self, error: &io::Error) {
         let shell = &self.driver.shell;
         let what = format_args!("accepting a connection failed, trying again: {error}");
-        shell.complaints.warn(IpAddr::from([0, 0, 0, 0]), shell.clock.mono(), what);
+        shell.warnings.warn(IpAddr::from([0, 0, 0, 0]), shell.clock.mono(), what);
     }
 
-    fn enter(&self, read: ReadSide, write: WriteSide, peer: SocketAddr) {
+    fn admit(&self, read: ReadSide, write: WriteSide, peer: SocketAddr) {
         let shell = &self.driver.shell;
         let ticket = match self.admission.admit(peer.ip()) {
             Ok(ticket) => ticket,
             Err(reason) => {
                 add(&shell.stats.connections_refused, 1);
                 let what = format_args!("refused a connection from {peer}: {reason}");
-                return shell.complaints.warn(peer.ip(), shell.clock.mono(), what);
+                return shell.warnings.warn(peer.ip(), shell.clock.mono(), what);
             }
         };
+
         let id = ConnId(self.ids.fetch_add(1, Relaxed));
         let driver = Arc::clone(&self.driver);
         let advertised = self.advertised.clone();
         let security = self.security.clone();
-        shell.spawner.spawn(
-            Arrival { driver, id, peer, advertised, security, _ticket: ticket }
-                .serve((read, write)),
-        );
+        let accepted = AcceptedClient { driver, id, peer, advertised, security, _ticket: ticket };
+
+        shell.spawner.spawn(accepted.serve((read, write)));
     }
 }
 
 /// A connection that was admitted. It counts towards the limits until this is dropped.
-struct Arrival {
+struct AcceptedClient {
     driver: Arc<Driver>,
     id: ConnId,
     peer: SocketAddr,
@@ -90,7 +92,7 @@ struct Arrival {
     _ticket: Ticket,
 }
 
-impl Arrival {
+impl AcceptedClient {
     /// Waits for the address's `connection_creation_rate`. Returns false if the connection must be
     /// closed.
     async fn is_within_quota(&self) -> bool {
@@ -103,12 +105,11 @@ impl Arrival {
             let what = format_args!(
                 "refused a connection from {ip}: it exceeds its connection_creation_rate"
             );
-            shell.complaints.warn(ip, shell.clock.mono(), what);
+            shell.warnings.warn(ip, shell.clock.mono(), what);
         }
-        rt::sleep(
-            wait_ms.map_or(CONNECTION_WAIT, |ms| Duration::from_millis(ms.unsigned_abs().into())),
-        )
-        .await;
+
+        let wait = wait_ms.map(|ms| Duration::from_millis(ms.unsigned_abs().into()));
+        rt::sleep(wait.unwrap_or(CONNECTION_WAIT)).await;
         wait_ms.is_some()
     }
 
@@ -118,27 +119,33 @@ impl Arrival {
         if shell.quotas.is_used() && !self.is_within_quota().await {
             return;
         }
+
         add(&shell.stats.connections_accepted, 1);
         shell.stats.connections_open.fetch_add(1, Relaxed);
+
         // The state of a login is large, and is not kept for the life of the connection.
         match Box::pin(login::log_in(driver, &self.security, halves)).await {
             Ok((client, write)) => {
-                let conn = Arc::new(Conn::new(self.id, self.peer, write, Arc::clone(shell)));
+                let conn = Arc::new(Connection::new(self.id, self.peer, write, Arc::clone(shell)));
                 driver.list(&conn);
+
                 // A stopping node ends the connections that are listed. This one may have been
                 // added just after that.
                 if driver.phases.now() >= Phase::Stopping {
                     conn.end(&End::Stopping);
                 }
-                connection::serve(Arc::clone(driver), conn, client, self.advertised.clone()).await;
+
+                request_reader::serve(Arc::clone(driver), conn, client, self.advertised.clone())
+                    .await;
             }
-            Err(why) if why.is_empty() => {}
+            Err(LoginError::Left) => {}
             Err(why) => {
                 add(&shell.stats.logins_failed, 1);
                 let what = format_args!("refused the login of {}: {why}", self.peer);
-                shell.complaints.warn(self.peer.ip(), shell.clock.mono(), what);
+                shell.warnings.warn(self.peer.ip(), shell.clock.mono(), what);
             }
         }
+
         shell.stats.connections_open.fetch_sub(1, Relaxed);
     }
 }

@@ -63,23 +63,27 @@ impl Monitor {
         }
     }
 
-    /// Reads the groups that this node coordinates, until about `most` groups and offsets are read.
-    pub fn groups(&self, most: usize) -> Vec<GroupOffsets> {
+    /// Reads the groups that this node coordinates, until about `limit` groups and offsets are
+    /// read.
+    pub fn groups(&self, limit: usize) -> Vec<GroupOffsets> {
         let mut all = Vec::<GroupOffsets>::new();
         let mut cursor = GroupCursor::default();
-        for _ in 0..=most / PAGE {
+        for _ in 0..=limit / PAGE {
             let page = self.0.read(|broker| broker.group_offsets(&mut cursor, PAGE));
             if page.is_empty() {
                 break;
             }
+
             for group in page {
                 match all.last_mut() {
                     Some(last) if last.id == group.id => last.offsets.extend(group.offsets),
                     _ => all.push(group),
                 }
             }
+
             rt::pause(PAUSE);
         }
+
         all
     }
 }

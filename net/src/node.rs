@@ -1,7 +1,6 @@
 //! A running broker, from start to stop: the machine, its log directory and its listeners.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -20,13 +19,13 @@ use quipu_core::storage::ops::Recovered;
 use quipu_core::storage::store::Store;
 
 use crate::admission::Admission;
-use crate::conn::End;
+use crate::connection::end::End;
 use crate::driver::Driver;
-use crate::lane;
+use crate::lane::worker;
 use crate::limits::Limits;
-use crate::listener::Entrance;
+use crate::listener::ClientListener;
 use crate::monitor::Monitor;
-use crate::peer::{Heard, LinkStatus, PeerLimits, PeerOptions, Peers};
+use crate::peer::{LinkStatus, PeerEvent, PeerLimits, PeerOptions, Peers};
 use crate::phase::Phase;
 use crate::rt::{self, Either, Listener};
 use crate::security::Security;
@@ -35,7 +34,7 @@ use crate::stats::Stats;
 
 /// The longest time that a stopping node waits for clients to get their responses after everything
 /// is on disk, and then for its last messages to other brokers.
-const FAREWELL: Duration = Duration::from_millis(500);
+const STOP_GRACE: Duration = Duration::from_millis(500);
 
 /// The options of a node.
 #[derive(Clone, Debug)]
@@ -65,7 +64,7 @@ pub struct ListenerOptions {
     pub name: String,
     /// The local address and port. Port 0 means any free port.
     pub bind: SocketAddr,
-    /// The host and port that clients are told to connect to (`advertised.listeners`). `None` means
+    /// The host and port that clients should connect to (`advertised.listeners`). `None` means
     /// the local address; port 0 means the port that was bound.
     pub advertised: Option<(String, u16)>,
     /// How its connections are secured.
@@ -74,7 +73,8 @@ pub struct ListenerOptions {
 
 /// An address cannot be bound. This is the inner error of the [`io::Error`] that [`Node::start`]
 /// returns.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("cannot listen at {address}: {why}")]
 pub struct CannotListen {
     /// The address.
     pub address: SocketAddr,
@@ -89,26 +89,11 @@ impl CannotListen {
     }
 }
 
-impl fmt::Display for CannotListen {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "cannot listen at {}: {}", self.address, self.why)
-    }
-}
-
-impl std::error::Error for CannotListen {}
-
 /// The broker refuses to run with these options, for the reason given. This is the inner error of
 /// the [`io::Error`] that [`Node::start`] returns.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
 pub struct Refused(pub String);
-
-impl fmt::Display for Refused {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl std::error::Error for Refused {}
 
 impl From<Refused> for io::Error {
     fn from(refused: Refused) -> io::Error {
@@ -117,28 +102,30 @@ impl From<Refused> for io::Error {
 }
 
 /// A bound socket, and its advertised endpoint.
-struct Door {
+struct BoundListener {
     listener: Listener,
     endpoint: Endpoint,
     security: Security,
 }
 
-async fn bind(listeners: &[ListenerOptions]) -> io::Result<Vec<Door>> {
-    let mut doors = Vec::new();
-    for at in listeners {
+async fn bind(options: &[ListenerOptions]) -> io::Result<Vec<BoundListener>> {
+    let mut listeners = Vec::new();
+    for at in options {
         let listener = Listener::bind(at.bind).await;
         let listener = listener.map_err(|error| CannotListen::error(at.bind, false, &error))?;
         let local = listener.local_addr()?;
         let (host, port) =
             at.advertised.clone().unwrap_or_else(|| (local.ip().to_string(), local.port()));
         let port = if port == 0 { local.port() } else { port };
-        doors.push(Door {
+
+        listeners.push(BoundListener {
             listener,
             endpoint: Endpoint { listener: at.name.clone(), host, port },
             security: at.security.clone(),
         });
     }
-    Ok(doors)
+
+    Ok(listeners)
 }
 
 pub(crate) async fn bind_for_peers(at: SocketAddr) -> io::Result<Listener> {
@@ -150,7 +137,7 @@ pub(crate) async fn bind_for_peers(at: SocketAddr) -> io::Result<Listener> {
 /// A process that binds its ports before it opens its log directory cannot harm the log directory
 /// of a running broker that has the same ports.
 pub struct Ports {
-    doors: Vec<Door>,
+    listeners: Vec<BoundListener>,
     /// The port for other brokers. `None` for a single broker, or if the port is to be bound later.
     peers: Option<Listener>,
 }
@@ -161,12 +148,12 @@ impl Ports {
     /// # Errors
     /// Fails if an address cannot be bound; the inner error is [`CannotListen`].
     pub async fn bind(options: &NodeOptions) -> io::Result<Ports> {
-        let doors = bind(&options.listeners).await?;
+        let listeners = bind(&options.listeners).await?;
         let peers = match options.peer_listen {
             Some(at) if !options.config.is_alone() => Some(bind_for_peers(at).await?),
             _ => None,
         };
-        Ok(Ports { doors, peers })
+        Ok(Ports { listeners, peers })
     }
 }
 
@@ -192,7 +179,7 @@ impl Node {
         store: Store<D>,
         found: Recovered,
     ) -> io::Result<Node> {
-        let ports = Ports { doors: bind(&options.listeners).await?, peers: None };
+        let ports = Ports { listeners: bind(&options.listeners).await?, peers: None };
         Node::start_at(ports, options, store, found).await
     }
 
@@ -208,23 +195,27 @@ impl Node {
     ) -> io::Result<Node> {
         let voters = options.config.voters.clone();
         let is_alone = options.config.is_alone();
-        let reads = Arc::new(store.reader());
-        let shell = Arc::new(Shell::new(options.limits, reads, Box::new(store.cleaner())));
-        let Ports { doors, peers } = ports;
-        let mut endpoints: Vec<Endpoint> = doors.iter().map(|door| door.endpoint.clone()).collect();
+        let reader = Arc::new(store.reader());
+        let shell = Arc::new(Shell::new(options.limits, reader, Box::new(store.cleaner())));
+        let Ports { listeners, peers } = ports;
+        let mut endpoints: Vec<Endpoint> =
+            listeners.iter().map(|bound| bound.endpoint.clone()).collect();
+
         // The several addresses of a host name are bound one after the other and have the same
         // endpoint.
         endpoints.dedup();
+
         let broker =
             Broker::new(options.config, options.seed, found).with_memory(shell.limits.memory_bytes);
         let layout = LaneLayout::of_broker(is_alone);
         let broker = broker.with_lanes(layout).reached_at(endpoints).started_with(options.start);
         let me = broker.me();
-        let stores = doors.iter().find_map(|door| door.security.stores.clone());
+        let stores = listeners.iter().find_map(|bound| bound.security.stores.clone());
         let stores = stores.or_else(|| options.peer_security.stores.clone());
         let driver = Arc::new(Driver::new(shell, broker, stores));
         let mut node = Node { driver: Arc::clone(&driver), local: Vec::new() };
-        let entrances = node.entrances(doors)?;
+        let client_listeners = node.client_listeners(listeners)?;
+
         if !is_alone {
             let why = "quipu.voters is set, but there is no address to listen at for other brokers";
             let listen = options
@@ -233,13 +224,16 @@ impl Node {
             let seed = me.incarnation;
             let limits = PeerLimits::default();
             let security = options.peer_security;
+
             node.link(peers, PeerOptions { me, listen, addresses: voters, seed, limits, security })
                 .await?;
         }
+
         for (lane, store) in driver.lanes.iter().zip(store.into_lanes(layout)) {
-            lane::start(&driver, lane, store)?;
+            worker::start(&driver, lane, store)?;
         }
-        node.start_tasks(entrances);
+
+        node.start_tasks(client_listeners);
         if is_alone && node.ready().await > Phase::Ready {
             let refused = node.status().dead.filter(|_| node.phase() == Phase::Refused);
             return Err(refused.map_or_else(
@@ -247,22 +241,36 @@ impl Node {
                 |why| Refused(why).into(),
             ));
         }
+
         Ok(node)
     }
 
-    fn entrances(&mut self, doors: Vec<Door>) -> io::Result<Vec<Entrance>> {
+    fn client_listeners(
+        &mut self,
+        listeners: Vec<BoundListener>,
+    ) -> io::Result<Vec<ClientListener>> {
         let admission = Arc::new(Admission::new(&self.driver.shell.limits));
         let ids = Arc::new(AtomicU64::new(1));
-        let mut entrances = Vec::new();
-        for Door { listener, endpoint, security } in doors {
+        let mut client_listeners = Vec::new();
+
+        for BoundListener { listener, endpoint, security } in listeners {
             self.local.push(listener.local_addr()?);
             let driver = Arc::clone(&self.driver);
             let admission = Arc::clone(&admission);
             let ids = Arc::clone(&ids);
             let advertised = (endpoint.host, endpoint.port);
-            entrances.push(Entrance { driver, admission, ids, listener, advertised, security });
+
+            client_listeners.push(ClientListener {
+                driver,
+                admission,
+                ids,
+                listener,
+                advertised,
+                security,
+            });
         }
-        Ok(entrances)
+
+        Ok(client_listeners)
     }
 
     /// Listens for other brokers and begins to connect to them. Their messages go to the machine at
@@ -273,22 +281,24 @@ impl Node {
             None => bind_for_peers(options.listen).await?,
         };
         let driver = Arc::clone(&self.driver);
-        let deliver = move |from, heard| match heard {
-            Heard::Greeted(by) => driver.drive([Input::Greeted { by }]),
-            Heard::Said(messages) => {
+        let deliver = move |from, event| match event {
+            PeerEvent::Handshake(by) => driver.drive([Input::Greeted { by }]),
+            PeerEvent::Messages(messages) => {
                 driver.drive(messages.into_iter().map(|message| Input::Peer { from, message }));
             }
-            Heard::Absent => driver.drive([Input::Absent { broker: from }]),
-            Heard::Unlinked => driver.drive([Input::Unlinked { broker: from }]),
+            PeerEvent::Absent => driver.drive([Input::Absent { broker: from }]),
+            PeerEvent::Unlinked => driver.drive([Input::Unlinked { broker: from }]),
         };
+
         let (peers, links) = Peers::prepare(listener, options, deliver)?;
         assert!(self.driver.peers.set(peers).is_ok(), "a node is linked once");
+
         // The machine may answer a message of another broker at once, and needs the links for that.
         links.begin();
         Ok(())
     }
 
-    fn start_tasks(&self, entrances: Vec<Entrance>) {
+    fn start_tasks(&self, client_listeners: Vec<ClientListener>) {
         let driver = &self.driver;
         driver.drive([Input::Wake]);
         let timed = Arc::clone(driver);
@@ -296,20 +306,14 @@ impl Node {
         driver.shell.spawner.spawn(async move {
             rt::first(watched.phases.at_least(Phase::Stopped), timed.keep_time()).await;
         });
-        driver.shell.spawner.spawn(patrol(Arc::clone(driver)));
-        let told = Arc::clone(driver);
-        driver.shell.spawner.spawn(async move {
-            while let Either::Second(met) =
-                rt::first(told.phases.at_least(Phase::Stopping), told.shell.damage.next()).await
-            {
-                told.drive(met.into_values());
-            }
-        });
-        for entrance in entrances {
+        driver.shell.spawner.spawn(check_deadlines(Arc::clone(driver)));
+        driver.shell.spawner.spawn(report_damage(Arc::clone(driver)));
+
+        for listener in client_listeners {
             let driver = Arc::clone(driver);
             self.driver.shell.spawner.spawn(async move {
                 until_clients_are_answered(&driver).await;
-                entrance.serve().await;
+                listener.serve().await;
             });
         }
     }
@@ -382,9 +386,10 @@ impl Node {
                 rt::sleep(Duration::from_millis(10)).await;
             }
         };
-        rt::timeout(FAREWELL, written).await;
+
+        rt::timeout(STOP_GRACE, written).await;
         if let Some(peers) = self.driver.peers.get() {
-            peers.drained(FAREWELL).await;
+            peers.drained(STOP_GRACE).await;
         }
         phase
     }
@@ -396,6 +401,7 @@ impl Drop for Node {
         if let Some(peers) = self.driver.peers.get() {
             peers.stop();
         }
+
         self.driver.close_lanes();
         for conn in self.driver.conns() {
             conn.end(&End::Stopping);
@@ -403,10 +409,19 @@ impl Drop for Node {
     }
 }
 
+/// Passes the damage that reads have met to the machine, until the node stops.
+async fn report_damage(driver: Arc<Driver>) {
+    while let Either::Second(found) =
+        rt::first(driver.phases.at_least(Phase::Stopping), driver.shell.damage.next()).await
+    {
+        driver.drive(found.into_values());
+    }
+}
+
 /// Checks all connections for missed deadlines and for read-ahead that no client fetched. One timer
 /// serves all of them.
-async fn patrol(driver: Arc<Driver>) {
-    let pause = driver.shell.limits.patrol();
+async fn check_deadlines(driver: Arc<Driver>) {
+    let pause = driver.shell.limits.deadline_check_interval();
     loop {
         match rt::first(driver.phases.at_least(Phase::Stopped), rt::sleep(pause)).await {
             Either::First(_) => return,

@@ -64,6 +64,7 @@ impl RequestMetrics {
         if topic.partitions.iter().all(|partition| unknown.contains(&partition.error_code)) {
             return;
         }
+
         let key = (topic.topic.clone(), topic.topic_id);
         let mut all = self.lock();
         if all.len() < MAX_TOPICS || all.contains_key(&key) {

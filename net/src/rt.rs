@@ -70,6 +70,14 @@ pub(crate) async fn sleep(wait: Duration) {
     tokio::time::sleep(wait).await;
 }
 
+/// Sleeps if the simulator has drawn a delay.
+#[cfg(madsim)]
+async fn delay(wait: Option<Duration>) {
+    if let Some(wait) = wait {
+        sleep(wait).await;
+    }
+}
+
 /// Waits for a future for at most `limit`. Returns `None` if it took longer.
 pub(crate) async fn timeout<F: Future>(limit: Duration, future: F) -> Option<F::Output> {
     tokio::time::timeout(limit, future).await.ok()
@@ -127,7 +135,7 @@ impl Spawner {
         drop(self.runtime.spawn_blocking(work));
         #[cfg(madsim)]
         drop(tokio::spawn(async move {
-            crate::chaos::before_disk().await;
+            delay(crate::chaos::disk_delay()).await;
             work();
         }));
     }
@@ -140,9 +148,10 @@ pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send 
         Ok(value) => value,
         Err(failed) => std::panic::resume_unwind(failed.into_panic()),
     }
+
     #[cfg(madsim)]
     {
-        crate::chaos::before_disk().await;
+        delay(crate::chaos::disk_delay()).await;
         work()
     }
 }
@@ -157,6 +166,7 @@ pub(crate) fn computing<T>(work: impl FnOnce() -> T) -> T {
             return tokio::task::block_in_place(work);
         }
     }
+
     work()
 }
 
@@ -167,7 +177,7 @@ pub(crate) struct Bell {
     #[cfg(not(madsim))]
     rung: std::sync::Mutex<bool>,
     #[cfg(not(madsim))]
-    heard: std::sync::Condvar,
+    ringing: std::sync::Condvar,
     #[cfg(madsim)]
     rung: Notify,
 }
@@ -178,7 +188,7 @@ impl Bell {
         #[cfg(not(madsim))]
         {
             *self.rung.lock().expect("no panic under this lock") = true;
-            self.heard.notify_one();
+            self.ringing.notify_one();
         }
         #[cfg(madsim)]
         self.rung.notify_one();
@@ -188,7 +198,7 @@ impl Bell {
     fn wait(&self) {
         let mut rung = self.rung.lock().expect("no panic under this lock");
         while !*rung {
-            rung = self.heard.wait(rung).expect("no panic under this lock");
+            rung = self.ringing.wait(rung).expect("no panic under this lock");
         }
         *rung = false;
     }
@@ -212,20 +222,23 @@ pub(crate) fn start_worker(
                 }
             }
         };
+
         std::thread::Builder::new().name(name.to_owned()).spawn(rounds).map(drop)
     }
+
     #[cfg(madsim)]
     {
         let _ = name;
         drop(tokio::spawn(async move {
             loop {
                 bell.rung.notified().await;
-                crate::chaos::before_disk().await;
+                delay(crate::chaos::disk_delay()).await;
                 if work().is_break() {
                     return;
                 }
             }
         }));
+
         Ok(())
     }
 }
@@ -338,7 +351,7 @@ impl ReadSide {
             use bytes::BufMut;
             let read = socket.read_buf(&mut buffer.limit(crate::chaos::part())).await;
             if matches!(read, Ok(0) | Err(_)) {
-                crate::chaos::at_end().await;
+                delay(crate::chaos::close_delay()).await;
             }
             read
         }
@@ -367,7 +380,9 @@ impl WriteSide {
     /// Writes some of the parts, and waits until that is possible.
     pub(crate) async fn write(&mut self, parts: &[IoSlice<'_>]) -> io::Result<usize> {
         #[cfg(madsim)]
-        let bytes = crate::chaos::before_write(parts).await?;
+        delay(crate::chaos::write_delay()).await;
+        #[cfg(madsim)]
+        let bytes = crate::chaos::accepted_bytes(parts)?;
         #[cfg(madsim)]
         let parts = &[IoSlice::new(&bytes)];
         let socket: &mut (dyn AsyncWrite + Send + Unpin) = match self {
@@ -375,6 +390,7 @@ impl WriteSide {
             WriteSide::Secured(socket) => socket,
         };
         let written = socket.write_vectored(parts).await?;
+
         // TLS and the simulator may hold bytes back until a flush.
         socket.flush().await?;
         Ok(written)
@@ -389,6 +405,7 @@ fn lookup_that_hangs_delays_neither_reads_nor_the_end_of_the_runtime() {
     let (release, released) = std::sync::mpsc::channel();
     let hanging =
         look_up(move || released.recv_timeout(Duration::from_secs(60)).map_err(io::Error::other));
+
     assert!(matches!(runtime.block_on(first(hanging, blocking(|| ()))), Either::Second(())));
     drop(runtime);
     release.send(()).expect("the lookup is still running");

@@ -2,6 +2,7 @@
 //! traits, so the shell needs no certificates, files or cryptography.
 
 use std::fmt::Debug;
+use std::future::Future;
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -11,8 +12,9 @@ use quipu_core::caller::FormerUser;
 use quipu_core::config::listener_security::StoreConfigs;
 use quipu_core::exchange::sasl::Session;
 
-pub use crate::rt::Socket;
 use crate::rt::{self, ReadSide, WriteSide};
+
+pub use crate::rt::Socket;
 
 /// A handshake under way. The error is for people, and empty if the other side left without a word.
 pub type Handshake<'a, T> = Pin<Box<dyn Future<Output = Result<T, String>> + Send + 'a>>;
@@ -71,6 +73,17 @@ pub struct Security {
     pub former_owner: Option<fn(&str) -> Option<String>>,
 }
 
+/// The reason why an accepted connection was not secured.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum AcceptError {
+    /// The other side has left without a word, as a check of the port does.
+    #[error("it closed the connection")]
+    Left,
+    /// The [`Acceptor`] has rejected the handshake, for this reason.
+    #[error("{0}")]
+    Rejected(String),
+}
+
 impl Security {
     /// Returns whether connections are accepted without TLS and SASL.
     pub fn is_open(&self) -> bool {
@@ -81,9 +94,14 @@ impl Security {
     pub(crate) async fn accept(
         &self,
         halves: (ReadSide, WriteSide),
-    ) -> Result<((ReadSide, WriteSide), Option<User>), String> {
+    ) -> Result<((ReadSide, WriteSide), Option<User>), AcceptError> {
         let Some(acceptor) = &self.acceptor else { return Ok((halves, None)) };
-        acceptor.accept(rt::join(halves)).await.map(|(socket, user)| (rt::split(socket), user))
+
+        match acceptor.accept(rt::join(halves)).await {
+            Ok((socket, user)) => Ok((rt::split(socket), user)),
+            Err(why) if why.is_empty() => Err(AcceptError::Left),
+            Err(why) => Err(AcceptError::Rejected(why)),
+        }
     }
 
     /// Opens and secures a connection. The caller limits the time.

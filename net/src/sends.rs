@@ -81,17 +81,19 @@ mod tests {
         let bell = Arc::new(Bell::default());
         let (entered, is_in) = mpsc::channel();
         sends.push(&mut vec![flushed(1), flushed(2)]);
+
         let same = Arc::clone(&sends);
-        let told = Arc::clone(&sent);
+        let recorded = Arc::clone(&sent);
         let other = move || {
             same.pass_on(|_, message| {
                 entered.send(()).expect("the first thread listens");
                 // Gives the other thread time to overtake, if it could.
                 rt::pause(Duration::from_millis(1));
-                told.lock().unwrap().push(offset(&message));
+                recorded.lock().unwrap().push(offset(&message));
             });
             ControlFlow::Break(())
         };
+
         rt::start_worker("other", Arc::clone(&bell), other).expect("a thread");
         bell.ring();
         is_in.recv().expect("the first message is on its way");

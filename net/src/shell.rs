@@ -3,13 +3,13 @@
 
 use std::sync::{Arc, Mutex};
 
+use crate::any_cleaner::AnyCleaner;
+use crate::any_reader::AnyReader;
 use crate::budget::Budget;
-use crate::cleans::Cleans;
-use crate::client_warnings::Complaints;
-use crate::damaged_logs::Damage;
+use crate::client_warnings::ClientWarnings;
+use crate::damaged_logs::DamagedLogs;
 use crate::limits::Limits;
 use crate::quotas::SharedMeter;
-use crate::reads::Reads;
 use crate::rt::{Clock, Spawner};
 use crate::stats::Stats;
 
@@ -30,17 +30,21 @@ pub(crate) struct Shell {
     pub(crate) answers: Arc<Budget>,
     /// The budget for read-ahead. It is separate, so that no fetch waits for read-ahead.
     pub(crate) ahead: Arc<Budget>,
-    pub(crate) reads: Arc<dyn Reads>,
+    pub(crate) reader: Arc<dyn AnyReader>,
     /// The cleaner of the log directory. It does one step at a time.
-    pub(crate) cleans: Mutex<Box<dyn Cleans>>,
-    pub(crate) complaints: Complaints,
+    pub(crate) cleaner: Mutex<Box<dyn AnyCleaner>>,
+    pub(crate) warnings: ClientWarnings,
     pub(crate) quotas: SharedMeter,
-    pub(crate) damage: Damage,
+    pub(crate) damage: DamagedLogs,
 }
 
 impl Shell {
     /// Must be called within the runtime that the node is to run in.
-    pub(crate) fn new(limits: Limits, reads: Arc<dyn Reads>, cleans: Box<dyn Cleans>) -> Shell {
+    pub(crate) fn new(
+        limits: Limits,
+        reader: Arc<dyn AnyReader>,
+        cleaner: Box<dyn AnyCleaner>,
+    ) -> Shell {
         let ahead_bytes = limits.answer_bytes / AHEAD_PART;
         Shell {
             stats: Arc::default(),
@@ -50,10 +54,10 @@ impl Shell {
             unpacking: Arc::new(Budget::new(limits.unpacking_bytes)),
             answers: Arc::new(Budget::new(limits.answer_bytes - ahead_bytes)),
             ahead: Arc::new(Budget::new(ahead_bytes)),
-            reads,
-            cleans: Mutex::new(cleans),
-            complaints: Complaints::default(),
-            damage: Damage::default(),
+            reader,
+            cleaner: Mutex::new(cleaner),
+            warnings: ClientWarnings::default(),
+            damage: DamagedLogs::default(),
             quotas: SharedMeter::default(),
             limits,
         }

@@ -1,6 +1,7 @@
 //! The counters of the shell, for metrics.
 
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 
 use crate::histogram::Histogram;
 use crate::request_metrics::RequestMetrics;

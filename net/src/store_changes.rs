@@ -13,25 +13,38 @@ use crate::rt;
 /// The longest time for reading the files.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
+/// The reason why the stores that a request names are not used.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum StoreChangeError {
+    /// The machine refuses the change, for this reason.
+    #[error("{0}")]
+    Refused(String),
+    /// There is no listener that could use them.
+    #[error("no listener of this broker has TLS")]
+    NoTls,
+    /// The files cannot be loaded, for this reason.
+    #[error("{0}")]
+    Unusable(String),
+    /// Reading the files has taken too long.
+    #[error("the stores were not read within {} s: check their volume", TIMEOUT.as_secs())]
+    TimedOut,
+}
+
 /// Fails if a request would give a listener stores that cannot be used.
 pub(crate) async fn check(
     driver: &Driver,
     client: &Client,
     request: &Request,
-) -> Result<(), String> {
+) -> Result<(), StoreChangeError> {
     let now = driver.shell.clock.mono();
     let configs = match driver.read(|broker| broker.store_change(now, client, request)) {
         StoreChange::None => return Ok(()),
-        StoreChange::Refused(why) => return Err(why),
+        StoreChange::Refused(why) => return Err(StoreChangeError::Refused(why)),
         StoreChange::Proposed(configs) => configs,
     };
 
     let Some(stores) = driver.stores.clone() else {
-        return if configs.is_empty() {
-            Ok(())
-        } else {
-            Err("no listener of this broker has TLS".into())
-        };
+        return if configs.is_empty() { Ok(()) } else { Err(StoreChangeError::NoTls) };
     };
 
     // One check at a time: files that hang must not take the threads that read records.
@@ -41,12 +54,10 @@ pub(crate) async fn check(
 
         rt::blocking(move || {
             let _permit = permit;
-            stores.check(&configs)
+            stores.check(&configs).map_err(StoreChangeError::Unusable)
         })
         .await
     };
 
-    let checked = rt::timeout(TIMEOUT, checked).await;
-    checked
-        .unwrap_or_else(|| Err("the stores were not read within 20 s: check their volume".into()))
+    rt::timeout(TIMEOUT, checked).await.unwrap_or(Err(StoreChangeError::TimedOut))
 }

@@ -9,6 +9,7 @@ use futures::future::{AbortHandle, abortable};
 use quipu_client::{Address, ClientInput};
 use quipu_core::ids::ConnId;
 
+use crate::connect_error::ConnectError;
 use crate::rt::{Either, ReadSide, Spawner, WriteSide, first, mpsc};
 use crate::security::Security;
 
@@ -22,26 +23,61 @@ const PARTS: usize = 64;
 /// The driver's handle of a connection. Dropping it closes the connection once everything is
 /// written.
 #[derive(Debug)]
-pub(super) struct Wire {
+pub(super) struct BrokerConnection {
     outgoing: mpsc::UnboundedSender<Vec<Bytes>>,
     task: AbortHandle,
 }
 
-impl Wire {
+/// The reason why a connection has ended.
+#[derive(Debug, thiserror::Error)]
+enum Disconnect {
+    /// It could not be opened.
+    #[error(transparent)]
+    Connect(ConnectError),
+    /// The broker has sent an invalid frame.
+    #[error(transparent)]
+    Frame(LengthError),
+    /// The broker has closed it.
+    #[error("the broker closed the connection")]
+    ClosedByBroker,
+    /// A read or a write has failed.
+    #[error("the connection broke: {0}")]
+    Broken(io::Error),
+    /// Its handle was dropped, and everything is written.
+    #[error("closed")]
+    Closed,
+    /// The task of the client has ended.
+    #[error("the client has ended")]
+    ClientEnded,
+}
+
+/// The reason why the length of a frame is invalid.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+enum LengthError {
+    /// It is negative.
+    #[error("the broker sent a frame of negative length")]
+    Negative,
+    /// It exceeds the limit.
+    #[error("the broker sent a frame of {0} bytes; it may not be Kafka's protocol")]
+    TooLong(usize),
+}
+
+impl BrokerConnection {
     /// Begins to open a connection. Its events are sent to `inputs`.
     pub(super) fn open(
         conn: ConnId,
-        (addr, security): (Address, Security),
+        addr: Address,
+        security: Security,
         frame_max: usize,
         inputs: mpsc::Sender<ClientInput>,
-    ) -> Wire {
+    ) -> BrokerConnection {
         let (outgoing, chunks) = mpsc::unbounded_channel();
-        let (life, task) = abortable(async move {
-            let why = live(conn, (&addr, &security), frame_max, &inputs, chunks).await;
+        let (running, task) = abortable(async move {
+            let why = run(conn, &addr, &security, frame_max, &inputs, chunks).await.to_string();
             let _ = inputs.send(ClientInput::Disconnected { conn, why }).await;
         });
-        Spawner::current().spawn(life.map(drop));
-        Wire { outgoing, task }
+        Spawner::current().spawn(running.map(drop));
+        BrokerConnection { outgoing, task }
     }
 
     /// Queues chunks for writing, in order. Chunks queued after the connection has ended are lost;
@@ -52,26 +88,28 @@ impl Wire {
 
     /// Closes the connection at once. The client gets no `Disconnected`, since it closed the
     /// connection itself.
-    pub(super) fn cut(self) {
+    pub(super) fn abort(self) {
         self.task.abort();
     }
 }
 
 /// Runs the connection until it ends. Returns the reason.
-async fn live(
+async fn run(
     conn: ConnId,
-    (addr, security): (&Address, &Security),
+    addr: &Address,
+    security: &Security,
     frame_max: usize,
     inputs: &mpsc::Sender<ClientInput>,
     chunks: mpsc::UnboundedReceiver<Vec<Bytes>>,
-) -> String {
+) -> Disconnect {
     let (read, write) = match security.connect(&addr.host, addr.port).await {
         Ok(halves) => halves,
-        Err(error) => return connect_words(&error),
+        Err(error) => return Disconnect::Connect(error.into()),
     };
     if inputs.send(ClientInput::Connected { conn }).await.is_err() {
-        return "the client has ended".into();
+        return Disconnect::ClientEnded;
     }
+
     // Reading continues while a write waits: a broker may respond before it reads more.
     match first(read_frames(conn, read, frame_max, inputs), write_chunks(write, chunks)).await {
         Either::First(why) | Either::Second(why) => why,
@@ -83,45 +121,46 @@ async fn read_frames(
     mut read: ReadSide,
     frame_max: usize,
     inputs: &mpsc::Sender<ClientInput>,
-) -> String {
+) -> Disconnect {
     let mut buffer = BytesMut::with_capacity(WINDOW);
     loop {
         while let Some(frame) = match take_frame(&mut buffer, frame_max) {
             Ok(frame) => frame,
-            Err(why) => return why,
+            Err(error) => return Disconnect::Frame(error),
         } {
             if inputs.send(ClientInput::Received { conn, frame }).await.is_err() {
-                return "the client has ended".into();
+                return Disconnect::ClientEnded;
             }
         }
+
         match read.read(&mut buffer).await {
-            Ok(0) => return "the broker closed the connection".into(),
+            Ok(0) => return Disconnect::ClosedByBroker,
             Ok(_) => {}
-            Err(error) => return format!("the connection broke: {error}"),
+            Err(error) => return Disconnect::Broken(error),
         }
     }
 }
 
 /// Returns the next whole frame without its length. If the frame is incomplete, reserves room for
 /// more of it.
-fn take_frame(buffer: &mut BytesMut, frame_max: usize) -> Result<Option<Bytes>, String> {
+fn take_frame(buffer: &mut BytesMut, frame_max: usize) -> Result<Option<Bytes>, LengthError> {
     let Some(prefix) = buffer.first_chunk::<4>() else {
         buffer.reserve(WINDOW);
         return Ok(None);
     };
+
     let claimed = i32::from_be_bytes(*prefix);
-    let length = usize::try_from(claimed)
-        .map_err(|_| "the broker sent a frame of negative length".to_string())?;
+    let length = usize::try_from(claimed).map_err(|_| LengthError::Negative)?;
     if length > frame_max {
-        return Err(format!(
-            "the broker sent a frame of {length} bytes; it may not be Kafka's protocol"
-        ));
+        return Err(LengthError::TooLong(length));
     }
+
     let missing = (length + 4).saturating_sub(buffer.len());
     if missing > 0 {
         buffer.reserve(missing.min(RESERVE_AHEAD));
         return Ok(None);
     }
+
     let mut frame = buffer.split_to(length + 4).freeze();
     frame.advance(4);
     Ok(Some(frame))
@@ -130,16 +169,17 @@ fn take_frame(buffer: &mut BytesMut, frame_max: usize) -> Result<Option<Bytes>, 
 async fn write_chunks(
     mut write: WriteSide,
     mut chunks: mpsc::UnboundedReceiver<Vec<Bytes>>,
-) -> String {
+) -> Disconnect {
     while let Some(mut batch) = chunks.recv().await {
         while let Ok(more) = chunks.try_recv() {
             batch.extend(more);
         }
         if let Err(error) = write_all(&mut write, batch).await {
-            return format!("the connection broke: {error}");
+            return Disconnect::Broken(error);
         }
     }
-    "closed".into()
+
+    Disconnect::Closed
 }
 
 async fn write_all(write: &mut WriteSide, mut chunks: Vec<Bytes>) -> io::Result<()> {
@@ -151,30 +191,19 @@ async fn write_all(write: &mut WriteSide, mut chunks: Vec<Bytes>) -> io::Result<
         if written == 0 {
             return Err(io::ErrorKind::WriteZero.into());
         }
+
         while from < chunks.len() && written >= chunks[from].len() {
             written -= chunks[from].len();
             chunks[from] = Bytes::new();
             from += 1;
         }
+
         if written > 0 {
             chunks[from].advance(written);
         }
     }
-    Ok(())
-}
 
-/// Describes why a connection cannot be opened, for users.
-pub(crate) fn connect_words(error: &io::Error) -> String {
-    match error.kind() {
-        io::ErrorKind::ConnectionRefused => "connection refused: nobody listens there".into(),
-        io::ErrorKind::TimedOut => {
-            "no answer: the host is down, or a firewall drops the packets".into()
-        }
-        io::ErrorKind::HostUnreachable | io::ErrorKind::NetworkUnreachable => {
-            format!("there is no route to the host: {error}")
-        }
-        _ => format!("cannot connect: {error}"),
-    }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -196,7 +225,7 @@ mod tests {
     #[test]
     fn frame_over_the_limit_ends_the_connection() {
         let mut buffer = BytesMut::from(&b"HTTP/1.1"[..]);
-        assert!(take_frame(&mut buffer, 1 << 20).unwrap_err().contains("Kafka"));
+        assert!(take_frame(&mut buffer, 1 << 20).unwrap_err().to_string().contains("Kafka"));
         assert!(take_frame(&mut BytesMut::from(&b"\xff\xff\xff\xff"[..]), 100).is_err());
     }
 }

@@ -13,7 +13,7 @@ use quipu_client::{
 use quipu_core::ids::{ConnId, Offset};
 use quipu_core::wire::{Request, Response};
 
-use super::wire::Wire;
+use crate::client::broker_connection::BrokerConnection;
 use crate::rt::{Clock, OwnedSemaphorePermit, mpsc, oneshot};
 use crate::security::Security;
 
@@ -66,12 +66,12 @@ pub(super) struct Driver {
     client: Client,
     security: Security,
     clock: Clock,
-    wires: BTreeMap<ConnId, Wire>,
+    connections: BTreeMap<ConnId, BrokerConnection>,
     waiters: Waiters,
     events: mpsc::UnboundedSender<Event>,
     waiting: Arc<AtomicUsize>,
-    heard: mpsc::Receiver<ClientInput>,
-    hear: mpsc::Sender<ClientInput>,
+    inputs: mpsc::Receiver<ClientInput>,
+    input_sender: mpsc::Sender<ClientInput>,
     effects: Vec<ClientEffect>,
 }
 
@@ -82,17 +82,17 @@ impl Driver {
         events: mpsc::UnboundedSender<Event>,
         waiting: Arc<AtomicUsize>,
     ) -> Driver {
-        let (hear, heard) = mpsc::channel(INPUTS);
+        let (input_sender, inputs) = mpsc::channel(INPUTS);
         Driver {
             client,
             security,
             clock: Clock::new(),
-            wires: BTreeMap::new(),
+            connections: BTreeMap::new(),
             waiters: Waiters::default(),
             events,
             waiting,
-            heard,
-            hear,
+            inputs,
+            input_sender,
             effects: Vec::new(),
         }
     }
@@ -101,16 +101,21 @@ impl Driver {
     pub(super) async fn run(mut self, mut orders: mpsc::Receiver<Order>) {
         loop {
             select_biased! {
-                input = self.heard.recv().fuse() => self.step(input.expect("this task holds a sender itself")),
+                input = self.inputs.recv().fuse() => {
+                    self.step(input.expect("this task holds a sender itself"));
+                }
                 order = orders.recv().fuse() => match order {
-                    Some(order) => self.obey(order),
+                    Some(order) => self.handle_order(order),
                     None => return,
                 },
-                () = self.clock.alarm(self.client.next_wake()).fuse() => self.step(ClientInput::Wake),
+                () = self.clock.alarm(self.client.next_wake()).fuse() => {
+                    self.step(ClientInput::Wake);
+                }
             }
+
             for _ in 0..BURST {
                 let Ok(order) = orders.try_recv() else { break };
-                self.obey(order);
+                self.handle_order(order);
             }
             self.dispatch();
         }
@@ -118,12 +123,12 @@ impl Driver {
 
     fn step(&mut self, input: ClientInput) {
         if let ClientInput::Disconnected { conn, .. } = &input {
-            self.wires.remove(conn);
+            self.connections.remove(conn);
         }
         self.client.step(self.clock.now(), input, &mut self.effects);
     }
 
-    fn obey(&mut self, order: Order) {
+    fn handle_order(&mut self, order: Order) {
         let tag = self.waiters.next_tag;
         self.waiters.next_tag += 1;
         let command = match order {
@@ -145,6 +150,7 @@ impl Driver {
                 Command::Leave
             }
         };
+
         self.step(ClientInput::Command(command));
     }
 
@@ -153,32 +159,34 @@ impl Driver {
         for effect in std::mem::take(&mut self.effects) {
             match effect {
                 ClientEffect::Connect { conn, addr } => {
-                    let wire = Wire::open(
+                    let connection = BrokerConnection::open(
                         conn,
-                        (addr, self.security.clone()),
+                        addr,
+                        self.security.clone(),
                         frame_max,
-                        self.hear.clone(),
+                        self.input_sender.clone(),
                     );
-                    self.wires.insert(conn, wire);
+
+                    self.connections.insert(conn, connection);
                 }
                 ClientEffect::Send { conn, chunks } => {
-                    if let Some(wire) = self.wires.get(&conn) {
-                        wire.write(chunks);
+                    if let Some(connection) = self.connections.get(&conn) {
+                        connection.write(chunks);
                     }
                 }
                 ClientEffect::Close { conn } => {
-                    if let Some(wire) = self.wires.remove(&conn) {
-                        wire.cut();
+                    if let Some(connection) = self.connections.remove(&conn) {
+                        connection.abort();
                     }
                 }
-                ClientEffect::Event(event) => self.tell(event),
+                ClientEffect::Event(event) => self.deliver(event),
             }
         }
     }
 
     /// Sends an event to the caller that waits for it, else to the user's queue. A caller that no
     /// longer waits is ignored.
-    fn tell(&mut self, event: Event) {
+    fn deliver(&mut self, event: Event) {
         match event {
             Event::Produced { tag, outcome } => match self.waiters.produced.remove(&tag) {
                 Some((answer, room)) => {

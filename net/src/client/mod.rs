@@ -1,7 +1,7 @@
 //! A Kafka client over sockets: handles for users, and one task that drives `quipu_client`.
 
+mod broker_connection;
 mod driver;
-mod wire;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -15,10 +15,11 @@ use quipu_core::ids::Offset;
 use quipu_core::record::build::record_bytes_bound;
 use quipu_core::wire::{Request, Response};
 
+use crate::client::driver::{Driver, Order};
 use crate::rt::{self, OwnedSemaphorePermit, Semaphore, Spawner, mpsc, oneshot};
 use crate::security::Security;
-use driver::{Driver, Order};
-pub(crate) use wire::connect_words;
+
+pub use crate::connect_error::ConnectError;
 
 /// The capacity of the queue of orders to the client's task.
 const ORDERS: usize = 1024;
@@ -180,13 +181,13 @@ impl Producer {
 }
 
 /// Opens a connection and closes it again. Returns how long it took to connect, or why it failed.
-pub async fn dial(addr: &Address, limit: Duration) -> Result<Duration, String> {
+pub async fn dial(addr: &Address, limit: Duration) -> Result<Duration, ConnectError> {
     let clock = rt::Clock::new();
     let begun = clock.mono();
     match rt::timeout(limit, rt::connect(&addr.host, addr.port)).await {
         Some(Ok(_)) => Ok(clock.mono().since(begun)),
-        Some(Err(error)) => Err(wire::connect_words(&error)),
-        None => Err(format!("no answer within {} ms", limit.as_millis())),
+        Some(Err(error)) => Err(error.into()),
+        None => Err(ConnectError::TimedOut(limit)),
     }
 }
 

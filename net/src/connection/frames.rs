@@ -1,8 +1,6 @@
 //! Splits the byte stream of a client into request frames. A claimed length alone never reserves
 //! its memory.
 
-use std::fmt;
-
 use bytes::{Buf, Bytes, BytesMut};
 use quipu_core::peer::stream_prefix::FRONT;
 
@@ -28,44 +26,25 @@ const COPIED_UP_TO: usize = 1024;
 const RESERVE_AHEAD: usize = 2 * 1024 * 1024;
 
 /// The reason why a stream cannot be split into requests. The connection must be closed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum FrameError {
+    #[error("a request has the invalid length {0}")]
     Negative(i32),
+    #[error("a request has a length of {0} bytes, too short for its header")]
     TooShort(usize),
+    #[error("a request of {bytes} bytes exceeds socket.request.max.bytes={limit}")]
     TooLong { bytes: usize, limit: usize },
+    #[error("a request of {bytes} bytes with api key {api_key} exceeds the limit of {limit}")]
     OtherTooLong { api_key: i16, bytes: usize, limit: usize },
+    #[error("this looks like HTTP, but this port speaks Kafka's protocol")]
     Http,
+    #[error("this looks like TLS, but this listener is plaintext")]
     Tls,
+    #[error(
+        "another Quipu broker connected to a port for clients: correct its quipu.voters, which \
+         must name the address in quipu.peer.listen"
+    )]
     Peer,
-}
-
-impl fmt::Display for FrameError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match *self {
-            FrameError::Negative(n) => write!(f, "a request has the invalid length {n}"),
-            FrameError::TooShort(n) => {
-                write!(f, "a request has a length of {n} bytes, too short for its header")
-            }
-            FrameError::TooLong { bytes, limit } => {
-                write!(f, "a request of {bytes} bytes exceeds socket.request.max.bytes={limit}")
-            }
-            FrameError::OtherTooLong { api_key, bytes, limit } => {
-                write!(
-                    f,
-                    "a request of {bytes} bytes with api key {api_key} exceeds the limit of \
-                     {limit}"
-                )
-            }
-            FrameError::Http => {
-                f.write_str("this looks like HTTP, but this port speaks Kafka's protocol")
-            }
-            FrameError::Tls => f.write_str("this looks like TLS, but this listener is plaintext"),
-            FrameError::Peer => f.write_str(
-                "another Quipu broker connected to a port for clients: correct its quipu.voters, \
-                 which must name the address in quipu.peer.listen",
-            ),
-        }
-    }
 }
 
 /// The frame that is arriving.
@@ -121,11 +100,13 @@ impl Frames {
             }
             _ => self.window.saturating_sub(have).max(PREFIX),
         };
+
         // A large frame gets exactly the memory it needs. Small ones use whatever spare capacity
         // there is.
         if self.buffer.capacity() - have < want.min(SMALL_WINDOW) || want > self.window {
             self.buffer.reserve(want);
         }
+
         &mut self.buffer
     }
 
@@ -134,21 +115,25 @@ impl Frames {
         if self.begun.is_none() && self.buffer.len() >= PREFIX {
             self.begun = Some(self.begin()?);
         }
+
         let Some(mut begun) = self.begun else { return Ok(None) };
         if !begun.admitted && self.buffer.len() >= PREFIX + 2 {
             self.admit(begun.total - PREFIX)?;
             begun.admitted = true;
             self.begun = Some(begun);
         }
+
         if self.buffer.len() < begun.total {
             return Ok(None);
         }
+
         self.begun = None;
         if begun.total == self.buffer.len() && begun.total <= COPIED_UP_TO {
             let frame = Bytes::copy_from_slice(&self.buffer[PREFIX..]);
             self.buffer.clear();
             return Ok(Some(frame));
         }
+
         let mut frame = self.buffer.split_to(begun.total).freeze();
         frame.advance(PREFIX);
         Ok(Some(frame))
@@ -186,6 +171,7 @@ impl Frames {
                 foreign(start).unwrap_or(FrameError::TooLong { bytes, limit: self.request_bytes })
             );
         }
+
         Ok(Begun { total: PREFIX + bytes, admitted: false })
     }
 
@@ -244,6 +230,7 @@ mod tests {
             memory,
             "the same memory is read into, though the frame is still held"
         );
+
         assert_eq!(frames.next().unwrap().expect("whole"), frame(3, 50)[PREFIX..]);
     }
 
@@ -259,6 +246,7 @@ mod tests {
                     sizes.push(frame.len());
                 }
             }
+
             assert_eq!(sizes, [8, 20, 70_000, 9], "cut into pieces of {cut}");
             assert_eq!(frames.begun(), None);
         }
@@ -289,10 +277,12 @@ mod tests {
         let mut frames = frames();
         feed(&mut frames, &frame(3, 600 * 1024)[..6]);
         assert!(matches!(frames.next(), Err(FrameError::OtherTooLong { api_key: 3, .. })));
+
         let mut frames = Frames::new(&Limits::default());
         frames.understood();
         feed(&mut frames, &frame(3, 600 * 1024)[..6]);
         assert_eq!(frames.next(), Ok(None));
+
         let mut frames = Frames::new(&Limits::default());
         feed(&mut frames, &frame(0, 90 << 20)[..6]);
         assert_eq!(frames.next(), Ok(None), "a produce request may be the first one");

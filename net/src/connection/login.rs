@@ -7,17 +7,17 @@ use bytes::{Buf, Bytes, BytesMut};
 use quipu_core::caller::FormerUser;
 use quipu_core::exchange::replies::Ask;
 use quipu_core::exchange::sasl::{FRAME_BYTES, Session, Step};
-use quipu_core::wire::{self, Out, Response};
+use quipu_core::wire::{self, Out, Response, WireError};
 
+use crate::connection::frames::PREFIX;
 use crate::driver::Driver;
-use crate::frames::PREFIX;
-use crate::outbox::write_all;
 use crate::phase::Phase;
 use crate::rt::{self, ReadSide, WriteSide};
-use crate::security::{Security, User};
+use crate::security::{AcceptError, Security, User};
+use crate::socket_writes::write_all;
 
 /// The longest time for a whole login.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The reading side of a client that may send requests.
 pub(crate) struct LoggedIn {
@@ -29,13 +29,48 @@ pub(crate) struct LoggedIn {
     pub(crate) failure_delay: Duration,
 }
 
-/// Runs the login. The error is for the log. It is empty if the client only left, as a check of the
-/// port does.
+/// The reason why a client has not logged in.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum LoginError {
+    /// The client has only left, as a check of the port does, or the node stops. This is not
+    /// logged.
+    #[error("it closed the connection")]
+    Left,
+    /// The TLS handshake has failed, for this reason.
+    #[error("{0}")]
+    Tls(String),
+    /// The SASL session has failed, for this reason.
+    #[error("{0}")]
+    Sasl(String),
+    /// The login has taken too long.
+    #[error("it did not log in within {} s", TIMEOUT.as_secs())]
+    TimedOut,
+    /// A frame of so many bytes exceeds the configured limit.
+    #[error("its login has {0} bytes, more than sasl.server.max.receive.size")]
+    TooLarge(usize),
+    /// No login has a frame of so many bytes.
+    #[error("it claims a request of {0} bytes before its login: correct its security.protocol")]
+    OtherProtocol(usize),
+    /// A response cannot be encoded.
+    #[error("answering failed: {0}")]
+    Encoding(WireError),
+}
+
+impl From<AcceptError> for LoginError {
+    fn from(error: AcceptError) -> LoginError {
+        match error {
+            AcceptError::Left => LoginError::Left,
+            AcceptError::Rejected(why) => LoginError::Tls(why),
+        }
+    }
+}
+
+/// Runs the login.
 pub(crate) async fn log_in(
     driver: &Driver,
     security: &Security,
     halves: (ReadSide, WriteSide),
-) -> Result<(LoggedIn, WriteSide), String> {
+) -> Result<(LoggedIn, WriteSide), LoginError> {
     let login = async {
         let ((socket, mut write), user) = security.accept(halves).await?;
         let mut client = LoggedIn {
@@ -45,6 +80,7 @@ pub(crate) async fn log_in(
             sasl: None,
             failure_delay: security.failure_delay,
         };
+
         if let Some(session) = &security.sasl {
             let max_bytes =
                 security.max_login_bytes.map_or(FRAME_BYTES, |bytes| bytes.min(FRAME_BYTES));
@@ -62,11 +98,11 @@ pub(crate) async fn log_in(
             });
             client.sasl = Some(session);
         }
+
         Ok((client, write))
     };
-    rt::timeout(PATIENCE, login)
-        .await
-        .unwrap_or_else(|| Err("it did not log in within 30 s".into()))
+
+    rt::timeout(TIMEOUT, login).await.unwrap_or(Err(LoginError::TimedOut))
 }
 
 impl LoggedIn {
@@ -76,12 +112,13 @@ impl LoggedIn {
         mut session: Session,
         max_bytes: usize,
         write: &mut WriteSide,
-    ) -> Result<Session, String> {
+    ) -> Result<Session, LoginError> {
         // Until the metadata is read, a right password would be refused, and clients do not retry
         // that.
         if driver.phases.at_least(Phase::Ready).await != Phase::Ready {
-            return Err(String::new());
+            return Err(LoginError::Left);
         }
+
         while session.login().is_none() {
             let frame = self.frame(max_bytes).await?;
             let reply = match driver.authenticate(&mut session, &frame) {
@@ -96,46 +133,44 @@ impl LoggedIn {
                         // The failure is logged whether or not the client has waited for it.
                         let _ = write_all(write, encode(ask, &response)?).await;
                     }
-                    return Err(why);
+                    return Err(LoginError::Sasl(why));
                 }
             };
-            write_all(write, reply).await.map_err(|_| String::new())?;
+
+            write_all(write, reply).await.map_err(|_| LoginError::Left)?;
         }
+
         Ok(session)
     }
 
-    async fn frame(&mut self, max_bytes: usize) -> Result<Bytes, String> {
+    async fn frame(&mut self, max_bytes: usize) -> Result<Bytes, LoginError> {
         self.fill(PREFIX).await?;
         let length = self.arrived.get_u32() as usize;
         if (max_bytes + 1..=FRAME_BYTES).contains(&length) {
-            return Err(format!(
-                "its login has {length} bytes, more than sasl.server.max.receive.size"
-            ));
+            return Err(LoginError::TooLarge(length));
         }
         if length > FRAME_BYTES {
-            return Err(format!(
-                "it claims a request of {length} bytes before its login: correct its \
-                 security.protocol"
-            ));
+            return Err(LoginError::OtherProtocol(length));
         }
+
         self.fill(length).await?;
         Ok(self.arrived.split_to(length).freeze())
     }
 
-    async fn fill(&mut self, bytes: usize) -> Result<(), String> {
+    async fn fill(&mut self, bytes: usize) -> Result<(), LoginError> {
         while self.arrived.len() < bytes {
             self.arrived.reserve(512);
             if !matches!(self.socket.read(&mut self.arrived).await, Ok(1..)) {
-                return Err(String::new());
+                return Err(LoginError::Left);
             }
         }
         Ok(())
     }
 }
 
-fn encode(ask: Ask, response: &Response) -> Result<Bytes, String> {
+fn encode(ask: Ask, response: &Response) -> Result<Bytes, LoginError> {
     let mut out = Out::new();
     wire::encode_response(&mut out, ask.correlation, ask.version, response)
-        .map_err(|e| format!("answering failed: {e}"))?;
+        .map_err(LoginError::Encoding)?;
     Ok(out.take_joined())
 }

@@ -3,18 +3,17 @@
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
 
-use bytes::{Buf, Bytes};
+use bytes::Bytes;
 use quipu_core::exchange::records;
 use quipu_core::exchange::replies::{Ask, Replies};
 use quipu_core::wire;
 
-use crate::read_ahead::Ahead;
+use crate::connection::read_ahead::Ahead;
 use crate::rt::WriteSide;
+use crate::socket_writes::{PIECES, advance, slices};
 
 /// Responses are gathered up to about this many bytes before they are written.
 const GATHER_BYTES: usize = 256 * 1024;
-/// The most buffers in one write.
-const PIECES: usize = 64;
 
 /// The requests in progress, and the bytes ready to be written.
 pub(crate) struct Outbox {
@@ -52,6 +51,13 @@ pub(crate) enum Written {
     Busy,
 }
 
+/// What was written to a socket, for metrics.
+#[derive(Default)]
+pub(crate) struct WriteCounts {
+    pub(crate) bytes: usize,
+    pub(crate) writes: usize,
+}
+
 impl Outbox {
     pub(crate) fn new(socket: WriteSide) -> Outbox {
         Outbox::of(Some(socket))
@@ -81,10 +87,12 @@ impl Outbox {
             if records::is_on_disk(answer) {
                 return Ok(Next::OnDisk);
             }
+
             let (ask, mut answer) = self.replies.pop().expect("there is an answer");
             sending(&ask, &mut answer);
             self.encode(ask, &answer)?;
         }
+
         Ok(Next::Nothing)
     }
 
@@ -114,7 +122,7 @@ impl Outbox {
 
     /// Writes what is ready, as far as the socket takes it without waiting. Adds the number of
     /// bytes and writes to `counted`.
-    pub(crate) fn try_write(&mut self, counted: &mut (usize, usize)) -> io::Result<Written> {
+    pub(crate) fn try_write(&mut self, counted: &mut WriteCounts) -> io::Result<Written> {
         let Some(socket) = &self.socket else { return Ok(Written::Busy) };
         while !self.ready.is_empty() {
             let mut parts = [IoSlice::new(&[]); PIECES];
@@ -122,7 +130,8 @@ impl Outbox {
             match socket.try_write(&parts[..count]) {
                 Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
                 Ok(n) => {
-                    *counted = (counted.0 + n, counted.1 + 1);
+                    counted.bytes += n;
+                    counted.writes += 1;
                     self.ready_bytes -= n;
                     advance(&mut self.ready, n);
                 }
@@ -132,6 +141,7 @@ impl Outbox {
                 Err(error) => return Err(error),
             }
         }
+
         Ok(Written::All)
     }
 
@@ -163,53 +173,6 @@ impl Outbox {
     }
 }
 
-/// Fills `into` with the first pieces, for a vectored write. Returns how many.
-fn slices<'a>(pieces: &'a VecDeque<Bytes>, into: &mut [IoSlice<'a>; PIECES]) -> usize {
-    let mut count = 0;
-    for (slice, piece) in into.iter_mut().zip(pieces) {
-        *slice = IoSlice::new(piece);
-        count += 1;
-    }
-    count
-}
-
-/// Writes some of the pieces, and waits until that is possible. Returns the number of bytes
-/// written.
-pub(crate) async fn write_some(
-    socket: &mut WriteSide,
-    pieces: &VecDeque<Bytes>,
-) -> io::Result<usize> {
-    let mut parts = [IoSlice::new(&[]); PIECES];
-    let count = slices(pieces, &mut parts);
-    match socket.write(&parts[..count]).await? {
-        0 => Err(io::ErrorKind::WriteZero.into()),
-        n => Ok(n),
-    }
-}
-
-/// Writes all bytes.
-pub(crate) async fn write_all(write: &mut WriteSide, bytes: Bytes) -> io::Result<()> {
-    let mut pieces = VecDeque::from([bytes]);
-    while !pieces.is_empty() {
-        let written = write_some(write, &pieces).await?;
-        advance(&mut pieces, written);
-    }
-    Ok(())
-}
-
-/// Drops the first `n` bytes.
-pub(crate) fn advance(pieces: &mut VecDeque<Bytes>, mut n: usize) {
-    while let Some(piece) = pieces.front_mut() {
-        if n < piece.len() {
-            piece.advance(n);
-            return;
-        }
-        n -= piece.len();
-        pieces.pop_front();
-    }
-    assert_eq!(n, 0, "no more was written than there was");
-}
-
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
@@ -231,6 +194,7 @@ mod tests {
             let answer = HeartbeatResponse { throttle_time_ms, ..Default::default() };
             outbox.replies.complete(seq, answer.into());
         }
+
         let mut throttle_ms = Vec::new();
         assert_eq!(
             outbox.gather(|_, answer| throttle_ms.push(answer.throttle(0))),
@@ -247,11 +211,13 @@ mod tests {
         let asked = LogRange { log, from, below, max_bytes: 100, at_least_one: true };
         let room = Arc::new(Budget::new(100));
         let mut outbox = Outbox::of(None);
+
         outbox.ahead.expect(asked, Offset(15), true, Instant(0));
         let order = outbox.ahead.begin(&room).expect("there is room");
         let chunks = vec![Bytes::from_static(b"records")].into();
         let stretch =
             Stretch { range: asked, chunks, next: Offset(17), sources: Sources::default() };
+
         outbox.ahead.arrived(order, Some((stretch, Instant(0))));
         assert_eq!(room.taken(), 100);
         outbox.close();

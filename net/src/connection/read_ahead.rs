@@ -9,15 +9,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quipu_core::ids::LogRange;
-use quipu_core::ids::Offset;
+use quipu_core::ids::{LogRange, Offset};
 use quipu_core::storage::reader::Stretch;
 use quipu_core::time::Instant;
 
 use crate::budget::{Budget, Taken};
-use crate::conn::{Conn, End};
-use crate::rt::{self, Either};
-use crate::stats::add;
 
 /// The read-ahead of one connection.
 #[derive(Debug, Default)]
@@ -100,6 +96,7 @@ impl Ahead {
         if !matches!(self.state, State::Reading(_)) || order.number != self.begun {
             return;
         }
+
         self.state = match read {
             Some((stretch, since)) if !stretch.chunks.is_empty() => {
                 State::Held { stretch, taken: order.taken, since }
@@ -132,72 +129,8 @@ fn serves(read: &LogRange, asked: &LogRange) -> bool {
 #[derive(Debug)]
 pub(crate) struct Order {
     number: u64,
-    range: LogRange,
+    pub(crate) range: LogRange,
     taken: Taken,
-}
-
-impl Order {
-    /// Reads the range on a thread that may block, and stores the result in the connection.
-    pub(crate) fn read(self, conn: Arc<Conn>) {
-        let spawner = conn.shell.spawner.clone();
-        let mut reading = Reading { conn, order: Some(self), read: None };
-        spawner.spawn_blocking(move || reading.read());
-    }
-}
-
-/// A read-ahead in progress. The writer task is notified even if the read fails or panics.
-struct Reading {
-    conn: Arc<Conn>,
-    order: Option<Order>,
-    read: Option<(Stretch, Instant)>,
-}
-
-impl Reading {
-    fn read(&mut self) {
-        let Some(order) = self.order.as_ref().filter(|_| !self.conn.has_ended()) else { return };
-        let shell = &self.conn.shell;
-        // An error is not reported here: the fetch that needs these records reads them again and
-        // reports it.
-        self.read =
-            shell.reads.stretch(order.range).ok().map(|stretch| (stretch, shell.clock.mono()));
-        add(&shell.stats.disk_reads, 1);
-    }
-}
-
-impl Drop for Reading {
-    fn drop(&mut self) {
-        if let Some(order) = self.order.take() {
-            self.conn.outbox().ahead.arrived(order, self.read.take());
-            self.conn.read_ahead.notify_one();
-        }
-    }
-}
-
-/// Returns the records that were read ahead for a fetch, if the log still has the same ones there,
-/// and whether the client reads sequentially. Waits for a read-ahead of this range that is in
-/// progress.
-pub(crate) async fn claim(
-    conn: &Conn,
-    asked: &LogRange,
-) -> Result<(Option<(Stretch, Taken)>, bool), End> {
-    loop {
-        let now = conn.shell.clock.mono();
-        let within = conn.shell.limits.read_ahead;
-        let claim = conn.outbox().ahead.claim(asked, now, within);
-        match claim {
-            Claim::Held(stretch, taken) => {
-                let stands = conn.shell.reads.stands(&stretch);
-                add(&conn.shell.stats.reads_ahead, usize::from(stands));
-                return Ok((stands.then_some((stretch, taken)), true));
-            }
-            Claim::Nothing { reads_on } => return Ok((None, reads_on)),
-            Claim::Wait => match rt::first(conn.end_for_writer(), conn.read_ahead.notified()).await
-            {
-                Either::First(()) => return Err(End::Lost),
-                Either::Second(()) => {}
-            },
-        }
-    }
 }
 
 #[cfg(test)]
@@ -238,6 +171,7 @@ mod tests {
         assert!(ahead.begin(room).is_none(), "one fetch alone may be the last");
         assert!(matches!(ahead.claim(&from(10), at(1), WITHIN), Claim::Nothing { reads_on: true }));
         ahead.expect(from(10), Offset(20), true, at(1));
+
         let order = ahead.begin(room).expect("it has read on");
         assert_eq!((order.range, room.taken()), (from(20), 100));
         (ahead, order)
@@ -254,11 +188,13 @@ mod tests {
     fn read_ahead_is_returned_once_for_the_matching_fetch() {
         let room = Arc::new(Budget::new(ROOM));
         let mut ahead = holding(&room);
+
         // The readable part of the log has grown since this was read.
         let asked = LogRange { below: Offset(2000), ..from(20) };
         let Claim::Held(stretch, taken) = ahead.claim(&asked, at(2), WITHIN) else {
             panic!("{ahead:?}")
         };
+
         assert_eq!((stretch.range, stretch.next, room.taken()), (from(20), Offset(30), 100));
         drop(taken);
         assert_eq!(room.taken(), 0);
@@ -291,6 +227,7 @@ mod tests {
                 "{asked:?}"
             );
             assert_eq!(room.taken(), 0);
+
             let (mut ahead, order) = reads_on(&room);
             assert!(
                 matches!(ahead.claim(&asked, at(2), WITHIN), Claim::Nothing { reads_on: false }),
@@ -309,9 +246,11 @@ mod tests {
         assert_eq!(room.taken(), 100, "it may still be asked for");
         ahead.drop_stale(at(1001), WITHIN);
         assert_eq!(room.taken(), 0);
+
         let mut ahead = holding(&room);
         ahead.clear();
         assert_eq!(room.taken(), 0);
+
         let (mut ahead, order) = reads_on(&room);
         ahead.clear();
         ahead.arrived(order, read(from(20)));
@@ -330,6 +269,7 @@ mod tests {
             "slow"
         );
         ahead.expect(from(10), Offset(20), true, at(0));
+
         let others = [room.try_take(100), room.try_take(100)];
         assert!(ahead.begin(&room).is_none(), "no room");
         others.into_iter().flatten().for_each(|bytes| room.give(bytes));

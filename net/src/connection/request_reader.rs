@@ -13,12 +13,15 @@ use quipu_core::exchange::quota_meter::REQUEST_WAIT_MS;
 use quipu_core::exchange::request_decoding::{self, Decoded, Entry, LONG_CHECK_BYTES};
 use quipu_core::exchange::sasl::{Session, Step};
 use quipu_core::time::Instant;
+use quipu_core::wire;
 
 use crate::budget::Taken;
-use crate::conn::{Conn, End};
+use crate::connection::end::{CloseReason, End};
+use crate::connection::frames::{Frames, PREFIX};
+use crate::connection::login::LoggedIn;
+use crate::connection::response_writer;
+use crate::connection::state::Connection;
 use crate::driver::Driver;
-use crate::frames::{Frames, PREFIX};
-use crate::login::LoggedIn;
 use crate::rt::{self, Either, ReadSide};
 use crate::stats::add;
 use crate::store_changes;
@@ -37,7 +40,7 @@ const QUOTED: usize = 80;
 /// Reads a connection until it ends.
 pub(crate) async fn serve(
     driver: Arc<Driver>,
-    conn: Arc<Conn>,
+    conn: Arc<Connection>,
     client: LoggedIn,
     advertised: (String, u16),
 ) {
@@ -54,10 +57,11 @@ pub(crate) async fn serve(
         has_token,
         advertised,
     });
+
     *conn.client() = Arc::clone(&client);
     let frames = Frames::new(&conn.shell.limits).beginning_with(arrived);
     let id = conn.id;
-    let mut connection = Connection {
+    let mut reader = RequestReader {
         driver: Arc::clone(&driver),
         conn,
         socket,
@@ -70,15 +74,17 @@ pub(crate) async fn serve(
         ahead: 0,
         begun_at: None,
     };
-    let end = connection.run().await;
-    connection.conn.end(&end);
-    connection.conn.shell.queued.give(connection.ahead);
+
+    let end = reader.run().await;
+    reader.conn.end(&end);
+    reader.conn.shell.queued.give(reader.ahead);
     driver.forget(id);
 }
 
-struct Connection {
+/// The state of the task that reads a connection.
+struct RequestReader {
     driver: Arc<Driver>,
-    conn: Arc<Conn>,
+    conn: Arc<Connection>,
     socket: ReadSide,
     frames: Frames,
     client: Arc<Client>,
@@ -94,15 +100,17 @@ struct Connection {
     begun_at: Option<Instant>,
 }
 
-impl Connection {
+impl RequestReader {
     async fn run(&mut self) -> End {
         loop {
             let mut result = self.take_frames().await;
             // Even if the last frame was invalid, the requests before it are handled.
-            self.hand_in();
+            self.submit();
+
             if result.is_ok() {
                 result = self.read().await;
             }
+
             if let Err(end) = result {
                 return end;
             }
@@ -117,6 +125,7 @@ impl Connection {
         {
             self.ahead = until_end(&self.conn, self.conn.shell.queued.take(total - PREFIX)).await?;
         }
+
         self.expect_bytes();
         let read = until_end(&self.conn, self.socket.read(self.frames.room())).await?;
         match read {
@@ -138,6 +147,7 @@ impl Connection {
             self.begun_at = None;
             return self.conn.expect_bytes(None);
         };
+
         let limits = &self.conn.shell.limits;
         let now = self.conn.shell.clock.mono();
         let begun_at = *self.begun_at.get_or_insert(now);
@@ -154,16 +164,19 @@ impl Connection {
             count += 1;
             bytes += PREFIX + frame.len();
             let mut waits_at = None;
+
             if self.passes_sasl(&frame).await? {
                 let taken = self.charge(frame.len()).await?;
                 waits_at = self.take_frame(&frame, taken).await?;
             }
+
             if !self.conn.has_room()
                 || waits_at.is_some_and(|level| self.driver.disk_gate.is_full(level))
             {
                 self.wait_for_room(waits_at).await?;
             }
         }
+
         self.frames.learn(count, bytes);
         Ok(())
     }
@@ -178,27 +191,30 @@ impl Connection {
             Step::Reply(ask, response) => (Some((ask, response)), None),
             Step::ReplyBare(_) => unreachable!("only a first login has no headers"),
             // No secret was guessed, as when the session has expired.
-            Step::Fail(why, None) => return Err(self.blame(&why)),
+            Step::Fail(why, None) => return Err(self.client_fault(&why)),
             Step::Fail(why, reply) => (reply, Some(why)),
         };
+
         self.stop_timing(began);
         self.conn.shell.queued.give(std::mem::take(&mut self.ahead));
         if failure.is_some() {
             add(&self.conn.shell.stats.logins_failed, 1);
-            self.hand_in();
+            self.submit();
             until_end(&self.conn, rt::sleep(self.failure_delay)).await?;
         }
+
         if let Some((ask, response)) = reply {
             self.conn.complete(self.conn.open(ask), response);
         }
+
         let Some(why) = failure else { return Ok(false) };
-        self.hand_in();
+        self.submit();
         until_end(&self.conn, rt::sleep(LAST_RESPONSE)).await?;
-        Err(self.blame(&why))
+        Err(self.client_fault(&why))
     }
 
     fn next_frame(&mut self) -> Result<Option<Bytes>, End> {
-        let next = self.frames.next().map_err(|error| self.blame(&error))?;
+        let next = self.frames.next().map_err(|error| self.client_fault(&error))?;
         if next.is_some() {
             self.begun_at = None;
             self.conn.expect_bytes(None);
@@ -215,7 +231,8 @@ impl Connection {
         if let Some(taken) = self.conn.shell.queued.try_take(bytes) {
             return Ok(taken);
         }
-        self.hand_in();
+
+        self.submit();
         until_end(&self.conn, self.conn.shell.queued.take(bytes)).await
     }
 
@@ -228,16 +245,18 @@ impl Connection {
         let began = self.start_timing();
         let decoded = request_decoding::decode(frame, taken);
         self.stop_timing(began);
+
         let parsed = match decoded {
-            Ok(decoded) => self.check(decoded, frame.len() > LONG_FRAME_BYTES).await,
-            Err(unreadable) => Err(self.blame(&unreadable)),
+            Ok(decoded) => self.check(decoded, frame.len()).await,
+            Err(unreadable) => Err(self.client_fault(&unreadable)),
         };
         let parsed = parsed.inspect_err(|_| self.conn.shell.queued.give(taken))?;
+
         add(&self.conn.shell.stats.requests, 1);
         self.frames.understood();
         match parsed {
             Entry::Ask { ask, client_id, version_flags, mut request } => {
-                self.rename(client_id);
+                self.set_client_id(client_id);
                 if began.is_some() {
                     self.wait_for_quota(&mut request)
                         .await
@@ -247,23 +266,18 @@ impl Connection {
                 if let Request::Api(api) = &request
                     && StoreChange::is_possible(api)
                 {
-                    self.hand_in();
-
-                    let checked = until_end(
-                        &self.conn,
-                        Box::pin(store_changes::check(&self.driver, &self.client, api)),
-                    );
-                    if let Err(why) =
-                        checked.await.inspect_err(|_| self.conn.shell.queued.give(taken))?
+                    let refusal = self.check_stores(api).await;
+                    if let Some(refusal) =
+                        refusal.inspect_err(|_| self.conn.shell.queued.give(taken))?
                     {
-                        self.conn.complete(self.conn.open(ask), StoreChange::refusal(api, &why));
+                        self.conn.complete(self.conn.open(ask), refusal);
                         return Ok(None);
                     }
                 }
 
                 let waits_at = request.waits_at();
                 let is_produce = waits_at == Some(Backpressure::Producers);
-                let pass_on = |this: &mut Connection| {
+                let pass_on = |this: &mut RequestReader| {
                     let to = Caller { conn: this.conn.id, seq: this.conn.open(ask) };
                     this.inputs.push(Input::Request {
                         to,
@@ -274,7 +288,7 @@ impl Connection {
                 };
 
                 if is_produce && self.driver.disk_gate.is_full(Backpressure::Producers) {
-                    self.in_turn(frame.len(), pass_on)
+                    self.submit_in_order(frame.len(), pass_on)
                         .await
                         .inspect_err(|_| self.conn.shell.queued.give(taken))?;
                 } else {
@@ -291,24 +305,37 @@ impl Connection {
         }
     }
 
+    /// Loads the keystores and truststores that a request names. Returns the response that refuses
+    /// it, if they cannot be used.
+    async fn check_stores(
+        &mut self,
+        request: &wire::Request,
+    ) -> Result<Option<wire::Response>, End> {
+        self.submit();
+
+        let check = Box::pin(store_changes::check(&self.driver, &self.client, request));
+        let checked = until_end(&self.conn, check).await?;
+        Ok(checked.err().map(|error| StoreChange::refusal(request, &error.to_string())))
+    }
+
     /// Passes a produce request to the machine once the disk has room, and it is its turn.
-    async fn in_turn(
+    async fn submit_in_order(
         &mut self,
         bytes: usize,
-        pass_on: impl FnOnce(&mut Connection),
+        pass_on: impl FnOnce(&mut RequestReader),
     ) -> Result<(), End> {
-        self.hand_in();
+        self.submit();
 
         let driver = Arc::clone(&self.driver);
-        let _turn = until_end(&self.conn, driver.disk_gate.producer_turn(bytes)).await?;
+        let _permit = until_end(&self.conn, driver.disk_gate.producer_permit(bytes)).await?;
 
         pass_on(self);
-        self.hand_in();
+        self.submit();
         Ok(())
     }
 
     /// Checks the batches of a request. Each batch waits until there is memory to decompress it.
-    async fn check(&mut self, mut decoded: Decoded, is_long: bool) -> Result<Entry, End> {
+    async fn check(&mut self, mut decoded: Decoded, frame_bytes: usize) -> Result<Entry, End> {
         let rules = self.driver.rules();
         let mut is_first = true;
         while let Some(demand) = decoded.demand(&rules) {
@@ -317,23 +344,27 @@ impl Connection {
                 // other tasks run and the end of the connection is noticed.
                 until_end(&self.conn, rt::yield_now()).await?;
             }
+
             let _memory = match Taken::try_from(&self.conn.shell.unpacking, demand.memory) {
                 Some(taken) => taken,
                 None => {
                     let unpacking = Arc::clone(&self.conn.shell.unpacking);
-                    self.hand_in();
+                    self.submit();
                     until_end(&self.conn, Taken::from(&unpacking, demand.memory)).await?
                 }
             };
+
             let now = self.conn.shell.clock.now().wall;
             let began = self.start_timing();
-            if is_long || demand.output > LONG_CHECK_BYTES {
+            if frame_bytes > LONG_FRAME_BYTES || demand.output > LONG_CHECK_BYTES {
                 rt::computing(|| decoded.check(&rules, now, demand));
             } else {
                 decoded.check(&rules, now, demand);
             }
+
             self.stop_timing(began);
         }
+
         Ok(decoded.finish(&rules))
     }
 
@@ -354,24 +385,22 @@ impl Connection {
             self.conn.shell.quotas.request(self.conn.shell.clock.mono(), &self.client, request);
         if owed_ms > 0 {
             self.conn.throttle(owed_ms);
-            self.hand_in();
-            until_end(
-                &self.conn,
-                rt::sleep(Duration::from_millis(
-                    owed_ms.min(REQUEST_WAIT_MS).unsigned_abs().into(),
-                )),
-            )
-            .await?;
+            self.submit();
+
+            let wait = Duration::from_millis(owed_ms.min(REQUEST_WAIT_MS).unsigned_abs().into());
+            until_end(&self.conn, rt::sleep(wait)).await?;
         }
+
         if owed_ms > REQUEST_WAIT_MS {
-            return Err(
-                self.blame(&"it is far beyond its quota; raise the quota, or use smaller batches")
-            );
+            return Err(self.client_fault(
+                &"it is far beyond its quota; raise the quota, or use smaller batches",
+            ));
         }
+
         Ok(())
     }
 
-    fn rename(&mut self, client_id: String) {
+    fn set_client_id(&mut self, client_id: String) {
         if self.client.client_id != client_id {
             self.client = Arc::new(Client { client_id, ..(*self.client).clone() });
             *self.conn.client() = Arc::clone(&self.client);
@@ -379,19 +408,20 @@ impl Connection {
     }
 
     /// Passes the requests gathered so far to the machine, and sends the responses that are ready.
-    fn hand_in(&mut self) {
+    fn submit(&mut self) {
         if !self.inputs.is_empty() {
             let began = self.start_timing();
             self.driver.drive_for(Some(&self.conn), self.inputs.drain(..));
             self.stop_timing(began);
         }
+
         // Also sends the responses that the shell itself created, and releases requests that get no
         // response.
-        self.conn.flush(usize::MAX);
+        response_writer::flush(&self.conn, usize::MAX);
     }
 
     async fn wait_for_room(&mut self, waits_at: Option<Backpressure>) -> Result<(), End> {
-        self.hand_in();
+        self.submit();
         until_end(&self.conn, self.conn.room()).await?;
         if let Some(level) = waits_at {
             until_end(&self.conn, self.driver.disk_gate.room(level)).await?;
@@ -412,18 +442,17 @@ impl Connection {
 
     /// Ends a connection whose client sent something invalid. The text is for the operator of the
     /// client.
-    fn blame(&self, wrong: &dyn std::fmt::Display) -> End {
+    fn client_fault(&self, fault: &dyn std::fmt::Display) -> End {
         let quote = |text: &str| text.chars().take(QUOTED).collect::<String>();
-        End::Cut(format!(
-            "{wrong} (client id {:?}, software {:?})",
-            quote(&self.client.client_id),
-            quote(&self.software)
-        ))
+        let client_id = quote(&self.client.client_id);
+        let software = quote(&self.software);
+
+        CloseReason::ClientFault { fault: fault.to_string(), client_id, software }.into()
     }
 }
 
 /// Waits for `something`, or returns an error if the connection ends first.
-async fn until_end<T>(conn: &Conn, something: impl Future<Output = T>) -> Result<T, End> {
+async fn until_end<T>(conn: &Connection, something: impl Future<Output = T>) -> Result<T, End> {
     match rt::first(conn.end_for_reader(), something).await {
         Either::First(()) => Err(End::Lost),
         Either::Second(value) => Ok(value),

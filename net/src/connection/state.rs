@@ -1,31 +1,25 @@
 //! One client connection, shared by all threads: its responses, its deadlines, its end.
 
-use std::collections::VecDeque;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed, Ordering::SeqCst};
+use std::sync::atomic::Ordering::{Relaxed, SeqCst};
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::time::Duration;
 
-use bytes::Bytes;
 use quipu_core::caller::Client;
 use quipu_core::exchange::replies::Ask;
 use quipu_core::ids::ConnId;
 use quipu_core::time::Instant;
 use quipu_core::wire;
 
-use crate::outbox::{Next, Outbox, Written};
+use crate::connection::end::{CloseReason, End};
+use crate::connection::outbox::{Next, Outbox};
 use crate::rt::{Notify, WriteSide};
 use crate::shell::Shell;
 use crate::stats::add;
-use crate::writer;
-
-/// The most bytes that a thread writes to a connection other than its own. A writer task writes the
-/// rest.
-pub(crate) const INLINE_BYTES: usize = 64 * 1024;
 
 /// A client connection. Its reader task, its writer task (if there is one) and the list of
 /// connections hold it.
-pub(crate) struct Conn {
+pub(crate) struct Connection {
     pub(crate) id: ConnId,
     pub(crate) peer: SocketAddr,
     pub(crate) shell: Arc<Shell>,
@@ -48,10 +42,15 @@ pub(crate) struct Conn {
     pub(crate) noted: AtomicBool,
 }
 
-impl Conn {
-    pub(crate) fn new(id: ConnId, peer: SocketAddr, socket: WriteSide, shell: Arc<Shell>) -> Conn {
+impl Connection {
+    pub(crate) fn new(
+        id: ConnId,
+        peer: SocketAddr,
+        socket: WriteSide,
+        shell: Arc<Shell>,
+    ) -> Connection {
         let now = shell.clock.mono().0;
-        Conn {
+        Connection {
             id,
             peer,
             shell,
@@ -83,10 +82,11 @@ impl Conn {
                 .by_api
                 .handled(wire::ApiKey::Produce, self.shell.clock.mono().since(arrived));
         }
+
         self.outbox().replies.open(Ask { arrived: Some(arrived), ..ask })
     }
 
-    /// Puts a response into its slot. Returns whether [`Conn::flush`] is needed.
+    /// Puts a response into its slot. Returns whether a flush is needed.
     pub(crate) fn complete(&self, seq: u64, answer: wire::Response) -> bool {
         self.outbox().replies.complete(seq, answer)
     }
@@ -114,52 +114,8 @@ impl Conn {
                 }
                 outbox.reader_waits = true;
             }
+
             self.room.notified().await;
-        }
-    }
-
-    /// Sends the responses that are ready, in request order, from any thread. Writes up to
-    /// `inline_bytes`, as far as the socket takes them without waiting. A writer task does the
-    /// rest, and whatever must be read from disk.
-    pub(crate) fn flush(self: &Arc<Conn>, inline_bytes: usize) {
-        let mut outbox = self.outbox();
-        let mut counted = (0, 0);
-        let result = self.flush_locked(&mut outbox, inline_bytes, &mut counted);
-        self.settle(&mut outbox);
-        drop(outbox);
-        if counted.1 > 0 {
-            add(&self.shell.stats.bytes_out, counted.0);
-            add(&self.shell.stats.writes, counted.1);
-        }
-        match result {
-            Ok(None) => {}
-            Ok(Some((socket, pieces))) => {
-                self.shell.spawner.spawn(writer::write_out(Arc::clone(self), socket, pieces));
-            }
-            Err(reason) => self.end(&reason),
-        }
-    }
-
-    fn flush_locked(
-        &self,
-        outbox: &mut Outbox,
-        inline_bytes: usize,
-        counted: &mut (usize, usize),
-    ) -> Result<Option<(WriteSide, VecDeque<Bytes>)>, End> {
-        if outbox.is_busy() {
-            return Ok(None);
-        }
-        loop {
-            let next = self.gather(outbox)?;
-            if next == Next::OnDisk || outbox.ready_bytes() > inline_bytes {
-                return Ok(outbox.hand_over());
-            }
-            match outbox.try_write(counted) {
-                Ok(Written::All) if next == Next::More => {}
-                Ok(Written::All | Written::Busy) => return Ok(None),
-                Ok(Written::Rest) => return Ok(outbox.hand_over()),
-                Err(_) => return Err(End::Lost),
-            }
         }
     }
 
@@ -167,7 +123,7 @@ impl Conn {
     pub(crate) fn gather(&self, outbox: &mut Outbox) -> Result<Next, End> {
         outbox
             .gather(|ask, answer| self.sending(ask, answer))
-            .map_err(|error| End::Cut(format!("answering failed: {error}")))
+            .map_err(|error| CloseReason::Encoding(error).into())
     }
 
     /// Counts a response that is about to be sent, and applies its throttle time.
@@ -180,6 +136,7 @@ impl Conn {
         } else {
             0
         };
+
         self.throttle(answer.throttle(owed_ms).max(owed_ms));
     }
 
@@ -234,11 +191,12 @@ impl Conn {
         // Loaded once: it may be reset to 0 at any moment, and 0 would count as passed.
         let passed = |deadline: &AtomicU64| (1..=now.0).contains(&deadline.load(Relaxed));
         if passed(&self.read_deadline) {
-            return Some(End::Cut("the rest of a request did not arrive in time".to_owned()));
+            return Some(CloseReason::RequestStalled.into());
         }
         if passed(&self.write_deadline) {
-            return Some(End::Cut("the client does not read its responses".to_owned()));
+            return Some(CloseReason::ResponsesUnread.into());
         }
+
         let idle = now.since(Instant(self.last_active.load(Relaxed)));
         (idle >= self.shell.limits.idle && !self.is_waiting()).then_some(End::Idle(idle))
     }
@@ -259,21 +217,23 @@ impl Conn {
         if self.ended.swap(true, SeqCst) {
             return;
         }
+
         match why {
-            End::Cut(reason) => {
+            End::Closed(reason) => {
                 let what = format_args!("closed the connection from {}: {reason}", self.peer);
-                self.shell.complaints.warn(self.peer.ip(), self.shell.clock.mono(), what);
+                self.shell.warnings.warn(self.peer.ip(), self.shell.clock.mono(), what);
                 add(&self.shell.stats.connections_cut, 1);
             }
             End::Idle(idle) => {
                 let seconds = idle.as_secs();
-                tracing::debug!(
+                tracing::debug!(peer = %self.peer,
                     "closed the connection from {}: idle for {seconds} s (connections.max.idle.ms)",
                     self.peer
                 );
             }
             End::Lost | End::Stopping => {}
         }
+
         self.shell.queued.give(self.outbox().close());
         self.reader_end.notify_one();
         self.writer_end.notify_one();
@@ -297,18 +257,4 @@ impl Conn {
             self.writer_end.notified().await;
         }
     }
-}
-
-/// The reason why a connection ends.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum End {
-    /// The client or the network closed it.
-    Lost,
-    /// The node is stopping.
-    Stopping,
-    /// It was idle for that long.
-    Idle(Duration),
-    /// The client misbehaved. The text completes the log line
-    /// `closed the connection from ADDRESS: ...`.
-    Cut(String),
 }

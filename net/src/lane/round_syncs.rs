@@ -10,7 +10,7 @@ use quipu_core::disk::Disk;
 use quipu_core::storage::written_round::{Written, WrittenRound, joined};
 
 use crate::driver::Driver;
-use crate::lane::Lane;
+use crate::lane::queue::Lane;
 use crate::rt::{self, Bell};
 use crate::stats::add;
 
@@ -40,6 +40,7 @@ impl<D: Disk> RoundSyncs<D> {
         let worker = Arc::clone(&syncs);
         let bell = Arc::clone(&syncs.bell);
         let lane = Arc::clone(lane);
+
         rt::start_worker("quipu-sync", bell, move || worker.work(&driver, &lane))?;
         Ok(syncs)
     }
@@ -94,12 +95,13 @@ impl<D: Disk> RoundSyncs<D> {
                     ControlFlow::Continue(())
                 };
             };
+
             drop(waiting);
             add(&driver.stats().rounds, 1);
             let begun = driver.shell.clock.mono();
             let result = written.and_then(WrittenRound::sync);
             driver.stats().syncs.add(driver.shell.clock.mono().since(begun));
-            lane.done(driver, result, bytes)?;
+            driver.report_round(lane, result, bytes)?;
         }
     }
 

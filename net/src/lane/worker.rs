@@ -1,130 +1,29 @@
-//! A lane of the disk: one worker that runs the machine's disk operations in order, as many in one
+//! The worker of a lane: it runs the machine's disk operations in order, as many in one
 //! round as the machine allows. Another one syncs large rounds meanwhile.
 
 use std::io;
-use std::mem;
 use std::ops::ControlFlow;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
-use quipu_core::broker::interface::Input;
 use quipu_core::disk::Disk;
-use quipu_core::ids::{LaneId, WriteSequence};
+use quipu_core::ids::WriteSequence;
 use quipu_core::storage::lanes::round_length;
-use quipu_core::storage::ops::{StoreOp, Stored};
+use quipu_core::storage::ops::StoreOp;
 use quipu_core::storage::store::Store;
 
 use crate::driver::Driver;
-use crate::round_syncs::RoundSyncs;
-use crate::rt::{self, Bell};
+use crate::lane::queue::Lane;
+use crate::lane::round_syncs::RoundSyncs;
+use crate::lane::sync_delay::Pace;
+use crate::rt;
 use crate::stats::add;
-use crate::sync_delay::Pace;
 
 /// Appends with so many bytes are synced by another worker, while the next ones are written. For
 /// smaller ones, waking it would cost more than it saves.
 const LARGE_BYTES: usize = 512 * 1024;
 /// So many small appends wait for the other worker, to be synced through the append journal.
 const MANY_APPENDS: usize = 32;
-
-/// The queue between the machine and the worker of a lane.
-#[derive(Debug)]
-pub(crate) struct Lane {
-    id: LaneId,
-    queue: Mutex<Queue>,
-    bell: Arc<Bell>,
-    /// The bytes queued and in the current round.
-    bytes: AtomicUsize,
-}
-
-#[derive(Debug, Default)]
-struct Queue {
-    ops: Vec<(WriteSequence, StoreOp)>,
-    /// True once the directory is dead or the node has stopped: no more operations run.
-    closed: bool,
-}
-
-impl Lane {
-    pub(crate) fn new(id: LaneId) -> Lane {
-        Lane {
-            id,
-            queue: Mutex::default(),
-            bell: Arc::new(Bell::default()),
-            bytes: AtomicUsize::new(0),
-        }
-    }
-
-    /// Queues operations, in order. Returns whether the worker must be woken with [`Lane::ring`].
-    /// That may be done later, without the lock under which the order was decided.
-    #[must_use]
-    pub(crate) fn push(&self, ops: &mut Vec<(WriteSequence, StoreOp)>) -> bool {
-        let mut queue = self.lock();
-        if queue.closed {
-            ops.clear();
-            return false;
-        }
-        let was_empty = queue.ops.is_empty();
-        self.bytes.fetch_add(ops.iter().map(|(_, op)| op.weight()).sum(), Relaxed);
-        queue.ops.append(ops);
-        was_empty
-    }
-
-    /// Wakes the worker.
-    pub(crate) fn ring(&self) {
-        self.bell.ring();
-    }
-
-    /// Ends the worker after its current round. Operations still queued are dropped.
-    pub(crate) fn close(&self) {
-        self.lock().closed = true;
-        self.bytes.store(0, Relaxed);
-        self.ring();
-    }
-
-    /// Returns whether no more operations run.
-    pub(crate) fn is_closed(&self) -> bool {
-        self.lock().closed
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Queue> {
-        self.queue.lock().expect("no panic under this lock")
-    }
-
-    /// Moves the queued operations to the end of `ops`.
-    fn take(&self, ops: &mut Vec<(WriteSequence, StoreOp)>) -> ControlFlow<()> {
-        let mut queue = self.lock();
-        if queue.closed {
-            return ControlFlow::Break(());
-        }
-
-        if ops.is_empty() {
-            mem::swap(&mut queue.ops, ops);
-        } else {
-            ops.append(&mut queue.ops);
-        }
-        ControlFlow::Continue(())
-    }
-
-    /// Passes the result of a round to the machine.
-    pub(crate) fn done(
-        &self,
-        driver: &Arc<Driver>,
-        result: Result<Stored, String>,
-        bytes: usize,
-    ) -> ControlFlow<()> {
-        self.release(bytes);
-        let dead = result.is_err();
-        if dead {
-            // Nothing can be trusted after a failed sync, so this is the directory's last result.
-            driver.close_lanes();
-        }
-        driver.drive([Input::Stored { lane: self.id, result }]);
-        if dead { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-    }
-
-    fn release(&self, bytes: usize) {
-        let _ = self.bytes.fetch_update(Relaxed, Relaxed, |all| Some(all.saturating_sub(bytes)));
-    }
-}
 
 /// Starts the workers. They run rounds and pass their results to the machine, until an error or
 /// [`Lane::close`].
@@ -144,6 +43,7 @@ pub(crate) fn start(
         pace: Pace::default(),
         syncs,
     };
+
     rt::start_worker("quipu-lane", bell, move || worker.work())
 }
 
@@ -164,7 +64,7 @@ impl<D: Disk> Worker<D> {
     fn work(&mut self) -> ControlFlow<()> {
         loop {
             if self.ops.is_empty()
-                && let Some(pause) = self.pace.pause(self.lane.bytes.load(Relaxed))
+                && let Some(pause) = self.pace.pause(self.lane.bytes())
             {
                 rt::pause(pause);
             }
@@ -227,7 +127,7 @@ impl<D: Disk> Worker<D> {
         if let Some(early) = self.store.early_sync() {
             self.driver.shell.spawner.spawn_blocking(move || early.run());
         }
-        self.lane.done(&self.driver, result, bytes)
+        self.driver.report_round(&self.lane, result, bytes)
     }
 }
 

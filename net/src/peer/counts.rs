@@ -1,6 +1,7 @@
 //! The counters of the links to other brokers, for metrics.
 
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 
 /// Counters since the start. Written and read without locks.
 #[derive(Debug, Default)]
@@ -27,9 +28,9 @@ pub struct PeerCounts {
     pub dropped: u64,
     /// Messages delivered.
     pub received: u64,
-    /// Bytes written, without greetings.
+    /// Bytes written, without handshakes.
     pub bytes_out: u64,
-    /// Bytes read, without greetings.
+    /// Bytes read, without handshakes.
     pub bytes_in: u64,
     /// Times that a link of this broker was established.
     pub linked: u64,

@@ -1,5 +1,5 @@
-//! The task that maintains one link: connects, greets, writes queued messages, and reconnects when
-//! the link is lost.
+//! The task that maintains one link: connects, sends the handshake, writes queued messages, and
+//! reconnects when the link is lost.
 
 use std::collections::VecDeque;
 use std::io::ErrorKind;
@@ -11,14 +11,14 @@ use quipu_core::peer::frame::KEEP_ALIVE;
 use quipu_core::peer::handshake::{Hello, Reception, SPEAKS, judge_welcome, newest_read};
 use quipu_core::peer::message::Channel;
 
-use crate::client::connect_words;
-use crate::outbox;
+use crate::peer::error::{HandshakeReadError, LinkError, StreamError};
 use crate::peer::link::{Link, Outgoing};
 use crate::peer::outage::{Down, Outage};
 use crate::peer::shared::Shared;
 use crate::peer::stream::Stream;
 use crate::phase::Phase;
 use crate::rt::{self, Either, WriteSide};
+use crate::socket_writes;
 use crate::stats::add;
 
 /// A link that was up for less than this does not end an outage: the backoff continues to grow, and
@@ -26,7 +26,7 @@ use crate::stats::add;
 const STEADY: Duration = Duration::from_secs(1);
 
 /// Maintains a link until it is no longer wanted.
-pub(super) async fn keep(shared: Arc<Shared>, link: Arc<Link>) {
+pub(super) async fn maintain(shared: Arc<Shared>, link: Arc<Link>) {
     let unwanted = rt::first(shared.phases.at_least(Phase::Stopped), link.end.notified());
     let dialer = |channel| Dialer {
         shared: &shared,
@@ -67,22 +67,24 @@ impl Dialer<'_> {
             let down = match self.connect().await {
                 Ok((stream, write)) => {
                     let since = self.shared.clock.mono();
-                    self.rise();
-                    let why = self.talk(stream, write).await;
-                    self.shared.is_unlinked(self.link.to);
+                    self.report_up();
+                    let why = self.exchange(stream, write).await;
+                    self.shared.report_unlinked(self.link.to);
+
                     if self.shared.clock.mono().since(since) >= STEADY {
                         failed = 0;
                         self.outage = Outage::default();
                     }
                     Down::Lost(why)
                 }
-                Err(Down::Refused(why)) if self.speaks_older(&why) => continue,
+                Err(Down::Refused(why)) if self.falls_back_to_older(&why) => continue,
                 Err(down) => down,
             };
+
             // The other broker may run another release by the next attempt.
             self.protocol = SPEAKS;
             failed += 1;
-            self.fall(&down);
+            self.report_down(&down);
             rt::sleep(self.shared.limits.backoff.pause(self.shared.seed, self.link.to, failed))
                 .await;
         }
@@ -90,25 +92,35 @@ impl Dialer<'_> {
 
     /// Returns whether the other broker refuses this version of the protocol but reads an older
     /// one. The link uses the older version from now on.
-    fn speaks_older(&mut self, refusal: &str) -> bool {
+    fn falls_back_to_older(&mut self, refusal: &str) -> bool {
         let older = newest_read(refusal).filter(|version| *version < self.protocol);
         let older = older.filter(|_| self.channel == Channel::Control);
         self.protocol = older.unwrap_or(self.protocol);
         older.is_some()
     }
 
-    fn rise(&mut self) {
+    fn report_up(&mut self) {
         add(&self.shared.stats.linked, 1);
-        self.outgoing().is_up();
+        self.outgoing().set_up();
         let Link { to, address, .. } = self.link;
-        match self.outage.rises() {
-            true => tracing::info!("the link to broker {to} at {address} is up again"),
-            false => tracing::debug!("the link to broker {to} at {address} is up"),
+
+        if self.outage.should_log_recovery() {
+            tracing::info!(
+                broker = to.0,
+                peer = %address,
+                "the link to broker {to} at {address} is up again"
+            );
+        } else {
+            tracing::debug!(
+                broker = to.0,
+                peer = %address,
+                "the link to broker {to} at {address} is up"
+            );
         }
     }
 
-    fn fall(&mut self, down: &Down) {
-        self.outgoing().is_down(&down.to_string());
+    fn report_down(&mut self, down: &Down) {
+        self.outgoing().set_down(&down.to_string());
         let Link { to, address, .. } = self.link;
 
         // If both connections are down, one line says so.
@@ -116,13 +128,23 @@ impl Dialer<'_> {
             self.outage = Outage::default();
             return;
         }
-        match self.outage.is_news(down, self.shared.clock.mono()) {
-            true => tracing::warn!("no link to broker {to} at {address}: {down}; trying again"),
-            false => tracing::debug!("no link to broker {to} at {address}: {down}"),
+
+        if self.outage.should_log(down, self.shared.clock.mono()) {
+            tracing::warn!(
+                broker = to.0,
+                peer = %address,
+                "no link to broker {to} at {address}: {down}; trying again"
+            );
+        } else {
+            tracing::debug!(
+                broker = to.0,
+                peer = %address,
+                "no link to broker {to} at {address}: {down}"
+            );
         }
     }
 
-    /// Connects and exchanges greetings.
+    /// Connects and exchanges handshakes.
     async fn connect(&self) -> Result<(Stream, WriteSide), Down> {
         let limits = &self.shared.limits;
         let (host, port) = split(&self.link.address).ok_or_else(|| {
@@ -133,25 +155,19 @@ impl Dialer<'_> {
                 Some(Ok(halves)) => halves,
                 Some(Err(error)) => {
                     if error.kind() == ErrorKind::ConnectionRefused {
-                        self.shared.is_absent(self.link.to);
+                        self.shared.report_absent(self.link.to);
                     }
-                    return Err(Down::Lost(connect_words(&error)));
+                    return Err(LinkError::Connect(error.into()).into());
                 }
-                None => {
-                    return Err(Down::Lost(format!(
-                        "no answer within {} s",
-                        limits.connect.as_secs_f32()
-                    )));
-                }
+                None => return Err(LinkError::ConnectTimedOut(limits.connect).into()),
             };
-        let greeted = rt::timeout(limits.handshake, self.greet(Stream::new(read), write)).await;
-        greeted.unwrap_or_else(|| {
-            let seconds = limits.handshake.as_secs_f32();
-            Err(Down::Lost(format!("connected, but the broker did not answer within {seconds} s")))
-        })
+
+        let completed =
+            rt::timeout(limits.handshake, self.handshake(Stream::new(read), write)).await;
+        completed.unwrap_or(Err(LinkError::HandshakeTimedOut(limits.handshake).into()))
     }
 
-    async fn greet(
+    async fn handshake(
         &self,
         mut stream: Stream,
         mut write: WriteSide,
@@ -160,27 +176,23 @@ impl Dialer<'_> {
         let to = self.link.to;
         let hello = Hello { channel: self.channel, ..me.hello_in(self.protocol, to) };
         let mut pieces = VecDeque::from([Bytes::from(hello.to_bytes())]);
-        write_all(&mut write, &mut pieces).await.map_err(Down::Lost)?;
-        let answer = match stream.greeting().await {
+        write_all(&mut write, &mut pieces).await.map_err(LinkError::Stream)?;
+
+        let answer = match stream.read_handshake().await {
             Ok(answer) => answer,
-            Err((why, true)) => return Err(Down::Refused(why)),
-            Err((why, false)) if self.shared.security.connector.is_some() => {
-                return Err(Down::Lost(format!(
-                    "{why} without an answer; its log says whether it has refused this node's \
-                     certificate. If this is a port for clients, correct quipu.voters"
-                )));
+            Err(HandshakeReadError::Silent(error)) if self.shared.security.connector.is_some() => {
+                return Err(LinkError::UnansweredAfterTls(error).into());
             }
-            Err((why, false)) => {
-                return Err(Down::Lost(format!(
-                    "{why} without an answer; if this is a port for clients, correct \
-                     quipu.voters: it must name the address in quipu.peer.listen"
-                )));
+            Err(HandshakeReadError::Silent(error)) => {
+                return Err(LinkError::Unanswered(error).into());
             }
+            Err(error) => return Err(Down::Refused(error.to_string())),
         };
+
         match Reception::read(&answer).map_err(Down::Refused)? {
             Reception::Welcome(welcome) => {
                 judge_welcome(&welcome, &me, to).map_err(Down::Refused)?;
-                self.shared.is_greeted(welcome.speaker(self.protocol));
+                self.shared.report_handshake(welcome.speaker(self.protocol));
             }
             Reception::Refused(why) => return Err(Down::Refused(why)),
         }
@@ -188,56 +200,48 @@ impl Dialer<'_> {
     }
 
     /// Writes messages and reads keep-alives until the link is lost. Returns the reason.
-    async fn talk(&self, stream: Stream, write: WriteSide) -> String {
-        match rt::first(self.listen(stream), self.speak(write)).await {
+    async fn exchange(&self, stream: Stream, write: WriteSide) -> LinkError {
+        match rt::first(self.read_keep_alives(stream), self.write_messages(write)).await {
             Either::First(why) | Either::Second(why) => why,
         }
     }
 
     /// Reads the other broker's keep-alives. They confirm that it receives what this link sends.
-    async fn listen(&self, mut stream: Stream) -> String {
+    async fn read_keep_alives(&self, mut stream: Stream) -> LinkError {
         let limits = &self.shared.limits;
         loop {
             match stream.next(0) {
                 Ok(Some(_)) => continue,
                 Ok(None) => {}
-                Err(_) => {
-                    return "the broker sent a message on a connection that is only for receiving"
-                        .to_owned();
-                }
+                Err(_) => return LinkError::UnexpectedMessage,
             }
+
             match rt::timeout(limits.unanswered, stream.more()).await {
-                None => {
-                    return format!(
-                        "it has not answered for {} s",
-                        limits.unanswered.as_secs_f32()
-                    );
-                }
-                Some(Err(why)) => return why,
+                None => return LinkError::NoKeepAlive(limits.unanswered),
+                Some(Err(error)) => return error.into(),
                 Some(Ok(_)) => {}
             }
         }
     }
 
     /// Writes queued messages, and a keep-alive when the link has been idle for long.
-    async fn speak(&self, mut write: WriteSide) -> String {
+    async fn write_messages(&self, mut write: WriteSide) -> LinkError {
         let stats = &self.shared.stats;
         let mut pieces = VecDeque::new();
         loop {
             let taken = self.outgoing().take(&mut pieces, self.shared.clock.mono(), self.protocol);
             add(&stats.dropped, taken.dropped);
             if pieces.is_empty() {
-                if rt::timeout(self.shared.limits.keep_alive, self.outgoing().queued())
-                    .await
-                    .is_some()
-                {
+                let keep_alive = self.shared.limits.keep_alive;
+                if rt::timeout(keep_alive, self.outgoing().queued()).await.is_some() {
                     continue;
                 }
                 pieces.push_back(Bytes::from_static(&KEEP_ALIVE));
             }
+
             match write_all(&mut write, &mut pieces).await {
                 Ok(written) => add(&stats.bytes_out, written),
-                Err(why) => return why,
+                Err(error) => return error.into(),
             }
             add(&stats.sent, taken.messages);
         }
@@ -245,14 +249,18 @@ impl Dialer<'_> {
 }
 
 /// Writes all pieces. Returns the number of bytes.
-async fn write_all(write: &mut WriteSide, pieces: &mut VecDeque<Bytes>) -> Result<usize, String> {
+async fn write_all(
+    write: &mut WriteSide,
+    pieces: &mut VecDeque<Bytes>,
+) -> Result<usize, StreamError> {
     let mut all = 0;
     while !pieces.is_empty() {
-        let written = outbox::write_some(write, pieces).await;
-        let written = written.map_err(|error| format!("the connection broke: {error}"))?;
-        outbox::advance(pieces, written);
+        let written = socket_writes::write_some(write, pieces).await;
+        let written = written.map_err(StreamError::Broken)?;
+        socket_writes::advance(pieces, written);
         all += written;
     }
+
     Ok(all)
 }
 

@@ -1,4 +1,4 @@
-//! Finds the ids of voters by their addresses, before a node starts. It answers the same question
+//! Finds the ids of voters by their addresses, before a node starts. It answers the same request
 //! of others meanwhile.
 
 use std::collections::BTreeSet;
@@ -13,13 +13,14 @@ use quipu_core::peer::handshake::{self, Hello, Reception};
 use quipu_core::peer::id_probe;
 
 use crate::node::bind_for_peers;
-use crate::outbox::write_all;
+use crate::peer::error::{DiscoveryError, HandshakeReadError, InvalidFrame};
 use crate::peer::stream::Stream;
 use crate::rt::{self, Listener, ReadSide, WriteSide};
 use crate::security::Security;
+use crate::socket_writes::write_all;
 
-/// The longest time for one question, or one answer.
-const PATIENCE: Duration = Duration::from_secs(2);
+/// The longest time for one request, or one answer.
+const TIMEOUT: Duration = Duration::from_secs(2);
 /// The pause after a failed accept.
 const PAUSE: Duration = Duration::from_millis(100);
 
@@ -44,12 +45,12 @@ impl Discovery {
         Ok(Discovery { id, listener: bind_for_peers(listen).await?, security })
     }
 
-    /// Answers the questions of others, one at a time, until the future is dropped.
+    /// Answers the requests of others, one at a time, until the future is dropped.
     pub async fn answer(&self) -> Infallible {
         loop {
             match self.listener.accept().await {
                 Ok((read, write, _)) => {
-                    rt::timeout(PATIENCE, self.refuse((read, write))).await;
+                    rt::timeout(TIMEOUT, self.refuse((read, write))).await;
                 }
                 Err(_) => rt::sleep(PAUSE).await,
             }
@@ -58,31 +59,33 @@ impl Discovery {
 
     async fn refuse(&self, halves: (ReadSide, WriteSide)) -> Option<()> {
         let ((read, mut write), _) = self.security.accept(halves).await.ok()?;
-        let hello = Hello::read(&Stream::new(read).greeting().await.ok()?).ok()?;
+        let hello = Hello::read(&Stream::new(read).read_handshake().await.ok()?).ok()?;
         let refusal =
             handshake::judge(&hello, &id_probe::unopened(self.id), &BTreeSet::new()).err();
         let why = refusal.unwrap_or_else(|| {
             "it still waits for all of its controller.quorum.bootstrap.servers".into()
         });
+
         write_all(&mut write, Reception::refused(&why).to_bytes().into()).await.ok()
     }
 
     /// Asks each host and port once. Returns the id of the node there, or why it is not known.
-    pub async fn ask(&self, addresses: &[(&str, u16)]) -> Vec<Result<BrokerId, String>> {
+    pub async fn ask(&self, addresses: &[(&str, u16)]) -> Vec<Result<BrokerId, DiscoveryError>> {
         let asked =
-            addresses.iter().map(|(host, port)| rt::timeout(PATIENCE, self.ask_one(host, *port)));
+            addresses.iter().map(|(host, port)| rt::timeout(TIMEOUT, self.ask_one(host, *port)));
         let answers = join_all(asked).await.into_iter();
-        answers.map(|answer| answer.unwrap_or_else(|| Err("no answer in time".into()))).collect()
+        answers.map(|answer| answer.unwrap_or(Err(DiscoveryError::TimedOut))).collect()
     }
 
-    async fn ask_one(&self, host: &str, port: u16) -> Result<BrokerId, String> {
-        let (read, mut write) =
-            self.security.connect(host, port).await.map_err(|e| e.to_string())?;
-        write_all(&mut write, id_probe::question(self.id).to_bytes().into())
-            .await
-            .map_err(|e| e.to_string())?;
-        match Reception::read(&Stream::new(read).greeting().await.map_err(|(why, _)| why)?)? {
-            Reception::Refused(why) => id_probe::answered(&why).ok_or(why),
+    async fn ask_one(&self, host: &str, port: u16) -> Result<BrokerId, DiscoveryError> {
+        let (read, mut write) = self.security.connect(host, port).await?;
+        write_all(&mut write, id_probe::question(self.id).to_bytes().into()).await?;
+
+        let answer = Stream::new(read).read_handshake().await?;
+        let reception = Reception::read(&answer)
+            .map_err(|why| HandshakeReadError::Invalid(InvalidFrame(why)))?;
+        match reception {
+            Reception::Refused(why) => id_probe::answered(&why).ok_or(DiscoveryError::Refused(why)),
             Reception::Welcome(welcome) => Ok(welcome.from),
         }
     }

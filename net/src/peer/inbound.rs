@@ -1,8 +1,9 @@
-//! The task that reads one accepted connection of another broker: first the greeting, then every
+//! The task that reads one accepted connection of another broker: first the handshake, then every
 //! message, until it ends.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use quipu_core::ids::BrokerId;
@@ -11,13 +12,15 @@ use quipu_core::peer::handshake::{Hello, Reception};
 use quipu_core::peer::id_probe;
 use quipu_core::peer::message::PeerMessage;
 
-use crate::outbox::write_all;
-use crate::peer::entrance::Arrival;
-use crate::peer::shared::{Ear, Shared};
+use crate::peer::error::{AdmitError, InboundError, InvalidFrame, StreamError};
+use crate::peer::event::{Deliver, PeerEvent};
+use crate::peer::link_changes;
+use crate::peer::shared::{InboundConnection, Shared};
 use crate::peer::stream::Stream;
-use crate::peer::{Deliver, Heard};
 use crate::phase::Phase;
-use crate::rt::{self, Either, ReadSide, WriteSide};
+use crate::rt::{self, Either, OwnedSemaphorePermit, ReadSide, WriteSide};
+use crate::security::AcceptError;
+use crate::socket_writes::write_all;
 use crate::stats::add;
 
 /// A frame with more bytes than this is decoded while the runtime moves other tasks to other
@@ -25,99 +28,136 @@ use crate::stats::add;
 /// worth the change of threads.
 const LONG_CHECK_BYTES: usize = 8 * 1024 * 1024;
 
-/// Reads a connection until it ends.
-pub(super) async fn serve(arrival: Arrival) {
-    let shared = Arc::clone(&arrival.shared);
-    rt::first(shared.phases.at_least(Phase::Stopped), live(arrival)).await;
+/// A connection that has just been accepted.
+pub(super) struct AcceptedPeer {
+    pub(super) shared: Arc<Shared>,
+    pub(super) halves: (ReadSide, WriteSide),
+    pub(super) address: SocketAddr,
+    pub(super) deliver: Arc<Deliver>,
+    /// The permit of this connection. It is given back once the connection has sent its handshake.
+    pub(super) room: OwnedSemaphorePermit,
 }
 
-async fn live(arrival: Arrival) {
-    let Arrival { shared, halves, address, deliver, room } = arrival;
-    let greeted = rt::timeout(shared.limits.handshake, greet(&shared, halves)).await;
+/// Reads a connection until it ends.
+pub(super) async fn serve(accepted: AcceptedPeer) {
+    let shared = Arc::clone(&accepted.shared);
+    rt::first(shared.phases.at_least(Phase::Stopped), run(accepted)).await;
+}
+
+async fn run(accepted: AcceptedPeer) {
+    let AcceptedPeer { shared, halves, address, deliver, room } = accepted;
+    let completed = rt::timeout(shared.limits.handshake, handshake(&shared, halves)).await;
     drop(room);
-    let (ear, stream, write) =
-        match greeted.unwrap_or_else(|| Err("it sent no greeting in time".to_owned())) {
-            Ok(Some(greeted)) => greeted,
-            Ok(None) => return,
-            Err(why) => {
-                add(&shared.stats.refused, 1);
-                let what = format_args!("refused {address} at quipu.peer.listen: {why}");
-                return shared.complaints.warn(address.ip(), shared.clock.mono(), what);
-            }
-        };
+
+    let (inbound, stream, write) = match completed.unwrap_or(Err(InboundError::TimedOut)) {
+        Ok(Some(completed)) => completed,
+        Ok(None) => return,
+        Err(why) => {
+            add(&shared.stats.refused, 1);
+            let what = format_args!("refused {address} at quipu.peer.listen: {why}");
+            return shared.warnings.warn(address.ip(), shared.clock.mono(), what);
+        }
+    };
+
     add(&shared.stats.accepted, 1);
-    let from = ear.from;
-    deliver(from, Heard::Greeted(ear.speaker.clone()));
-    if ear.is_doubled {
+    let from = inbound.from;
+    deliver(from, PeerEvent::Handshake(inbound.identity.clone()));
+
+    if inbound.is_doubled {
         add(&shared.stats.doubled, 1);
         let what = format_args!(
             "two brokers have node.id={from} and replace each other's connections, last from \
              {address}: stop one of them, or change its node.id"
         );
-        shared.complaints.warn(address.ip(), shared.clock.mono(), what);
+        shared.warnings.warn(address.ip(), shared.clock.mono(), what);
     }
-    tracing::debug!("broker {from} connected from {address}");
-    let end = Arc::clone(&ear.end);
-    let hearing = Hearing { shared: &shared, stream, write, deliver: &*deliver, from };
-    match rt::first(end.notified(), hearing.run()).await {
+
+    tracing::debug!(broker = from.0, peer = %address, "broker {from} connected from {address}");
+    let end = Arc::clone(&inbound.end);
+    let reader = MessageReader { shared: &shared, stream, write, deliver: &*deliver, from };
+
+    // The broker that opened the connection warns if the network ends it.
+    match rt::first(end.notified(), reader.run()).await {
         Either::First(()) => {
             tracing::debug!(
+                broker = from.0,
+                peer = %address,
                 "closed the connection of broker {from} from {address}: the broker opened a newer \
                  one"
             )
         }
-        Either::Second(End::Gone(why)) => {
-            tracing::debug!("the connection of broker {from} from {address} ended: {why}")
+        Either::Second(why @ (End::Stream(_) | End::KeepAlivesUnread)) => {
+            tracing::debug!(
+                broker = from.0,
+                peer = %address,
+                "the connection of broker {from} from {address} ended: {why}"
+            )
         }
-        Either::Second(End::Cut(why)) => cut(&shared, &ear, address, &why),
+        Either::Second(why @ (End::Invalid(_) | End::Silent(_))) => {
+            report_closed(&shared, &inbound, address, &why)
+        }
     }
 }
 
-fn cut(shared: &Shared, ear: &Ear, address: SocketAddr, why: &str) {
+fn report_closed(shared: &Shared, inbound: &InboundConnection, address: SocketAddr, why: &End) {
     add(&shared.stats.cut, 1);
-    let what = format_args!("closed the connection of broker {} from {address}: {why}", ear.from);
-    shared.complaints.warn(address.ip(), shared.clock.mono(), what);
+    let what =
+        format_args!("closed the connection of broker {} from {address}: {why}", inbound.from);
+    shared.warnings.warn(address.ip(), shared.clock.mono(), what);
 }
 
-/// Reads the greeting and answers it. If the other side is not a broker of Quipu, it gets no
+/// Reads the handshake and answers it. If the other side is not a broker of Quipu, it gets no
 /// answer: it would not understand it. Returns `None` if the other side only checked the port, or
 /// asked for the id of this node.
-async fn greet(
+async fn handshake(
     shared: &Arc<Shared>,
     halves: (ReadSide, WriteSide),
-) -> Result<Option<(Ear, Stream, WriteSide)>, String> {
+) -> Result<Option<(InboundConnection, Stream, WriteSide)>, InboundError> {
     let ((read, mut write), _) = match shared.security.accept(halves).await {
-        Err(why) if why.is_empty() => return Ok(None),
-        accepted => accepted?,
+        Err(AcceptError::Left) => return Ok(None),
+        accepted => accepted.map_err(InboundError::Tls)?,
     };
+
     let mut stream = Stream::new(read);
-    let greeting = stream.greeting().await.map_err(|(why, _)| why)?;
-    let hello = Hello::read(&greeting);
+    let bytes = stream.read_handshake().await?;
+    let hello = Hello::read(&bytes);
     let is_probe = hello.as_ref().is_ok_and(id_probe::is_question);
-    let judged = hello.and_then(|hello| shared.admit(&hello));
-    let reception = match &judged {
-        Ok(ear) => Reception::Welcome(shared.me().welcome(ear.speaker.protocol)),
-        Err(why) => Reception::refused(why),
+
+    let admitted =
+        hello.map_err(AdmitError::Handshake).and_then(|hello| link_changes::admit(shared, &hello));
+    let reception = match &admitted {
+        Ok(inbound) => Reception::Welcome(shared.me().welcome(inbound.identity.protocol)),
+        Err(why) => Reception::refused(&why.to_string()),
     };
-    let told = write_all(&mut write, Bytes::from(reception.to_bytes())).await;
+    let written = write_all(&mut write, Bytes::from(reception.to_bytes())).await;
     if is_probe {
         return Ok(None);
     }
-    let ear = judged?;
-    told.map_err(|error| format!("the reply to its greeting could not be sent: {error}"))?;
-    Ok(Some((ear, stream, write)))
+
+    let inbound = admitted?;
+    written.map_err(InboundError::ReplyNotSent)?;
+    Ok(Some((inbound, stream, write)))
 }
 
 /// The reason why an accepted connection ends.
+#[derive(Debug, thiserror::Error)]
 enum End {
-    /// The other side or the network closed it. The broker that opened the connection logs it if
-    /// necessary.
-    Gone(String),
-    /// This broker closes it, for that reason.
-    Cut(String),
+    /// The other side or the network has closed it.
+    #[error(transparent)]
+    Stream(StreamError),
+    /// A keep-alive cannot be written.
+    #[error("it does not read keep-alives")]
+    KeepAlivesUnread,
+    /// This broker closes it after an invalid frame.
+    #[error(transparent)]
+    Invalid(InvalidFrame),
+    /// This broker closes it after so long a silence.
+    #[error("silent for {} s", .0.as_secs_f32())]
+    Silent(Duration),
 }
 
-struct Hearing<'a> {
+/// The reader of a connection whose handshake is complete.
+struct MessageReader<'a> {
     shared: &'a Shared,
     stream: Stream,
     write: WriteSide,
@@ -125,7 +165,7 @@ struct Hearing<'a> {
     from: BrokerId,
 }
 
-impl Hearing<'_> {
+impl MessageReader<'_> {
     async fn run(mut self) -> End {
         let limits = &self.shared.limits;
         let mut answered = self.shared.clock.mono();
@@ -133,42 +173,45 @@ impl Hearing<'_> {
             // Even if the last frame was invalid, the messages before it are delivered.
             let mut messages = Vec::new();
             let taken = self.take(&mut messages);
+
             if !messages.is_empty() {
                 add(&self.shared.stats.received, messages.len());
-                (self.deliver)(self.from, Heard::Said(messages));
+                (self.deliver)(self.from, PeerEvent::Messages(messages));
             }
+
             if let Err(why) = taken {
-                return End::Cut(why);
+                return End::Invalid(why);
             }
+
             match rt::timeout(limits.silence, self.stream.more()).await {
-                None => return End::Cut(format!("silent for {} s", limits.silence.as_secs_f32())),
-                Some(Err(why)) => return End::Gone(why),
+                None => return End::Silent(limits.silence),
+                Some(Err(why)) => return End::Stream(why),
                 Some(Ok(read)) => add(&self.shared.stats.bytes_in, read),
             }
+
             let now = self.shared.clock.mono();
             if now.since(answered) >= limits.keep_alive {
                 answered = now;
-                let told = write_all(&mut self.write, Bytes::from_static(&KEEP_ALIVE));
-                if !matches!(rt::timeout(limits.silence, told).await, Some(Ok(()))) {
-                    return End::Gone("it does not read keep-alives".to_owned());
+                let written = write_all(&mut self.write, Bytes::from_static(&KEEP_ALIVE));
+                if !matches!(rt::timeout(limits.silence, written).await, Some(Ok(()))) {
+                    return End::KeepAlivesUnread;
                 }
             }
         }
     }
 
     /// Takes all whole messages out of the buffer.
-    fn take(&mut self, messages: &mut Vec<PeerMessage>) -> Result<(), String> {
+    fn take(&mut self, messages: &mut Vec<PeerMessage>) -> Result<(), InvalidFrame> {
         while let Some(frame) = self.stream.next(LARGEST_FRAME)? {
             if frame.is_empty() {
                 continue;
             }
             let is_long = frame.len() > LONG_CHECK_BYTES;
-            messages.push(if is_long {
-                rt::computing(|| frame::decode(frame))
-            } else {
-                frame::decode(frame)
-            }?);
+            let decoded =
+                if is_long { rt::computing(|| frame::decode(frame)) } else { frame::decode(frame) };
+            messages.push(decoded.map_err(InvalidFrame)?);
         }
+
         Ok(())
     }
 }

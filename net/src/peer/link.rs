@@ -39,7 +39,7 @@ struct State {
     is_up: bool,
     /// Whether the dialer is writing the messages that it has taken.
     is_writing: bool,
-    trouble: Option<String>,
+    last_error: Option<String>,
     dropped: u64,
 }
 
@@ -49,7 +49,7 @@ pub struct LinkStatus {
     /// Whether the link is established.
     pub is_up: bool,
     /// The reason why the last attempt failed, if it did.
-    pub trouble: Option<String>,
+    pub last_error: Option<String>,
     /// The number of queued messages.
     pub waiting: usize,
     /// The bytes of the queued messages.
@@ -86,8 +86,8 @@ impl Link {
         let records = self.records.status();
 
         LinkStatus {
-            is_up: control.is_up && records.trouble.is_none(),
-            trouble: control.trouble.or(records.trouble),
+            is_up: control.is_up && records.last_error.is_none(),
+            last_error: control.last_error.or(records.last_error),
             waiting: control.waiting + records.waiting,
             waiting_bytes: control.waiting_bytes + records.waiting_bytes,
             dropped: control.dropped + records.dropped,
@@ -97,7 +97,7 @@ impl Link {
 
 impl Outgoing {
     fn new(queue: Queue) -> Outgoing {
-        let state = State { queue, is_up: false, is_writing: false, trouble: None, dropped: 0 };
+        let state = State { queue, is_up: false, is_writing: false, last_error: None, dropped: 0 };
         Outgoing { state: Mutex::new(state), queued: Notify::new() }
     }
 
@@ -143,14 +143,14 @@ impl Outgoing {
         self.queued.notified().await;
     }
 
-    pub(super) fn is_up(&self) {
+    pub(super) fn set_up(&self) {
         let mut state = self.state();
-        (state.is_up, state.trouble) = (true, None);
+        (state.is_up, state.last_error) = (true, None);
     }
 
-    pub(super) fn is_down(&self, why: &str) {
+    pub(super) fn set_down(&self, why: &str) {
         let mut state = self.state();
-        (state.is_up, state.trouble) = (false, Some(why.to_owned()));
+        (state.is_up, state.last_error) = (false, Some(why.to_owned()));
     }
 
     pub(super) fn status(&self) -> LinkStatus {
@@ -158,7 +158,7 @@ impl Outgoing {
         let (waiting, waiting_bytes) = state.queue.waiting();
         LinkStatus {
             is_up: state.is_up,
-            trouble: state.trouble.clone(),
+            last_error: state.last_error.clone(),
             waiting,
             waiting_bytes,
             dropped: state.dropped,

@@ -1,44 +1,38 @@
 //! The listener for other brokers: accepts connections, and starts a task for each that reads its
-//! greeting and its messages.
+//! handshake and its messages.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::peer::Deliver;
-use crate::peer::ear;
+use crate::peer::event::Deliver;
+use crate::peer::inbound::{self, AcceptedPeer};
 use crate::peer::shared::Shared;
 use crate::phase::Phase;
-use crate::rt::{self, Either, Listener, OwnedSemaphorePermit, ReadSide, Semaphore, WriteSide};
+use crate::rt::{self, Either, Listener, ReadSide, Semaphore, WriteSide};
 use crate::stats::add;
 
 /// The pause after a failed accept. As a rule, the process is out of file descriptors then.
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// The listener for other brokers.
-pub(super) struct Entrance {
+pub(super) struct PeerListener {
     shared: Arc<Shared>,
     listener: Listener,
     deliver: Arc<Deliver>,
-    /// The permits for connections that have not greeted yet.
+    /// The permits for connections that have not sent a handshake yet.
     room: Arc<Semaphore>,
 }
 
-/// A connection that has just been accepted.
-pub(super) struct Arrival {
-    pub(super) shared: Arc<Shared>,
-    pub(super) halves: (ReadSide, WriteSide),
-    pub(super) address: SocketAddr,
-    pub(super) deliver: Arc<Deliver>,
-    /// The permit of this connection. It is given back once the connection has greeted.
-    pub(super) room: OwnedSemaphorePermit,
-}
-
-impl Entrance {
-    pub(super) fn new(shared: Arc<Shared>, listener: Listener, deliver: Arc<Deliver>) -> Entrance {
+impl PeerListener {
+    pub(super) fn new(
+        shared: Arc<Shared>,
+        listener: Listener,
+        deliver: Arc<Deliver>,
+    ) -> PeerListener {
         let room = Arc::new(Semaphore::new(shared.limits.unfinished));
-        Entrance { shared, listener, deliver, room }
+        PeerListener { shared, listener, deliver, room }
     }
 
     /// Accepts connections until the links are stopped.
@@ -47,38 +41,39 @@ impl Entrance {
             let stopped = self.shared.phases.at_least(Phase::Stopped);
             match rt::first(stopped, self.listener.accept()).await {
                 Either::First(_) => return,
-                Either::Second(Ok((read, write, address))) => self.enter(read, write, address),
+                Either::Second(Ok((read, write, address))) => self.admit(read, write, address),
                 Either::Second(Err(error)) => {
-                    self.complain(&error);
+                    self.warn_of_failed_accept(&error);
                     rt::sleep(PAUSE).await;
                 }
             }
         }
     }
 
-    fn enter(&self, read: ReadSide, write: WriteSide, address: SocketAddr) {
+    fn admit(&self, read: ReadSide, write: WriteSide, address: SocketAddr) {
         let Ok(room) = Arc::clone(&self.room).try_acquire_owned() else {
             add(&self.shared.stats.refused, 1);
-            let most = self.shared.limits.unfinished;
+            let limit = self.shared.limits.unfinished;
             let what = format_args!(
-                "refused {address} at quipu.peer.listen: {most} other connections have not sent a \
+                "refused {address} at quipu.peer.listen: {limit} other connections have not sent a \
                  greeting yet"
             );
             return self.warn(address.ip(), what);
         };
+
         let shared = Arc::clone(&self.shared);
         let deliver = Arc::clone(&self.deliver);
-        let arrival = Arrival { shared, halves: (read, write), address, deliver, room };
-        self.shared.spawner.spawn(ear::serve(arrival));
+        let accepted = AcceptedPeer { shared, halves: (read, write), address, deliver, room };
+        self.shared.spawner.spawn(inbound::serve(accepted));
     }
 
     /// Logs the error at most once a minute, as if the listener were a broker.
-    fn complain(&self, error: &io::Error) {
+    fn warn_of_failed_accept(&self, error: &io::Error) {
         let what = format_args!("accepting another broker failed, trying again: {error}");
         self.warn(IpAddr::from([0, 0, 0, 0]), what);
     }
 
     fn warn(&self, address: IpAddr, what: std::fmt::Arguments<'_>) {
-        self.shared.complaints.warn(address, self.shared.clock.mono(), what);
+        self.shared.warnings.warn(address, self.shared.clock.mono(), what);
     }
 }

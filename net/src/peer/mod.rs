@@ -9,9 +9,13 @@
 mod counts;
 mod dialer;
 pub mod discovery;
-mod ear;
-mod entrance;
+mod error;
+mod event;
+mod inbound;
 mod link;
+mod link_changes;
+mod listener;
+mod options;
 mod outage;
 mod queue;
 mod shared;
@@ -24,114 +28,28 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quipu_core::ids::BrokerId;
-use quipu_core::peer::backoff::Backoff;
 use quipu_core::peer::frame;
-use quipu_core::peer::handshake::{Me, PeerIdentity};
 use quipu_core::peer::message::PeerMessage;
 
-pub use counts::PeerCounts;
-pub use link::LinkStatus;
-
-use crate::peer::entrance::Entrance;
-use crate::peer::queue::Bounds;
+use crate::peer::event::Deliver;
+use crate::peer::listener::PeerListener;
 use crate::peer::shared::Shared;
 use crate::phase::Phase;
 use crate::rt::{self, Listener};
-use crate::security::Security;
 use crate::stats::add;
+
+pub use counts::PeerCounts;
+pub use error::{DiscoveryError, HandshakeReadError, InvalidFrame, StreamError};
+pub use event::PeerEvent;
+pub use link::LinkStatus;
+pub use options::{PeerLimits, PeerOptions};
 
 /// The time between two checks whether a stopping broker has written all its messages.
 const DRAIN_PAUSE: Duration = Duration::from_millis(2);
 
-/// The options for the links to other brokers.
-#[derive(Clone, Debug)]
-pub struct PeerOptions {
-    /// The identity of this broker.
-    pub me: Me,
-    /// The address at which other brokers connect (`quipu.peer.listen`). Port 0 means any free
-    /// port.
-    pub listen: SocketAddr,
-    /// The addresses of the other brokers, as `host:port`. An entry for this broker itself is
-    /// ignored.
-    pub addresses: BTreeMap<BrokerId, String>,
-    /// The seed for the random part of the reconnect backoff.
-    pub seed: u64,
-    /// The limits of the links.
-    pub limits: PeerLimits,
-    /// How the links are secured.
-    pub security: Security,
-}
-
-/// The limits of the links in memory and time.
-#[derive(Clone, Debug)]
-pub struct PeerLimits {
-    /// The most messages queued for one link.
-    pub queue_messages: usize,
-    /// The most bytes queued for one link. A single larger message is still queued, alone.
-    pub queue_bytes: usize,
-    /// The longest time that a message waits for a link before it is dropped. After that time its
-    /// sender has sent the request again.
-    pub queue_wait: Duration,
-    /// The most accepted connections that have not greeted yet.
-    pub unfinished: usize,
-    /// The most brokers without a known address to which a link is opened, at the address in their
-    /// greeting.
-    pub guests: usize,
-    /// The timeout of a greeting and its answer.
-    pub handshake: Duration,
-    /// The timeout for connecting.
-    pub connect: Duration,
-    /// The interval of keep-alives on an idle link. The other side answers about as often.
-    pub keep_alive: Duration,
-    /// The silence after which an accepted connection is closed.
-    pub silence: Duration,
-    /// The time without an answer to keep-alives after which a link counts as lost. It is shorter
-    /// than TCP's own timeout, because TCP retries more and more rarely after a network partition.
-    pub unanswered: Duration,
-    /// The backoff between attempts to connect.
-    pub backoff: Backoff,
-}
-
-impl Default for PeerLimits {
-    fn default() -> PeerLimits {
-        PeerLimits {
-            queue_messages: 1024,
-            queue_bytes: 32 << 20,
-            queue_wait: Duration::from_secs(2),
-            unfinished: 64,
-            guests: 64,
-            handshake: Duration::from_secs(5),
-            connect: Duration::from_secs(3),
-            keep_alive: Duration::from_secs(1),
-            silence: Duration::from_secs(10),
-            unanswered: Duration::from_secs(5),
-            backoff: Backoff::default(),
-        }
-    }
-}
-
-impl PeerLimits {
-    fn bounds(&self) -> Bounds {
-        Bounds { frames: self.queue_messages, bytes: self.queue_bytes, wait: self.queue_wait }
-    }
-}
-
-/// An event about another broker.
-#[derive(Debug)]
-pub enum Heard {
-    /// It has greeted, or answered a greeting. This is always the first event of a connection.
-    Greeted(PeerIdentity),
-    /// It sent these messages: all that one read returned, in order, at least one.
-    Said(Vec<PeerMessage>),
-    /// Its host refuses connections at its address, so the broker does not run.
-    Absent,
-    /// The link to it was established and then broke.
-    Unlinked,
-}
-
-/// The callback for events about other brokers. It runs on the task that has noticed the event, and
-/// must not block.
-pub(crate) type Deliver = dyn Fn(BrokerId, Heard) + Send + Sync;
+/// The former name of [`PeerEvent`].
+#[deprecated(note = "renamed to `PeerEvent`")]
+pub type Heard = PeerEvent;
 
 /// The links of one broker to all others. Dropping it ends them.
 pub struct Peers {
@@ -142,15 +60,15 @@ pub struct Peers {
 /// Links that have not started yet.
 pub(crate) struct Links {
     shared: Arc<Shared>,
-    entrance: Entrance,
+    listener: PeerListener,
     addresses: BTreeMap<BrokerId, String>,
 }
 
 impl Links {
     /// Starts to listen, and connects to all other brokers.
     pub(crate) fn begin(self) {
-        self.shared.spawner.spawn(self.entrance.serve());
-        self.shared.set_addresses(self.addresses);
+        self.shared.spawner.spawn(self.listener.serve());
+        link_changes::set_addresses(&self.shared, self.addresses);
     }
 }
 
@@ -164,7 +82,7 @@ impl Peers {
     /// Fails if the address cannot be bound.
     pub async fn start(
         options: PeerOptions,
-        deliver: impl Fn(BrokerId, Heard) + Send + Sync + 'static,
+        deliver: impl Fn(BrokerId, PeerEvent) + Send + Sync + 'static,
     ) -> io::Result<Peers> {
         let listener = Listener::bind(options.listen).await?;
         let (peers, links) = Peers::prepare(listener, options, deliver)?;
@@ -178,18 +96,21 @@ impl Peers {
     pub(crate) fn prepare(
         listener: Listener,
         options: PeerOptions,
-        deliver: impl Fn(BrokerId, Heard) + Send + Sync + 'static,
+        deliver: impl Fn(BrokerId, PeerEvent) + Send + Sync + 'static,
     ) -> io::Result<(Peers, Links)> {
         let local = listener.local_addr()?;
         let deliver: Arc<Deliver> = Arc::new(deliver);
         let shared = Shared::new(
-            (options.me, options.limits, options.seed),
+            options.me,
+            options.limits,
+            options.seed,
             options.security,
             Arc::downgrade(&deliver),
         );
+
         let shared = Arc::new(shared);
-        let entrance = Entrance::new(Arc::clone(&shared), listener, deliver);
-        let links = Links { shared: Arc::clone(&shared), entrance, addresses: options.addresses };
+        let listener = PeerListener::new(Arc::clone(&shared), listener, deliver);
+        let links = Links { shared: Arc::clone(&shared), listener, addresses: options.addresses };
         Ok((Peers { shared, local }, links))
     }
 
@@ -206,7 +127,7 @@ impl Peers {
             Ok(pieces) => self.shared.send(to, message.channel(), pieces, message.protocol()),
             Err(why) => {
                 add(&self.shared.stats.dropped, 1);
-                tracing::warn!("a message to broker {to} was dropped: {why}");
+                tracing::warn!(broker = to.0, "a message to broker {to} was dropped: {why}");
             }
         }
     }
@@ -217,19 +138,19 @@ impl Peers {
     /// start. A link whose address has changed reconnects and keeps its queue. A broker that is not
     /// listed but has sent its own address keeps a link for as long as its connection lasts.
     pub fn set_addresses(&self, addresses: BTreeMap<BrokerId, String>) {
-        self.shared.set_addresses(addresses);
+        link_changes::set_addresses(&self.shared, addresses);
     }
 
     /// Sets the cluster id, which a new node learns only after its start. All links reconnect,
     /// since some may lead to another cluster. Does nothing if the cluster id is already set to
     /// this one.
     pub fn set_cluster(&self, cluster: &str) {
-        self.shared.set_cluster(cluster);
+        link_changes::set_cluster(&self.shared, cluster);
     }
 
-    /// Sets the log directory's id and the runs that greetings name. All links reconnect.
+    /// Sets the log directory's id and the runs that handshakes name. All links reconnect.
     pub fn set_identity(&self, directory: [u8; 16], incarnation: u64, runs: Vec<u64>) {
-        self.shared.set_identity(directory, incarnation, runs);
+        link_changes::set_identity(&self.shared, directory, incarnation, runs);
     }
 
     /// Refuses brokers that speak only versions of the protocol older than `oldest` from now on.

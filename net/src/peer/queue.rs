@@ -61,6 +61,7 @@ impl Queue {
         let bytes = pieces.iter().map(Bytes::len).sum();
         self.frames.push_back(Frame { pieces, bytes, queued_at: now, protocol });
         self.bytes += bytes;
+
         let mut dropped = 0;
         while self.frames.len() > 1
             && (self.frames.len() > self.bounds.frames || self.bytes > self.bounds.bytes)
@@ -68,6 +69,7 @@ impl Queue {
             self.pop();
             dropped += 1;
         }
+
         dropped
     }
 
@@ -91,10 +93,12 @@ impl Queue {
                 taken.dropped += 1;
                 continue;
             }
+
             bytes += frame.bytes;
             into.extend(frame.pieces);
             taken.messages += 1;
         }
+
         taken
     }
 
@@ -157,6 +161,7 @@ mod tests {
         queue.push(frame(10, 1), NOW, 2);
         queue.push(frame(10, 2), NOW.after_ms(1000), 2);
         queue.push(frame(10, 3), NOW.after_ms(1001), 2);
+
         let mut pieces = VecDeque::new();
         assert_eq!(
             queue.take(&mut pieces, NOW.after_ms(3000), 2),

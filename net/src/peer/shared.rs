@@ -6,15 +6,14 @@ use std::sync::{Arc, Mutex, MutexGuard, Weak};
 
 use bytes::Bytes;
 use quipu_core::ids::BrokerId;
-use quipu_core::peer::handshake::{self, Hello, Me, PeerIdentity};
+use quipu_core::peer::handshake::{self, Me, PeerIdentity};
 use quipu_core::peer::message::Channel;
 
-use crate::client_warnings::Complaints;
+use crate::client_warnings::ClientWarnings;
 use crate::peer::counts::PeerStats;
-use crate::peer::dialer;
+use crate::peer::event::{Deliver, PeerEvent};
 use crate::peer::link::{Link, LinkStatus};
-use crate::peer::queue::Queue;
-use crate::peer::{Deliver, Heard, PeerLimits};
+use crate::peer::options::PeerLimits;
 use crate::phase::Phases;
 use crate::rt::{Clock, Notify, Spawner};
 use crate::security::Security;
@@ -27,71 +26,71 @@ pub(super) struct Shared {
     pub(super) seed: u64,
     pub(super) clock: Clock,
     pub(super) spawner: Spawner,
-    pub(super) complaints: Complaints,
+    pub(super) warnings: ClientWarnings,
     pub(super) stats: PeerStats,
     /// Reaches [`Phase::Stopped`](crate::phase::Phase::Stopped) when the links are stopped.
     pub(super) phases: Phases,
     /// The callback for events. It is a weak reference because the callback holds the driver, which
     /// owns these links: with a strong one, neither would ever be dropped.
     deliver: Weak<Deliver>,
-    around: Mutex<Around>,
+    table: Mutex<PeerTable>,
 }
 
 /// The brokers that this broker is connected with. One lock protects all of it, so that a broker
 /// that was just removed is not accepted again.
-struct Around {
-    me: Me,
+pub(super) struct PeerTable {
+    pub(super) me: Me,
     /// Brokers that speak only older versions of the protocol are refused.
-    oldest_protocol: u16,
-    links: BTreeMap<BrokerId, Arc<Link>>,
+    pub(super) oldest_protocol: u16,
+    pub(super) links: BTreeMap<BrokerId, Arc<Link>>,
     /// The brokers without a known address. The link to such a broker uses the address in its
-    /// greeting, and lasts as long as its connection.
-    guests: BTreeSet<BrokerId>,
+    /// handshake, and lasts as long as its connection.
+    pub(super) guests: BTreeSet<BrokerId>,
     /// The connections on which other brokers send messages.
-    voices: BTreeMap<(BrokerId, Channel), Voice>,
+    pub(super) inbound: BTreeMap<(BrokerId, Channel), InboundEntry>,
 }
 
-/// The connection on which another broker sends messages.
-struct Voice {
+/// The entry of an [`InboundConnection`] in the table.
+pub(super) struct InboundEntry {
     /// Ends the connection.
-    end: Arc<Notify>,
-    incarnation: u64,
+    pub(super) end: Arc<Notify>,
+    pub(super) incarnation: u64,
     /// The incarnation of the same broker whose connection was last replaced, by this connection or
     /// one before it.
-    replaced: Option<u64>,
+    pub(super) replaced: Option<u64>,
 }
 
-/// The permission to deliver messages as a certain broker. It ends when another connection of the
-/// same broker gets it.
-pub(super) struct Ear {
-    shared: Arc<Shared>,
+/// A connection on which another broker may send messages. It ends when a newer connection of the
+/// same broker is admitted.
+pub(super) struct InboundConnection {
+    pub(super) shared: Arc<Shared>,
     pub(super) from: BrokerId,
-    channel: Channel,
-    /// The other broker's identity, from its greeting.
-    pub(super) speaker: PeerIdentity,
+    pub(super) channel: Channel,
+    /// The other broker's identity, from its handshake.
+    pub(super) identity: PeerIdentity,
     pub(super) end: Arc<Notify>,
     /// True if this incarnation of the broker had been replaced by another one and is back: two
     /// processes have the same `node.id`.
     pub(super) is_doubled: bool,
 }
 
-impl Drop for Ear {
+impl Drop for InboundConnection {
     fn drop(&mut self) {
-        let mut around = self.shared.around();
+        let mut table = self.shared.table();
         let key = (self.from, self.channel);
 
-        if around.voices.get(&key).is_some_and(|voice| Arc::ptr_eq(&voice.end, &self.end)) {
-            around.voices.remove(&key);
+        if table.inbound.get(&key).is_some_and(|entry| Arc::ptr_eq(&entry.end, &self.end)) {
+            table.inbound.remove(&key);
             if self.channel == Channel::Control {
-                around.forget_guest(self.from);
+                table.forget_guest(self.from);
             }
         }
     }
 }
 
-impl Around {
+impl PeerTable {
     /// Ends the link to a broker without a known address.
-    fn forget_guest(&mut self, id: BrokerId) {
+    pub(super) fn forget_guest(&mut self, id: BrokerId) {
         if self.guests.remove(&id)
             && let Some(link) = self.links.remove(&id)
         {
@@ -103,56 +102,59 @@ impl Around {
 impl Shared {
     /// Must be called within the runtime that the links are to run in.
     pub(super) fn new(
-        (me, limits, seed): (Me, PeerLimits, u64),
+        me: Me,
+        limits: PeerLimits,
+        seed: u64,
         security: Security,
         deliver: Weak<Deliver>,
     ) -> Shared {
-        let around = Around {
+        let table = PeerTable {
             me,
             oldest_protocol: *handshake::READS.start(),
             links: BTreeMap::new(),
             guests: BTreeSet::new(),
-            voices: BTreeMap::new(),
+            inbound: BTreeMap::new(),
         };
+
         Shared {
             limits,
             security,
             seed,
             clock: Clock::new(),
             spawner: Spawner::current(),
-            complaints: Complaints::default(),
+            warnings: ClientWarnings::default(),
             stats: PeerStats::default(),
             phases: Phases::default(),
             deliver,
-            around: Mutex::new(around),
+            table: Mutex::new(table),
         }
     }
 
-    fn around(&self) -> MutexGuard<'_, Around> {
-        self.around.lock().expect("no panic under this lock")
+    pub(super) fn table(&self) -> MutexGuard<'_, PeerTable> {
+        self.table.lock().expect("no panic under this lock")
     }
 
     /// Returns the identity of this broker.
     pub(super) fn me(&self) -> Me {
-        self.around().me.clone()
+        self.table().me.clone()
     }
 
     /// Reports that the host of a broker refuses connections at its address.
-    pub(super) fn is_absent(&self, broker: BrokerId) {
-        self.found(broker, Heard::Absent);
+    pub(super) fn report_absent(&self, broker: BrokerId) {
+        self.report(broker, PeerEvent::Absent);
     }
 
-    /// Reports that a broker has answered a greeting.
-    pub(super) fn is_greeted(&self, by: PeerIdentity) {
-        self.found(by.id, Heard::Greeted(by));
+    /// Reports that a broker has answered a handshake.
+    pub(super) fn report_handshake(&self, by: PeerIdentity) {
+        self.report(by.id, PeerEvent::Handshake(by));
     }
 
     /// Reports that the link to a broker broke.
-    pub(super) fn is_unlinked(&self, broker: BrokerId) {
-        self.found(broker, Heard::Unlinked);
+    pub(super) fn report_unlinked(&self, broker: BrokerId) {
+        self.report(broker, PeerEvent::Unlinked);
     }
 
-    fn found(&self, broker: BrokerId, what: Heard) {
+    fn report(&self, broker: BrokerId, what: PeerEvent) {
         if let Some(deliver) = self.deliver.upgrade() {
             deliver(broker, what);
         }
@@ -161,151 +163,28 @@ impl Shared {
     /// Queues an encoded message.
     pub(super) fn send(&self, to: BrokerId, channel: Channel, pieces: Vec<Bytes>, protocol: u16) {
         let now = self.clock.mono();
-        let dropped = match self.around().links.get(&to) {
+        let dropped = match self.table().links.get(&to) {
             Some(link) => link.channel(channel).push(pieces, now, protocol),
             None => 1,
         };
+
         if dropped > 0 {
             add(&self.stats.dropped, dropped);
         }
     }
 
-    /// See [`crate::peer::Peers::set_addresses`].
-    pub(super) fn set_addresses(self: &Arc<Shared>, mut addresses: BTreeMap<BrokerId, String>) {
-        let mut around = self.around();
-        addresses.remove(&around.me.id);
-        let Around { links, guests, voices, .. } = &mut *around;
-        guests.retain(|guest| !addresses.contains_key(guest));
-        let stays = |id: &BrokerId| addresses.contains_key(id) || guests.contains(id);
-        links.extract_if(.., |to, _| !stays(to)).for_each(|(_, link)| link.end.notify_one());
-        voices
-            .extract_if(.., |(from, _), _| !stays(from))
-            .for_each(|(_, voice)| voice.end.notify_one());
-        for (to, address) in addresses {
-            let is_same = around.links.get(&to).is_some_and(|link| link.address == address);
-            if !is_same {
-                self.begin(&mut around, to, address);
-            }
-        }
-    }
-
-    /// See [`crate::peer::Peers::set_cluster`].
-    pub(super) fn set_cluster(self: &Arc<Shared>, cluster: &str) {
-        let mut around = self.around();
-        if around.me.cluster.as_deref() == Some(cluster) {
-            return;
-        }
-        around.me.cluster = Some(cluster.to_owned());
-        self.begin_all(&mut around);
-    }
-
-    /// See [`crate::peer::Peers::set_identity`].
-    pub(super) fn set_identity(
-        self: &Arc<Shared>,
-        directory: [u8; 16],
-        incarnation: u64,
-        runs: Vec<u64>,
-    ) {
-        let mut around = self.around();
-        around.me = Me { directory, incarnation, runs, ..around.me.clone() };
-        self.begin_all(&mut around);
-    }
-
     /// See [`crate::peer::Peers::set_oldest_protocol`].
     pub(super) fn set_oldest_protocol(&self, oldest: u16) {
-        self.around().oldest_protocol = oldest;
-    }
-
-    /// Reconnects all links, because this broker's greeting has changed and other brokers may
-    /// answer it differently.
-    fn begin_all(self: &Arc<Shared>, around: &mut Around) {
-        for voice in std::mem::take(&mut around.voices).into_values() {
-            voice.end.notify_one();
-        }
-        for guest in around.guests.clone() {
-            around.forget_guest(guest);
-        }
-        let all: Vec<(BrokerId, String)> =
-            around.links.iter().map(|(to, link)| (*to, link.address.clone())).collect();
-        for (to, address) in all {
-            self.begin(around, to, address);
-        }
-    }
-
-    /// Starts a link, and ends the one that it replaces, if any.
-    fn begin(self: &Arc<Shared>, around: &mut Around, to: BrokerId, address: String) {
-        let old = around.links.get(&to).inspect(|old| old.end.notify_one());
-        let queue = |channel| match old {
-            Some(old) => old.channel(channel).take_queue(),
-            None => Queue::new(self.limits.bounds()),
-        };
-
-        let link = Arc::new(Link::new(to, address, queue));
-        around.links.insert(to, Arc::clone(&link));
-        self.spawner.spawn(dialer::keep(Arc::clone(self), link));
-    }
-
-    /// Accepts the connection of a broker that has greeted, in place of its older connection.
-    ///
-    /// # Errors
-    /// Returns the reason for a refusal: see [`hello::judge`].
-    pub(super) fn admit(self: &Arc<Shared>, hello: &Hello) -> Result<Ear, String> {
-        let mut around = self.around();
-        let expected: BTreeSet<BrokerId> = around.links.keys().copied().collect();
-        handshake::judge(hello, &around.me, &expected)?;
-        handshake::recent_enough(hello, around.oldest_protocol)?;
-        self.take_in(&mut around, hello)?;
-        let from = hello.from;
-        let end = Arc::new(Notify::new());
-        let incarnation = hello.incarnation;
-        let mut voice = Voice { end: Arc::clone(&end), incarnation, replaced: None };
-        let mut is_doubled = false;
-        if let Some(older) = around.voices.remove(&(from, hello.channel)) {
-            older.end.notify_one();
-            let is_same = older.incarnation == incarnation;
-            voice.replaced = if is_same { older.replaced } else { Some(older.incarnation) };
-            is_doubled = !is_same && older.replaced == Some(incarnation);
-        }
-        around.voices.insert((from, hello.channel), voice);
-
-        // No message of another run may follow this greeting.
-        let both = (from, Channel::Control)..=(from, Channel::Records);
-        let others =
-            around.voices.range(both).filter(|(_, voice)| voice.incarnation != incarnation);
-        others.for_each(|(_, voice)| voice.end.notify_one());
-
-        let speaker = hello.speaker();
-        Ok(Ear { shared: Arc::clone(self), from, channel: hello.channel, speaker, end, is_doubled })
-    }
-
-    /// Opens a link to a broker without a known address, at the address in its greeting. The link
-    /// lasts until an address is known or the broker's connection ends.
-    fn take_in(self: &Arc<Shared>, around: &mut Around, hello: &Hello) -> Result<(), String> {
-        let from = hello.from;
-        let is_known = around.links.contains_key(&from) && !around.guests.contains(&from);
-        let Some(address) = hello.address.as_ref().filter(|_| !is_known) else { return Ok(()) };
-        if around.links.get(&from).is_some_and(|link| link.address == *address) {
-            return Ok(());
-        }
-        if around.guests.len() >= self.limits.guests && !around.guests.contains(&from) {
-            return Err(format!(
-                "broker {} does not know broker {from}, and already accepts {} other unknown \
-                 brokers",
-                around.me.id, self.limits.guests
-            ));
-        }
-        around.guests.insert(from);
-        self.begin(around, from, address.clone());
-        Ok(())
+        self.table().oldest_protocol = oldest;
     }
 
     /// Returns whether any messages are on their way out.
     pub(super) fn is_busy(&self) -> bool {
-        self.around().links.values().any(|link| link.is_busy())
+        self.table().links.values().any(|link| link.is_busy())
     }
 
     /// Returns the status of each link.
     pub(super) fn links(&self) -> BTreeMap<BrokerId, LinkStatus> {
-        self.around().links.iter().map(|(to, link)| (*to, link.status())).collect()
+        self.table().links.iter().map(|(to, link)| (*to, link.status())).collect()
     }
 }

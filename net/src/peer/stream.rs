@@ -1,4 +1,4 @@
-//! Splits what another broker sends into greetings and frames. A claimed length alone never
+//! Splits what another broker sends into handshakes and frames. A claimed length alone never
 //! reserves its memory.
 
 use bytes::{Buf, Bytes, BytesMut};
@@ -6,6 +6,7 @@ use quipu_core::peer::frame::{self, PREFIX_BYTES};
 use quipu_core::peer::handshake::LONGEST_GREETING;
 use quipu_core::peer::stream_prefix::{self, FRONT};
 
+use crate::peer::error::{HandshakeReadError, InvalidFrame, StreamError};
 use crate::rt::ReadSide;
 
 /// Room for small frames, many of which arrive at once.
@@ -14,7 +15,7 @@ const WINDOW: usize = 32 * 1024;
 const SMALLEST_READ: usize = 4 * 1024;
 /// The most memory reserved in advance for bytes that have not arrived yet. Most fetch responses
 /// with records fit, so that their bytes need not be moved to a larger buffer while they arrive.
-/// Only a broker of this cluster can claim so much; a greeting is short.
+/// Only a broker of this cluster can claim so much; a handshake is short.
 const RESERVE_AHEAD: usize = 8 << 20;
 
 /// The reading half of a connection, with the bytes that have arrived but were not taken yet.
@@ -32,17 +33,18 @@ impl Stream {
     ///
     /// # Errors
     /// Fails if the connection has ended.
-    pub(super) async fn more(&mut self) -> Result<usize, String> {
+    pub(super) async fn more(&mut self) -> Result<usize, StreamError> {
         let spare = self.buffer.capacity() - self.buffer.len();
         // Between frames, no bytes need to be moved to a larger buffer. Within a frame, the room it
         // needs has been reserved.
         if spare == 0 || (self.buffer.len() < PREFIX_BYTES && spare < SMALLEST_READ) {
             self.buffer.reserve(WINDOW);
         }
+
         match self.socket.read(&mut self.buffer).await {
-            Ok(0) => Err("it closed the connection".to_owned()),
+            Ok(0) => Err(StreamError::Closed),
             Ok(n) => Ok(n),
-            Err(error) => Err(format!("the connection broke: {error}")),
+            Err(error) => Err(StreamError::Broken(error)),
         }
     }
 
@@ -51,35 +53,42 @@ impl Stream {
     ///
     /// # Errors
     /// Fails if the frame claims more than `limit` bytes.
-    pub(super) fn next(&mut self, limit: usize) -> Result<Option<Bytes>, String> {
+    pub(super) fn next(&mut self, limit: usize) -> Result<Option<Bytes>, InvalidFrame> {
         next(&mut self.buffer, limit)
     }
 
-    /// Reads the front, the first bytes of every connection between brokers, and the greeting after
-    /// it.
+    /// Reads the front, the first bytes of every connection between brokers, and the handshake
+    /// after it.
     ///
     /// # Errors
-    /// Fails if the other side is not a broker, or if the connection has ended. The flag is true if
-    /// any bytes had arrived by then.
-    pub(super) async fn greeting(&mut self) -> Result<Bytes, (String, bool)> {
+    /// Fails if the other side is not a broker, or if the connection has ended.
+    pub(super) async fn read_handshake(&mut self) -> Result<Bytes, HandshakeReadError> {
         while self.buffer.len() < FRONT.len() {
-            self.more().await.map_err(|why| (why, !self.buffer.is_empty()))?;
+            self.more().await.map_err(|error| {
+                if self.buffer.is_empty() {
+                    HandshakeReadError::Silent(error)
+                } else {
+                    HandshakeReadError::Incomplete(error)
+                }
+            })?;
         }
+
         let mut first = [0; FRONT.len()];
         self.buffer.copy_to_slice(&mut first);
-        stream_prefix::check(first).map_err(|why| (why, true))?;
+        stream_prefix::check(first).map_err(InvalidFrame)?;
+
         loop {
-            match self.next(LONGEST_GREETING).map_err(|why| (why, true))? {
-                Some(greeting) => return Ok(greeting),
-                None => self.more().await.map_err(|why| (why, true))?,
+            match self.next(LONGEST_GREETING)? {
+                Some(handshake) => return Ok(handshake),
+                None => self.more().await.map_err(HandshakeReadError::Incomplete)?,
             };
         }
     }
 }
 
-fn next(buffer: &mut BytesMut, limit: usize) -> Result<Option<Bytes>, String> {
+fn next(buffer: &mut BytesMut, limit: usize) -> Result<Option<Bytes>, InvalidFrame> {
     let Some(prefix) = buffer.first_chunk::<PREFIX_BYTES>() else { return Ok(None) };
-    let total = PREFIX_BYTES + frame::length(*prefix, limit)?;
+    let total = PREFIX_BYTES + frame::length(*prefix, limit).map_err(InvalidFrame)?;
     if buffer.len() < total {
         let missing = total - buffer.len();
         let spare = buffer.capacity() - buffer.len();
@@ -88,6 +97,7 @@ fn next(buffer: &mut BytesMut, limit: usize) -> Result<Option<Bytes>, String> {
         }
         return Ok(None);
     }
+
     let mut frame = buffer.split_to(total).freeze();
     frame.advance(PREFIX_BYTES);
     Ok(Some(frame))
@@ -104,6 +114,7 @@ mod tests {
             .iter()
             .flat_map(|size| [&(*size as u32).to_be_bytes()[..], &vec![7; *size]].concat())
             .collect();
+
         for cut in [1, 3, 4, 5, 1000, stream.len()] {
             let mut buffer = BytesMut::new();
             let mut seen = Vec::new();
@@ -114,6 +125,7 @@ mod tests {
                     seen.push(frame.len());
                 }
             }
+
             assert_eq!(seen, sizes, "cut into pieces of {cut}");
         }
     }
@@ -123,12 +135,14 @@ mod tests {
         let size = RESERVE_AHEAD - PREFIX_BYTES;
         let mut buffer = BytesMut::from(&(size as u32).to_be_bytes()[..]);
         assert_eq!(next(&mut buffer, size), Ok(None));
+
         let first = buffer.as_ptr();
         for _ in 0..size / 64_000 {
             buffer.extend_from_slice(&[7; 64_000]);
             assert_eq!(next(&mut buffer, size), Ok(None));
             assert_eq!(buffer.as_ptr(), first);
         }
+
         buffer.extend_from_slice(&vec![7; size % 64_000]);
         assert_eq!(next(&mut buffer, size).unwrap().map(|frame| frame.len()), Some(size));
     }

@@ -1,0 +1,131 @@
+//! The errors of the connections between brokers.
+
+use std::io;
+use std::time::Duration;
+
+use quipu_core::ids::BrokerId;
+
+use crate::connect_error::ConnectError;
+use crate::security::AcceptError;
+
+/// A frame that cannot be read, with the reason that its decoder gives.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct InvalidFrame(pub(super) String);
+
+/// The reason why a connection carries no more bytes.
+#[derive(Debug, thiserror::Error)]
+pub enum StreamError {
+    /// The other side has closed it.
+    #[error("it closed the connection")]
+    Closed,
+    /// A read or a write has failed.
+    #[error("the connection broke: {0}")]
+    Broken(io::Error),
+}
+
+/// The reason why the handshake of the other side cannot be read.
+#[derive(Debug, thiserror::Error)]
+pub enum HandshakeReadError {
+    /// The connection has ended before the first byte.
+    #[error(transparent)]
+    Silent(StreamError),
+    /// The connection has ended within the handshake.
+    #[error(transparent)]
+    Incomplete(StreamError),
+    /// The other side is not a broker.
+    #[error(transparent)]
+    Invalid(#[from] InvalidFrame),
+}
+
+/// The reason why a link that this broker opens is lost, or was not established.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum LinkError {
+    /// The connection cannot be opened.
+    #[error(transparent)]
+    Connect(ConnectError),
+    /// Opening the connection has taken too long.
+    #[error("no answer within {} s", .0.as_secs_f32())]
+    ConnectTimedOut(Duration),
+    /// The handshake has taken too long.
+    #[error("connected, but the broker did not answer within {} s", .0.as_secs_f32())]
+    HandshakeTimedOut(Duration),
+    /// The other side has not answered the handshake.
+    #[error(
+        "{0} without an answer; if this is a port for clients, correct quipu.voters: it must name \
+         the address in quipu.peer.listen"
+    )]
+    Unanswered(StreamError),
+    /// The same on a link with TLS.
+    #[error(
+        "{0} without an answer; its log says whether it has refused this node's certificate. If \
+         this is a port for clients, correct quipu.voters"
+    )]
+    UnansweredAfterTls(StreamError),
+    /// The other side has sent more than keep-alives.
+    #[error("the broker sent a message on a connection that is only for receiving")]
+    UnexpectedMessage,
+    /// The other side has been silent for so long.
+    #[error("it has not answered for {} s", .0.as_secs_f32())]
+    NoKeepAlive(Duration),
+    /// The connection has ended.
+    #[error(transparent)]
+    Stream(#[from] StreamError),
+}
+
+/// The reason why a broker is not admitted. It is sent to that broker.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum AdmitError {
+    /// Its handshake is invalid, or not meant for this broker, for this reason.
+    #[error("{0}")]
+    Handshake(String),
+    /// It has no known address, and too many such brokers are connected.
+    #[error(
+        "broker {me} does not know broker {from}, and already accepts {limit} other unknown brokers"
+    )]
+    TooManyGuests {
+        /// This broker.
+        me: BrokerId,
+        /// The other broker.
+        from: BrokerId,
+        /// The most brokers without a known address.
+        limit: usize,
+    },
+}
+
+/// The reason why the handshake of an accepted connection has failed.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum InboundError {
+    /// The connection was not secured.
+    #[error(transparent)]
+    Tls(AcceptError),
+    /// The handshake has taken too long.
+    #[error("it sent no greeting in time")]
+    TimedOut,
+    /// The handshake cannot be read.
+    #[error(transparent)]
+    Read(#[from] HandshakeReadError),
+    /// The other broker is refused.
+    #[error(transparent)]
+    NotAdmitted(#[from] AdmitError),
+    /// The answer cannot be written.
+    #[error("the reply to its greeting could not be sent: {0}")]
+    ReplyNotSent(io::Error),
+}
+
+/// The reason why the id of the node at an address is not known.
+#[derive(Debug, thiserror::Error)]
+pub enum DiscoveryError {
+    /// The node has not answered in time.
+    #[error("no answer in time")]
+    TimedOut,
+    /// The connection cannot be opened or written.
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    /// The answer cannot be read.
+    #[error(transparent)]
+    Read(#[from] HandshakeReadError),
+    /// The node has refused for this reason, without naming its id.
+    #[error("{0}")]
+    Refused(String),
+}

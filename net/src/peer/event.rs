@@ -1,0 +1,22 @@
+//! The events that the links report about other brokers.
+
+use quipu_core::ids::BrokerId;
+use quipu_core::peer::handshake::PeerIdentity;
+use quipu_core::peer::message::PeerMessage;
+
+/// An event about another broker.
+#[derive(Debug)]
+pub enum PeerEvent {
+    /// It has sent a handshake, or answered one. This is always the first event of a connection.
+    Handshake(PeerIdentity),
+    /// It sent these messages: all that one read returned, in order, at least one.
+    Messages(Vec<PeerMessage>),
+    /// Its host refuses connections at its address, so the broker does not run.
+    Absent,
+    /// The link to it was established and then broke.
+    Unlinked,
+}
+
+/// The callback for events about other brokers. It runs on the task that has noticed the event, and
+/// must not block.
+pub(crate) type Deliver = dyn Fn(BrokerId, PeerEvent) + Send + Sync;

@@ -1,0 +1,158 @@
+//! Starting and ending links: when addresses or the identity of this broker change, and when
+//! another broker connects.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use quipu_core::ids::BrokerId;
+use quipu_core::peer::handshake::{self, Hello, Me};
+use quipu_core::peer::message::Channel;
+
+use crate::peer::dialer;
+use crate::peer::error::AdmitError;
+use crate::peer::link::Link;
+use crate::peer::queue::Queue;
+use crate::peer::shared::{InboundConnection, InboundEntry, PeerTable, Shared};
+use crate::rt::Notify;
+
+/// See [`crate::peer::Peers::set_addresses`].
+pub(super) fn set_addresses(shared: &Arc<Shared>, mut addresses: BTreeMap<BrokerId, String>) {
+    let mut table = shared.table();
+    addresses.remove(&table.me.id);
+    let PeerTable { links, guests, inbound, .. } = &mut *table;
+    guests.retain(|guest| !addresses.contains_key(guest));
+
+    let stays = |id: &BrokerId| addresses.contains_key(id) || guests.contains(id);
+    links.extract_if(.., |to, _| !stays(to)).for_each(|(_, link)| link.end.notify_one());
+    inbound
+        .extract_if(.., |(from, _), _| !stays(from))
+        .for_each(|(_, entry)| entry.end.notify_one());
+
+    for (to, address) in addresses {
+        let is_same = table.links.get(&to).is_some_and(|link| link.address == address);
+        if !is_same {
+            start_link(shared, &mut table, to, address);
+        }
+    }
+}
+
+/// See [`crate::peer::Peers::set_cluster`].
+pub(super) fn set_cluster(shared: &Arc<Shared>, cluster: &str) {
+    let mut table = shared.table();
+    if table.me.cluster.as_deref() == Some(cluster) {
+        return;
+    }
+    table.me.cluster = Some(cluster.to_owned());
+    restart_links(shared, &mut table);
+}
+
+/// See [`crate::peer::Peers::set_identity`].
+pub(super) fn set_identity(
+    shared: &Arc<Shared>,
+    directory: [u8; 16],
+    incarnation: u64,
+    runs: Vec<u64>,
+) {
+    let mut table = shared.table();
+    table.me = Me { directory, incarnation, runs, ..table.me.clone() };
+    restart_links(shared, &mut table);
+}
+
+/// Reconnects all links, because this broker's handshake has changed and other brokers may
+/// answer it differently.
+fn restart_links(shared: &Arc<Shared>, table: &mut PeerTable) {
+    for entry in std::mem::take(&mut table.inbound).into_values() {
+        entry.end.notify_one();
+    }
+
+    for guest in table.guests.clone() {
+        table.forget_guest(guest);
+    }
+
+    let all: Vec<(BrokerId, String)> =
+        table.links.iter().map(|(to, link)| (*to, link.address.clone())).collect();
+    for (to, address) in all {
+        start_link(shared, table, to, address);
+    }
+}
+
+/// Starts a link, and ends the one that it replaces, if any.
+fn start_link(shared: &Arc<Shared>, table: &mut PeerTable, to: BrokerId, address: String) {
+    let old = table.links.get(&to).inspect(|old| old.end.notify_one());
+    let queue = |channel| match old {
+        Some(old) => old.channel(channel).take_queue(),
+        None => Queue::new(shared.limits.bounds()),
+    };
+
+    let link = Arc::new(Link::new(to, address, queue));
+    table.links.insert(to, Arc::clone(&link));
+    shared.spawner.spawn(dialer::maintain(Arc::clone(shared), link));
+}
+
+/// Accepts the connection of a broker that has sent its handshake, in place of its older
+/// connection.
+///
+/// # Errors
+/// Returns the reason for a refusal: see [`handshake::judge`].
+pub(super) fn admit(shared: &Arc<Shared>, hello: &Hello) -> Result<InboundConnection, AdmitError> {
+    let mut table = shared.table();
+    let expected: BTreeSet<BrokerId> = table.links.keys().copied().collect();
+    handshake::judge(hello, &table.me, &expected).map_err(AdmitError::Handshake)?;
+    handshake::recent_enough(hello, table.oldest_protocol).map_err(AdmitError::Handshake)?;
+    admit_guest(shared, &mut table, hello)?;
+
+    let from = hello.from;
+    let end = Arc::new(Notify::new());
+    let incarnation = hello.incarnation;
+    let mut entry = InboundEntry { end: Arc::clone(&end), incarnation, replaced: None };
+    let mut is_doubled = false;
+    if let Some(older) = table.inbound.remove(&(from, hello.channel)) {
+        older.end.notify_one();
+        let is_same = older.incarnation == incarnation;
+        entry.replaced = if is_same { older.replaced } else { Some(older.incarnation) };
+        is_doubled = !is_same && older.replaced == Some(incarnation);
+    }
+    table.inbound.insert((from, hello.channel), entry);
+
+    // No message of another run may follow this handshake.
+    let both = (from, Channel::Control)..=(from, Channel::Records);
+    let others = table.inbound.range(both).filter(|(_, entry)| entry.incarnation != incarnation);
+    others.for_each(|(_, entry)| entry.end.notify_one());
+
+    let identity = hello.speaker();
+    Ok(InboundConnection {
+        shared: Arc::clone(shared),
+        from,
+        channel: hello.channel,
+        identity,
+        end,
+        is_doubled,
+    })
+}
+
+/// Opens a link to a broker without a known address, at the address in its handshake. The link
+/// lasts until an address is known or the broker's connection ends.
+fn admit_guest(
+    shared: &Arc<Shared>,
+    table: &mut PeerTable,
+    hello: &Hello,
+) -> Result<(), AdmitError> {
+    let from = hello.from;
+    let is_known = table.links.contains_key(&from) && !table.guests.contains(&from);
+    let Some(address) = hello.address.as_ref().filter(|_| !is_known) else { return Ok(()) };
+    if table.links.get(&from).is_some_and(|link| link.address == *address) {
+        return Ok(());
+    }
+
+    if table.guests.len() >= shared.limits.guests && !table.guests.contains(&from) {
+        return Err(AdmitError::TooManyGuests {
+            me: table.me.id,
+            from,
+            limit: shared.limits.guests,
+        });
+    }
+
+    table.guests.insert(from);
+    start_link(shared, table, from, address.clone());
+    Ok(())
+}
