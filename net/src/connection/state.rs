@@ -1,0 +1,260 @@
+//! One client connection, shared by all threads: its responses, its deadlines, its end.
+
+use std::net::SocketAddr;
+use std::sync::atomic::Ordering::{Relaxed, SeqCst};
+use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use quipu_core::caller::Client;
+use quipu_core::exchange::replies::Ask;
+use quipu_core::ids::ConnId;
+use quipu_core::time::Instant;
+use quipu_core::wire;
+
+use crate::connection::end::{CloseReason, End};
+use crate::connection::outbox::{Next, Outbox};
+use crate::rt::{Notify, WriteSide};
+use crate::shell::Shell;
+use crate::stats::add;
+
+/// A client connection. Its reader task, its writer task (if there is one) and the list of
+/// connections hold it.
+pub(crate) struct Connection {
+    pub(crate) id: ConnId,
+    pub(crate) peer: SocketAddr,
+    pub(crate) shell: Arc<Shell>,
+    outbox: Mutex<Outbox>,
+    /// The client of the newest request, whose quotas the responses count towards.
+    client: Mutex<Arc<Client>>,
+    /// Notifies the reader when a response makes room for another request.
+    room: Notify,
+    ended: AtomicBool,
+    reader_end: Notify,
+    writer_end: Notify,
+    /// Notifies the writer task when a read-ahead has completed.
+    pub(crate) read_ahead: Notify,
+    /// Microseconds of the monotonic clock. 0 means none.
+    last_active: AtomicU64,
+    read_deadline: AtomicU64,
+    write_deadline: AtomicU64,
+    muted_until: AtomicU64,
+    /// True while a thread has noted that it must flush this connection.
+    pub(crate) noted: AtomicBool,
+}
+
+impl Connection {
+    pub(crate) fn new(
+        id: ConnId,
+        peer: SocketAddr,
+        socket: WriteSide,
+        shell: Arc<Shell>,
+    ) -> Connection {
+        let now = shell.clock.mono().0;
+        Connection {
+            id,
+            peer,
+            shell,
+            outbox: Mutex::new(Outbox::new(socket)),
+            client: Mutex::default(),
+            room: Notify::new(),
+            ended: AtomicBool::new(false),
+            reader_end: Notify::new(),
+            writer_end: Notify::new(),
+            read_ahead: Notify::new(),
+            last_active: AtomicU64::new(now),
+            read_deadline: AtomicU64::new(0),
+            write_deadline: AtomicU64::new(0),
+            muted_until: AtomicU64::new(0),
+            noted: AtomicBool::new(false),
+        }
+    }
+
+    pub(crate) fn outbox(&self) -> MutexGuard<'_, Outbox> {
+        self.outbox.lock().expect("no panic under this lock")
+    }
+
+    /// Opens a slot for the response to a request. Returns its sequence number.
+    pub(crate) fn open(&self, ask: Ask) -> u64 {
+        let arrived = Instant(self.last_active.load(Relaxed));
+        if ask.silent {
+            self.shell
+                .stats
+                .by_api
+                .handled(wire::ApiKey::Produce, self.shell.clock.mono().since(arrived));
+        }
+
+        self.outbox().replies.open(Ask { arrived: Some(arrived), ..ask })
+    }
+
+    /// Puts a response into its slot. Returns whether a flush is needed.
+    pub(crate) fn complete(&self, seq: u64, answer: wire::Response) -> bool {
+        self.outbox().replies.complete(seq, answer)
+    }
+
+    /// Returns whether another request of this client may be accepted now.
+    pub(crate) fn has_room(&self) -> bool {
+        self.has_room_in(&self.outbox())
+    }
+
+    fn has_room_in(&self, outbox: &Outbox) -> bool {
+        let limits = &self.shell.limits;
+        let (requests, fetches, bytes) = outbox.replies.in_progress();
+        requests < limits.requests_in_flight
+            && fetches < limits.fetches_in_flight
+            && (requests == 0 || bytes < limits.bytes_in_flight)
+    }
+
+    /// Waits until another request may be accepted.
+    pub(crate) async fn room(&self) {
+        loop {
+            {
+                let mut outbox = self.outbox();
+                if self.has_room_in(&outbox) {
+                    return;
+                }
+                outbox.reader_waits = true;
+            }
+
+            self.room.notified().await;
+        }
+    }
+
+    /// Encodes the next responses, and applies their throttle time.
+    pub(crate) fn gather(&self, outbox: &mut Outbox) -> Result<Next, End> {
+        outbox
+            .gather(|ask, answer| self.sending(ask, answer))
+            .map_err(|error| CloseReason::Encoding(error).into())
+    }
+
+    /// Counts a response that is about to be sent, and applies its throttle time.
+    pub(crate) fn sending(&self, ask: &Ask, answer: &mut wire::Response) {
+        let took = ask.arrived.map(|arrived| self.shell.clock.mono().since(arrived));
+        self.shell.stats.by_api.answered(answer, took.unwrap_or_default());
+        let Shell { quotas, clock, .. } = &*self.shell;
+        let owed_ms = if quotas.is_used() {
+            quotas.response(clock.mono(), &self.client(), answer)
+        } else {
+            0
+        };
+
+        self.throttle(answer.throttle(owed_ms).max(owed_ms));
+    }
+
+    pub(crate) fn client(&self) -> MutexGuard<'_, Arc<Client>> {
+        self.client.lock().expect("no panic under this lock")
+    }
+
+    /// Mutes the client for that long: the broker reads nothing from it, as a response has
+    /// announced (KIP-219).
+    pub(crate) fn throttle(&self, ms: i32) {
+        if ms > 0 {
+            add(&self.shell.stats.throttled, 1);
+            let until = self.shell.clock.mono().after_ms(i64::from(ms));
+            self.muted_until.fetch_max(until.0, Relaxed);
+        }
+    }
+
+    /// Returns the time until which this client is muted, if it is.
+    pub(crate) fn muted_until(&self) -> Option<Instant> {
+        match self.muted_until.load(Relaxed) {
+            0 => None,
+            until => Some(Instant(until)),
+        }
+    }
+
+    /// Gives back the bytes of answered requests, and wakes the reader if it may continue.
+    pub(crate) fn settle(&self, outbox: &mut Outbox) {
+        self.shell.queued.give(outbox.replies.settle());
+        if outbox.reader_waits && self.has_room_in(outbox) {
+            outbox.reader_waits = false;
+            self.room.notify_one();
+        }
+    }
+
+    /// Notes that bytes were read or written.
+    pub(crate) fn active(&self) {
+        self.last_active.store(self.shell.clock.mono().0, Relaxed);
+    }
+
+    /// Sets the deadline for more bytes of the request that is arriving.
+    pub(crate) fn expect_bytes(&self, by: Option<Instant>) {
+        self.read_deadline.store(by.map_or(0, |by| by.0), Relaxed);
+    }
+
+    /// Sets the deadline by which the client must have read some of its response.
+    pub(crate) fn expect_reader(&self, by: Option<Instant>) {
+        self.write_deadline.store(by.map_or(0, |by| by.0), Relaxed);
+    }
+
+    /// Returns why the connection must end, if a deadline has passed.
+    pub(crate) fn overdue(&self, now: Instant) -> Option<End> {
+        // Loaded once: it may be reset to 0 at any moment, and 0 would count as passed.
+        let passed = |deadline: &AtomicU64| (1..=now.0).contains(&deadline.load(Relaxed));
+        if passed(&self.read_deadline) {
+            return Some(CloseReason::RequestStalled.into());
+        }
+        if passed(&self.write_deadline) {
+            return Some(CloseReason::ResponsesUnread.into());
+        }
+
+        let idle = now.since(Instant(self.last_active.load(Relaxed)));
+        (idle >= self.shell.limits.idle && !self.is_waiting()).then_some(End::Idle(idle))
+    }
+
+    /// Returns whether a request is in progress.
+    fn is_waiting(&self) -> bool {
+        self.outbox().replies.in_progress().0 > 0
+    }
+
+    /// Returns whether responses are still to be written.
+    pub(crate) fn is_writing(&self) -> bool {
+        let outbox = self.outbox();
+        !self.has_ended() && (outbox.is_busy() || outbox.ready_bytes() > 0)
+    }
+
+    /// Ends the connection, from any thread. The reader task cleans up.
+    pub(crate) fn end(&self, why: &End) {
+        if self.ended.swap(true, SeqCst) {
+            return;
+        }
+
+        match why {
+            End::Closed(reason) => {
+                let what = format_args!("closed the connection from {}: {reason}", self.peer);
+                self.shell.warnings.warn(self.peer.ip(), self.shell.clock.mono(), what);
+                add(&self.shell.stats.connections_cut, 1);
+            }
+            End::Idle(idle) => {
+                let seconds = idle.as_secs();
+                tracing::debug!(peer = %self.peer,
+                    "closed the connection from {}: idle for {seconds} s (connections.max.idle.ms)",
+                    self.peer
+                );
+            }
+            End::Lost | End::Stopping => {}
+        }
+
+        self.shell.queued.give(self.outbox().close());
+        self.reader_end.notify_one();
+        self.writer_end.notify_one();
+    }
+
+    /// Returns whether the connection has ended.
+    pub(crate) fn has_ended(&self) -> bool {
+        self.ended.load(SeqCst)
+    }
+
+    /// Waits for the end of the connection. Only the reader task may call this.
+    pub(crate) async fn end_for_reader(&self) {
+        if !self.has_ended() {
+            self.reader_end.notified().await;
+        }
+    }
+
+    /// Waits for the end of the connection. Only the writer task may call this.
+    pub(crate) async fn end_for_writer(&self) {
+        if !self.has_ended() {
+            self.writer_end.notified().await;
+        }
+    }
+}

@@ -1,0 +1,217 @@
+//! The task that reads one accepted connection of another broker: first the handshake, then every
+//! message, until it ends.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use quipu_core::ids::BrokerId;
+use quipu_core::peer::frame::{self, KEEP_ALIVE, LARGEST_FRAME};
+use quipu_core::peer::handshake::{Hello, Reception};
+use quipu_core::peer::id_probe;
+use quipu_core::peer::message::PeerMessage;
+
+use crate::peer::error::{AdmitError, InboundError, InvalidFrame, StreamError};
+use crate::peer::event::{Deliver, PeerEvent};
+use crate::peer::link_changes;
+use crate::peer::shared::{InboundConnection, Shared};
+use crate::peer::stream::Stream;
+use crate::phase::Phase;
+use crate::rt::{self, Either, OwnedSemaphorePermit, ReadSide, WriteSide};
+use crate::security::AcceptError;
+use crate::socket_writes::write_all;
+use crate::stats::add;
+
+/// A frame with more bytes than this is decoded while the runtime moves other tasks to other
+/// threads. Its checksums take about a millisecond. A usual fetch response is smaller, and not
+/// worth the change of threads.
+const LONG_CHECK_BYTES: usize = 8 * 1024 * 1024;
+
+/// A connection that has just been accepted.
+pub(super) struct AcceptedPeer {
+    pub(super) shared: Arc<Shared>,
+    pub(super) halves: (ReadSide, WriteSide),
+    pub(super) address: SocketAddr,
+    pub(super) deliver: Arc<Deliver>,
+    /// The permit of this connection. It is given back once the connection has sent its handshake.
+    pub(super) room: OwnedSemaphorePermit,
+}
+
+/// Reads a connection until it ends.
+pub(super) async fn serve(accepted: AcceptedPeer) {
+    let shared = Arc::clone(&accepted.shared);
+    rt::first(shared.phases.at_least(Phase::Stopped), run(accepted)).await;
+}
+
+async fn run(accepted: AcceptedPeer) {
+    let AcceptedPeer { shared, halves, address, deliver, room } = accepted;
+    let completed = rt::timeout(shared.limits.handshake, handshake(&shared, halves)).await;
+    drop(room);
+
+    let (inbound, stream, write) = match completed.unwrap_or(Err(InboundError::TimedOut)) {
+        Ok(Some(completed)) => completed,
+        Ok(None) => return,
+        Err(why) => {
+            add(&shared.stats.refused, 1);
+            let what = format_args!("refused {address} at quipu.peer.listen: {why}");
+            return shared.warnings.warn(address.ip(), shared.clock.mono(), what);
+        }
+    };
+
+    add(&shared.stats.accepted, 1);
+    let from = inbound.from;
+    deliver(from, PeerEvent::Handshake(inbound.identity.clone()));
+
+    if inbound.is_doubled {
+        add(&shared.stats.doubled, 1);
+        let what = format_args!(
+            "two brokers have node.id={from} and replace each other's connections, last from \
+             {address}: stop one of them, or change its node.id"
+        );
+        shared.warnings.warn(address.ip(), shared.clock.mono(), what);
+    }
+
+    tracing::debug!(broker = from.0, peer = %address, "broker {from} connected from {address}");
+    let end = Arc::clone(&inbound.end);
+    let reader = MessageReader { shared: &shared, stream, write, deliver: &*deliver, from };
+
+    // The broker that opened the connection warns if the network ends it.
+    match rt::first(end.notified(), reader.run()).await {
+        Either::First(()) => {
+            tracing::debug!(
+                broker = from.0,
+                peer = %address,
+                "closed the connection of broker {from} from {address}: the broker opened a newer \
+                 one"
+            )
+        }
+        Either::Second(why @ (End::Stream(_) | End::KeepAlivesUnread)) => {
+            tracing::debug!(
+                broker = from.0,
+                peer = %address,
+                "the connection of broker {from} from {address} ended: {why}"
+            )
+        }
+        Either::Second(why @ (End::Invalid(_) | End::Silent(_))) => {
+            report_closed(&shared, &inbound, address, &why)
+        }
+    }
+}
+
+fn report_closed(shared: &Shared, inbound: &InboundConnection, address: SocketAddr, why: &End) {
+    add(&shared.stats.cut, 1);
+    let what =
+        format_args!("closed the connection of broker {} from {address}: {why}", inbound.from);
+    shared.warnings.warn(address.ip(), shared.clock.mono(), what);
+}
+
+/// Reads the handshake and answers it. If the other side is not a broker of Quipu, it gets no
+/// answer: it would not understand it. Returns `None` if the other side only checked the port, or
+/// asked for the id of this node.
+async fn handshake(
+    shared: &Arc<Shared>,
+    halves: (ReadSide, WriteSide),
+) -> Result<Option<(InboundConnection, Stream, WriteSide)>, InboundError> {
+    let ((read, mut write), _) = match shared.security.accept(halves).await {
+        Err(AcceptError::Left) => return Ok(None),
+        accepted => accepted.map_err(InboundError::Tls)?,
+    };
+
+    let mut stream = Stream::new(read);
+    let bytes = stream.read_handshake().await?;
+    let hello = Hello::read(&bytes);
+    let is_probe = hello.as_ref().is_ok_and(id_probe::is_question);
+
+    let admitted =
+        hello.map_err(AdmitError::Handshake).and_then(|hello| link_changes::admit(shared, &hello));
+    let reception = match &admitted {
+        Ok(inbound) => Reception::Welcome(shared.me().welcome(inbound.identity.protocol)),
+        Err(why) => Reception::refused(&why.to_string()),
+    };
+    let written = write_all(&mut write, Bytes::from(reception.to_bytes())).await;
+    if is_probe {
+        return Ok(None);
+    }
+
+    let inbound = admitted?;
+    written.map_err(InboundError::ReplyNotSent)?;
+    Ok(Some((inbound, stream, write)))
+}
+
+/// The reason why an accepted connection ends.
+#[derive(Debug, thiserror::Error)]
+enum End {
+    /// The other side or the network has closed it.
+    #[error(transparent)]
+    Stream(StreamError),
+    /// A keep-alive cannot be written.
+    #[error("it does not read keep-alives")]
+    KeepAlivesUnread,
+    /// This broker closes it after an invalid frame.
+    #[error(transparent)]
+    Invalid(InvalidFrame),
+    /// This broker closes it after so long a silence.
+    #[error("silent for {} s", .0.as_secs_f32())]
+    Silent(Duration),
+}
+
+/// The reader of a connection whose handshake is complete.
+struct MessageReader<'a> {
+    shared: &'a Shared,
+    stream: Stream,
+    write: WriteSide,
+    deliver: &'a Deliver,
+    from: BrokerId,
+}
+
+impl MessageReader<'_> {
+    async fn run(mut self) -> End {
+        let limits = &self.shared.limits;
+        let mut answered = self.shared.clock.mono();
+        loop {
+            // Even if the last frame was invalid, the messages before it are delivered.
+            let mut messages = Vec::new();
+            let taken = self.take(&mut messages);
+
+            if !messages.is_empty() {
+                add(&self.shared.stats.received, messages.len());
+                (self.deliver)(self.from, PeerEvent::Messages(messages));
+            }
+
+            if let Err(why) = taken {
+                return End::Invalid(why);
+            }
+
+            match rt::timeout(limits.silence, self.stream.more()).await {
+                None => return End::Silent(limits.silence),
+                Some(Err(why)) => return End::Stream(why),
+                Some(Ok(read)) => add(&self.shared.stats.bytes_in, read),
+            }
+
+            let now = self.shared.clock.mono();
+            if now.since(answered) >= limits.keep_alive {
+                answered = now;
+                let written = write_all(&mut self.write, Bytes::from_static(&KEEP_ALIVE));
+                if !matches!(rt::timeout(limits.silence, written).await, Some(Ok(()))) {
+                    return End::KeepAlivesUnread;
+                }
+            }
+        }
+    }
+
+    /// Takes all whole messages out of the buffer.
+    fn take(&mut self, messages: &mut Vec<PeerMessage>) -> Result<(), InvalidFrame> {
+        while let Some(frame) = self.stream.next(LARGEST_FRAME)? {
+            if frame.is_empty() {
+                continue;
+            }
+            let is_long = frame.len() > LONG_CHECK_BYTES;
+            let decoded =
+                if is_long { rt::computing(|| frame::decode(frame)) } else { frame::decode(frame) };
+            messages.push(decoded.map_err(InvalidFrame)?);
+        }
+
+        Ok(())
+    }
+}
