@@ -110,7 +110,9 @@ impl Draft {
         let start =
             StartOptions { new_cluster: args.new_cluster, recover_quorum: args.recover_quorum };
         let java = JavaOptions::read(|name| variables.get(name).cloned());
-        let mut protection = protect(&settings, &layers, &kafkas, java, is_alone).map_err(one)?;
+        let http = http_address(&settings, in_container);
+        let mut protection =
+            protect(&settings, &layers, &kafkas, java, http, is_alone).map_err(one)?;
         let mut without_effect = effect::without_effect(&settings, &layers, is_alone);
         without_effect.retain(|name| !protection.acts_on(name));
         protection.warnings.extend(effect::unused_protections(&without_effect));
@@ -119,9 +121,7 @@ impl Draft {
 
     /// Returns the address of the HTTP endpoint.
     pub(crate) fn http_listen(&self) -> Result<Option<Endpoint>, String> {
-        let address =
-            self.settings.get("quipu.http.listen").or(self.in_container.then_some(container::HTTP));
-        address.filter(|at| !at.is_empty()).map(http_endpoint).transpose()
+        http_address(&self.settings, self.in_container).map(http_endpoint).transpose()
     }
 
     /// Checks the settings and returns the plan. `found` is the result of the search, as a list of
@@ -141,13 +141,14 @@ fn protect(
     layers: &[Vec<Given>],
     kafkas: &KafkaEnvironment,
     java: JavaOptions,
+    http: Option<&str>,
     is_alone: bool,
 ) -> Result<Protection, String> {
     let doors = match BrokerConfig::new(settings.clone()).cluster.is_controller_only {
         true => Vec::new(),
         false => doors::of_clients(settings).unwrap_or_default(),
     };
-    let protection = Protection::load(settings, layers, java, &doors, is_alone)?;
+    let protection = Protection::load(settings, layers, java, &doors, http, is_alone)?;
     match protection
         .listeners
         .iter()
@@ -221,6 +222,12 @@ impl Plan {
             _ => Err(wrong),
         }
     }
+}
+
+/// Returns the address of the HTTP endpoint, if there is one. The container image has a default.
+fn http_address(settings: &Settings, in_container: bool) -> Option<&str> {
+    let address = settings.get("quipu.http.listen").or(in_container.then_some(container::HTTP));
+    address.filter(|address| !address.is_empty())
 }
 
 fn http_endpoint(address: &str) -> Result<Endpoint, String> {

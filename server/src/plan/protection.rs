@@ -31,11 +31,13 @@ pub(crate) struct Protection {
 
 impl Protection {
     /// `layers` are the sources of `settings`. They also have the settings of single listeners.
+    /// `http` is the address of the HTTP endpoint, if the node has one.
     pub(super) fn load(
         settings: &Settings,
         layers: &[Vec<Given>],
         java: JavaOptions,
         doors: &[Door],
+        http: Option<&str>,
         is_alone: bool,
     ) -> Result<Protection, String> {
         let all =
@@ -49,7 +51,9 @@ impl Protection {
             protection.http = of_http(&all, &protection.stores)
                 .map_err(|why| format!("quipu.http.tls: {why}"))?;
             protection.ports.push(Port { listener: HTTP_LISTENER.into(), purpose: Purpose::Http });
-        } else if let Some(name) = asks_for_https(settings, layers) {
+        } else if http.is_some()
+            && let Some(name) = asks_for_https(settings, layers)
+        {
             return Err(format!(
                 "{name} is for the HTTP endpoint, which has no TLS: set quipu.http.tls=true"
             ));
@@ -117,9 +121,7 @@ impl Protection {
 fn asks_for_https<'a>(settings: &Settings, layers: &'a [Vec<Given>]) -> Option<&'a str> {
     let mut listeners =
         words(settings.get("listeners").unwrap_or_default()).filter_map(|at| at.split_once("://"));
-    if settings.get("quipu.http.listen").is_none_or(str::is_empty)
-        || listeners.any(|(name, _)| name.eq_ignore_ascii_case(HTTP_LISTENER))
-    {
+    if listeners.any(|(name, _)| name.eq_ignore_ascii_case(HTTP_LISTENER)) {
         return None;
     }
 

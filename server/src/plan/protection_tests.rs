@@ -137,3 +137,18 @@ fn settings_of_https_are_refused_without_it() {
         assert!(plan(&ServeArgs::default(), &[setting]).is_ok());
     }
 }
+
+#[test]
+fn settings_of_https_are_refused_at_the_images_default_endpoint() {
+    let scratch = Scratch::new("protection");
+    let args = ServeArgs { data_dir: Some(scratch.path().into()), ..ServeArgs::default() };
+    let image = (super::CONTAINER, "1");
+
+    for setting in [("KAFKA_LISTENER_NAME_HTTP_SSL_CLIENT_AUTH", "required"), (MAP.0, "HTTP:SSL")] {
+        let error = plan(&args, &[image, setting]).unwrap_err();
+        assert!(error.contains("set quipu.http.tls=true"), "{error}");
+
+        let without_endpoint = ("QUIPU_HTTP_LISTEN", "");
+        assert!(plan(&args, &[image, setting, without_endpoint]).is_ok(), "{setting:?}");
+    }
+}
