@@ -329,11 +329,10 @@ mod tests {
     use std::fs::File;
 
     use super::{Home, LOCK_FILE, PID_BYTES, boot_line};
-    use crate::scratch::Scratch;
 
     #[test]
     fn data_directory_is_created_and_locked() {
-        let scratch = Scratch::new("data");
+        let scratch = tempfile::tempdir().unwrap();
         let path = scratch.path().join("a/b");
         let first = Home::hold(&path).unwrap();
         assert!(first.path().is_absolute());
@@ -346,7 +345,7 @@ mod tests {
 
     #[test]
     fn file_in_place_of_the_directory_is_reported() {
-        let scratch = Scratch::new("data");
+        let scratch = tempfile::tempdir().unwrap();
         let path = scratch.path().join("file");
         std::fs::write(&path, "x").unwrap();
         let told = Home::hold(&path).unwrap_err();
@@ -357,7 +356,7 @@ mod tests {
 
     #[test]
     fn deleted_lock_file_keeps_the_lock_and_is_restored() {
-        let scratch = Scratch::new("data");
+        let scratch = tempfile::tempdir().unwrap();
         let mut home = Home::hold(scratch.path()).unwrap();
         let lock = scratch.path().join(LOCK_FILE);
         std::fs::remove_file(&lock).unwrap();
@@ -371,7 +370,7 @@ mod tests {
 
     #[test]
     fn lock_of_the_first_release_is_respected() {
-        let scratch = Scratch::new("data");
+        let scratch = tempfile::tempdir().unwrap();
         let lock = scratch.path().join(LOCK_FILE);
         std::fs::write(&lock, "4242\n").unwrap();
         let held = File::open(&lock).unwrap();
@@ -392,7 +391,7 @@ mod tests {
 
     #[test]
     fn killed_broker_of_another_boot_may_still_run() {
-        let scratch = Scratch::new("data");
+        let scratch = tempfile::tempdir().unwrap();
         let mut home = Home::hold(scratch.path()).unwrap();
         assert!(!home.was_left_elsewhere());
         let elsewhere = format!("{}{}", super::owner().unwrap(), boot_line("another-boot"));
@@ -409,7 +408,7 @@ mod tests {
 
     #[test]
     fn directory_of_another_broker_or_program_is_refused_unchanged() {
-        let scratch = Scratch::new("data");
+        let scratch = tempfile::tempdir().unwrap();
         let check = |node_id| Home::check_broker(scratch.path(), node_id);
         assert_eq!(check(1), Ok(()), "a new directory");
         let identity = scratch.path().join("meta.properties");
@@ -423,7 +422,7 @@ mod tests {
 
     #[test]
     fn new_owner_of_the_directory_is_detected() {
-        let scratch = Scratch::new("data");
+        let scratch = tempfile::tempdir().unwrap();
         let mut home = Home::hold(scratch.path()).unwrap();
         let other = super::owner().unwrap();
         std::fs::write(scratch.path().join(LOCK_FILE), &other).unwrap();
@@ -434,7 +433,7 @@ mod tests {
 
     #[test]
     fn moved_or_replaced_directory_is_detected() {
-        let scratch = Scratch::new("data");
+        let scratch = tempfile::tempdir().unwrap();
         let path = scratch.path().join("a");
         let moved = scratch.path().join("b");
         let mut home = Home::hold(&path).unwrap();

@@ -13,8 +13,7 @@ mod logs;
 mod memory_limit;
 mod monitoring;
 mod plan;
-#[cfg(test)]
-mod scratch;
+
 mod security;
 mod serve;
 mod settings;

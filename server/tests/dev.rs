@@ -13,6 +13,7 @@ use rustix::process::{Pid, Signal, kill_process};
 struct Place {
     path: PathBuf,
     host: String,
+    _directory: tempfile::TempDir,
 }
 
 impl Place {
@@ -20,9 +21,9 @@ impl Place {
         static NEXT: AtomicU32 = AtomicU32::new(1);
         let number = NEXT.fetch_add(1, Ordering::Relaxed);
         let [.., a, b] = (std::process::id() % (250 * 250)).to_be_bytes();
-        let path = std::env::temp_dir().join(format!("quipu-dev-{}-{number}", std::process::id()));
-        std::fs::create_dir_all(&path).unwrap();
-        Place { path, host: format!("127.{}.{b}.{}", a.max(1), 100 + number) }
+        let directory = tempfile::tempdir().unwrap();
+        let host = format!("127.{}.{b}.{}", a.max(1), 100 + number);
+        Place { path: directory.path().into(), host, _directory: directory }
     }
 
     fn quipu(&self, words: &[&str]) -> Command {
@@ -54,12 +55,6 @@ impl Place {
     fn pid(&self, id: &str) -> Pid {
         let held = std::fs::read_to_string(self.path.join(id).join(".lock")).unwrap();
         Pid::from_raw(held.lines().next().unwrap().trim().parse().unwrap()).unwrap()
-    }
-}
-
-impl Drop for Place {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(&self.path);
     }
 }
 

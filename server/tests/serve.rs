@@ -4,7 +4,7 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, TcpListener, TcpStream};
 use std::path::PathBuf;
 use std::process::{Child, ChildStdout, Command, Output, Stdio};
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
@@ -13,16 +13,18 @@ use rustix::process::{Pid, Signal, kill_process};
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// A data directory for one test. Dropping it deletes the directory.
-struct Place(PathBuf);
+struct Place {
+    path: PathBuf,
+    /// The parent of `path`, which also holds the config file.
+    _parent: tempfile::TempDir,
+}
 
 impl Place {
     fn new() -> Place {
-        static NEXT: AtomicU32 = AtomicU32::new(0);
-        let number = NEXT.fetch_add(1, Ordering::Relaxed);
-        let path =
-            std::env::temp_dir().join(format!("quipu-serve-{}-{number}", std::process::id()));
-        std::fs::create_dir_all(&path).unwrap();
-        Place(path)
+        let parent = tempfile::tempdir().unwrap();
+        let path = parent.path().join("data");
+        std::fs::create_dir(&path).unwrap();
+        Place { path, _parent: parent }
     }
 
     /// Returns the command for a broker with this directory, on a port that the system chooses.
@@ -32,36 +34,29 @@ impl Place {
 
     fn serve_at(&self, address: &str, more: &[&str]) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
-        command.args(["serve", "--listen", address, "--data-dir"]).arg(&self.0).args(more);
+        command.args(["serve", "--listen", address, "--data-dir"]).arg(&self.path).args(more);
         command.env_clear().stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         command
     }
 
     /// Returns the command for a broker with this directory and a config file of Kafka.
     fn serve_by(&self, properties: &str) -> Command {
-        let file = self.0.with_extension("properties");
+        let file = self.path.with_extension("properties");
         std::fs::write(&file, properties).unwrap();
         let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
-        command.arg("serve").arg("--config").arg(file).arg("--data-dir").arg(&self.0);
+        command.arg("serve").arg("--config").arg(file).arg("--data-dir").arg(&self.path);
         command.env_clear().stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         command
     }
 
     fn lock_file(&self) -> PathBuf {
-        self.0.join(".lock")
+        self.path.join(".lock")
     }
 
     /// Returns an address that no other test uses. Linux gives a process all of 127.0.0.0/8.
     fn address(&self) -> String {
         let [.., a, b] = (std::process::id() % (250 * 250)).to_be_bytes();
         format!("127.{}.{b}.99:9092", a.max(1))
-    }
-}
-
-impl Drop for Place {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(&self.0);
-        let _ = std::fs::remove_file(self.0.with_extension("properties"));
     }
 }
 
@@ -213,17 +208,17 @@ fn localhost_listener_serves_every_loopback_address() {
 fn data_directory_of_kafka_is_left_unchanged() {
     let place = Place::new();
     for log in ["__cluster_metadata-0", "orders-0"] {
-        std::fs::create_dir(place.0.join(log)).unwrap();
-        std::fs::write(place.0.join(log).join("00000000000000000000.log"), "records").unwrap();
+        std::fs::create_dir(place.path.join(log)).unwrap();
+        std::fs::write(place.path.join(log).join("00000000000000000000.log"), "records").unwrap();
     }
-    std::fs::write(place.0.join("meta.properties"), "#\nversion=1\ncluster.id=x\nnode.id=1\n")
+    std::fs::write(place.path.join("meta.properties"), "#\nversion=1\ncluster.id=x\nnode.id=1\n")
         .unwrap();
     let told = refused(place.serve(&[]).output().unwrap());
     assert!(told.contains("belongs to Apache Kafka") && told.contains("MirrorMaker 2"), "{told}");
     let left: Vec<_> =
-        std::fs::read_dir(&place.0).unwrap().map(|entry| entry.unwrap().file_name()).collect();
+        std::fs::read_dir(&place.path).unwrap().map(|entry| entry.unwrap().file_name()).collect();
     assert_eq!(left.len(), 3, "{left:?}");
-    assert_eq!(std::fs::read_dir(place.0.join("orders-0")).unwrap().count(), 1);
+    assert_eq!(std::fs::read_dir(place.path.join("orders-0")).unwrap().count(), 1);
 }
 
 #[test]
@@ -262,7 +257,7 @@ fn address_in_use_is_reported_with_a_remedy() {
     let broker = Running::start(place.serve(&[]));
     let other = Place::new();
     let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
-    command.args(["serve", "--listen", broker.told("listening"), "--data-dir"]).arg(&other.0);
+    command.args(["serve", "--listen", broker.told("listening"), "--data-dir"]).arg(&other.path);
     let told = refused(command.output().unwrap());
     assert!(told.contains("another process listens at") && told.contains("--listen"), "{told}");
 }
@@ -284,7 +279,7 @@ fn wrong_settings_prevent_the_start() {
     assert!(told.contains("no address of a machine; set --advertise"), "{told}");
     let told = refused(place.serve(&["--log-level", "loud=="]).output().unwrap());
     assert!(told.contains("--log-level loud=="), "{told}");
-    assert_eq!(std::fs::read_dir(&place.0).unwrap().count(), 0);
+    assert_eq!(std::fs::read_dir(&place.path).unwrap().count(), 0);
 }
 
 /// Writes numbered lines to a command until `is_over` is set, and 200 more after that. Returns the
@@ -374,12 +369,12 @@ fn broker_stops_when_its_directory_is_replaced() {
     let place = Place::new();
     let moved = Place::new();
     let broker = Running::start(place.serve(&[]));
-    std::fs::rename(&place.0, &moved.0).unwrap();
-    std::fs::create_dir(&place.0).unwrap();
+    std::fs::rename(&place.path, &moved.path).unwrap();
+    std::fs::create_dir(&place.path).unwrap();
     let (code, logged) = broker.end();
     assert_eq!(code, Some(1), "{logged}");
     assert_eq!(
-        std::fs::read_dir(&place.0).unwrap().count(),
+        std::fs::read_dir(&place.path).unwrap().count(),
         0,
         "nothing is written into the new directory"
     );
@@ -390,9 +385,9 @@ fn port_in_use_is_found_before_the_directory_is_created() {
     let place = Place::new();
     let other = Place::new();
     let broker = Running::start(place.serve(&[]));
-    let missing = Place(other.0.join("data"));
+    let missing = Place { path: other.path.join("data"), ..Place::new() };
     refused(missing.serve_at(broker.told("listening"), &[]).output().unwrap());
-    assert!(!missing.0.exists());
+    assert!(!missing.path.exists());
 }
 
 #[test]

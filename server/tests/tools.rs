@@ -205,7 +205,8 @@ fn offsets_are_reset_by_shift_and_from_a_file() {
     broker.said(&["topic", "create", "t"]);
     broker.said_with(&["produce", "t"], "a\nb\nc\nd\n");
     let rest = || broker.said(&["consume", "t", "-g", "g", "-e"]);
-    let file = format!("{}/offsets-{}.csv", env!("CARGO_TARGET_TMPDIR"), std::process::id());
+    let directory = tempfile::tempdir().unwrap();
+    let file = format!("{}/offsets.csv", directory.path().display());
     let from_file = ["group", "reset-offsets", "g", "--from-file", &file];
     std::fs::write(&file, "t,0,1\n").unwrap();
     broker.said(&from_file);

@@ -46,7 +46,6 @@ mod tests {
     use std::time::{Duration, Instant};
 
     use super::*;
-    use crate::scratch::Scratch;
 
     fn is_open(path: &Path) -> bool {
         let gone = format!("{} (deleted)", path.display());
@@ -57,7 +56,7 @@ mod tests {
 
     #[test]
     fn removed_file_is_closed_soon() {
-        let scratch = Scratch::new("replaced-files");
+        let scratch = tempfile::tempdir().unwrap();
         let path = scratch.path().join("segment");
         fs::write(&path, vec![1; LARGE as usize]).expect("there is room");
         let files = ReplacedFiles::default();

@@ -12,9 +12,8 @@ use quipu_core::time::Timestamp;
 use rustix::fs::{CWD, FileType, Mode, mknodat};
 
 use super::RealDisk;
-use crate::scratch::Scratch;
 
-fn open(scratch: &Scratch) -> (Store<RealDisk>, Recovered) {
+fn open(scratch: &tempfile::TempDir) -> (Store<RealDisk>, Recovered) {
     let fresh = FreshIdentity {
         cluster_id: None,
         new_cluster_id: "c".into(),
@@ -48,7 +47,7 @@ fn create_and_append(store: &mut Store<RealDisk>, batches: Vec<Batch>) {
 
 #[test]
 fn stored_records_survive_a_kill() {
-    let scratch = Scratch::new("storage");
+    let scratch = tempfile::tempdir().unwrap();
     let (mut store, found) = open(&scratch);
     assert!(found.logs.is_empty() && found.clean);
     create_and_append(&mut store, vec![batch(0, "first"), batch(1, "second")]);
@@ -70,7 +69,7 @@ fn stored_records_survive_a_kill() {
 
 #[test]
 fn clean_shutdown_is_recognised() {
-    let scratch = Scratch::new("storage");
+    let scratch = tempfile::tempdir().unwrap();
     let (mut store, _) = open(&scratch);
     create_and_append(&mut store, vec![batch(0, "first")]);
     store.run(&mut vec![(WriteSequence(3), StoreOp::Checkpoint { clean: true })]).unwrap();
@@ -91,7 +90,7 @@ fn run_and_settle(store: &mut Store<RealDisk>, op: StoreOp) {
 }
 
 /// Returns the directories of the log that these tests create, under whatever name.
-fn log_dirs(scratch: &Scratch) -> Vec<PathBuf> {
+fn log_dirs(scratch: &tempfile::TempDir) -> Vec<PathBuf> {
     let entries = fs::read_dir(scratch.path()).unwrap().flatten();
     entries
         .filter(|entry| entry.file_name().to_string_lossy().starts_with("m-0-"))
@@ -119,8 +118,8 @@ fn litter(directory: &Path, outside: &Path) {
 
 #[test]
 fn start_leaves_foreign_entries_alone() {
-    let scratch = Scratch::new("storage");
-    let outside = Scratch::new("outside");
+    let scratch = tempfile::tempdir().unwrap();
+    let outside = tempfile::tempdir().unwrap();
     litter(scratch.path(), outside.path());
     let (mut store, _) = open(&scratch);
     create_and_append(&mut store, vec![batch(0, "first")]);
@@ -143,8 +142,8 @@ fn start_leaves_foreign_entries_alone() {
 #[test]
 fn removed_log_takes_foreign_entries_along_and_follows_no_link() {
     for is_killed in [false, true] {
-        let scratch = Scratch::new("storage");
-        let outside = Scratch::new("outside");
+        let scratch = tempfile::tempdir().unwrap();
+        let outside = tempfile::tempdir().unwrap();
         let (mut store, _) = open(&scratch);
         create_and_append(&mut store, vec![batch(0, "first")]);
         let log_dir = log_dirs(&scratch).remove(0);
@@ -165,8 +164,8 @@ fn removed_log_takes_foreign_entries_along_and_follows_no_link() {
 
 #[test]
 fn linked_log_is_served_and_only_its_link_is_removed() {
-    let scratch = Scratch::new("storage");
-    let outside = Scratch::new("outside");
+    let scratch = tempfile::tempdir().unwrap();
+    let outside = tempfile::tempdir().unwrap();
     create_and_append(&mut open(&scratch).0, vec![batch(0, "first")]);
     let log_dir = log_dirs(&scratch).remove(0);
     let moved = outside.path().join("moved");
@@ -184,8 +183,8 @@ fn linked_log_is_served_and_only_its_link_is_removed() {
 #[test]
 fn trimmed_segment_keeps_its_bytes_under_another_name() {
     for is_symbolic in [false, true] {
-        let scratch = Scratch::new("storage");
-        let outside = Scratch::new("outside");
+        let scratch = tempfile::tempdir().unwrap();
+        let outside = tempfile::tempdir().unwrap();
         let (mut store, _) = open(&scratch);
         create_and_append(&mut store, vec![batch(0, "first")]);
         let append =

@@ -6,10 +6,9 @@ use bytes::Bytes;
 use quipu_core::disk::{Disk, DiskErrorKind};
 
 use super::{RealDisk, failed};
-use crate::scratch::Scratch;
 
-fn disk() -> (Scratch, RealDisk) {
-    let scratch = Scratch::new("disk");
+fn disk() -> (tempfile::TempDir, RealDisk) {
+    let scratch = tempfile::tempdir().unwrap();
     let disk = RealDisk::new(scratch.path().to_path_buf(), 64);
     (scratch, disk)
 }

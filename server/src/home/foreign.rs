@@ -50,11 +50,10 @@ fn is_log(path: &Path, name: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scratch::Scratch;
 
     /// Returns the error for a directory with these files.
     fn told(files: &[&str]) -> Option<String> {
-        let scratch = Scratch::new("foreign");
+        let scratch = tempfile::tempdir().unwrap();
         for file in files {
             let path = scratch.path().join(file);
             fs::create_dir_all(path.parent().unwrap()).unwrap();

@@ -124,7 +124,6 @@ fn unescaped(path: &str) -> PathBuf {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scratch::Scratch;
 
     const HOST: &str = "\
         21 1 8:1 / / rw shared:1 - ext4 /dev/sda1 rw\n\
@@ -175,7 +174,7 @@ mod tests {
 
     #[test]
     fn missing_directory_is_judged_by_where_its_links_lead() {
-        let scratch = Scratch::new("volatile");
+        let scratch = tempfile::tempdir().unwrap();
         let link = scratch.path().join("link");
         std::os::unix::fs::symlink("/dev", &link).unwrap();
 

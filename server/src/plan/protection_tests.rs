@@ -7,7 +7,6 @@ use quipu_core::config::{BrokerConfig, TopicOverrides};
 
 use super::{Draft, Plan};
 use crate::cli::ServeArgs;
-use crate::scratch::Scratch;
 
 const SCRAM: (&str, &str) = ("KAFKA_SASL_ENABLED_MECHANISMS", "SCRAM-SHA-512");
 const MAP: (&str, &str) =
@@ -23,7 +22,7 @@ fn plan(args: &ServeArgs, variables: &[(&str, &str)]) -> Result<Plan, String> {
 
 /// Returns the errors for a setting in a flag, a file and each kind of variable.
 fn errors_from_all_sources(name: &str, value: &str) -> Vec<String> {
-    let scratch = Scratch::new("protection");
+    let scratch = tempfile::tempdir().unwrap();
     let file = scratch.path().join("server.properties");
     std::fs::write(&file, format!("{name}={value}")).unwrap();
 
@@ -140,7 +139,7 @@ fn settings_of_https_are_refused_without_it() {
 
 #[test]
 fn settings_of_https_are_refused_at_the_images_default_endpoint() {
-    let scratch = Scratch::new("protection");
+    let scratch = tempfile::tempdir().unwrap();
     let args = ServeArgs { data_dir: Some(scratch.path().into()), ..ServeArgs::default() };
     let image = (super::CONTAINER, "1");
 

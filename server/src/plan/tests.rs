@@ -3,7 +3,6 @@
 use super::{Draft, Plan};
 use crate::addresses::host_name;
 use crate::cli::ServeArgs;
-use crate::scratch::Scratch;
 use quipu_core::config::Settings;
 use quipu_core::config::broker_table::broker_configs;
 
@@ -253,7 +252,7 @@ fn all_wrong_settings_are_reported_together() {
 
 #[test]
 fn flags_override_the_environment_and_that_the_file() {
-    let scratch = Scratch::new("plan");
+    let scratch = tempfile::tempdir().unwrap();
     let file = scratch.path().join("server.properties");
     std::fs::write(&file, "num.partitions=2\nlog.dirs=/file\nlisteners=PLAINTEXT://127.0.0.1:1\n")
         .unwrap();

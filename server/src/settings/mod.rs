@@ -126,7 +126,6 @@ mod tests {
     use std::path::Path;
 
     use super::{Given, Origin, from_file, from_sets, merge};
-    use crate::scratch::Scratch;
 
     fn given(name: &str, value: &str, origin: Origin) -> Given {
         Given { name: name.into(), value: value.into(), origin }
@@ -188,7 +187,7 @@ mod tests {
 
     #[test]
     fn config_format_is_chosen_by_extension_or_contents() {
-        let scratch = Scratch::new("settings");
+        let scratch = tempfile::tempdir().unwrap();
         let read = |name: &str, text: &str| {
             let path = scratch.path().join(name);
             std::fs::write(&path, text).unwrap();

@@ -185,7 +185,6 @@ fn read(path: &Path) -> Result<String, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scratch::Scratch;
 
     fn resolved(file: &str) -> Result<Vec<(String, String)>, Vec<String>> {
         let mut layers = [properties::read(Path::new("p"), file).unwrap()];
@@ -212,7 +211,7 @@ mod tests {
 
     #[test]
     fn secrets_are_read_from_files_and_directories() {
-        let scratch = Scratch::new("providers");
+        let scratch = tempfile::tempdir().unwrap();
         std::fs::write(scratch.path().join("secrets"), "id=7\nkey=k\n").unwrap();
         let path = scratch.path().display();
         assert_eq!(value(&format!("a=${{file:{path}/secrets:id}}")), "7");

@@ -3,7 +3,6 @@
 use std::io::{BufRead, BufReader, Write};
 use std::path::PathBuf;
 use std::process::{Child, ChildStdout, Command, Output, Stdio};
-use std::sync::atomic::{AtomicU32, Ordering};
 
 /// A broker with its own data directory. Dropping it kills the broker and deletes the directory.
 pub(crate) struct Broker {
@@ -11,6 +10,7 @@ pub(crate) struct Broker {
     pub(crate) dir: PathBuf,
     pub(crate) bootstrap: String,
     _stdout: BufReader<ChildStdout>,
+    _parent: tempfile::TempDir,
 }
 
 pub(crate) fn quipu() -> Command {
@@ -25,9 +25,8 @@ impl Broker {
     }
 
     pub(crate) fn start_with(set: &str) -> Broker {
-        static NEXT: AtomicU32 = AtomicU32::new(0);
-        let number = NEXT.fetch_add(1, Ordering::Relaxed);
-        let dir = std::env::temp_dir().join(format!("quipu-tools-{}-{number}", std::process::id()));
+        let parent = tempfile::tempdir().unwrap();
+        let dir = parent.path().join("data");
         let mut command = quipu();
         command.args(["serve", "--listen", "127.0.0.1:0", "--set", set]);
         command.arg("--data-dir").arg(&dir).stdin(Stdio::null()).stderr(Stdio::null());
@@ -45,7 +44,7 @@ impl Broker {
                 bootstrap = address.trim().to_string();
             }
         }
-        Broker { child, dir, bootstrap, _stdout: stdout }
+        Broker { child, dir, bootstrap, _stdout: stdout, _parent: parent }
     }
 
     /// Runs a command with this standard input.
@@ -86,6 +85,5 @@ impl Drop for Broker {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
-        let _ = std::fs::remove_dir_all(&self.dir);
     }
 }

@@ -16,6 +16,7 @@ pub(crate) struct Node {
     pub(crate) dir: PathBuf,
     variables: Vec<(String, String)>,
     child: Option<Child>,
+    _directory: tempfile::TempDir,
 }
 
 /// Returns nodes with the ids 0, 1 and so on that do not run yet. All of them vote.
@@ -39,11 +40,15 @@ impl Node {
         static NEXT: AtomicU8 = AtomicU8::new(150);
         let [.., a, b] = std::process::id().to_be_bytes();
         let host = format!("127.{}.{b}.{}", a.max(1), NEXT.fetch_add(1, Ordering::Relaxed));
-        let dir = std::env::temp_dir().join(format!("quipu-deployment-{host}"));
-        let _ = fs::remove_dir_all(&dir);
-        fs::create_dir(&dir).unwrap();
-        let mut node =
-            Node { host: host.clone(), dir: dir.clone(), variables: Vec::new(), child: None };
+        let directory = tempfile::tempdir().unwrap();
+        let dir = directory.path().to_path_buf();
+        let mut node = Node {
+            host: host.clone(),
+            dir: dir.clone(),
+            variables: Vec::new(),
+            child: None,
+            _directory: directory,
+        };
         node.set("KAFKA_NODE_ID", &id.to_string())
             .set("KAFKA_LOG_DIRS", dir.join("data").to_str().unwrap())
             .set("KAFKA_LISTENERS", &format!("PLAINTEXT://{host}:9092,CONTROLLER://{host}:9093"))
@@ -142,6 +147,5 @@ impl Node {
 impl Drop for Node {
     fn drop(&mut self) {
         self.kill();
-        let _ = fs::remove_dir_all(&self.dir);
     }
 }
