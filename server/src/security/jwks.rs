@@ -12,6 +12,7 @@ use hyper::{Request, Uri};
 use hyper_util::rt::TokioIo;
 use jsonwebtoken::jwk::{Jwk, PublicKeyUse};
 use jsonwebtoken::{DecodingKey, Header};
+use quipu_core::quoted::quoted;
 use quipu_net::security::Socket;
 use serde_json::{Map, Value};
 
@@ -63,15 +64,16 @@ impl KeySet {
                 return Err(format!("{URL} must begin with https://, http:// or file:"));
             }
         };
+        let mut unreadable = Vec::new();
         if let Source::File(path) = &source {
-            source.load().map_err(|why| format!("{URL}: {path}: {why}"))?;
+            source.load(&mut unreadable).map_err(|why| format!("{URL}: {path}: {why}"))?;
         }
         let keys = Arc::default();
         let (tried, first_attempt) = mpsc::channel();
         let used = Arc::downgrade(&keys);
         let thread = std::thread::Builder::new().name("quipu-jwks".into());
         thread
-            .spawn(move || source.watch(&used, period, &tried))
+            .spawn(move || source.watch(&used, period, &tried, unreadable))
             .map_err(|e| format!("cannot start threads: {e}"))?;
         first_attempt.recv().map(|()| KeySet(keys)).map_err(|e| e.to_string())
     }
@@ -102,14 +104,20 @@ impl KeySet {
 }
 
 impl Source {
-    fn watch(&self, used: &Weak<Mutex<Keys>>, period: Duration, tried: &mpsc::Sender<()>) {
+    fn watch(
+        &self,
+        used: &Weak<Mutex<Keys>>,
+        period: Duration,
+        tried: &mpsc::Sender<()>,
+        mut unreadable: Vec<String>,
+    ) {
         let mut last = None::<Instant>;
         let mut failures = 0_u64;
         while let Some(shared) = used.upgrade() {
             let keys = || shared.lock().expect("no panic under this lock");
             let pause = if keys().is_outdated { PATIENCE.min(period) } else { period };
             if last.is_none_or(|last| last.elapsed() >= pause) {
-                match self.load() {
+                match self.load(&mut unreadable) {
                     Ok(all) => (*keys(), failures) = (Keys { all, is_outdated: false }, 0),
                     Err(why) => {
                         (keys().is_outdated, failures) = (true, failures + 1);
@@ -129,7 +137,8 @@ impl Source {
         }
     }
 
-    fn load(&self) -> Result<Vec<Jwk>, Box<dyn Error + Send + Sync>> {
+    /// Loads the keys. `unreadable` holds the names of those that the last load has warned about.
+    fn load(&self, unreadable: &mut Vec<String>) -> Result<Vec<Jwk>, Box<dyn Error + Send + Sync>> {
         let bytes = match self {
             Source::File(path) => std::fs::read(path)?.into(),
             Source::Url(uri, settings) => {
@@ -145,15 +154,43 @@ impl Source {
             serde_json::from_slice(bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes))?;
         let keys = document["keys"].as_array().ok_or("it has no list \"keys\"")?;
 
-        // A key of an unknown kind must not hide the others (RFC 7517, section 5).
-        Ok(keys.iter().filter_map(signing_key).collect())
+        Ok(signing_keys(keys, unreadable))
     }
+}
+
+/// Returns the keys for signatures. Warns about each that cannot be read, unless it is already in
+/// `unreadable`: a file is read every second.
+fn signing_keys(keys: &[Value], unreadable: &mut Vec<String>) -> Vec<Jwk> {
+    let reported = std::mem::take(unreadable);
+    let mut usable = Vec::new();
+
+    // A key of an unknown kind must not hide the others (RFC 7517, section 5).
+    for (number, key) in (1..).zip(keys) {
+        match signing_key(key).filter(|key| DecodingKey::from_jwk(key).is_ok()) {
+            Some(key) => usable.push(key),
+            None if is_for_signatures(key) => {
+                let id = key["kid"].as_str();
+                unreadable.push(id.map_or(format!("number {number}"), |id| quoted(id).to_string()));
+            }
+            None => {}
+        }
+    }
+
+    for key in unreadable.iter().filter(|key| !reported.contains(key)) {
+        tracing::warn!(key, "the key {key} of {URL} cannot be read, so its tokens are refused");
+    }
+    usable
+}
+
+fn is_for_signatures(key: &Value) -> bool {
+    let operations = key["key_ops"].as_array();
+    key["use"] != "enc" && operations.is_none_or(|all| all.contains(&"verify".into()))
 }
 
 /// Reads a key, unless it is not for signatures. Providers write the numbers, and the fields that
 /// are not needed, in many ways.
 fn signing_key(key: &Value) -> Option<Jwk> {
-    if key["key_ops"].as_array().is_some_and(|operations| !operations.contains(&"verify".into())) {
+    if !is_for_signatures(key) {
         return None;
     }
 
@@ -216,4 +253,33 @@ fn keys_are_read_as_providers_write_them() {
 
     key["key_ops"] = serde_json::json!(["encrypt"]);
     assert!(signing_key(&key).is_none());
+}
+
+#[test]
+fn unreadable_key_is_reported_once() {
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("keys.json");
+    let keys = serde_json::json!({"keys": [
+    {"kty": "RSA", "kid": "good", "n": "AQAB", "e": "AQAB"},
+    {"kty": "RSA", "kid": "damaged", "n": "not base64!", "e": "AQAB"},
+    {"kty": "RSA", "kid": "encrypting", "use": "enc"},
+    {"kty": "EC"},
+    ]});
+    std::fs::write(&file, keys.to_string()).unwrap();
+
+    let log = directory.path().join("log");
+    let logger = tracing_subscriber::fmt().with_writer(std::fs::File::create(&log).unwrap());
+    let source = Source::File(file.display().to_string());
+    let mut unreadable = Vec::new();
+    tracing::subscriber::with_default(logger.finish(), || {
+        for _ in 0..2 {
+            assert_eq!(source.load(&mut unreadable).unwrap().len(), 1);
+        }
+    });
+
+    let log = std::fs::read_to_string(log).unwrap();
+    let lines: Vec<&str> = log.lines().collect();
+    assert_eq!(lines.len(), 2, "{log}");
+    assert!(lines[0].contains("WARN") && lines[0].contains("damaged"), "{log}");
+    assert!(lines[1].contains("number 4"), "{log}");
 }
