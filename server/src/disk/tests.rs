@@ -13,6 +13,13 @@ fn disk() -> (tempfile::TempDir, RealDisk) {
     (scratch, disk)
 }
 
+/// Returns a file whose sync fails: Linux cannot sync `/dev/null`.
+fn unsyncable() -> super::RealFile {
+    let path = PathBuf::from("/dev/null");
+    let file = std::fs::File::open(&path).unwrap();
+    super::RealFile(std::sync::Arc::new(super::Open { file, path }))
+}
+
 fn bytes(text: &str) -> Bytes {
     Bytes::copy_from_slice(text.as_bytes())
 }
@@ -96,6 +103,16 @@ fn many_files_and_directories_are_synced_together() {
         }
         disk.sync(&files, &[]).unwrap();
         disk.sync(&files, &["", "t"]).unwrap();
+
+        // A target that fails shows that the sync has reached it, wherever it stands.
+        for at in 0..=count {
+            let mut files = files.clone();
+            files.insert(at, unsyncable());
+            let error = disk.sync(&files, &["t"]).unwrap_err();
+            assert!(error.message.starts_with("cannot sync /dev/null"), "{at} of {count}: {error}");
+        }
+        let error = disk.sync(&files, &["", "missing", "t"]).unwrap_err();
+        assert_eq!(error.kind, DiskErrorKind::NotFound);
     }
 }
 
@@ -110,6 +127,11 @@ fn syncs_of_several_threads_do_not_interfere() {
                     (0..=thread).map(|n| disk.create(&format!("{thread}-{n}")).unwrap()).collect();
                 for _ in 0..20 {
                     disk.sync(&files, &[""]).unwrap();
+
+                    // Each thread gets its own failure, and never that of another thread.
+                    let missing = format!("missing-{thread}");
+                    let error = disk.sync(&files, &["", &missing]).unwrap_err();
+                    assert!(error.message.contains(&missing), "{error}");
                 }
             });
         }
