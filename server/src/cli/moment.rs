@@ -1,7 +1,15 @@
 //! Times as users write them: milliseconds or seconds since 1970, or a date and time in UTC.
 
+use std::str::FromStr;
+
+use jiff::SignedDuration;
+use jiff::civil::DateTime;
 use quipu_core::time::Timestamp;
 
+const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
+/// The period of the Gregorian calendar.
+const CYCLE_YEARS: i64 = 400;
+const CYCLE_MS: i64 = 146_097 * 86_400_000;
 /// A number with this many digits is in seconds, from 2001 to 2286. In milliseconds it would be a
 /// day in the first months of 1970.
 const SECONDS_DIGITS: usize = 10;
@@ -22,25 +30,17 @@ pub(crate) fn parse(text: &str) -> Result<Timestamp, String> {
 }
 
 /// Formats a time in UTC, as `2026-11-22T01:30:05.250Z`.
-pub(crate) fn text(Timestamp(ms): Timestamp) -> String {
-    let days = ms.div_euclid(86_400_000);
-    let ms = ms.rem_euclid(86_400_000);
-    // A year begins in March here, so that the leap day is its last. The first year is 0.
-    let since_0 = days + 719_468;
-    let era = since_0.div_euclid(146_097);
-    let day = since_0.rem_euclid(146_097);
-    let year = (day - day / 1460 + day / 36_524 - day / 146_096) / 365;
-    let day = day - (365 * year + year / 4 - year / 100);
-    let month = (5 * day + 2) / 153;
-    let day = day - (153 * month + 2) / 5 + 1;
-    let year = era * 400 + year + i64::from(month >= 10);
-    let month = if month < 10 { month + 3 } else { month - 9 };
-    let hour = ms / 3_600_000;
-    let minute = ms / 60_000 % 60;
-    let second = ms / 1000 % 60;
-    format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{:03}Z", ms % 1000)
+pub(crate) fn text(time: Timestamp) -> String {
+    // A broker may report any time, and jiff's years end at 9999. The calendar repeats, so whole
+    // cycles are added to the year afterwards.
+    let at = EPOCH + SignedDuration::from_millis(time.0.rem_euclid(CYCLE_MS));
+    let year = i64::from(at.year()) + time.0.div_euclid(CYCLE_MS) * CYCLE_YEARS;
+
+    format!("{year:04}-{}Z", at.strftime("%m-%dT%H:%M:%S%.3f"))
 }
 
+/// Returns the milliseconds since 1970. The text is split here, because jiff's parsers accept more
+/// forms, and would ignore a zone.
 fn dated(text: &str) -> Option<i64> {
     let text = text.strip_suffix('Z').unwrap_or(text);
     let (date, time) = text.split_once(['T', ' ']).unwrap_or((text, "00:00"));
@@ -53,15 +53,17 @@ fn dated(text: &str) -> Option<i64> {
     let hour = number(clock.next()?, 2)?;
     let minute = number(clock.next()?, 2)?;
     let second = clock.next().map_or(Some(0), |s| number(s, 2))?;
-    if date.next().is_some() || clock.next().is_some() || hour > 23 || minute > 59 || second > 59 {
+    if date.next().is_some() || clock.next().is_some() {
         return None;
     }
-    let days = days_from_1970(year, month, day)?;
+
+    let at = DateTime::new(year, month, day, hour, minute, second, 0).ok()?;
+    let seconds = at.duration_since(EPOCH).as_secs();
     let ms = thousandths(fraction)?;
-    Some((days * 86_400 + hour * 3600 + minute * 60 + second) * 1000 + ms)
+    (seconds >= 0).then_some(seconds * 1000 + ms)
 }
 
-fn number(digits: &str, width: usize) -> Option<i64> {
+fn number<T: FromStr>(digits: &str, width: usize) -> Option<T> {
     let whole = digits.len() == width && digits.bytes().all(|b| b.is_ascii_digit());
     if whole { digits.parse().ok() } else { None }
 }
@@ -71,21 +73,6 @@ fn thousandths(fraction: &str) -> Option<i64> {
         return None;
     }
     format!("{fraction:0<3}")[..3].parse().ok()
-}
-
-/// Returns the days from 1970-01-01 to a date of the Gregorian calendar. `None` if the date does
-/// not exist or is before 1970.
-fn days_from_1970(year: i64, month: i64, day: i64) -> Option<i64> {
-    let leap = |y: i64| y % 4 == 0 && (y % 100 != 0 || y % 400 == 0);
-    let february = if leap(year) { 29 } else { 28 };
-    let months = [31, february, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31];
-    let index = usize::try_from(month).ok()?.checked_sub(1)?;
-    if year < 1970 || day < 1 || day > *months.get(index)? {
-        return None;
-    }
-    let before = |y: i64| y * 365 + y / 4 - y / 100 + y / 400;
-    let years = before(year - 1) - before(1969);
-    Some(years + months[..index].iter().sum::<i64>() + day - 1)
 }
 
 #[cfg(test)]
@@ -111,6 +98,8 @@ mod tests {
     #[test]
     fn formatted_time_is_read_as_the_same() {
         assert_eq!(text(Timestamp(1_795_311_005_250)), "2026-11-22T01:30:05.250Z");
+        assert_eq!(text(Timestamp(-1)), "1969-12-31T23:59:59.999Z");
+        assert_eq!(text(Timestamp(i64::MAX)), "292278994-08-17T07:12:55.807Z");
         for day in 0..60_000 {
             let at = Timestamp(day * 86_400_000 + 86_399_999);
             assert_eq!(parse(&text(at)), Ok(at));
@@ -128,6 +117,8 @@ mod tests {
             "1969-12-31",
             "2026-1-1",
             "2026-11-22T25:00",
+            "2026-11-22T23:59:60",
+            "2026-11-22T01:30+01:00",
         ] {
             assert!(parse(bad).is_err(), "{bad}");
         }

@@ -1,6 +1,7 @@
 //! Formats consumed records: with the formats of kcat's `-f`, as kcat's JSON envelope, or as the
 //! bare value.
 
+use base64ct::{Base64, Encoding};
 use quipu_client::{Fetched, TopicPartition};
 use serde_json::{Map, Value, json};
 
@@ -208,23 +209,10 @@ fn field(object: &mut Map<String, Value>, name: &str, bytes: Option<&[u8]>) {
     match bytes.map(|b| (std::str::from_utf8(b), b)) {
         None => object.insert(name.into(), Value::Null),
         Some((Ok(text), _)) => object.insert(name.into(), json!(text)),
-        Some((Err(_), bytes)) => object.insert(format!("{name}_base64"), json!(base64(bytes))),
-    };
-}
-
-/// Encodes bytes as base64 with padding (RFC 4648).
-fn base64(bytes: &[u8]) -> String {
-    const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    let mut out = String::with_capacity(bytes.len().div_ceil(3) * 4);
-    for three in bytes.chunks(3) {
-        let byte = |i: usize| u32::from(three.get(i).copied().unwrap_or(0));
-        let bits = byte(0) << 16 | byte(1) << 8 | byte(2);
-        for i in 0..4 {
-            let six = (bits >> (18 - 6 * i)) & 63;
-            out.push(if i <= three.len() { char::from(ALPHABET[six as usize]) } else { '=' });
+        Some((Err(_), bytes)) => {
+            object.insert(format!("{name}_base64"), json!(Base64::encode_string(bytes)))
         }
-    }
-    out
+    };
 }
 
 #[cfg(test)]
@@ -315,7 +303,7 @@ mod tests {
             (b"foo", "Zm9v"),
             (b"foob", "Zm9vYg=="),
         ] {
-            assert_eq!(base64(bytes), text);
+            assert_eq!(Base64::encode_string(bytes), text);
         }
     }
 }
