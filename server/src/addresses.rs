@@ -4,7 +4,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, ToSocketAddr
 
 use rustix::system::uname;
 
-use crate::listeners::Endpoint;
+use crate::endpoint::Endpoint;
 
 /// The addresses that clients use for `localhost`: some try one first, some the other.
 const LOOPBACKS: [IpAddr; 2] = [IpAddr::V4(Ipv4Addr::LOCALHOST), IpAddr::V6(Ipv6Addr::LOCALHOST)];
@@ -94,7 +94,7 @@ mod tests {
 
     #[test]
     fn unresolvable_name_is_reported() {
-        let told = of(&Endpoint::parse("no-such-host.invalid:7").unwrap()).unwrap_err();
-        assert!(told.contains("cannot listen at no-such-host.invalid:7"), "{told}");
+        let message = of(&Endpoint::parse("no-such-host.invalid:7").unwrap()).unwrap_err();
+        assert!(message.contains("cannot listen at no-such-host.invalid:7"), "{message}");
     }
 }

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use self::layout::{Layout, Member};
 use self::process::{Broker, Event, say};
-use crate::signals::{Asked, Signals};
+use crate::signals::{Signals, StopRequest};
 
 /// How long the brokers may take to stop before they are killed.
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -67,35 +67,40 @@ fn start(args: &DevArgs) -> Result<(), String> {
     runtime.block_on(async {
         // Signals are handled before the first broker starts, so that no broker is left behind.
         let signals = Signals::listen()?;
-        let (tell, told) = channel(LINES);
-        let mut crew = Crew::default();
-        let started = layout.members.iter().try_for_each(|member| crew.start(member, &tell));
-        drop(tell);
+        let (sender, receiver) = channel(LINES);
+        let mut supervisor = Supervisor::default();
+        let started =
+            layout.members.iter().try_for_each(|member| supervisor.start(member, &sender));
+        drop(sender);
         match started {
             Ok(()) => say(false, &layout.summary()),
-            Err(why) => crew.fail(why),
+            Err(why) => supervisor.fail(why),
         }
-        crew.live(told, signals).await
+        supervisor.live(receiver, signals).await
     })
 }
 
 /// The running brokers.
 #[derive(Default)]
-struct Crew {
+struct Supervisor {
     brokers: BTreeMap<u16, Broker>,
     /// The deadline for all brokers to end, once they were asked to stop.
     until: Option<Instant>,
     failed: Option<String>,
 }
 
-impl Crew {
-    fn start(&mut self, member: &Member, tell: &Sender<Event>) -> Result<(), String> {
-        self.brokers.insert(member.id, Broker::start(member, tell)?);
+impl Supervisor {
+    fn start(&mut self, member: &Member, sender: &Sender<Event>) -> Result<(), String> {
+        self.brokers.insert(member.id, Broker::start(member, sender)?);
         Ok(())
     }
 
     /// Shows the output of the brokers until the last one has ended.
-    async fn live(mut self, mut told: Receiver<Event>, mut signals: Signals) -> Result<(), String> {
+    async fn live(
+        mut self,
+        mut receiver: Receiver<Event>,
+        mut signals: Signals,
+    ) -> Result<(), String> {
         while !self.brokers.is_empty() {
             let until = self.until;
             let overdue = async {
@@ -106,20 +111,20 @@ impl Crew {
             };
             tokio::select! {
                 biased;
-                asked = signals.next() => self.signalled(asked),
-                Some(event) = told.recv() => self.take(event),
+                request = signals.next() => self.signalled(request),
+                Some(event) = receiver.recv() => self.take(event),
                 () = overdue => self.kill(&format!("not stopped within {} s", PATIENCE.as_secs())),
             }
         }
         self.failed.map_or(Ok(()), Err)
     }
 
-    fn signalled(&mut self, asked: Asked) {
-        match asked {
-            Asked::End => self.kill("Ctrl-C pressed twice"),
+    fn signalled(&mut self, request: StopRequest) {
+        match request {
+            StopRequest::Immediate => self.kill("Ctrl-C pressed twice"),
             // The brokers are stopping already.
-            Asked::Stop(_) if self.until.is_some() => {}
-            Asked::Stop(name) => {
+            StopRequest::Graceful(_) if self.until.is_some() => {}
+            StopRequest::Graceful(name) => {
                 say(
                     true,
                     &format!(
@@ -148,7 +153,7 @@ impl Crew {
     /// Handles the end of a broker. If a user has stopped or killed it, that may be an experiment,
     /// so the others continue.
     fn ended(&mut self, id: u16, status: &Result<ExitStatus, String>, command: &str) {
-        let told = match status {
+        let outcome = match status {
             Ok(status) if status.code().is_some_and(|code| code != 0) => {
                 return self.fail(format!("broker {id} failed ({status}), see above"));
             }
@@ -159,7 +164,7 @@ impl Crew {
             say(
                 true,
                 &format!(
-                    "broker {id} has ended ({told}); the others continue. To start it again, \
+                    "broker {id} has ended ({outcome}); the others continue. To start it again, \
                      run\n  {command}"
                 ),
             );

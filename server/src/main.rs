@@ -3,12 +3,12 @@
 mod addresses;
 mod banner;
 mod cli;
+mod data_dir;
 mod descriptors;
 mod dev;
 mod disk;
+mod endpoint;
 mod generate;
-mod home;
-mod listeners;
 mod logs;
 mod memory_limit;
 mod monitoring;

@@ -1,10 +1,10 @@
 //! The plan of `quipu serve`: all settings, read and checked against each other.
 
 mod container;
-pub(crate) mod doors;
 mod effect;
 mod kraft;
 mod listener_names;
+pub(crate) mod listeners;
 mod peers;
 mod protection;
 
@@ -17,14 +17,14 @@ use quipu_core::config::value::words;
 use quipu_core::config::{BrokerConfig, Settings};
 
 use crate::cli::ServeArgs;
-use crate::listeners::{Endpoint, is_bare};
+use crate::endpoint::{Endpoint, is_bare};
 use crate::security::initial_users;
 use crate::security::java_options::JavaOptions;
 use crate::settings::kafka_environment::KafkaEnvironment;
 use crate::settings::{Given, Origin, from_environment, from_file, from_sets, merge, resolve};
 use crate::voter_search::VoterSearch;
-use doors::Door;
 use kraft::Quorum;
+use listeners::Listener;
 use protection::Protection;
 
 /// The variable that the container image sets.
@@ -41,7 +41,7 @@ pub(crate) struct Plan {
     /// The data directory.
     pub(crate) data_dir: PathBuf,
     /// The listeners for clients. Only a dedicated controller has none.
-    pub(crate) listeners: Vec<Door>,
+    pub(crate) listeners: Vec<Listener>,
     /// The address that other brokers connect to, if there are any.
     pub(crate) peer_listen: Option<Endpoint>,
     pub(crate) protection: Protection,
@@ -144,11 +144,11 @@ fn protect(
     http: Option<&str>,
     is_alone: bool,
 ) -> Result<Protection, String> {
-    let doors = match BrokerConfig::new(settings.clone()).cluster.is_controller_only {
+    let listeners = match BrokerConfig::new(settings.clone()).cluster.is_controller_only {
         true => Vec::new(),
-        false => doors::of_clients(settings).unwrap_or_default(),
+        false => listeners::of_clients(settings).unwrap_or_default(),
     };
-    let protection = Protection::load(settings, layers, java, &doors, http, is_alone)?;
+    let protection = Protection::load(settings, layers, java, &listeners, http, is_alone)?;
     match protection
         .listeners
         .iter()
@@ -170,7 +170,7 @@ fn complete(
     in_container: bool,
 ) -> Result<Option<VoterSearch>, String> {
     if in_container || kafkas.sets("advertised.listeners") {
-        doors::listen_as_advertised(settings)?;
+        listeners::listen_as_advertised(settings)?;
     }
     if in_container {
         container::add_defaults(settings)?;
@@ -183,7 +183,7 @@ fn complete(
         Quorum::Unused => Ok(None),
         Quorum::Voters(voters) => kraft::adopt(settings, &voters).map(|()| None),
         Quorum::Servers(servers) => {
-            let listen = kraft::peer_door(settings)?.listen;
+            let listen = kraft::peer_listener(settings)?.listen;
             let data_dir = data_dir(settings)?;
             Ok(Some(VoterSearch { node: config.node_id, listen, servers, data_dir }))
         }
@@ -201,7 +201,7 @@ impl Plan {
         let data_dir = data_dir(config.settings()).map_err(|why| wrong.push(why));
         let listeners = match config.cluster.is_controller_only {
             true => Ok(Vec::new()),
-            false => doors::of_clients(config.settings()).map_err(|why| wrong.push(why)),
+            false => listeners::of_clients(config.settings()).map_err(|why| wrong.push(why)),
         };
         let peer_listen = peers::listen(&config).map_err(|why| wrong.push(why));
         if let (Ok(listeners), Ok(Some(peer_listen))) = (&listeners, &peer_listen) {
@@ -209,7 +209,8 @@ impl Plan {
         }
         match (data_dir, listeners, peer_listen) {
             (Ok(data_dir), Ok(listeners), Ok(peer_listen)) if wrong.is_empty() => {
-                let config = BrokerConfig::new(doors::spelled_out(config.settings(), &listeners));
+                let config =
+                    BrokerConfig::new(listeners::spelled_out(config.settings(), &listeners));
                 Ok(Plan {
                     config,
                     data_dir,

@@ -21,16 +21,16 @@ use tracing::{info, warn};
 use crate::addresses;
 use crate::banner::Banner;
 use crate::cli::ServeArgs;
+use crate::data_dir::{DataDir, Guard, GuardedDisk, check_lasting};
 use crate::descriptors::{self, Descriptors};
 use crate::disk::RealDisk;
-use crate::home::{Guard, GuardedDisk, Home, check_lasting};
-use crate::listeners::Endpoint;
+use crate::endpoint::Endpoint;
 use crate::logs;
 use crate::monitoring::Monitoring;
-use crate::plan::doors::Door;
+use crate::plan::listeners::Listener;
 use crate::plan::{self, Draft, Plan};
 use crate::security::file_modes;
-use crate::signals::{Asked, Signals};
+use crate::signals::{Signals, StopRequest};
 use crate::systemd;
 use crate::voter_search::{self, VoterSearch};
 
@@ -83,7 +83,7 @@ fn serve(args: &ServeArgs) -> Result<(), Vec<String>> {
     };
     let mut plan = draft.plan(searched.as_ref().map(|(voters, _)| voters.as_str()))?;
     plan.listeners = spread(&plan.listeners).map_err(one)?;
-    start(args, &runtime, (&plan, monitoring), searched)
+    start(args, &runtime, &plan, monitoring, searched)
 }
 
 /// Returns the voters, and the signals, which are handled from now on. Returns `None` if a signal
@@ -92,7 +92,7 @@ async fn find_voters(
     search: &VoterSearch,
     security: &Security,
 ) -> Result<Option<(String, Signals)>, String> {
-    Home::check_broker(&search.data_dir, search.node.0)?;
+    DataDir::check_broker(&search.data_dir, search.node.0)?;
     let mut signals = Signals::listen()?;
     let discovery = Discovery::bind(search.node, address_of(&search.listen)?, security.clone())
         .await
@@ -109,7 +109,8 @@ async fn find_voters(
 fn start(
     args: &ServeArgs,
     runtime: &Runtime,
-    (plan, monitoring): (&Plan, Option<Monitoring>),
+    plan: &Plan,
+    monitoring: Option<Monitoring>,
     searched: Option<(String, Signals)>,
 ) -> Result<(), Vec<String>> {
     let one = |why: String| vec![why];
@@ -119,22 +120,22 @@ fn start(
     // recover the logs of a running broker.
     let ports = runtime.block_on(Ports::bind(&options));
     let ports = ports.map_err(|e| {
-        Home::in_use(&plan.data_dir).into_iter().chain([cannot_start(&e)]).collect::<Vec<_>>()
+        DataDir::in_use(&plan.data_dir).into_iter().chain([cannot_start(&e)]).collect::<Vec<_>>()
     })?;
-    Home::check_broker(&plan.data_dir, plan.config.node_id.0).map_err(one)?;
-    let held = Home::hold(&plan.data_dir).map_err(one)?;
-    if let Err(e) = file_modes::close_metadata_log(held.path()) {
+    DataDir::check_broker(&plan.data_dir, plan.config.node_id.0).map_err(one)?;
+    let data_dir = DataDir::hold(&plan.data_dir).map_err(one)?;
+    if let Err(e) = file_modes::close_metadata_log(data_dir.path()) {
         warn!(
             "other users may read the secrets in the metadata log: {e}; run `chmod -R o= {}`",
-            held.path().display()
+            data_dir.path().display()
         );
     }
 
-    let (store, found) = open(plan, &held, args, descriptors).map_err(one)?;
-    tell_what_was_found(&found);
+    let (store, found) = open(plan, &data_dir, args, descriptors).map_err(one)?;
+    log_recovery(&found);
     let (voters, signals) = searched.unzip();
     if let Some(voters) = voters {
-        voter_search::store(held.path(), &voters);
+        voter_search::store(data_dir.path(), &voters);
     }
     runtime
         .block_on(async {
@@ -145,7 +146,7 @@ fn start(
             let node =
                 Node::start_at(ports, options, store, found).await.map_err(|e| cannot_start(&e))?;
             let http = monitoring.map(|monitoring| monitoring.watch(plan, &node)).transpose()?;
-            live(plan, &held, (node, http), signals).await
+            run_until_stopped(plan, &data_dir, node, http, signals).await
         })
         .map_err(one)
 }
@@ -153,7 +154,7 @@ fn start(
 /// Opens the log directory and recovers its logs. This may block, since nothing else runs yet.
 fn open(
     plan: &Plan,
-    held: &Home,
+    data_dir: &DataDir,
     args: &ServeArgs,
     descriptors: Descriptors,
 ) -> Result<(Store<GuardedDisk<RealDisk>>, Recovered), String> {
@@ -170,10 +171,10 @@ fn open(
         node_id: plan.config.node_id.0,
         directory_id: entropy()?,
     };
-    let disk = RealDisk::new(held.path().to_path_buf(), descriptors.files / 4);
-    let disk = GuardedDisk::new(disk, Guard::start(held)?);
+    let disk = RealDisk::new(data_dir.path().to_path_buf(), descriptors.files / 4);
+    let disk = GuardedDisk::new(disk, Guard::start(data_dir)?);
     Store::open(disk, options, &fresh, wall_clock())
-        .map_err(|e| format!("cannot use the data directory {}: {e}", held.path().display()))
+        .map_err(|e| format!("cannot use the data directory {}: {e}", data_dir.path().display()))
 }
 
 fn node_options(plan: &Plan, descriptors: Descriptors) -> Result<NodeOptions, String> {
@@ -184,7 +185,7 @@ fn node_options(plan: &Plan, descriptors: Descriptors) -> Result<NodeOptions, St
     let listeners = plan
         .listeners
         .iter()
-        .map(|door| listener(plan, door))
+        .map(|listener| listener_options(plan, listener))
         .collect::<Result<Vec<_>, String>>()?;
     let peer_listen = plan.peer_listen.as_ref().map(address_of).transpose()?;
     let [a, b, c, d, e, f, g, h, ..] = entropy()?;
@@ -200,10 +201,11 @@ fn node_options(plan: &Plan, descriptors: Descriptors) -> Result<NodeOptions, St
     })
 }
 
-async fn live(
+async fn run_until_stopped(
     plan: &Plan,
-    held: &Home,
-    (node, http): (Node, Option<SocketAddr>),
+    data_dir: &DataDir,
+    node: Node,
+    http: Option<SocketAddr>,
     mut signals: Signals,
 ) -> Result<(), String> {
     if let Some(at) = node.peer_addr() {
@@ -215,35 +217,35 @@ async fn live(
             voters.join(", ")
         );
     }
-    let mut is_greeted = false;
+    let mut was_ready = false;
     loop {
         tokio::select! {
             biased;
             phase = node.ended() => return Err(ended(phase, &node)),
-            phase = node.ready(), if !is_greeted => {
-                is_greeted = true;
+            phase = node.ready(), if !was_ready => {
+                was_ready = true;
                 if phase == Phase::Ready {
-                    greet(plan, held, &node, http);
+                    print_banner(plan, data_dir, &node, http);
                     systemd::notify("READY=1\nSTATUS=ready");
                 }
             }
-            asked = signals.next() => {
-                if let Asked::Stop(name) = asked {
+            request = signals.next() => {
+                if let StopRequest::Graceful(name) = request {
                     info!("{name}: stopping in order; Ctrl-C pressed twice ends the process at once");
                 }
-                return stop(held, node, signals).await;
+                return stop(data_dir, node, signals).await;
             }
         }
     }
 }
 
-async fn stop(held: &Home, node: Node, mut signals: Signals) -> Result<(), String> {
+async fn stop(data_dir: &DataDir, node: Node, mut signals: Signals) -> Result<(), String> {
     systemd::notify("STOPPING=1\nSTATUS=stopping in order");
     tokio::select! {
         biased;
         phase = node.stop() => match phase {
             Phase::Stopped => {
-                held.release();
+                data_dir.release();
                 info!("stopped; everything is on disk");
                 Ok(())
             }
@@ -256,7 +258,7 @@ async fn stop(held: &Home, node: Node, mut signals: Signals) -> Result<(), Strin
     }
 }
 
-fn tell_what_was_found(found: &Recovered) {
+fn log_recovery(found: &Recovered) {
     info!(logs = found.logs.len(), clean = found.clean, "opened the data directory");
     for log in &found.logs {
         if let Some(damage) = &log.damage {
@@ -265,9 +267,10 @@ fn tell_what_was_found(found: &Recovered) {
     }
 }
 
-fn greet(plan: &Plan, held: &Home, node: &Node, http: Option<SocketAddr>) {
-    let doors = plan.listeners.iter().zip(node.local_addrs());
-    let listeners: Vec<(String, String)> = doors.map(|(door, local)| shown(door, *local)).collect();
+fn print_banner(plan: &Plan, data_dir: &DataDir, node: &Node, http: Option<SocketAddr>) {
+    let listeners = plan.listeners.iter().zip(node.local_addrs());
+    let listeners: Vec<(String, String)> =
+        listeners.map(|(listener, local)| shown(listener, *local)).collect();
     let cluster_id =
         node.status().cluster_id.expect("a broker that answers clients belongs to a cluster");
     let banner = Banner {
@@ -276,7 +279,7 @@ fn greet(plan: &Plan, held: &Home, node: &Node, http: Option<SocketAddr>) {
         listeners: &listeners,
         peers: node.peer_addr().map(|at| at.to_string()),
         http: http.map(|at| at.to_string()),
-        data_dir: held.path(),
+        data_dir: data_dir.path(),
         durability: plan.config.durability,
     };
     // An error is ignored: a closed standard output is no reason to stop.
@@ -284,20 +287,20 @@ fn greet(plan: &Plan, held: &Home, node: &Node, http: Option<SocketAddr>) {
 }
 
 /// Returns the bound and the advertised address, with the port that the system chose.
-fn shown(door: &Door, local: SocketAddr) -> (String, String) {
-    let mut advertised = door.advertised.clone();
+fn shown(listener: &Listener, local: SocketAddr) -> (String, String) {
+    let mut advertised = listener.advertised.clone();
     if advertised.port == 0 {
         advertised.port = local.port();
     }
     (local.to_string(), advertised.to_string())
 }
 
-fn listener(plan: &Plan, door: &Door) -> Result<ListenerOptions, String> {
-    let security = plan.protection.listeners[&door.listen.name].clone();
-    let advertised = Some((door.advertised.host.clone(), door.advertised.port));
+fn listener_options(plan: &Plan, listener: &Listener) -> Result<ListenerOptions, String> {
+    let security = plan.protection.listeners[&listener.listen.name].clone();
+    let advertised = Some((listener.advertised.host.clone(), listener.advertised.port));
     Ok(ListenerOptions {
-        name: door.advertised.name.clone(),
-        bind: address_of(&door.listen)?,
+        name: listener.advertised.name.clone(),
+        bind: address_of(&listener.listen)?,
         advertised,
         security,
     })
@@ -309,17 +312,17 @@ fn address_of(endpoint: &Endpoint) -> Result<SocketAddr, String> {
 }
 
 /// Returns one listener for each address that the host of a listener stands for.
-fn spread(doors: &[Door]) -> Result<Vec<Door>, String> {
-    let spread = |door: &Door| -> Result<Vec<Door>, String> {
+fn spread(listeners: &[Listener]) -> Result<Vec<Listener>, String> {
+    let spread = |listener: &Listener| -> Result<Vec<Listener>, String> {
         let at = |at: SocketAddr| Endpoint {
             host: at.ip().to_string(),
             port: at.port(),
-            ..door.listen.clone()
+            ..listener.listen.clone()
         };
-        let all = addresses::of(&door.listen)?.into_iter();
-        Ok(all.map(|address| Door { listen: at(address), ..door.clone() }).collect())
+        let all = addresses::of(&listener.listen)?.into_iter();
+        Ok(all.map(|address| Listener { listen: at(address), ..listener.clone() }).collect())
     };
-    doors.iter().map(spread).collect::<Result<Vec<_>, _>>().map(|all| all.concat())
+    listeners.iter().map(spread).collect::<Result<Vec<_>, _>>().map(|all| all.concat())
 }
 
 fn cannot_start(e: &io::Error) -> String {
@@ -330,7 +333,7 @@ fn cannot_start(e: &io::Error) -> String {
         return format!("cannot start: {e}");
     };
     let address = at.address;
-    let (flag, told) = if at.is_for_peers {
+    let (flag, advertise_flag) = if at.is_for_peers {
         ("--peer-listen", "--voters (or --peer-advertise)")
     } else {
         ("--listen", "--advertise")
@@ -344,7 +347,7 @@ fn cannot_start(e: &io::Error) -> String {
         }
         io::ErrorKind::AddrNotAvailable => format!(
             "{address} is no address of this machine; choose one with {flag}, and what others are \
-             told with {told}"
+             told with {advertise_flag}"
         ),
         io::ErrorKind::PermissionDenied => {
             format!("this user may not listen at {address}; choose a port above 1023 with {flag}")

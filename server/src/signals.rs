@@ -18,12 +18,12 @@ pub(crate) struct Signals {
 
 /// A request to end the process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Asked {
+pub(crate) enum StopRequest {
     /// A clean stop, requested by the signal of that name. It has no effect if the process is
     /// already stopping.
-    Stop(&'static str),
+    Graceful(&'static str),
     /// An immediate end: Ctrl-C was pressed a second time.
-    End,
+    Immediate,
 }
 
 impl Signals {
@@ -41,22 +41,22 @@ impl Signals {
 
     /// Also treats the end of standard input as a request to stop, once.
     pub(crate) fn with_input(self) -> Signals {
-        let (tell, told) = oneshot::channel();
+        let (sender, receiver) = oneshot::channel();
         // The end of the process does not wait for this thread. It would wait for a read in the
         // runtime.
         std::thread::spawn(move || {
             let _ = io::copy(&mut io::stdin().lock(), &mut io::sink());
-            let _ = tell.send(());
+            let _ = sender.send(());
         });
-        Signals { input_ended: Some(told), ..self }
+        Signals { input_ended: Some(receiver), ..self }
     }
 
     /// Waits for the next signal. Returns what it requests.
-    pub(crate) async fn next(&mut self) -> Asked {
+    pub(crate) async fn next(&mut self) -> StopRequest {
         let input_ended = &mut self.input_ended;
         let ended = async {
             match input_ended {
-                Some(told) => drop(told.await),
+                Some(receiver) => drop(receiver.await),
                 None => std::future::pending().await,
             }
         };
@@ -70,13 +70,13 @@ impl Signals {
         tokio::select! {
             biased;
             _ = self.interrupt.recv() => {
-                if std::mem::replace(&mut self.was_interrupted, true) { Asked::End } else { Asked::Stop("SIGINT") }
+                if std::mem::replace(&mut self.was_interrupted, true) { StopRequest::Immediate } else { StopRequest::Graceful("SIGINT") }
             }
-            _ = self.terminate.recv() => Asked::Stop("SIGTERM"),
-            () = hung_up => Asked::Stop("SIGHUP"),
+            _ = self.terminate.recv() => StopRequest::Graceful("SIGTERM"),
+            () = hung_up => StopRequest::Graceful("SIGHUP"),
             () = ended => {
                 self.input_ended = None;
-                Asked::Stop("end of standard input")
+                StopRequest::Graceful("end of standard input")
             }
         }
     }
@@ -84,7 +84,7 @@ impl Signals {
     /// Waits until Ctrl-C has been pressed twice in all. Other signals do not interrupt a clean
     /// stop.
     pub(crate) async fn end(&mut self) {
-        while self.next().await != Asked::End {}
+        while self.next().await != StopRequest::Immediate {}
     }
 }
 
@@ -104,23 +104,24 @@ fn is_first_signal_in(set: Option<&str>) -> bool {
 mod tests {
     use rustix::process::{Signal, getpid, kill_process};
 
-    use super::{Asked, Signals, is_first_signal_in};
+    use super::{Signals, StopRequest, is_first_signal_in};
 
     #[test]
     fn second_interrupt_ends_the_process_at_once() {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         runtime.block_on(async {
             let mut signals = Signals::listen().unwrap();
-            let hang_up = signals.hang_up.is_some().then_some((Signal::HUP, Asked::Stop("SIGHUP")));
-            let told = [
-                (Signal::TERM, Asked::Stop("SIGTERM")),
-                (Signal::INT, Asked::Stop("SIGINT")),
-                (Signal::TERM, Asked::Stop("SIGTERM")),
-                (Signal::INT, Asked::End),
+            let hang_up =
+                signals.hang_up.is_some().then_some((Signal::HUP, StopRequest::Graceful("SIGHUP")));
+            let cases = [
+                (Signal::TERM, StopRequest::Graceful("SIGTERM")),
+                (Signal::INT, StopRequest::Graceful("SIGINT")),
+                (Signal::TERM, StopRequest::Graceful("SIGTERM")),
+                (Signal::INT, StopRequest::Immediate),
             ];
-            for (signal, asked) in hang_up.into_iter().chain(told) {
+            for (signal, request) in hang_up.into_iter().chain(cases) {
                 kill_process(getpid(), signal).unwrap();
-                assert_eq!(signals.next().await, asked);
+                assert_eq!(signals.next().await, request);
             }
         });
     }

@@ -12,7 +12,7 @@ use quipu_net::peer::discovery::Discovery;
 use tracing::warn;
 
 use crate::disk::sync_directory;
-use crate::listeners::Endpoint;
+use crate::endpoint::Endpoint;
 
 /// The file with the result of the last search, as a list of `id@host:port`.
 const FILE: &str = "voter-addresses";

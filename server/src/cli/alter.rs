@@ -53,7 +53,7 @@ impl AlterArgs {
                 break;
             }
         }
-        self.tell(before);
+        self.print(before);
         Ok(())
     }
 
@@ -88,7 +88,7 @@ impl AlterArgs {
         Ok(())
     }
 
-    fn tell(&self, before: usize) {
+    fn print(&self, before: usize) {
         if self.remote.format == Format::Json {
             let set: Map<String, _> =
                 self.config.iter().map(|(n, v)| (n.clone(), json!(v))).collect();

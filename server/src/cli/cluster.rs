@@ -80,8 +80,8 @@ async fn info(args: OverviewArgs) -> Result<(), Failed> {
     let metadata = cluster.metadata(Some(&none)).await?;
     let view = ClusterView::look(&cluster, &metadata).await;
     match args.remote.format {
-        Format::Json => put(told_json(&view)),
-        Format::Text => put(told(&view).trim_end()),
+        Format::Json => put(cluster_json(&view)),
+        Format::Text => put(cluster_text(&view).trim_end()),
     }
     Ok(())
 }
@@ -129,7 +129,7 @@ fn without_quorum(text: String) -> Health {
     }
 }
 
-fn told(view: &ClusterView) -> String {
+fn cluster_text(view: &ClusterView) -> String {
     let id = view.cluster_id.as_deref().unwrap_or("unknown");
     let active = view.active_controller.map_or("unknown".to_string(), |id| id.to_string());
     let quorum = match &view.quorum {
@@ -187,7 +187,7 @@ fn directory(replica: &ReplicaState) -> Option<String> {
     (!id.is_zero()).then(|| id.to_string())
 }
 
-fn told_json(view: &ClusterView) -> Value {
+fn cluster_json(view: &ClusterView) -> Value {
     let broker = |b: &BrokerView| {
         json!({"broker": b.id, "host": b.host, "port": b.port, "rack": b.rack, "fenced": b.fenced,
         "answers": !view.silent.contains_key(&b.id)})

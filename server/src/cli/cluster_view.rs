@@ -16,16 +16,16 @@ use quipu_net::client::dial;
 use tokio::task::JoinSet;
 
 use super::remote::{Cluster, told};
-use super::reports::{Settings, ask_each};
+use super::reports::{BrokerReport, ask_each};
 use crate::security::client;
 
 /// The longest wait for an answer once any broker has answered. A quorum without a leader sends
 /// none.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(5);
 /// The longest wait for an answer once the command's timeout is over.
-const LAST_QUESTION: Duration = Duration::from_secs(2);
+const LAST_REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// The most brokers that are sent the same request at once.
-pub(crate) const ASKED_AT_ONCE: usize = 5;
+pub(crate) const MAX_CONCURRENT_REQUESTS: usize = 5;
 /// The topic of the metadata log.
 const METADATA_TOPIC: &str = "__cluster_metadata";
 /// DescribeCluster's endpoint type for brokers.
@@ -41,7 +41,7 @@ pub(crate) struct ClusterView {
     pub(crate) brokers: Vec<BrokerView>,
     pub(crate) quorum: Result<QuorumView, NoQuorum>,
     /// The settings of each broker that answered.
-    pub(crate) settings: BTreeMap<i32, Settings>,
+    pub(crate) settings: BTreeMap<i32, BrokerReport>,
     /// The brokers that did not answer at their advertised address, with the reason.
     pub(crate) silent: BTreeMap<i32, String>,
 }
@@ -152,7 +152,7 @@ pub(crate) async fn first(
     let request = request.into();
     let limit = cluster.timeout.min(PATIENCE);
     let mut asked = JoinSet::new();
-    for broker in metadata.brokers.iter().take(ASKED_AT_ONCE) {
+    for broker in metadata.brokers.iter().take(MAX_CONCURRENT_REQUESTS) {
         let Ok(port) = u16::try_from(broker.port) else { continue };
         asked.spawn(ask(Address { host: broker.host.clone(), port }, request.clone(), limit));
     }
@@ -187,8 +187,8 @@ pub(crate) async fn ask(
 /// operator says so at once.
 pub(crate) async fn why_no_quorum(brokers: &[Address]) -> Option<String> {
     let mut asked = JoinSet::new();
-    for address in brokers.iter().take(ASKED_AT_ONCE) {
-        asked.spawn(ask(address.clone(), describe_quorum().into(), LAST_QUESTION));
+    for address in brokers.iter().take(MAX_CONCURRENT_REQUESTS) {
+        asked.spawn(ask(address.clone(), describe_quorum().into(), LAST_REQUEST_TIMEOUT));
     }
 
     while let Some(Ok(answer)) = asked.join_next().await {

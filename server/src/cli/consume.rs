@@ -14,15 +14,15 @@ use quipu_net::client::{Events, Kafka};
 use super::moment;
 use super::names::TopicName;
 use super::offsets::{END, Offsets, START, offsets, questions, topic_of};
+use super::output_format::{self, OutputFormat};
 use super::reading::{Print, Reading, ReadingSettings};
 use super::remote::{Cluster, Failed, Format, Remote, complain_once, told};
-use super::shape::{self, Shape};
 use super::share::Worker;
 use crate::security::client;
 
 /// Flags of `quipu consume`.
 #[derive(Args, Debug)]
-#[command(after_help = shape::HELP)]
+#[command(after_help = output_format::HELP)]
 pub(crate) struct ConsumeArgs {
     #[command(flatten)]
     topic: TopicName,
@@ -52,8 +52,8 @@ pub(crate) struct ConsumeArgs {
     #[arg(short, long)]
     exit_at_end: bool,
     /// The format of each record [default: its value and a line feed]
-    #[arg(short = 'f', long = "print", value_name = "FORMAT", value_parser = shape::parse)]
-    print: Option<Shape>,
+    #[arg(short = 'f', long = "print", value_name = "FORMAT", value_parser = output_format::parse)]
+    print: Option<OutputFormat>,
     /// The same as --format json
     #[arg(short = 'J', long, conflicts_with = "print")]
     json: bool,
@@ -108,9 +108,9 @@ impl ConsumeArgs {
             if self.committed { Isolation::ReadCommitted } else { Isolation::ReadUncommitted };
         let consumer = ConsumerSettings { isolation, reset, ..ConsumerSettings::default() };
         kafka.tell(Command::Consumer(consumer)).await;
-        let shape = self.shape();
+        let output_format = self.output_format();
         let print: Print = Box::new(move |out, of, fetched, number| {
-            shape.write(out, of, fetched, number);
+            output_format.write(out, of, fetched, number);
             Ok(())
         });
         let count = self.count;
@@ -147,17 +147,24 @@ impl ConsumeArgs {
         let cluster = self.remote.open();
         let topic = self.topic.clone();
         let count = self.count.unwrap_or(u64::MAX);
-        Worker { cluster, group, topic, shape: self.shape(), count, exit_at_end: self.exit_at_end }
-            .run(from_beginning)
-            .await
+        Worker {
+            cluster,
+            group,
+            topic,
+            output_format: self.output_format(),
+            count,
+            exit_at_end: self.exit_at_end,
+        }
+        .run(from_beginning)
+        .await
     }
 
-    fn shape(&self) -> Shape {
+    fn output_format(&self) -> OutputFormat {
         match (&self.print, self.remote.format) {
-            (Some(shape), _) => shape.clone(),
-            (None, Format::Json) => Shape::Json,
-            (None, Format::Text) if self.json => Shape::Json,
-            (None, Format::Text) => Shape::plain(),
+            (Some(output_format), _) => output_format.clone(),
+            (None, Format::Json) => OutputFormat::Json,
+            (None, Format::Text) if self.json => OutputFormat::Json,
+            (None, Format::Text) => OutputFormat::plain(),
         }
     }
 

@@ -313,7 +313,7 @@ async fn settled(
     let begun = Instant::now();
     loop {
         let view = ClusterView::look(cluster, &metadata).await;
-        let is_quipu = view.settings.values().any(|told| told.disk.is_some());
+        let is_quipu = view.settings.values().any(|report| report.disk.is_some());
         let limit = MISSED_AFTER[usize::from(!is_quipu)].min(cluster.timeout);
         let counts =
             |id: &i32| view.brokers.iter().any(|broker| broker.id == *id && !broker.fenced);

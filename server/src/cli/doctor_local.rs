@@ -9,7 +9,7 @@ use rustix::process::{getgid, getuid};
 
 use super::ServeArgs;
 use super::doctor::Status;
-use crate::home::{Home, check_lasting};
+use crate::data_dir::{DataDir, check_lasting};
 use crate::plan::{self, Draft};
 
 /// Calls `note` with the status, the name and the text of each check.
@@ -24,7 +24,7 @@ pub(super) fn check(config: Option<PathBuf>, mut note: impl FnMut(Status, &str, 
     draft.warnings.iter().for_each(|warning| note(Status::Warning, "settings", warning.clone()));
     let node = BrokerConfig::new(draft.settings.clone()).node_id;
     if let Ok(path) = plan::data_dir(&draft.settings) {
-        let usable = Home::check_broker(&path, node.0).and_then(|()| writable(&path));
+        let usable = DataDir::check_broker(&path, node.0).and_then(|()| writable(&path));
         match usable.and_then(|()| check_lasting(&path)) {
             Ok(Some(warning)) => note(Status::Warning, "volume", warning),
             Ok(None) => note(

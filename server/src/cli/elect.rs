@@ -65,7 +65,7 @@ impl ElectArgs {
             }
         }
 
-        self.tell(&elected);
+        self.print(&elected);
         if wrong.is_empty() { Ok(()) } else { Err(Failed(wrong)) }
     }
 
@@ -87,7 +87,7 @@ impl ElectArgs {
         Ok(Some(TopicPartitions { topic, partitions }))
     }
 
-    fn tell(&self, elected: &[(String, i32)]) {
+    fn print(&self, elected: &[(String, i32)]) {
         match self.remote.format {
             Format::Json => {
                 let one = |(topic, partition): &(String, i32)| json!({"topic": topic, "partition": partition});

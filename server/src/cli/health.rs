@@ -180,8 +180,8 @@ fn of_voter(quorum: &QuorumView, voter: &ReplicaState) -> Option<Finding> {
         return Some(bad("voter_silent", vec![id], text));
     }
     // The oldest version of the protocol has no timestamps.
-    let tells_times = quorum.age_ms(voter.last_fetch_timestamp).is_some();
-    let never = tells_times && voter.last_caught_up_timestamp < 0;
+    let has_timestamps = quorum.age_ms(voter.last_fetch_timestamp).is_some();
+    let never = has_timestamps && voter.last_caught_up_timestamp < 0;
     let since = long_ago(voter.last_caught_up_timestamp).map(|ms| format!(" for {} s", ms / 1000));
     if lag == 0 || (since.is_none() && !never) {
         return None;

@@ -21,8 +21,8 @@ use tokio::sync::mpsc;
 use super::cells::{Cells, is_of_a_spreadsheet};
 use super::lines::Lines;
 use super::names::TopicName;
+use super::output_format::unescaped;
 use super::remote::{Cluster, Failed, Format, Remote, put};
-use super::shape::unescaped;
 use super::table::printable;
 use super::topic::pair;
 
@@ -155,7 +155,7 @@ impl ProduceArgs {
         if self.acks == Acks::None {
             report.wait_for_brokers(&cluster, &self.topic).await?;
         }
-        self.tell(report)
+        self.print(report)
     }
 
     fn settings(&self) -> ProducerSettings {
@@ -213,7 +213,7 @@ impl ProduceArgs {
         })
     }
 
-    fn tell(&self, report: Report) -> Result<(), Failed> {
+    fn print(&self, report: Report) -> Result<(), Failed> {
         if self.key_separator.is_some() && report.keyless > 0 {
             eprintln!(
                 "warning: {} records have no key: their lines have no separator (-K)",

@@ -108,7 +108,7 @@ impl Reading {
     pub(crate) async fn take(&mut self, event: Event) -> Then {
         match event {
             Event::Records { partition, records, next, end } => {
-                return self.records(partition, records, (next, end)).await;
+                return self.records(partition, records, next, end).await;
             }
             Event::Assigned(assigned) => {
                 self.note_rebalance(&format!(
@@ -164,7 +164,8 @@ impl Reading {
         &mut self,
         of: TopicPartition,
         records: Vec<Fetched>,
-        (next, end): (Offset, Option<Offset>),
+        next: Offset,
+        end: Option<Offset>,
     ) -> Then {
         let stopped_at = self.print(&of, &records);
         let processed = stopped_at.unwrap_or(next);

@@ -21,7 +21,7 @@ use serde_json::{Value, json};
 use super::remote::{Cluster, Failed, Format, Remote, put, told};
 use super::table::{list, table};
 use cordons::cordoned;
-use placement::{Move, Wish, place};
+use placement::{Constraints, Move, place};
 use progress::{Ongoing, Partition, under_way};
 
 /// The most partitions that one request moves.
@@ -29,7 +29,7 @@ const MOVED_AT_ONCE: usize = 1_000;
 /// The time between two checks whether the reassignment is complete.
 const PAUSE: Duration = Duration::from_millis(500);
 /// The time between two progress messages.
-const TOLD_EVERY: Duration = Duration::from_secs(5);
+const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Flags of `quipu cluster reassign`.
 #[derive(Args, Debug)]
@@ -100,7 +100,7 @@ impl ReassignArgs {
             let asked = moves.iter().map(|m| ((m.topic.clone(), m.partition), Some(m.to.clone())));
             alter(&cluster, asked.collect()).await?;
         }
-        self.tell(&moves);
+        self.print(&moves);
         if self.wait {
             let ours = moves.iter().map(|m| (m.topic.clone(), m.partition)).collect();
             self.follow(&cluster, &ours).await?;
@@ -148,7 +148,7 @@ impl ReassignArgs {
                 chosen.iter().flat_map(|(_, p)| p.replica_nodes.clone()).filter(is_left).collect()
             }
         };
-        let placed = place(&metadata, &chosen, &Wish { open, keeping, replicas, spread });
+        let placed = place(&metadata, &chosen, &Constraints { open, keeping, replicas, spread });
         respect_cordons(placed, &cordoned).map_err(Failed::one)
     }
 
@@ -250,7 +250,7 @@ impl ReassignArgs {
                     cluster.timeout.as_secs_f64()
                 )));
             }
-            if told.is_none_or(|at| at.elapsed() > TOLD_EVERY) {
+            if told.is_none_or(|at| at.elapsed() > REPORT_INTERVAL) {
                 eprintln!("{summary}");
                 told = Some(Instant::now());
             }
@@ -258,7 +258,7 @@ impl ReassignArgs {
         }
     }
 
-    fn tell(&self, moves: &[Move]) {
+    fn print(&self, moves: &[Move]) {
         if self.remote.format == Format::Json {
             // The input format of kafka-reassign-partitions, with one more field.
             let one = |m: &Move| json!({"topic": m.topic, "partition": m.partition, "replicas": m.to, "before": m.from});

@@ -11,10 +11,10 @@ use quipu_core::wire::resource_type::BROKER;
 use quipu_core::wire::{ErrorCode, Response};
 use tokio::task::JoinSet;
 
-use super::cluster_view::{ASKED_AT_ONCE, BrokerView, PATIENCE, ask};
+use super::cluster_view::{BrokerView, MAX_CONCURRENT_REQUESTS, PATIENCE, ask};
 use super::remote::Cluster;
 
-/// The configs that `Settings` is read from.
+/// The configs that `BrokerReport` is read from.
 const QUORUM_VOTERS: &str = "quipu.quorum.voters";
 const VOTERS: &str = "quipu.voters";
 const CLOCK_AHEAD: &str = "quipu.clock.ahead.ms";
@@ -27,7 +27,7 @@ const DAMAGED: &str = "quipu.damaged.partitions";
 const LOSSES: &str = "quipu.lost.records";
 const DIVERGED: &str = "quipu.diverged.records";
 const AHEAD: &str = "quipu.logs.ahead";
-const ASKED: [&str; 12] = [
+const REPORTED_CONFIGS: [&str; 12] = [
     QUORUM_VOTERS,
     VOTERS,
     CLOCK_AHEAD,
@@ -44,7 +44,7 @@ const ASKED: [&str; 12] = [
 
 /// What a broker reports about itself. Other versions of Kafka report none of it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Settings {
+pub(crate) struct BrokerReport {
     /// The broker ids in its `--voters`, which may include removed voters.
     pub(crate) voters: BTreeSet<i32>,
     /// The voters of the metadata quorum, by the broker's metadata. Empty if its version does not
@@ -72,8 +72,8 @@ pub(crate) struct Settings {
     pub(crate) ahead: Vec<String>,
 }
 
-impl Settings {
-    fn read(response: DescribeConfigsResponse) -> Settings {
+impl BrokerReport {
+    fn read(response: DescribeConfigsResponse) -> BrokerReport {
         let broker = response.results.into_iter().find(|r| r.error_code.is_none());
         let configs = broker.into_iter().flat_map(|broker| broker.configs);
         let values: BTreeMap<String, Option<String>> = configs.map(|c| (c.name, c.value)).collect();
@@ -92,7 +92,7 @@ impl Settings {
             let (topic, partition) = word.rsplit_once('-')?;
             Some((topic.to_string(), partition.parse().ok()?))
         };
-        Settings {
+        BrokerReport {
             voters: voters(VOTERS),
             quorum_voters: voters(QUORUM_VOTERS),
             clock_ahead_ms: values.get(CLOCK_AHEAD).map(number),
@@ -116,11 +116,11 @@ impl Settings {
 pub(crate) async fn ask_each(
     cluster: &Cluster,
     brokers: &[BrokerView],
-) -> (BTreeMap<i32, Settings>, BTreeMap<i32, String>) {
+) -> (BTreeMap<i32, BrokerReport>, BTreeMap<i32, String>) {
     let limit = cluster.timeout.min(PATIENCE);
     let mut found = BTreeMap::new();
     let mut silent = BTreeMap::new();
-    for some in brokers.chunks(ASKED_AT_ONCE) {
+    for some in brokers.chunks(MAX_CONCURRENT_REQUESTS) {
         let mut asked = JoinSet::new();
         for broker in some {
             let Ok(port) = u16::try_from(broker.port) else { continue };
@@ -131,11 +131,11 @@ pub(crate) async fn ask_each(
         while let Some(Ok((id, answer))) = asked.join_next().await {
             match answer {
                 Ok(Response::DescribeConfigs(response)) => {
-                    drop(found.insert(id, Settings::read(response)))
+                    drop(found.insert(id, BrokerReport::read(response)))
                 }
                 // The broker is alive, even if it does not support the request.
                 Ok(_) | Err(CallError::Unsupported(_)) => {
-                    drop(found.insert(id, Settings::default()))
+                    drop(found.insert(id, BrokerReport::default()))
                 }
                 Err(why) => drop(silent.insert(id, why.to_string())),
             }
@@ -159,7 +159,7 @@ fn request(id: i32) -> DescribeConfigsRequest {
     let resource = DescribeConfigsResource {
         resource_type: BROKER,
         resource_name: id.to_string(),
-        configuration_keys: Some(ASKED.map(str::to_string).to_vec()),
+        configuration_keys: Some(REPORTED_CONFIGS.map(str::to_string).to_vec()),
     };
     DescribeConfigsRequest { resources: vec![resource], ..Default::default() }
 }

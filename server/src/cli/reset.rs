@@ -144,7 +144,7 @@ impl ResetArgs {
                     TopicReset { group: &self.group, topic, partitions: &[], to: To::Current };
                 reset.commit(&cluster, moves).await?;
             }
-            self.tell(topic, moves);
+            self.print(topic, moves);
         }
         Ok(())
     }
@@ -155,7 +155,7 @@ impl ResetArgs {
         self.from_file.as_deref().map_or(Ok(named.into_iter().collect()), read_positions)
     }
 
-    fn tell(&self, topic: &str, moves: &[Move]) {
+    fn print(&self, topic: &str, moves: &[Move]) {
         match self.remote.format {
             Format::Json => {
                 let one = |m: &Move| json!({"partition": m.partition, "from": m.from, "to": m.to});

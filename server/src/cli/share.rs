@@ -13,8 +13,8 @@ use quipu_core::wire::{ErrorCode, Request};
 
 use super::group_kinds::{set_share_offsets, share_offsets};
 use super::offsets::topic_of;
+use super::output_format::OutputFormat;
 use super::remote::{Cluster, Failed, accepted, unwritten};
-use super::shape::Shape;
 use super::table::printable;
 use super::unread::unread;
 
@@ -28,7 +28,7 @@ pub(crate) struct Worker {
     pub(crate) cluster: Cluster,
     pub(crate) group: String,
     pub(crate) topic: String,
-    pub(crate) shape: Shape,
+    pub(crate) output_format: OutputFormat,
     pub(crate) count: u64,
     pub(crate) exit_at_end: bool,
 }
@@ -65,8 +65,8 @@ impl Worker {
         let id = TopicId((high << 64 | low).to_be_bytes()).to_string();
         let mut member = ShareConsumer::new(self.group.clone(), id, vec![self.topic.clone()]);
         let ended = self.work(&mut member).await;
-        while let Some(request) = member.next_farewell() {
-            if self.ask(&mut member, Instant::default(), request).await.is_err() {
+        while let Some((target, request)) = member.next_farewell() {
+            if self.ask(&mut member, Instant::default(), target, request).await.is_err() {
                 break;
             }
         }
@@ -82,18 +82,18 @@ impl Worker {
         let mut written = 0;
         while written < self.count && !stop.is_finished() {
             let now = Instant::default() + began.elapsed();
-            let Some(request) =
+            let Some((target, request)) =
                 member.next_request(now, (self.count - written).min(MAX_RECORDS) as i32)
             else {
                 tokio::time::sleep(Duration::from_millis(50)).await;
                 continue;
             };
-            let is_fetch = matches!(request.1, Request::ShareFetch(_));
+            let is_fetch = matches!(request, Request::ShareFetch(_));
             let mut out = Vec::new();
-            let held = self.ask(member, now, request).await?;
+            let held = self.ask(member, now, target, request).await?;
             for one in &held {
                 written += 1;
-                self.shape.write(&mut out, &one.partition, &one.fetched, written);
+                self.output_format.write(&mut out, &one.partition, &one.fetched, written);
             }
             if let Err(error) =
                 std::io::stdout().write_all(&out).and_then(|()| std::io::stdout().flush())
@@ -116,7 +116,8 @@ impl Worker {
         &self,
         member: &mut ShareConsumer,
         now: Instant,
-        (target, request): (Target, Request),
+        target: Target,
+        request: Request,
     ) -> Result<Vec<Delivery>, Failed> {
         let held = member.answered(now, self.cluster.kafka.call(target, request, PATIENCE).await);
         if std::mem::take(&mut member.has_lost_acknowledgements) {

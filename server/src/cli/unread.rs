@@ -18,7 +18,7 @@ pub(crate) async fn unread() {
 fn is_unread() -> bool {
     let stdout = std::io::stdout();
     // No events are requested: `poll` always reports a closed reader.
-    let mut asked = [PollFd::new(&stdout, PollFlags::empty())];
-    let told = poll(&mut asked, Some(&Timespec { tv_sec: 0, tv_nsec: 0 }));
-    told.is_ok() && asked[0].revents().intersects(PollFlags::ERR | PollFlags::HUP)
+    let mut descriptors = [PollFd::new(&stdout, PollFlags::empty())];
+    let polled = poll(&mut descriptors, Some(&Timespec { tv_sec: 0, tv_nsec: 0 }));
+    polled.is_ok() && descriptors[0].revents().intersects(PollFlags::ERR | PollFlags::HUP)
 }

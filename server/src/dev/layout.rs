@@ -5,7 +5,7 @@ use std::net::TcpListener;
 use std::path::Path;
 
 use super::DevArgs;
-use crate::listeners::Endpoint;
+use crate::endpoint::Endpoint;
 
 /// The distance between a broker's port for clients and its port for other brokers.
 const PEERS_ABOVE: u16 = 10_000;
@@ -62,8 +62,8 @@ impl Layout {
         let member = |id: u16| {
             let clients = at(id, 0);
             let peers = (!is_alone).then(|| at(id, PEERS_ABOVE));
-            let home = Path::new(data_dir).join(id.to_string()).to_string_lossy().into_owned();
-            let arguments = arguments(args, (id, &clients), voters.as_deref(), home);
+            let own_dir = Path::new(data_dir).join(id.to_string()).to_string_lossy().into_owned();
+            let arguments = arguments(args, id, &clients, voters.as_deref(), own_dir);
             Member { id, clients, peers, arguments }
         };
         Ok(Layout { members: ids.map(member).collect(), data_dir: data_dir.to_string() })
@@ -133,16 +133,17 @@ impl Member {
 /// flags override the environment.
 fn arguments(
     args: &DevArgs,
-    (id, clients): (u16, &str),
+    id: u16,
+    clients: &str,
     voters: Option<&str>,
-    home: String,
+    data_dir: String,
 ) -> Vec<String> {
     let id = id.to_string();
     let own = [
         ("--node-id", Some(id.as_str())),
         ("--listen", Some(clients)),
         ("--advertise", Some(clients)),
-        ("--data-dir", Some(home.as_str())),
+        ("--data-dir", Some(data_dir.as_str())),
         ("--voters", voters),
         ("--log-level", Some(args.log_level.as_str())),
     ];
@@ -204,12 +205,12 @@ mod tests {
 
     #[test]
     fn listen_address_without_enough_ports_is_refused() {
-        let told = |listen: &str| layout(&["--listen", listen]).unwrap_err();
-        assert!(told("127.0.0.1:60000").contains("a port up to 55533"));
+        let message = |listen: &str| layout(&["--listen", listen]).unwrap_err();
+        assert!(message("127.0.0.1:60000").contains("a port up to 55533"));
         assert!(layout(&["--listen", "127.0.0.1:55533"]).is_ok());
-        assert!(told("127.0.0.1:0").contains("an address of this machine and a port"));
-        assert!(told(":9092").contains("an address of this machine and a port"));
-        assert!(told("9092").contains("write :9092 or HOST:9092"));
+        assert!(message("127.0.0.1:0").contains("an address of this machine and a port"));
+        assert!(message(":9092").contains("an address of this machine and a port"));
+        assert!(message("9092").contains("write :9092 or HOST:9092"));
     }
 
     #[test]
@@ -223,8 +224,8 @@ mod tests {
             [(9093, "clients must reach broker 2"), (19094, "other brokers must reach broker 3")]
         {
             let _taken = std::net::TcpListener::bind((host.as_str(), port)).unwrap();
-            let told = layout.check_ports().unwrap_err();
-            assert!(told.contains(words) && told.contains("--listen"), "{told}");
+            let message = layout.check_ports().unwrap_err();
+            assert!(message.contains(words) && message.contains("--listen"), "{message}");
         }
     }
 }

@@ -42,7 +42,7 @@ pub(super) struct Broker {
 
 impl Broker {
     /// Starts a broker. It stops when this process ends, for whatever reason.
-    pub(super) fn start(member: &Member, tell: &Sender<Event>) -> Result<Broker, String> {
+    pub(super) fn start(member: &Member, sender: &Sender<Event>) -> Result<Broker, String> {
         let failed = |e: io::Error| format!("cannot start broker {}: {e}", member.id);
         let mut command = Command::new(std::env::current_exe().map_err(failed)?);
         command.args(&member.arguments).args(["--log-format", "text", "--stop-at-eof"]);
@@ -59,8 +59,8 @@ impl Broker {
         let stdout = child.stdout.take();
         let stderr = child.stderr.take();
         let id = member.id;
-        listen(id, false, stdout.expect("it is piped"), tell.clone());
-        listen(id, true, stderr.expect("it is piped"), tell.clone());
+        listen(id, false, stdout.expect("it is piped"), sender.clone());
+        listen(id, true, stderr.expect("it is piped"), sender.clone());
         Ok(Broker { child, open: 2, command: member.command() })
     }
 
@@ -83,18 +83,18 @@ impl Broker {
 }
 
 /// Starts a thread that passes on each line until the output is closed.
-fn listen(id: u16, is_error: bool, output: impl Read + Send + 'static, tell: Sender<Event>) {
+fn listen(id: u16, is_error: bool, output: impl Read + Send + 'static, sender: Sender<Event>) {
     std::thread::spawn(move || {
         let mut output = BufReader::new(output);
         let mut line = Vec::new();
         while matches!(output.by_ref().take(LONGEST_LINE).read_until(b'\n', &mut line), Ok(1..)) {
             let text = String::from_utf8_lossy(&line).trim_end_matches(['\n', '\r']).to_string();
             line.clear();
-            if tell.blocking_send(Event::Line { id, is_error, line: text }).is_err() {
+            if sender.blocking_send(Event::Line { id, is_error, line: text }).is_err() {
                 return;
             }
         }
-        let _ = tell.blocking_send(Event::Closed { id });
+        let _ = sender.blocking_send(Event::Closed { id });
     });
 }
 

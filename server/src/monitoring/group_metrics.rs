@@ -39,13 +39,15 @@ pub(super) async fn write(
     write_offsets(
         page,
         groups,
-        ("kafka_consumergroup_lag", "Records after the committed offset."),
+        "kafka_consumergroup_lag",
+        "Records after the committed offset.",
         lag,
     );
     write_offsets(
         page,
         groups,
-        ("kafka_consumergroup_current_offset", "The committed offset."),
+        "kafka_consumergroup_current_offset",
+        "The committed offset.",
         |(.., at)| Some(at.0),
     );
 }
@@ -54,7 +56,8 @@ pub(super) async fn write(
 fn write_offsets(
     page: &mut Page,
     groups: &[GroupOffsets],
-    (name, help): (&str, &str),
+    name: &str,
+    help: &str,
     value: impl Fn(&Committed) -> Option<i64>,
 ) {
     let topics = || {

@@ -7,7 +7,7 @@ use quipu_core::broker::metrics::Summary;
 use quipu_net::Phase;
 use quipu_net::monitor::Monitor;
 
-use crate::security::expiry::Expiries;
+use crate::security::certificate_status::CertificateStatus;
 
 /// A broker hangs if its state could not be read for so long.
 const HANGS_AFTER: Duration = Duration::from_secs(30);
@@ -18,12 +18,12 @@ pub(super) struct Health {
     /// Unset until the data directory is open.
     node: OnceLock<Monitor>,
     sample: Mutex<Option<(Instant, Vec<String>)>>,
-    pub(super) expiries: Expiries,
+    pub(super) certificate_status: CertificateStatus,
 }
 
 impl Health {
-    pub(super) fn new(expiries: Expiries) -> Health {
-        Health { expiries, ..Health::default() }
+    pub(super) fn new(certificate_status: CertificateStatus) -> Health {
+        Health { certificate_status, ..Health::default() }
     }
 
     pub(super) fn watch(&self, node: Monitor) {
@@ -91,7 +91,7 @@ impl Health {
     /// Returns why clients should not be sent here, or a rolling restart should not go on.
     pub(super) fn why_not_ready(&self) -> Vec<String> {
         let mut reasons = self.why_not_live();
-        reasons.extend(self.expiries.problems());
+        reasons.extend(self.certificate_status.problems());
 
         match &*self.sample() {
             _ if self.phase() > Some(Phase::Ready) => reasons.push("the broker is stopping".into()),

@@ -95,7 +95,7 @@ impl Routes {
             }
             "/health/live" => verdict(&self.health.why_not_live(), &[]),
             "/health/ready" => {
-                verdict(&self.health.why_not_ready(), &self.health.expiries.warnings())
+                verdict(&self.health.why_not_ready(), &self.health.certificate_status.warnings())
             }
             "/metrics" => match self.metrics().await {
                 Some(page) => response(StatusCode::OK, TEXT, page),

@@ -24,7 +24,7 @@ use tokio::sync::mpsc;
 use tracing::warn;
 
 use crate::addresses;
-use crate::plan::{Draft, Plan, doors};
+use crate::plan::{Draft, Plan, listeners};
 use health::Health;
 use sampler::{Sampler, Scrape};
 
@@ -54,7 +54,7 @@ impl Monitoring {
             }
             Err(e) => return Err(failed(e)),
         };
-        let health = Arc::new(Health::new(draft.protection.stores.expiries.clone()));
+        let health = Arc::new(Health::new(draft.protection.stores.certificate_status.clone()));
         let address = listener.local_addr().map_err(failed)?;
         let (sender, scrapes) = mpsc::channel(http::CONNECTIONS);
         let routes = http::Routes { health: Arc::clone(&health), scrapes: sender };
@@ -68,7 +68,7 @@ impl Monitoring {
 
     /// Begins to report on a node. Returns the address of the endpoint.
     pub(crate) fn watch(self, plan: &Plan, node: &Node) -> Result<SocketAddr, String> {
-        let at = doors::between_brokers(plan.config.settings(), &plan.listeners).unwrap_or(0);
+        let at = listeners::between_brokers(plan.config.settings(), &plan.listeners).unwrap_or(0);
         // The sampler has no login for a secured listener.
         let own = node
             .local_addrs()

@@ -30,7 +30,7 @@ pub(super) struct Sampler {
     health: Arc<Health>,
     /// The listener through which other brokers are found.
     own: Option<Address>,
-    most_series: usize,
+    max_series: usize,
     recent: RecentRequests,
     /// The replicas that have not caught up since the start. It stays 0 once it has reached that.
     behind: Option<usize>,
@@ -41,9 +41,9 @@ impl Sampler {
         node: Monitor,
         health: Arc<Health>,
         own: Option<Address>,
-        most_series: usize,
+        max_series: usize,
     ) -> Sampler {
-        Sampler { recent: RecentRequests::new(&node), node, health, own, most_series, behind: None }
+        Sampler { recent: RecentRequests::new(&node), node, health, own, max_series, behind: None }
     }
 
     pub(super) async fn run(mut self, mut scrapes: mpsc::Receiver<Scrape>) {
@@ -90,18 +90,18 @@ impl Sampler {
         )
         .each(
             self.health
-                .expiries
+                .certificate_status
                 .days_left()
                 .iter()
                 .map(|(name, days)| (label("listener", name), days)),
         );
         broker_metrics::write(&mut page, &self.node, &summary, &partitions);
         self.recent.write(&mut page, &self.node);
-        page.allow_only(self.most_series);
+        page.allow_only(self.max_series);
         topic_metrics::write_topics(&mut page, &self.node, &summary, &partitions);
         group_metrics::write(
             &mut page,
-            &self.node.groups(self.most_series),
+            &self.node.groups(self.max_series),
             &partitions,
             self.own.as_ref(),
         )

@@ -103,8 +103,8 @@ mod tests {
             ("create.topic.policy.class.name", "a.Policy"),
             ("alter.config.policy.class.name", "a.Policy"),
         ] {
-            let told = missing_protection(&settings(&[(name, value)]));
-            assert!(told.len() == 1 && told[0].starts_with(name), "{told:?}");
+            let message = missing_protection(&settings(&[(name, value)]));
+            assert!(message.len() == 1 && message[0].starts_with(name), "{message:?}");
         }
         let harmless = [
             ("authorizer.class.name", AUTHORIZERS[0]),

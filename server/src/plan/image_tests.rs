@@ -18,8 +18,11 @@ fn refused(variables: &str) -> String {
     draft(variables).and_then(|draft| draft.plan(None)).unwrap_err().join("\n")
 }
 
-fn doors(plan: &Plan) -> Vec<String> {
-    plan.listeners.iter().map(|door| format!("{} as {}", door.listen, door.advertised)).collect()
+fn listeners(plan: &Plan) -> Vec<String> {
+    plan.listeners
+        .iter()
+        .map(|listener| format!("{} as {}", listener.listen, listener.advertised))
+        .collect()
 }
 
 #[test]
@@ -32,7 +35,7 @@ fn bitnamis_variables_form_a_cluster() {
          KAFKA_CFG_ADVERTISED_LISTENERS=PLAINTEXT://a:9092,EXTERNAL://127.0.0.1:9095
          KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP=CONTROLLER:PLAINTEXT,EXTERNAL:PLAINTEXT",
     );
-    assert_eq!(doors(&plan), ["0.0.0.0:9092 as a:9092", "0.0.0.0:9094 as 127.0.0.1:9095"]);
+    assert_eq!(listeners(&plan), ["0.0.0.0:9092 as a:9092", "0.0.0.0:9094 as 127.0.0.1:9095"]);
     assert_eq!((plan.config.node_id.0, plan.config.voters.len()), (0, 3));
     assert_eq!(plan.config.cluster.id.as_deref(), Some("shop"));
     assert_eq!(plan.peer_listen.unwrap().to_string(), "0.0.0.0:9093");
@@ -45,7 +48,7 @@ fn broker_without_a_vote_is_reached_at_its_inter_broker_host() {
          KAFKA_ADVERTISED_LISTENERS=OUT://localhost:29092,IN://d:19092 KAFKA_INTER_BROKER_LISTENER_NAME=IN
          KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=IN:PLAINTEXT,OUT:PLAINTEXT",
     );
-    assert_eq!(doors(&plan), ["0.0.0.0:29092 as localhost:29092", "0.0.0.0:19092 as d:19092"]);
+    assert_eq!(listeners(&plan), ["0.0.0.0:29092 as localhost:29092", "0.0.0.0:19092 as d:19092"]);
     assert_eq!(plan.config.peer_address.as_deref(), Some("d:19192"));
 }
 

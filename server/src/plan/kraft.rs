@@ -4,8 +4,8 @@
 use quipu_core::config::value::words;
 use quipu_core::config::{BrokerConfig, Settings};
 
-use super::doors::{self, Door};
-use crate::listeners::Endpoint;
+use super::listeners::{self, Listener};
+use crate::endpoint::Endpoint;
 
 pub(super) const VOTERS: &str = "controller.quorum.voters";
 pub(super) const SERVERS: &str = "controller.quorum.bootstrap.servers";
@@ -52,7 +52,7 @@ pub(super) fn quorum(config: &BrokerConfig, by_variable: bool) -> Result<Quorum,
         return Ok(Quorum::Unused);
     }
     if voters.is_empty() {
-        return doors::listed(config.settings(), SERVERS).map(Quorum::Servers);
+        return listeners::listed(config.settings(), SERVERS).map(Quorum::Servers);
     }
     Ok(Quorum::Voters(voters.join(",")))
 }
@@ -80,7 +80,7 @@ pub(super) fn is_loopback(address: &str) -> bool {
 
 /// Returns whether an address has the port of this node's controller listener.
 fn is_own_port(settings: &Settings, address: &str) -> bool {
-    matches!(doors::of_controller(settings), Ok(Some(own)) if address.ends_with(&format!(":{}", own.listen.port)))
+    matches!(listeners::of_controller(settings), Ok(Some(own)) if address.ends_with(&format!(":{}", own.listen.port)))
 }
 
 fn may_vote(settings: &Settings) -> bool {
@@ -89,28 +89,28 @@ fn may_vote(settings: &Settings) -> bool {
 
 /// Returns the address to bind for other nodes, and the one at which they reach a node that is no
 /// voter.
-pub(super) fn peer_door(settings: &Settings) -> Result<Door, String> {
-    let mut door = match doors::of_controller(settings)? {
-        Some(door) => door,
+pub(super) fn peer_listener(settings: &Settings) -> Result<Listener, String> {
+    let mut listener = match listeners::of_controller(settings)? {
+        Some(listener) => listener,
         None => {
-            let all = doors::of_clients(settings)?;
-            let mut door = all[doors::between_brokers(settings, &all).unwrap_or(0)].clone();
-            door.listen.port = door
+            let all = listeners::of_clients(settings)?;
+            let mut listener = all[listeners::between_brokers(settings, &all).unwrap_or(0)].clone();
+            listener.listen.port = listener
                 .listen
                 .port
                 .checked_add(PEER_PORT_ABOVE)
                 .ok_or("no port is left for other brokers: set --peer-listen")?;
-            door.advertised.port = 0;
-            door
+            listener.advertised.port = 0;
+            listener
         }
     };
-    if let Some(given) = doors::listed(settings, "quipu.peer.listen")?.pop() {
-        (door.listen, door.advertised.port) = (given, 0);
+    if let Some(given) = listeners::listed(settings, "quipu.peer.listen")?.pop() {
+        (listener.listen, listener.advertised.port) = (given, 0);
     }
-    if door.advertised.port == 0 {
-        door.advertised.port = door.listen.port;
+    if listener.advertised.port == 0 {
+        listener.advertised.port = listener.listen.port;
     }
-    Ok(door)
+    Ok(listener)
 }
 
 /// Sets `quipu.voters`, and the addresses for other nodes unless they are set.
@@ -129,15 +129,15 @@ pub(super) fn adopt(settings: &mut Settings, voters: &str) -> Result<(), String>
              controller, or choose another node.id"
         ));
     }
-    if config.is_voter() && doors::of_controller(settings)?.is_none() {
+    if config.is_voter() && listeners::of_controller(settings)?.is_none() {
         return Ok(());
     }
-    let door = peer_door(settings)?;
+    let listener = peer_listener(settings)?;
     if settings.get("quipu.peer.listen").is_none() {
-        settings.set("quipu.peer.listen", &door.listen.to_string())?;
+        settings.set("quipu.peer.listen", &listener.listen.to_string())?;
     }
     if !config.is_voter() && settings.get("quipu.peer.advertised").is_none() {
-        settings.set("quipu.peer.advertised", &door.advertised.to_string())?;
+        settings.set("quipu.peer.advertised", &listener.advertised.to_string())?;
     }
     Ok(())
 }

@@ -5,7 +5,7 @@
 use quipu_core::config::Settings;
 use quipu_core::config::value::words;
 
-use super::doors;
+use super::listeners;
 use super::protection::protocol;
 use crate::settings::Given;
 
@@ -51,7 +51,7 @@ pub(super) fn inherit(
     };
     settings.set(&winner.name, &words(&winner.value).map(named).collect::<Vec<_>>().join(","))?;
 
-    doors::listen_as_advertised(settings)
+    listeners::listen_as_advertised(settings)
 }
 
 fn client_listeners<'a>(settings: &Settings, addresses: &'a str) -> Vec<&'a str> {

@@ -3,8 +3,8 @@
 
 use quipu_core::config::{BrokerConfig, Settings};
 
-use super::doors::Door;
-use crate::listeners::{Endpoint, is_bare};
+use super::listeners::Listener;
+use crate::endpoint::{Endpoint, is_bare};
 
 /// Adds missing ports to the addresses for other brokers.
 ///
@@ -68,15 +68,18 @@ pub(super) fn listen(config: &BrokerConfig) -> Result<Option<Endpoint>, String> 
 }
 
 /// Checks that clients and other brokers connect to different ports.
-pub(super) fn apart(peers: &Endpoint, doors: &[Door]) -> Result<(), String> {
+pub(super) fn apart(peers: &Endpoint, listeners: &[Listener]) -> Result<(), String> {
     let same_host =
         |one: &Endpoint| one.host == peers.host || one.is_wildcard() || peers.is_wildcard();
-    match doors.iter().find(|door| door.listen.port == peers.port && same_host(&door.listen)) {
+    match listeners
+        .iter()
+        .find(|listener| listener.listen.port == peers.port && same_host(&listener.listen))
+    {
         None => Ok(()),
-        Some(door) => Err(format!(
+        Some(listener) => Err(format!(
             "clients connect to {} and other brokers to {peers}: these must be different ports \
              (listeners, --listen; quipu.peer.listen, --peer-listen; quipu.voters, --voters)",
-            door.listen
+            listener.listen
         )),
     }
 }

@@ -7,12 +7,12 @@ use quipu_core::config::value::words;
 use quipu_core::config::{BrokerConfig, Settings};
 use quipu_net::security::Security;
 
-use super::doors::{self, Door};
 use super::kraft::is_loopback;
+use super::listeners::{self, Listener};
 use crate::security::dynamic_stores::DynamicStores;
 use crate::security::java_options::JavaOptions;
 use crate::security::settings::{Protocol, SecuritySettings};
-use crate::security::used_settings::{Port, Purpose};
+use crate::security::used_settings::{Purpose, SecuredPort};
 use crate::security::{HTTP_LISTENER, admits_anyone, of_http, of_listener, of_peers};
 use crate::settings::{Given, Origin, is_secret};
 
@@ -24,7 +24,7 @@ pub(crate) struct Protection {
     pub(crate) peers: Security,
     pub(crate) http: Security,
     pub(crate) stores: Arc<DynamicStores>,
-    ports: Vec<Port>,
+    ports: Vec<SecuredPort>,
     /// What is left open, one line each.
     pub(crate) warnings: Vec<String>,
 }
@@ -36,7 +36,7 @@ impl Protection {
         settings: &Settings,
         layers: &[Vec<Given>],
         java: JavaOptions,
-        doors: &[Door],
+        listeners: &[Listener],
         http: Option<&str>,
         is_alone: bool,
     ) -> Result<Protection, String> {
@@ -50,7 +50,9 @@ impl Protection {
         if settings.get("quipu.http.tls").is_some_and(|is_on| is_on.eq_ignore_ascii_case("true")) {
             protection.http = of_http(&all, &protection.stores)
                 .map_err(|why| format!("quipu.http.tls: {why}"))?;
-            protection.ports.push(Port { listener: HTTP_LISTENER.into(), purpose: Purpose::Http });
+            protection
+                .ports
+                .push(SecuredPort { listener: HTTP_LISTENER.into(), purpose: Purpose::Http });
         } else if http.is_some()
             && let Some(name) = asks_for_https(settings, layers)
         {
@@ -59,14 +61,15 @@ impl Protection {
             ));
         }
 
-        for at in doors.iter().map(|door| &door.listen) {
+        for at in listeners.iter().map(|listener| &listener.listen) {
             let named = |why| format!("listener {}://{at}: {why}", at.name);
             let protocol = protocol(settings, &at.name).map_err(named)?;
             let security = of_listener(all.of_listener(&at.name), protocol, &protection.stores);
             protection.listeners.insert(at.name.clone(), security.map_err(named)?);
-            protection
-                .ports
-                .push(Port { listener: at.name.clone(), purpose: Purpose::Clients(protocol) });
+            protection.ports.push(SecuredPort {
+                listener: at.name.clone(),
+                purpose: Purpose::Clients(protocol),
+            });
 
             let is_guarded = acls.restricts("ANONYMOUS") && !acls.allows_without_acl;
             if !is_guarded
@@ -81,15 +84,15 @@ impl Protection {
             }
         }
         if !is_alone {
-            let (listener, mode) = between_nodes(settings, doors)?;
+            let (listener, mode) = between_nodes(settings, listeners)?;
             protection.peers = of_peers(all.of_listener(&listener), mode, &protection.stores)
                 .map_err(|why| format!("TLS between nodes: {why}"))?;
             if mode != "off" {
-                protection.ports.push(Port { listener, purpose: Purpose::Nodes });
+                protection.ports.push(SecuredPort { listener, purpose: Purpose::Nodes });
             }
 
             if mode != "require"
-                && (protection.is_used() || acls.has_authorizer || doors.is_empty())
+                && (protection.is_used() || acls.has_authorizer || listeners.is_empty())
             {
                 protection.warnings.push(
                     "whoever reaches the port for other nodes can act as one: set \
@@ -172,15 +175,18 @@ pub(super) fn protocol(settings: &Settings, listener: &str) -> Result<Protocol, 
 ///
 /// One link carries what Kafka sends over its controller listener and its inter-broker listener. So
 /// it is secured if either of them is. If no listener is the inter-broker one, all count.
-fn between_nodes<'a>(settings: &'a Settings, doors: &[Door]) -> Result<(String, &'a str), String> {
+fn between_nodes<'a>(
+    settings: &'a Settings,
+    listeners: &[Listener],
+) -> Result<(String, &'a str), String> {
     let list = |name| words(settings.get(name).unwrap_or_default());
     let mut names: Vec<&str> =
         list("controller.listener.names").chain(list("security.inter.broker.protocol")).collect();
     // A dedicated controller has no inter-broker listener, but must choose as the brokers do.
-    names.extend(list("inter.broker.listener.name").filter(|_| doors.is_empty()));
-    match doors::between_brokers(settings, doors) {
-        Some(at) => names.push(&doors[at].listen.name),
-        None => names.extend(doors.iter().map(|door| door.listen.name.as_str())),
+    names.extend(list("inter.broker.listener.name").filter(|_| listeners.is_empty()));
+    match listeners::between_brokers(settings, listeners) {
+        Some(at) => names.push(&listeners[at].listen.name),
+        None => names.extend(listeners.iter().map(|listener| listener.listen.name.as_str())),
     }
     let mut used = Vec::new();
     for name in names {

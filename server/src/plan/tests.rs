@@ -11,13 +11,15 @@ fn plan(pairs: &[(&str, &str)]) -> Result<Plan, Vec<String>> {
     Draft::read(&ServeArgs { set, ..ServeArgs::default() }, std::iter::empty())?.plan(None)
 }
 
-fn told(pairs: &[(&str, &str)]) -> String {
+fn message(pairs: &[(&str, &str)]) -> String {
     plan(pairs).unwrap_err().join("\n")
 }
 
-fn doors(pairs: &[(&str, &str)]) -> Vec<(String, String)> {
-    let doors = plan(pairs).unwrap().listeners.into_iter();
-    doors.map(|door| (door.listen.to_string(), door.advertised.to_string())).collect()
+fn listeners(pairs: &[(&str, &str)]) -> Vec<(String, String)> {
+    let listeners = plan(pairs).unwrap().listeners.into_iter();
+    listeners
+        .map(|listener| (listener.listen.to_string(), listener.advertised.to_string()))
+        .collect()
 }
 
 #[test]
@@ -25,27 +27,27 @@ fn default_listener_is_local() {
     let plan = plan(&[]).unwrap();
     assert_eq!(plan.data_dir.to_str(), Some("./quipu-data"));
     assert_eq!(plan.listeners[0].listen.to_string(), "127.0.0.1:9092");
-    assert_eq!(doors(&[]), [("127.0.0.1:9092".into(), "127.0.0.1:0".into())]);
+    assert_eq!(listeners(&[]), [("127.0.0.1:9092".into(), "127.0.0.1:0".into())]);
     assert_eq!(plan.config.node_id.0, 1);
 }
 
 #[test]
 fn wildcard_listener_needs_an_advertised_address() {
     for listen in ["0.0.0.0:9092", "[::]:9092"] {
-        assert!(told(&[("listeners", listen)]).contains("set --advertise"), "{listen}");
+        assert!(message(&[("listeners", listen)]).contains("set --advertise"), "{listen}");
     }
-    assert!(told(&[("advertised.listeners", "0.0.0.0:9092")]).contains("set --advertise"));
+    assert!(message(&[("advertised.listeners", "0.0.0.0:9092")]).contains("set --advertise"));
     match host_name() {
         Some(name) => {
             assert_eq!(
-                doors(&[("listeners", ":9092")]),
+                listeners(&[("listeners", ":9092")]),
                 [("0.0.0.0:9092".into(), format!("{name}:0"))]
             )
         }
-        None => assert!(told(&[("listeners", ":9092")]).contains("set --advertise")),
+        None => assert!(message(&[("listeners", ":9092")]).contains("set --advertise")),
     }
     let public = [("listeners", "0.0.0.0:9092"), ("advertised.listeners", "kafka.example.com")];
-    assert_eq!(doors(&public), [("0.0.0.0:9092".into(), "kafka.example.com:0".into())]);
+    assert_eq!(listeners(&public), [("0.0.0.0:9092".into(), "kafka.example.com:0".into())]);
 }
 
 #[test]
@@ -62,7 +64,7 @@ fn kafkas_sample_file_needs_only_an_address() {
     ];
     let plan = plan(&sample).unwrap();
     assert_eq!(plan.data_dir.to_str(), Some("/tmp/kraft-combined-logs"));
-    assert_eq!(doors(&sample), [("0.0.0.0:9092".into(), "localhost:9092".into())]);
+    assert_eq!(listeners(&sample), [("0.0.0.0:9092".into(), "localhost:9092".into())]);
 }
 
 #[test]
@@ -80,7 +82,7 @@ fn listeners_are_advertised_by_name() {
         ("listener.security.protocol.map", "INTERNAL:PLAINTEXT,EXTERNAL:PLAINTEXT"),
     ];
     let expected = [("10.0.0.1:9092", "10.0.0.1:0"), ("0.0.0.0:9094", "public.example.com:19094")];
-    assert_eq!(doors(&pairs), expected.map(|(l, a)| (l.to_string(), a.to_string())));
+    assert_eq!(listeners(&pairs), expected.map(|(l, a)| (l.to_string(), a.to_string())));
 }
 
 #[test]
@@ -113,7 +115,7 @@ fn security_that_would_not_be_enforced_is_refused() {
         ),
         (&controllers, "TLS between nodes"),
     ] {
-        assert!(told(pairs).contains(why), "{}", told(pairs));
+        assert!(message(pairs).contains(why), "{}", message(pairs));
     }
     assert!(plan(&controllers[1..]).is_ok(), "a broker alone");
     let warnings = |pairs| plan(pairs).unwrap().protection.warnings.join("\n");
@@ -127,13 +129,14 @@ fn security_that_would_not_be_enforced_is_refused() {
 
 #[test]
 fn wrong_roles_and_directories_are_refused() {
-    assert!(told(&[("process.roles", "brokers")]).contains("write broker, controller"));
-    let controller = told(&[("process.roles", "controller"), ("listeners", "CONTROLLER://:9093")]);
+    assert!(message(&[("process.roles", "brokers")]).contains("write broker, controller"));
+    let controller =
+        message(&[("process.roles", "controller"), ("listeners", "CONTROLLER://:9093")]);
     assert!(
         controller.contains("needs a cluster") && controller.lines().count() == 1,
         "{controller}"
     );
-    assert!(told(&[("log.dirs", "/a,/b")]).contains("names 2 directories"));
+    assert!(message(&[("log.dirs", "/a,/b")]).contains("names 2 directories"));
 }
 
 const VOTERS: (&str, &str) = ("quipu.voters", "1@10.0.0.1:9192,2@10.0.0.2:9192");
@@ -165,11 +168,11 @@ fn peer_listener_defaults_to_the_address_in_voters() {
 #[test]
 fn address_without_a_port_gets_the_default_port() {
     assert_eq!(
-        doors(&[("listeners", "localhost")]),
+        listeners(&[("listeners", "localhost")]),
         [("localhost:9092".into(), "localhost:0".into())]
     );
     assert_eq!(
-        doors(&[
+        listeners(&[
             ("listeners", "PLAINTEXT://a,OUT://b:1"),
             ("listener.security.protocol.map", "OUT:PLAINTEXT")
         ])[0]
@@ -191,29 +194,29 @@ fn address_without_a_port_gets_the_default_port() {
 
 #[test]
 fn wrong_cluster_settings_are_refused_with_advice() {
-    let stranger = told(&[VOTERS, ("node.id", "3")]);
+    let stranger = message(&[VOTERS, ("node.id", "3")]);
     assert!(stranger.contains("broker 3 (node.id) is not among the voters (1, 2)"), "{stranger}");
     assert!(stranger.contains("set --peer-listen") && stranger.lines().count() == 1, "{stranger}");
-    let everywhere = told(&[VOTERS, ("node.id", "3"), ("quipu.peer.listen", ":9192")]);
+    let everywhere = message(&[VOTERS, ("node.id", "3"), ("quipu.peer.listen", ":9192")]);
     assert!(everywhere.contains("set --peer-advertise"), "{everywhere}");
     assert!(
-        told(&[("quipu.peer.listen", "127.0.0.1:9192")])
+        message(&[("quipu.peer.listen", "127.0.0.1:9192")])
             .contains("name the brokers that elect the controller there")
     );
     assert!(
-        told(&[VOTERS, ("quipu.peer.listen", "10.0.0.1:0")])
+        message(&[VOTERS, ("quipu.peer.listen", "10.0.0.1:0")])
             .contains("other brokers connect to 10.0.0.1:9192")
     );
     let portless = [VOTERS, ("node.id", "3"), ("quipu.peer.listen", "10.0.0.3")];
-    assert!(told(&portless).contains("must be HOST:PORT"), "{}", told(&portless));
+    assert!(message(&portless).contains("must be HOST:PORT"), "{}", message(&portless));
     for clients in ["10.0.0.1:9192", "PLAINTEXT://127.0.0.1:9092,PLAINTEXT://10.0.0.1:9192"] {
         assert!(
-            told(&[VOTERS, ("listeners", clients)]).contains("these must be different ports"),
+            message(&[VOTERS, ("listeners", clients)]).contains("these must be different ports"),
             "{clients}"
         );
     }
     let both = [VOTERS, ("quipu.peer.listen", ":9092"), ("listeners", "127.0.0.1:9092")];
-    assert!(told(&both).contains("these must be different ports"));
+    assert!(message(&both).contains("these must be different ports"));
     assert!(
         plan(&[VOTERS, ("listeners", "10.0.0.3:9192")]).is_ok(),
         "another address of the machine"
@@ -229,9 +232,9 @@ fn kafkas_voters_form_a_cluster_unless_they_describe_one_broker() {
         Some("10.0.0.1:9192"),
         "a file may have both"
     );
-    assert!(told(&[kafkas, ("quipu.voters", "1@a:1")]).contains("names brokers (2)"));
-    assert!(told(&[kafkas, ("process.roles", "broker")]).contains("add the role controller"));
-    assert!(told(&[("controller.quorum.voters", "1@a:1,1@b:1")]).contains("each node.id once"));
+    assert!(message(&[kafkas, ("quipu.voters", "1@a:1")]).contains("names brokers (2)"));
+    assert!(message(&[kafkas, ("process.roles", "broker")]).contains("add the role controller"));
+    assert!(message(&[("controller.quorum.voters", "1@a:1,1@b:1")]).contains("each node.id once"));
     assert_eq!(peer_listen(&[("controller.quorum.voters", "1@kafka:9093")]), None);
     let beside = [("node.id", "2"), ("controller.quorum.voters", "1@localhost:9093")];
     assert_eq!(

@@ -11,7 +11,7 @@ use quipu_net::security::Stores;
 use tokio_rustls::rustls::pki_types::UnixTime;
 
 use super::certificate::{self, Role};
-use super::expiry::Expiries;
+use super::certificate_status::CertificateStatus;
 use super::identity::Identity;
 use super::rotation::{Load, Rotating};
 use super::settings::SecuritySettings;
@@ -26,15 +26,15 @@ pub(super) const PEER: &str = "peer";
 /// All ports of a node that have TLS.
 #[derive(Debug, Default)]
 pub(crate) struct DynamicStores {
-    pub(crate) expiries: Expiries,
+    pub(crate) certificate_status: CertificateStatus,
     is_disabled: bool,
-    ports: Mutex<Vec<Port>>,
+    ports: Mutex<Vec<TlsPort>>,
     /// The configs in the metadata. Earlier releases have stored them without a check.
     stored: Mutex<StoreConfigs>,
 }
 
 #[derive(Clone, Debug)]
-struct Port {
+struct TlsPort {
     is_for_peers: bool,
     certificates: Arc<dyn Certificates>,
 }
@@ -62,10 +62,10 @@ impl DynamicStores {
         settings: SecuritySettings,
         load: Load<T>,
     ) -> Result<Arc<Rotating<T>>, String> {
-        let rotating = Rotating::start(name, settings, self.expiries.clone(), load)?;
+        let rotating = Rotating::start(name, settings, self.certificate_status.clone(), load)?;
 
         locked(&self.ports)
-            .push(Port { is_for_peers: name == PEER, certificates: rotating.clone() });
+            .push(TlsPort { is_for_peers: name == PEER, certificates: rotating.clone() });
         Ok(rotating)
     }
 
@@ -77,7 +77,7 @@ impl DynamicStores {
         }
     }
 
-    fn ports(&self) -> Vec<Port> {
+    fn ports(&self) -> Vec<TlsPort> {
         locked(&self.ports).clone()
     }
 
@@ -105,7 +105,7 @@ impl DynamicStores {
             .collect()
     }
 
-    fn configs_of(&self, port: &Port, configs: &StoreConfigs) -> StoreConfigs {
+    fn configs_of(&self, port: &TlsPort, configs: &StoreConfigs) -> StoreConfigs {
         let mut own = configs.clone();
 
         own.retain(|name, _| !self.is_disabled && port.certificates.settings().is_own_store(name));

@@ -2,10 +2,10 @@
 //! line.
 
 mod certificate;
+pub(crate) mod certificate_status;
 pub(crate) mod client;
 mod client_sasl;
 pub(crate) mod dynamic_stores;
-pub(crate) mod expiry;
 pub(crate) mod file_modes;
 mod identity;
 pub(crate) mod initial_users;

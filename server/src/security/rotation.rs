@@ -9,7 +9,7 @@ use std::time::Duration;
 use quipu_core::config::listener_security::StoreConfigs;
 use tokio::sync::watch;
 
-use super::expiry::Expiries;
+use super::certificate_status::CertificateStatus;
 use super::identity::Identity;
 use super::keystore::{KEYSTORE, TRUSTSTORE, read_file};
 use super::settings::SecuritySettings;
@@ -37,7 +37,7 @@ pub(super) struct Rotating<T> {
     /// The static settings.
     pub(super) settings: SecuritySettings,
     pub(super) load: Load<T>,
-    expiries: Expiries,
+    certificate_status: CertificateStatus,
     state: watch::Sender<State<T>>,
     watcher: OnceLock<Thread>,
 }
@@ -60,12 +60,12 @@ impl<T: Send + Sync + 'static> Rotating<T> {
     pub(super) fn start(
         name: &str,
         settings: SecuritySettings,
-        expiries: Expiries,
+        certificate_status: CertificateStatus,
         load: Load<T>,
     ) -> Result<Arc<Rotating<T>>, String> {
         let seen = files(&settings);
         let loaded = load(&settings)?;
-        expiries.note(name, loaded.identity.validity.clone());
+        certificate_status.note(name, loaded.identity.validity.clone());
 
         let state = State {
             wanted: Some(StoreConfigs::new()),
@@ -77,7 +77,7 @@ impl<T: Send + Sync + 'static> Rotating<T> {
             name: name.into(),
             settings,
             load,
-            expiries,
+            certificate_status,
             state,
             watcher: OnceLock::new(),
         });
@@ -130,12 +130,14 @@ impl<T: Send + Sync + 'static> Rotating<T> {
 
         let loaded = (self.load)(&settings).map(Arc::new);
         match &loaded {
-            Ok(loaded) => self.expiries.note(&self.name, loaded.identity.validity.clone()),
+            Ok(loaded) => {
+                self.certificate_status.note(&self.name, loaded.identity.validity.clone())
+            }
             Err(why) if wanted == configs && before.is_some() => {
-                return self.expiries.note_failed_rotation(&self.name, why);
+                return self.certificate_status.note_failed_rotation(&self.name, why);
             }
             // The stores from before may trust clients that the new ones are meant to shut out.
-            Err(why) => self.expiries.note_closed(&self.name, why),
+            Err(why) => self.certificate_status.note_closed(&self.name, why),
         }
 
         let is_usable = loaded.is_ok();

@@ -8,7 +8,7 @@ use super::settings::{Protocol, normal, prefix};
 
 /// A port, with what it is for.
 #[derive(Debug)]
-pub(crate) struct Port {
+pub(crate) struct SecuredPort {
     /// The listener whose prefix its settings can have.
     pub(crate) listener: String,
     pub(crate) purpose: Purpose,
@@ -23,7 +23,7 @@ pub(crate) enum Purpose {
     Http,
 }
 
-impl Port {
+impl SecuredPort {
     /// Returns whether this port acts on a setting, which may have any prefixes.
     pub(crate) fn acts_on(&self, name: &str) -> bool {
         let name = normal(name);

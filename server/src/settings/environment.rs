@@ -125,9 +125,9 @@ mod tests {
     #[test]
     fn misspelt_variable_is_reported_by_its_own_name() {
         let variables = [(OsString::from("QUIPU_LOG_RETENSION_MS"), OsString::from("5"))];
-        let told = merge(&[from_environment(variables.into_iter()).unwrap()]).unwrap_err();
+        let message = merge(&[from_environment(variables.into_iter()).unwrap()]).unwrap_err();
         assert_eq!(
-            told,
+            message,
             ["environment variable QUIPU_LOG_RETENSION_MS: Unknown broker config \
               'log.retension.ms'; did you mean 'log.retention.ms'?"]
         );

@@ -149,15 +149,15 @@ mod tests {
             vec![given("log.retension.ms", "1", Origin::Line("server.properties".into(), 7))];
         let environment =
             vec![given("num.partitions", "many", Origin::Variable("QUIPU_NUM_PARTITIONS".into()))];
-        let told = merge(&[file, environment]).unwrap_err();
+        let message = merge(&[file, environment]).unwrap_err();
         assert_eq!(
-            told[0],
+            message[0],
             "server.properties:7: Unknown broker config 'log.retension.ms'; did you mean \
              'log.retention.ms'?"
         );
         assert!(
-            told[1].starts_with("environment variable QUIPU_NUM_PARTITIONS: Invalid value many"),
-            "{told:?}"
+            message[1].starts_with("environment variable QUIPU_NUM_PARTITIONS: Invalid value many"),
+            "{message:?}"
         );
     }
 
@@ -168,10 +168,10 @@ mod tests {
                 "ssl.keystore.key={gap}-----BEGIN PRIVATE KEY-----\nMIIEsecret\n-----END PRIVATE \
                  KEY-----"
             );
-            let told = merge(&[super::properties::read(Path::new("f"), &text).unwrap()])
+            let message = merge(&[super::properties::read(Path::new("f"), &text).unwrap()])
                 .unwrap_err()
                 .concat();
-            assert!(told.contains("cut short") && !told.contains("secret"), "{told}");
+            assert!(message.contains("cut short") && !message.contains("secret"), "{message}");
         }
     }
 

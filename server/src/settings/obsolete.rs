@@ -60,16 +60,16 @@ pub(crate) fn is_meaningless(name: &str) -> bool {
 pub(super) fn set_listeners(settings: &mut Settings, layers: &[Vec<Given>]) -> Result<(), String> {
     let all = layers.iter().flatten().filter(|given| ADDRESSES.contains(&given.name.as_str()));
     let named: BTreeMap<&str, &Given> = all.map(|given| (given.name.as_str(), given)).collect();
-    let [host, port, told_host, told_port] = ADDRESSES.map(|name| {
+    let [host, port, advertised_host, advertised_port] = ADDRESSES.map(|name| {
         named.get(name).map(|given| given.value.trim()).filter(|value| !value.is_empty())
     });
     let addresses = [
         ("listeners", host.or(port).map(|_| (host.unwrap_or(HOST), port.unwrap_or(PORT)))),
         (
             "advertised.listeners",
-            told_host
-                .or(told_port)
-                .map(|_| (told_host.or(host).unwrap_or(HOST), told_port.or(port).unwrap_or(PORT))),
+            advertised_host.or(advertised_port).map(|_| {
+                (advertised_host.or(host).unwrap_or(HOST), advertised_port.or(port).unwrap_or(PORT))
+            }),
         ),
     ];
     for (name, address) in addresses {

@@ -216,8 +216,8 @@ mod tests {
         let path = scratch.path().display();
         assert_eq!(value(&format!("a=${{file:{path}/secrets:id}}")), "7");
         assert_eq!(value(&format!("a=${{directory:{path}:secrets}}")), "id=7\nkey=k\n");
-        let told = resolved(&format!("a=${{file:{path}/secrets:none}}")).unwrap_err();
-        assert!(told[0].contains("has no none"), "{told:?}");
+        let message = resolved(&format!("a=${{file:{path}/secrets:none}}")).unwrap_err();
+        assert!(message[0].contains("has no none"), "{message:?}");
     }
 
     #[test]
@@ -245,12 +245,12 @@ mod tests {
 
     #[test]
     fn missing_variable_is_reported_with_its_line() {
-        let told = |file: &str| resolved(file).unwrap_err().join("; ");
+        let message = |file: &str| resolved(file).unwrap_err().join("; ");
         assert_eq!(
-            told("a=${env:PORT}"),
+            message("a=${env:PORT}"),
             "p:1: a: ${env:PORT}: the environment variable PORT is not set"
         );
-        assert!(told("a=${vault:x:y}").contains("there is no config provider vault"));
-        assert!(told("a=${env:HOST:b}").contains("neither a path nor a default"));
+        assert!(message("a=${vault:x:y}").contains("there is no config provider vault"));
+        assert!(message("a=${env:HOST:b}").contains("neither a path nor a default"));
     }
 }

@@ -70,8 +70,10 @@ fn plain(value: &DeValue<'_>) -> Result<String, String> {
                 items.iter().map(Spanned::get_ref).map(word).collect();
             Ok(words?.join(","))
         }
-        DeValue::Datetime(_) => Err("a date is no setting".to_string()),
-        DeValue::Table(_) => Err("a table is no setting".to_string()),
+        DeValue::Datetime(_) => {
+            Err("a setting cannot be a date; put the value in quotes".to_string())
+        }
+        DeValue::Table(_) => Err("a setting cannot be a table".to_string()),
     }
 }
 
@@ -119,13 +121,16 @@ mod tests {
 
     #[test]
     fn invalid_toml_setting_is_reported_with_its_line() {
-        let told = |text: &str| read(Path::new("q.toml"), text).unwrap_err();
-        assert_eq!(told("\na = 1979-05-27"), "q.toml:2: a: a date is no setting");
-        assert!(told("a = [[1]]").contains("a list holds words"));
-        let clash = told("max.connections = 5\nmax.connections.per.ip = 6\n");
-        let pasted = told("a =\u{a0}1\nb\u{a0}= 2");
+        let message = |text: &str| read(Path::new("q.toml"), text).unwrap_err();
+        assert_eq!(
+            message("\na = 1979-05-27"),
+            "q.toml:2: a: a setting cannot be a date; put the value in quotes"
+        );
+        assert!(message("a = [[1]]").contains("a list holds words"));
+        let clash = message("max.connections = 5\nmax.connections.per.ip = 6\n");
+        let pasted = message("a =\u{a0}1\nb\u{a0}= 2");
         assert!(pasted.contains("no plain space"), "{pasted}");
-        assert!(!told("a = 1\n```").contains("quotes"), "{}", told("a = 1\n```"));
+        assert!(!message("a = 1\n```").contains("quotes"), "{}", message("a = 1\n```"));
         assert!(clash.starts_with("q.toml:2: ") && clash.contains("must be in quotes"), "{clash}");
     }
 }

@@ -7,7 +7,7 @@ use quipu_core::wire::messages::metadata::MetadataResponse;
 
 use super::{Finding, UNREACHABLE, bad, note, partitions};
 use crate::cli::cluster_view::{BrokerView, ClusterView, NoQuorum};
-use crate::cli::reports::Settings;
+use crate::cli::reports::BrokerReport;
 use crate::cli::table::list;
 
 /// Describes a metadata quorum without a leader.
@@ -42,7 +42,7 @@ pub(super) fn of_lost_quorum(view: &ClusterView, none: &NoQuorum) -> Finding {
 /// Returns the voters that the brokers report. If none does, returns those in their `--voters`,
 /// where a removed voter may still be listed.
 fn voters(view: &ClusterView) -> BTreeSet<i32> {
-    let all = |ids: fn(&Settings) -> &BTreeSet<i32>| -> BTreeSet<i32> {
+    let all = |ids: fn(&BrokerReport) -> &BTreeSet<i32>| -> BTreeSet<i32> {
         view.settings.values().flat_map(ids).copied().collect()
     };
     let reported = all(|broker| &broker.quorum_voters);
@@ -62,7 +62,7 @@ pub(super) fn of_brokers(view: &ClusterView, metadata: &MetadataResponse) -> Vec
     let all: BTreeSet<i32> = kept.keys().chain(known.keys()).copied().collect();
     let finding = |id: i32| {
         let partitions = kept.get(&id).cloned().unwrap_or_default();
-        let (kind, what) = told(view, id, known.get(&id).copied());
+        let (kind, what) = describe_broker(view, id, known.get(&id).copied());
         match partitions.len() {
             // An unreachable broker is a problem even without replicas, because clients are sent to
             // it.
@@ -79,7 +79,11 @@ pub(super) fn of_brokers(view: &ClusterView, metadata: &MetadataResponse) -> Vec
 }
 
 /// Returns the kind of the finding, and a description that says what to do.
-fn told(view: &ClusterView, id: i32, known: Option<&BrokerView>) -> (&'static str, String) {
+fn describe_broker(
+    view: &ClusterView,
+    id: i32,
+    known: Option<&BrokerView>,
+) -> (&'static str, String) {
     let for_good = format!(
         "If it is gone for good, `quipu cluster reassign --from {id}` gives its replicas to others"
     );

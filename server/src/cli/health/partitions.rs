@@ -61,7 +61,7 @@ fn of_partition(
         let partitions = vec![(topic.to_string(), p.partition_index)];
         Some(Finding { partitions, ..bad(kind, missing.clone(), text) })
     };
-    if let Some(text) = without_leader(view, topic, p, dead, (&all, &isr)) {
+    if let Some(text) = without_leader(view, topic, p, dead, &all, &isr) {
         return finding("no_leader", format!("it cannot be read or written: {text}"));
     }
     if let Some(needed) = needed.filter(|needed| in_sync < *needed) {
@@ -93,7 +93,8 @@ fn without_leader(
     topic: &str,
     p: &MetadataResponsePartition,
     dead: &BTreeSet<i32>,
-    (all, isr): (&str, &str),
+    all: &str,
+    isr: &str,
 ) -> Option<String> {
     let partition = (topic.to_string(), p.partition_index);
     let is_damaged =

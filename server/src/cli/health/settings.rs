@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Finding, bad, note};
 use crate::cli::cluster_view::ClusterView;
-use crate::cli::reports::Settings;
+use crate::cli::reports::BrokerReport;
 use crate::cli::table::{list, named};
 
 /// Finds the problems in the settings that brokers report.
@@ -58,7 +58,7 @@ fn of_voter_lists(view: &ClusterView) -> Vec<Finding> {
     findings
 }
 
-fn of_clock(id: i32, settings: &Settings) -> Option<Finding> {
+fn of_clock(id: i32, settings: &BrokerReport) -> Option<Finding> {
     let ahead = settings.clock_ahead_ms?;
     let most = settings.clock_limit_ms?;
     let text = match ahead {
@@ -79,7 +79,7 @@ fn of_clock(id: i32, settings: &Settings) -> Option<Finding> {
 }
 
 /// Returns a finding if a broker refuses writes because its disk is too full.
-fn of_disk(id: i32, settings: &Settings) -> Option<Finding> {
+fn of_disk(id: i32, settings: &BrokerReport) -> Option<Finding> {
     let (free, reserve) = settings.disk.filter(|(free, reserve)| free < reserve)?;
     let text = format!(
         "the disk of broker {id} is too full: {} MiB are free, and writes are refused below {} \
@@ -92,7 +92,7 @@ fn of_disk(id: i32, settings: &Settings) -> Option<Finding> {
 }
 
 /// Returns a finding if the disk of a broker hangs.
-fn of_stall(id: i32, settings: &Settings) -> Option<Finding> {
+fn of_stall(id: i32, settings: &BrokerReport) -> Option<Finding> {
     let text = format!(
         "the disk of broker {id} is stalled: it needs longer than quipu.disk.timeout.ms, and the \
          broker acknowledges nothing meanwhile. Brokers whose disks work take over where they \
@@ -102,7 +102,7 @@ fn of_stall(id: i32, settings: &Settings) -> Option<Finding> {
 }
 
 /// Returns a finding if a broker keeps failing to read or write logs.
-fn of_failures(id: i32, settings: &Settings) -> Option<Finding> {
+fn of_failures(id: i32, settings: &BrokerReport) -> Option<Finding> {
     if settings.failing.is_empty() {
         return None;
     }
@@ -118,7 +118,7 @@ fn of_failures(id: i32, settings: &Settings) -> Option<Finding> {
 
 /// Returns a finding for each log that a broker has truncated at its start, if no other replica had
 /// the records.
-fn of_losses(id: i32, settings: &Settings) -> impl Iterator<Item = Finding> {
+fn of_losses(id: i32, settings: &BrokerReport) -> impl Iterator<Item = Finding> {
     settings.losses.iter().map(move |loss| {
         let text = format!(
             "broker {id} may have lost acknowledged records, and no running replica had them. \
@@ -133,7 +133,7 @@ fn of_losses(id: i32, settings: &Settings) -> impl Iterator<Item = Finding> {
 /// Returns the findings about records that a broker has and the cluster lacks. Unless they are
 /// known to be committed, that is no problem: any crash under load can leave records that were
 /// never acknowledged.
-fn of_diverged(id: i32, settings: &Settings) -> impl Iterator<Item = Finding> {
+fn of_diverged(id: i32, settings: &BrokerReport) -> impl Iterator<Item = Finding> {
     let committed = settings.ahead.iter().map(move |log| {
         bad(
             "leader_lacks_records",
@@ -161,18 +161,18 @@ mod tests {
     use super::super::tests::well;
     use super::*;
 
-    fn settings(voters: &[i32], clock_ahead_ms: i64) -> Settings {
+    fn settings(voters: &[i32], clock_ahead_ms: i64) -> BrokerReport {
         let voters = voters.iter().copied().collect();
-        Settings {
+        BrokerReport {
             voters,
             clock_ahead_ms: Some(Some(clock_ahead_ms)),
             clock_limit_ms: Some(60_000),
-            ..Settings::default()
+            ..BrokerReport::default()
         }
     }
 
     /// Returns the findings for a cluster whose voters 1, 2 and 3 have these settings.
-    fn found(each: [Settings; 3]) -> Vec<(&'static str, Vec<i32>)> {
+    fn found(each: [BrokerReport; 3]) -> Vec<(&'static str, Vec<i32>)> {
         let mut view = well();
         view.settings = (1..).zip(each).collect();
         of_settings(&view).into_iter().map(|finding| (finding.kind, finding.nodes)).collect()
@@ -196,7 +196,7 @@ mod tests {
 
     #[test]
     fn disk_below_its_reserve_is_a_problem() {
-        let with = |free| Settings { disk: Some((free, 5 << 20)), ..settings(&[1, 2, 3], 0) };
+        let with = |free| BrokerReport { disk: Some((free, 5 << 20)), ..settings(&[1, 2, 3], 0) };
         assert_eq!(
             found([with(5 << 20), with(6 << 20), with((5 << 20) - 1)]),
             [("disk_full", vec![3])]
@@ -205,8 +205,8 @@ mod tests {
 
     #[test]
     fn stalled_disk_and_failing_logs_are_problems() {
-        let stalled = Settings { is_stalled: true, ..settings(&[1, 2, 3], 0) };
-        let failing = Settings { failing: [("t".into(), 0)].into(), ..settings(&[1, 2, 3], 0) };
+        let stalled = BrokerReport { is_stalled: true, ..settings(&[1, 2, 3], 0) };
+        let failing = BrokerReport { failing: [("t".into(), 0)].into(), ..settings(&[1, 2, 3], 0) };
         let found = found([settings(&[1, 2, 3], 0), stalled, failing]);
         assert_eq!(found, [("disk_stalled", vec![2]), ("log_failing", vec![3])]);
     }

@@ -5,7 +5,7 @@ use quipu_core::wire::messages::describe_quorum::DescribeQuorumResponsePartition
 use quipu_core::wire::messages::metadata::MetadataResponseBroker;
 
 use super::super::cluster_view::{BrokerView, NoQuorum};
-use super::super::reports::Settings;
+use super::super::reports::BrokerReport;
 use super::*;
 
 /// The leader's clock.
@@ -191,7 +191,7 @@ fn voter_that_lags_is_a_problem() {
 }
 
 #[test]
-fn quorum_without_timestamps_is_judged_by_offsets() {
+fn quorum_without_timestamps_is_checked_by_offsets() {
     let untimed = |id, end| ReplicaState {
         replica_id: id,
         log_end_offset: end,
@@ -219,7 +219,7 @@ fn quorum_without_a_leader_is_a_problem() {
 fn silent(quorum: Result<QuorumView, NoQuorum>, silent: &[i32], fenced: &[i32]) -> ClusterView {
     let mut view = view(quorum, fenced);
     view.silent = silent.iter().map(|id| (*id, "connection refused".to_string())).collect();
-    let settings = Settings { voters: BTreeSet::from([1, 2, 3]), ..Settings::default() };
+    let settings = BrokerReport { voters: BTreeSet::from([1, 2, 3]), ..BrokerReport::default() };
     view.settings =
         (1..=3).filter(|id| !silent.contains(id)).map(|id| (id, settings.clone())).collect();
     view
@@ -252,7 +252,8 @@ fn lost_quorum_does_not_ask_for_a_removed_voter() {
     let none = NoQuorum { unsupported: false, why: "nobody leads".into() };
     let mut view = silent(Err(none), &[2, 3], &[]);
     view.settings.get_mut(&1).unwrap().quorum_voters = BTreeSet::from([1, 2]);
-    let older_version = Settings { voters: BTreeSet::from([1, 2, 3]), ..Settings::default() };
+    let older_version =
+        BrokerReport { voters: BTreeSet::from([1, 2, 3]), ..BrokerReport::default() };
     view.settings.insert(4, older_version);
     let health = found(&view, partition(1, &[1], &[1]), 1);
     assert_eq!(health.findings[0].nodes, [2]);

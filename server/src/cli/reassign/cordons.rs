@@ -7,7 +7,7 @@ use quipu_core::wire::messages::describe_log_dirs::DescribeLogDirsRequest;
 use quipu_core::wire::messages::metadata::MetadataResponse;
 use tokio::task::JoinSet;
 
-use crate::cli::cluster_view::{ASKED_AT_ONCE, PATIENCE, ask};
+use crate::cli::cluster_view::{MAX_CONCURRENT_REQUESTS, PATIENCE, ask};
 use crate::cli::remote::Cluster;
 
 /// Returns the cordoned ones of these brokers. One that does not answer counts as not cordoned: the
@@ -22,7 +22,7 @@ pub(super) async fn cordoned(
         metadata.brokers.iter().filter(|broker| ids.contains(&broker.node_id)).collect();
 
     let mut found = Vec::new();
-    for some in brokers.chunks(ASKED_AT_ONCE) {
+    for some in brokers.chunks(MAX_CONCURRENT_REQUESTS) {
         let mut answers = JoinSet::new();
         for broker in some {
             let Ok(port) = u16::try_from(broker.port) else { continue };

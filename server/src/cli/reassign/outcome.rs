@@ -11,7 +11,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use super::placement::Move;
-use crate::cli::cluster_view::{ASKED_AT_ONCE, PATIENCE, ask};
+use crate::cli::cluster_view::{MAX_CONCURRENT_REQUESTS, PATIENCE, ask};
 use crate::cli::remote::{Cluster, Failed};
 use crate::cli::table::list;
 
@@ -57,7 +57,7 @@ async fn metadata_of_all(cluster: &Cluster, limit: Duration) -> Result<Vec<View>
     let first = cluster.metadata(None).await?;
     let mut views = Vec::new();
 
-    for brokers in first.brokers.chunks(ASKED_AT_ONCE) {
+    for brokers in first.brokers.chunks(MAX_CONCURRENT_REQUESTS) {
         let mut answers = JoinSet::new();
         for broker in brokers {
             let Ok(port) = u16::try_from(broker.port) else { continue };

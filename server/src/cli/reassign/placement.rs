@@ -9,7 +9,7 @@ use crate::cli::table::list;
 
 /// The requested placement.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Wish {
+pub(super) struct Constraints {
     /// The brokers that new replicas may go to.
     pub(super) open: Vec<i32>,
     /// The brokers that may keep the replicas that they have, including brokers that are down for a
@@ -47,15 +47,15 @@ struct Brokers {
 pub(super) fn place(
     metadata: &MetadataResponse,
     chosen: &[(String, MetadataResponsePartition)],
-    wish: &Wish,
+    constraints: &Constraints,
 ) -> Result<Vec<Move>, String> {
-    let mut brokers = Brokers::new(metadata, wish);
+    let mut brokers = Brokers::new(metadata, constraints);
     let mut moves = Vec::new();
     for (topic, p) in chosen {
-        let count = wish.replicas.unwrap_or(p.replica_nodes.len());
-        let to = match chosen.len() == 1 && wish.spread && count == wish.open.len() {
+        let count = constraints.replicas.unwrap_or(p.replica_nodes.len());
+        let to = match chosen.len() == 1 && constraints.spread && count == constraints.open.len() {
             // If the user names every replica of a single partition, their order is kept.
-            true => Some(wish.open.clone()),
+            true => Some(constraints.open.clone()),
             false => brokers.fit(p, count),
         };
         let to = to.ok_or_else(|| {
@@ -63,7 +63,7 @@ pub(super) fn place(
                 "{topic}-{} cannot have {count} replicas on these brokers: {}. Name more brokers \
                  with --to, or fewer replicas with --replication-factor",
                 p.partition_index,
-                list(&wish.open)
+                list(&constraints.open)
             )
         })?;
         moves.push(Move {
@@ -73,7 +73,7 @@ pub(super) fn place(
             to,
         });
     }
-    if wish.spread {
+    if constraints.spread {
         brokers.spread(&mut moves);
     }
     moves.retain(|m| m.from != m.to);
@@ -81,7 +81,7 @@ pub(super) fn place(
 }
 
 impl Brokers {
-    fn new(metadata: &MetadataResponse, wish: &Wish) -> Brokers {
+    fn new(metadata: &MetadataResponse, constraints: &Constraints) -> Brokers {
         let mut load: BTreeMap<i32, usize> = BTreeMap::new();
         let partitions = metadata.topics.iter().flat_map(|topic| &topic.partitions);
         partitions.flat_map(|p| &p.replica_nodes).for_each(|id| *load.entry(*id).or_default() += 1);
@@ -89,7 +89,12 @@ impl Brokers {
             Some((b.node_id, b.rack.clone()?))
         };
         let racks = metadata.brokers.iter().filter_map(rack).collect();
-        Brokers { load, racks, open: wish.open.clone(), keeping: wish.keeping.clone() }
+        Brokers {
+            load,
+            racks,
+            open: constraints.open.clone(),
+            keeping: constraints.keeping.clone(),
+        }
     }
 
     fn load(&self, broker: i32) -> usize {
@@ -207,14 +212,17 @@ mod tests {
         }
     }
 
-    fn placed(metadata: &MetadataResponse, wish: &Wish) -> Result<Vec<(i32, Vec<i32>)>, String> {
+    fn placed(
+        metadata: &MetadataResponse,
+        constraints: &Constraints,
+    ) -> Result<Vec<(i32, Vec<i32>)>, String> {
         let chosen = metadata.topics[0].partitions.iter().map(|p| ("t".to_string(), p.clone()));
-        let moves = place(metadata, &chosen.collect::<Vec<_>>(), wish)?;
+        let moves = place(metadata, &chosen.collect::<Vec<_>>(), constraints)?;
         Ok(moves.into_iter().map(|m| (m.partition, m.to)).collect())
     }
 
-    fn wish(allowed: &[i32], replicas: Option<usize>, spread: bool) -> Wish {
-        Wish { open: allowed.to_vec(), keeping: allowed.to_vec(), replicas, spread }
+    fn constraints(allowed: &[i32], replicas: Option<usize>, spread: bool) -> Constraints {
+        Constraints { open: allowed.to_vec(), keeping: allowed.to_vec(), replicas, spread }
     }
 
     const PLAIN: [(i32, &str); 4] = [(1, ""), (2, ""), (3, ""), (4, "")];
@@ -222,29 +230,29 @@ mod tests {
     #[test]
     fn emptying_a_broker_moves_nothing_else() {
         let metadata = cluster(&PLAIN, &[&[1, 2], &[2, 3], &[3, 1], &[1, 4]]);
-        let moves = placed(&metadata, &wish(&[1, 2, 4], None, false)).unwrap();
+        let moves = placed(&metadata, &constraints(&[1, 2, 4], None, false)).unwrap();
         assert_eq!(moves, [(1, vec![2, 4]), (2, vec![2, 1])]);
     }
 
     #[test]
     fn replication_factor_can_be_raised_and_lowered() {
         let mut metadata = cluster(&PLAIN, &[&[1], &[2]]);
-        let more = placed(&metadata, &wish(&[1, 2, 3], Some(3), false)).unwrap();
+        let more = placed(&metadata, &constraints(&[1, 2, 3], Some(3), false)).unwrap();
         assert_eq!(more, [(0, vec![1, 3, 2]), (1, vec![2, 1, 3])]);
         metadata = cluster(&PLAIN, &[&[1, 2, 3]]);
         metadata.topics[0].partitions[0].isr_nodes = vec![2, 3];
-        let fewer = placed(&metadata, &wish(&[1, 2, 3], Some(2), false)).unwrap();
+        let fewer = placed(&metadata, &constraints(&[1, 2, 3], Some(2), false)).unwrap();
         assert_eq!(fewer, [(0, vec![2, 3])], "broker 1 is not in sync");
     }
 
     #[test]
     fn new_broker_gets_its_share_with_few_moves() {
         let metadata = cluster(&PLAIN, &[&[1, 2], &[2, 3], &[3, 1], &[1, 2], &[2, 3], &[3, 1]]);
-        let moves = placed(&metadata, &wish(&[1, 2, 3, 4], None, true)).unwrap();
+        let moves = placed(&metadata, &constraints(&[1, 2, 3, 4], None, true)).unwrap();
         assert_eq!(moves.len(), 3, "{moves:?}");
         assert!(moves.iter().all(|(_, to)| to.contains(&4)), "{moves:?}");
         assert_eq!(
-            placed(&metadata, &wish(&[1, 2, 3], None, true)).unwrap(),
+            placed(&metadata, &constraints(&[1, 2, 3], None, true)).unwrap(),
             [],
             "it is even already"
         );
@@ -254,7 +262,7 @@ mod tests {
     fn replicas_are_spread_over_racks() {
         let racks = [(1, "a"), (2, "a"), (3, "b"), (4, "b")];
         let metadata = cluster(&racks, &[&[1], &[3], &[3], &[4]]);
-        let moves = placed(&metadata, &wish(&[1, 2, 3, 4], Some(2), true)).unwrap();
+        let moves = placed(&metadata, &constraints(&[1, 2, 3, 4], Some(2), true)).unwrap();
         let racks_of = |to: &[i32]| to.iter().map(|id| i32::from(*id > 2)).sum::<i32>();
         assert!(moves.len() == 4 && moves.iter().all(|(_, to)| racks_of(to) == 1), "{moves:?}");
     }
@@ -262,8 +270,11 @@ mod tests {
     #[test]
     fn named_replicas_keep_their_order() {
         let metadata = cluster(&PLAIN, &[&[1, 2]]);
-        assert_eq!(placed(&metadata, &wish(&[3, 2], None, true)).unwrap(), [(0, vec![3, 2])]);
-        let told = placed(&metadata, &wish(&[3], None, true)).unwrap_err();
-        assert!(told.contains("t-0 cannot have 2 replicas on these brokers: 3."), "{told}");
+        assert_eq!(
+            placed(&metadata, &constraints(&[3, 2], None, true)).unwrap(),
+            [(0, vec![3, 2])]
+        );
+        let message = placed(&metadata, &constraints(&[3], None, true)).unwrap_err();
+        assert!(message.contains("t-0 cannot have 2 replicas on these brokers: 3."), "{message}");
     }
 }

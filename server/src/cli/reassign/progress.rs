@@ -15,7 +15,7 @@ use quipu_core::wire::messages::metadata::MetadataResponse;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
-use crate::cli::cluster_view::{ASKED_AT_ONCE, PATIENCE, ask};
+use crate::cli::cluster_view::{MAX_CONCURRENT_REQUESTS, PATIENCE, ask};
 use crate::cli::remote::{Cluster, Failed, told};
 use crate::cli::table::{list, named, table};
 
@@ -102,7 +102,7 @@ async fn sizes(
     let limit = cluster.timeout.min(PATIENCE);
     let asked: Vec<(i32, BTreeSet<Partition>)> = asked.into_iter().collect();
     let mut found = BTreeMap::new();
-    for some in asked.chunks(ASKED_AT_ONCE) {
+    for some in asked.chunks(MAX_CONCURRENT_REQUESTS) {
         let mut answers = JoinSet::new();
         for (id, partitions) in some {
             let broker = metadata.brokers.iter().find(|broker| broker.node_id == *id);

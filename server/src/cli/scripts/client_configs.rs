@@ -97,7 +97,8 @@ pub(super) async fn describe(
     Ok(())
 }
 
-fn words((kind, name): &Part<'_>) -> String {
+fn words(part: &Part<'_>) -> String {
+    let (kind, name) = part;
     let kind = if *kind == "user" { "user-principal" } else { kind };
     name.map_or(format!("the default {kind}"), |name| format!("{kind} '{}'", printable(name)))
 }

@@ -101,12 +101,12 @@ mod tests {
 
     #[test]
     fn invalid_endpoints_are_reported() {
-        let told = |text: &str| Endpoint::parse(text).unwrap_err();
-        assert!(told("9092").contains("has no host; write :9092"));
-        assert!(told("localhost:").contains("is no port"));
-        assert!(told("localhost:99999").contains("is no port"));
-        assert!(told("::1:9092").contains("brackets"));
-        assert!(told("a b:1").contains("is no host"));
+        let message = |text: &str| Endpoint::parse(text).unwrap_err();
+        assert!(message("9092").contains("has no host; write :9092"));
+        assert!(message("localhost:").contains("is no port"));
+        assert!(message("localhost:99999").contains("is no port"));
+        assert!(message("::1:9092").contains("brackets"));
+        assert!(message("a b:1").contains("is no host"));
     }
 
     #[test]

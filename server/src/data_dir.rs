@@ -38,7 +38,7 @@ const TAKEOVER: Duration = Duration::from_secs(3);
 /// A data directory that this process owns. The locks end when the value is dropped, or when the
 /// process ends for whatever reason.
 #[derive(Debug)]
-pub(crate) struct Home {
+pub(crate) struct DataDir {
     path: PathBuf,
     /// The open directory, which is itself locked. This lock survives the deletion of any file.
     directory: File,
@@ -48,12 +48,12 @@ pub(crate) struct Home {
     owner: String,
 }
 
-impl Home {
+impl DataDir {
     /// Creates the directory if it is missing, locks it, and writes a fresh owner token into its
     /// lock file.
     ///
     /// The error says what to do.
-    pub(crate) fn hold(path: &Path) -> Result<Home, String> {
+    pub(crate) fn hold(path: &Path) -> Result<DataDir, String> {
         make(path)?;
         let path =
             path.canonicalize().map_err(|e| format!("cannot look at {}: {e}", path.display()))?;
@@ -77,15 +77,15 @@ impl Home {
                 return Err(format!("cannot lock {}: {e}", path_of_lock.display()));
             }
         }
-        let mut home = Home { owner: owner()?, path, directory, lock };
+        let mut data_dir = DataDir { owner: owner()?, path, directory, lock };
         let failed = |e: io::Error| format!("cannot write {}: {e}", path_of_lock.display());
-        let may_run_elsewhere = home.was_left_elsewhere();
-        home.sign().map_err(failed)?;
+        let may_run_elsewhere = data_dir.was_left_elsewhere();
+        data_dir.sign().map_err(failed)?;
         if may_run_elsewhere {
-            home.lock.sync_all().map_err(failed)?;
-            home.take_over()?;
+            data_dir.lock.sync_all().map_err(failed)?;
+            data_dir.take_over()?;
         }
-        Ok(home)
+        Ok(data_dir)
     }
 
     /// Returns whether the last owner did not stop cleanly and ran on another host, or on this one
@@ -164,10 +164,10 @@ impl Home {
     }
 
     /// Returns another handle to the same locks, which last until all handles are dropped.
-    fn try_clone(&self) -> io::Result<Home> {
+    fn try_clone(&self) -> io::Result<DataDir> {
         let directory = self.directory.try_clone()?;
         let lock = self.lock.try_clone()?;
-        Ok(Home { path: self.path.clone(), directory, lock, owner: self.owner.clone() })
+        Ok(DataDir { path: self.path.clone(), directory, lock, owner: self.owner.clone() })
     }
 
     /// Checks that this process still owns the directory at its path, and restores a missing lock
@@ -328,19 +328,22 @@ fn denied(doing: &str, path: &Path, e: &io::Error) -> String {
 mod tests {
     use std::fs::File;
 
-    use super::{Home, LOCK_FILE, PID_BYTES, boot_line};
+    use super::{DataDir, LOCK_FILE, PID_BYTES, boot_line};
 
     #[test]
     fn data_directory_is_created_and_locked() {
         let scratch = tempfile::tempdir().unwrap();
         let path = scratch.path().join("a/b");
-        let first = Home::hold(&path).unwrap();
+        let first = DataDir::hold(&path).unwrap();
         assert!(first.path().is_absolute());
-        let told = Home::hold(&path).unwrap_err();
-        assert!(told.contains(&format!("in use by process {}", std::process::id())), "{told}");
-        assert!(told.contains("--data-dir"), "{told}");
+        let message = DataDir::hold(&path).unwrap_err();
+        assert!(
+            message.contains(&format!("in use by process {}", std::process::id())),
+            "{message}"
+        );
+        assert!(message.contains("--data-dir"), "{message}");
         drop(first);
-        Home::hold(&path).unwrap();
+        DataDir::hold(&path).unwrap();
     }
 
     #[test]
@@ -348,24 +351,24 @@ mod tests {
         let scratch = tempfile::tempdir().unwrap();
         let path = scratch.path().join("file");
         std::fs::write(&path, "x").unwrap();
-        let told = Home::hold(&path).unwrap_err();
-        assert!(told.contains("a part of the path is a file"), "{told}");
-        let below = Home::hold(&path.join("below")).unwrap_err();
+        let message = DataDir::hold(&path).unwrap_err();
+        assert!(message.contains("a part of the path is a file"), "{message}");
+        let below = DataDir::hold(&path.join("below")).unwrap_err();
         assert!(below.contains("a part of the path is a file"), "{below}");
     }
 
     #[test]
     fn deleted_lock_file_keeps_the_lock_and_is_restored() {
         let scratch = tempfile::tempdir().unwrap();
-        let mut home = Home::hold(scratch.path()).unwrap();
+        let mut data_dir = DataDir::hold(scratch.path()).unwrap();
         let lock = scratch.path().join(LOCK_FILE);
         std::fs::remove_file(&lock).unwrap();
-        assert!(Home::hold(scratch.path()).unwrap_err().contains("in use by another process"));
-        assert_eq!(home.check(), Ok(()));
-        assert!(std::fs::read_to_string(&lock).unwrap().starts_with(&home.owner));
+        assert!(DataDir::hold(scratch.path()).unwrap_err().contains("in use by another process"));
+        assert_eq!(data_dir.check(), Ok(()));
+        assert!(std::fs::read_to_string(&lock).unwrap().starts_with(&data_dir.owner));
         // The first release takes only this lock.
         assert!(File::open(&lock).unwrap().try_lock().is_err());
-        assert!(Home::hold(scratch.path()).unwrap_err().contains("in use by process"));
+        assert!(DataDir::hold(scratch.path()).unwrap_err().contains("in use by process"));
     }
 
     #[test]
@@ -375,11 +378,11 @@ mod tests {
         std::fs::write(&lock, "4242\n").unwrap();
         let held = File::open(&lock).unwrap();
         held.lock().unwrap();
-        assert!(Home::hold(scratch.path()).unwrap_err().contains("in use by process 4242"));
-        assert!(Home::in_use(scratch.path()).unwrap().contains("in use by process 4242"));
+        assert!(DataDir::hold(scratch.path()).unwrap_err().contains("in use by process 4242"));
+        assert!(DataDir::in_use(scratch.path()).unwrap().contains("in use by process 4242"));
         assert_eq!(std::fs::read_to_string(&lock).unwrap(), "4242\n");
         drop(held);
-        assert_eq!(Home::in_use(scratch.path()), None);
+        assert_eq!(DataDir::in_use(scratch.path()), None);
     }
 
     #[test]
@@ -392,24 +395,24 @@ mod tests {
     #[test]
     fn killed_broker_of_another_boot_may_still_run() {
         let scratch = tempfile::tempdir().unwrap();
-        let mut home = Home::hold(scratch.path()).unwrap();
-        assert!(!home.was_left_elsewhere());
+        let mut data_dir = DataDir::hold(scratch.path()).unwrap();
+        assert!(!data_dir.was_left_elsewhere());
         let elsewhere = format!("{}{}", super::owner().unwrap(), boot_line("another-boot"));
         std::fs::write(scratch.path().join(LOCK_FILE), elsewhere).unwrap();
-        assert!(home.was_left_elsewhere());
-        home.release();
-        assert!(!home.was_left_elsewhere());
-        home.sign().unwrap();
-        home.release();
-        assert_eq!(home.check(), Ok(()), "a broker that has stopped is still the owner");
+        assert!(data_dir.was_left_elsewhere());
+        data_dir.release();
+        assert!(!data_dir.was_left_elsewhere());
+        data_dir.sign().unwrap();
+        data_dir.release();
+        assert_eq!(data_dir.check(), Ok(()), "a broker that has stopped is still the owner");
         std::fs::write(scratch.path().join(LOCK_FILE), "4242\n").unwrap();
-        assert!(!home.was_left_elsewhere(), "the first release writes a pid only");
+        assert!(!data_dir.was_left_elsewhere(), "the first release writes a pid only");
     }
 
     #[test]
     fn directory_of_another_broker_or_program_is_refused_unchanged() {
         let scratch = tempfile::tempdir().unwrap();
-        let check = |node_id| Home::check_broker(scratch.path(), node_id);
+        let check = |node_id| DataDir::check_broker(scratch.path(), node_id);
         assert_eq!(check(1), Ok(()), "a new directory");
         let identity = scratch.path().join("meta.properties");
         std::fs::write(&identity, "version=1\nnode.id=1\ncrc32c=00000000\n").unwrap();
@@ -423,11 +426,11 @@ mod tests {
     #[test]
     fn new_owner_of_the_directory_is_detected() {
         let scratch = tempfile::tempdir().unwrap();
-        let mut home = Home::hold(scratch.path()).unwrap();
+        let mut data_dir = DataDir::hold(scratch.path()).unwrap();
         let other = super::owner().unwrap();
         std::fs::write(scratch.path().join(LOCK_FILE), &other).unwrap();
-        let told = home.check().unwrap_err();
-        assert!(told.contains(&format!("process {}", std::process::id())), "{told}");
+        let message = data_dir.check().unwrap_err();
+        assert!(message.contains(&format!("process {}", std::process::id())), "{message}");
         assert_eq!(std::fs::read_to_string(scratch.path().join(LOCK_FILE)).unwrap(), other);
     }
 
@@ -436,12 +439,12 @@ mod tests {
         let scratch = tempfile::tempdir().unwrap();
         let path = scratch.path().join("a");
         let moved = scratch.path().join("b");
-        let mut home = Home::hold(&path).unwrap();
+        let mut data_dir = DataDir::hold(&path).unwrap();
         std::fs::rename(&path, &moved).unwrap();
-        assert!(home.check().unwrap_err().contains("was moved or deleted"));
+        assert!(data_dir.check().unwrap_err().contains("was moved or deleted"));
         std::fs::create_dir(&path).unwrap();
-        assert!(home.check().unwrap_err().contains("has taken the place"));
+        assert!(data_dir.check().unwrap_err().contains("has taken the place"));
         assert_eq!(std::fs::read_dir(&path).unwrap().count(), 0);
-        assert!(Home::hold(&moved).is_err(), "the lock moves with the directory");
+        assert!(DataDir::hold(&moved).is_err(), "the lock moves with the directory");
     }
 }

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use quipu_core::disk::{Disk, DiskResult};
 use quipu_core::time::Timestamp;
 
-use super::Home;
+use super::DataDir;
 
 /// The time between two checks.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -33,11 +33,12 @@ impl Guard {
     ///
     /// Since the thread is separate, it also works during recovery and during a clean stop. If a
     /// network file system does not answer, only this thread is blocked.
-    pub(crate) fn start(home: &Home) -> Result<Guard, String> {
-        let failed =
-            |e: io::Error| format!("cannot watch the data directory {}: {e}", home.path.display());
+    pub(crate) fn start(data_dir: &DataDir) -> Result<Guard, String> {
+        let failed = |e: io::Error| {
+            format!("cannot watch the data directory {}: {e}", data_dir.path.display())
+        };
         let guard = Guard::default();
-        let mut watched = home.try_clone().map_err(failed)?;
+        let mut watched = data_dir.try_clone().map_err(failed)?;
         let is_lost = Arc::clone(&guard.is_lost);
         let watch = move || {
             loop {
@@ -64,12 +65,12 @@ impl Guard {
 fn end(why: &str) -> ! {
     let line =
         format!("error: {why}; this broker stops at once. Let only one broker use the directory\n");
-    let (tell, told) = mpsc::channel();
+    let (sender, receiver) = mpsc::channel();
     thread::spawn(move || {
         let _ = io::stderr().write_all(line.as_bytes());
-        let _ = tell.send(());
+        let _ = sender.send(());
     });
-    let _ = told.recv_timeout(LAST_WORDS);
+    let _ = receiver.recv_timeout(LAST_WORDS);
     process::exit(1)
 }
 

@@ -32,7 +32,7 @@ struct Mount<'a> {
 pub(crate) fn check_lasting(path: &Path) -> Result<Option<String>, String> {
     // Other systems than Linux have no such file, and no systemd.
     let mounts = fs::read("/proc/self/mountinfo").unwrap_or_default();
-    judge(&resolved(path), &String::from_utf8_lossy(&mounts))
+    check_mounts(&resolved(path), &String::from_utf8_lossy(&mounts))
 }
 
 /// Returns the absolute path without links, as far as it exists.
@@ -45,7 +45,7 @@ fn resolved(path: &Path) -> PathBuf {
     path.ancestors().find_map(through).unwrap_or_else(|| path.clone())
 }
 
-fn judge(path: &Path, mountinfo: &str) -> Result<Option<String>, String> {
+fn check_mounts(path: &Path, mountinfo: &str) -> Result<Option<String>, String> {
     let mounts: Vec<Mount<'_>> = mountinfo.lines().filter_map(Mount::parse).collect();
 
     // Of several mounts at one place, the last one hides the others.
@@ -138,15 +138,15 @@ mod tests {
         31 21 0:61 /tmp /tmp rw - tmpfs tmpfs rw\n\
         32 21 0:61 /var-tmp /var/tmp rw - tmpfs tmpfs rw\n";
 
-    fn judged(path: &str, service: &str) -> Result<Option<String>, String> {
-        judge(Path::new(path), &format!("{HOST}{service}"))
+    fn checked(path: &str, service: &str) -> Result<Option<String>, String> {
+        check_mounts(Path::new(path), &format!("{HOST}{service}"))
     }
 
     #[test]
     fn private_tmp_is_refused_with_a_remedy() {
         for service in [PRIVATE, DISCONNECTED] {
             for path in ["/tmp/kafka-logs", "/var/tmp/kafka/logs"] {
-                let why = judged(path, service).unwrap_err();
+                let why = checked(path, service).unwrap_err();
                 assert!(
                     why.contains(path) && why.contains("PrivateTmp") && why.contains("log.dirs"),
                     "{why}"
@@ -157,7 +157,7 @@ mod tests {
 
     #[test]
     fn directory_in_memory_gets_a_warning() {
-        let warning = |path| judged(path, DISCONNECTED).unwrap().unwrap();
+        let warning = |path| checked(path, DISCONNECTED).unwrap().unwrap();
 
         assert!(warning("/run/quipu").contains("in memory (tmpfs at /run)"));
         assert!(warning("/fast/quipu").contains("in memory (/dev/zram0 at /fast)"));
@@ -167,13 +167,13 @@ mod tests {
     fn directory_on_a_disk_passes() {
         for path in ["/var/lib/quipu", "/tmpdata", "/tmp/bound/quipu", "/run/media/big disk/quipu"]
         {
-            assert_eq!(judged(path, PRIVATE), Ok(None), "{path}");
+            assert_eq!(checked(path, PRIVATE), Ok(None), "{path}");
         }
-        assert_eq!(judged("/tmp/kafka-logs", ""), Ok(None));
+        assert_eq!(checked("/tmp/kafka-logs", ""), Ok(None));
     }
 
     #[test]
-    fn missing_directory_is_judged_by_where_its_links_lead() {
+    fn missing_directory_is_resolved_through_links() {
         let scratch = tempfile::tempdir().unwrap();
         let link = scratch.path().join("link");
         std::os::unix::fs::symlink("/dev", &link).unwrap();

@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 
 /// The output format of a record.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Shape {
+pub(crate) enum OutputFormat {
     /// A format string.
     Format(Vec<Piece>),
     /// One JSON object per line, as kcat's `-J`.
@@ -48,7 +48,7 @@ pub(crate) const HELP: &str = "Formats (-f) as in kcat: %t topic, %p partition, 
                                sign; \\n \\r \\t \\\\ \\0 \\xHH";
 
 /// Parses a format string.
-pub(crate) fn parse(text: &str) -> Result<Shape, String> {
+pub(crate) fn parse(text: &str) -> Result<OutputFormat, String> {
     let mut pieces = Vec::new();
     let mut plain = Vec::new();
     let mut rest = text.chars();
@@ -73,7 +73,7 @@ pub(crate) fn parse(text: &str) -> Result<Shape, String> {
     if !plain.is_empty() {
         pieces.push(Piece::Plain(plain));
     }
-    Ok(Shape::Format(pieces))
+    Ok(OutputFormat::Format(pieces))
 }
 
 fn piece(name: char) -> Option<Piece> {
@@ -127,10 +127,10 @@ fn escaped(rest: &mut std::str::Chars<'_>) -> Result<u8, String> {
     }
 }
 
-impl Shape {
+impl OutputFormat {
     /// Returns the default format: the value and a line feed.
-    pub(crate) fn plain() -> Shape {
-        Shape::Format(vec![Piece::Value, Piece::Plain(vec![b'\n'])])
+    pub(crate) fn plain() -> OutputFormat {
+        OutputFormat::Format(vec![Piece::Value, Piece::Plain(vec![b'\n'])])
     }
 
     /// Writes a record. `number` counts the records written, including this one.
@@ -142,10 +142,10 @@ impl Shape {
         number: u64,
     ) {
         match self {
-            Shape::Format(pieces) => {
+            OutputFormat::Format(pieces) => {
                 pieces.iter().for_each(|piece| piece.write(out, of, fetched, number))
             }
-            Shape::Json => {
+            OutputFormat::Json => {
                 out.extend_from_slice(envelope(of, fetched).to_string().as_bytes());
                 out.push(b'\n');
             }

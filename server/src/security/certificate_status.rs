@@ -11,7 +11,7 @@ const SECONDS_A_DAY: f64 = 86_400.0;
 
 /// The certificates in use, by listener. Clones share them.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Expiries(Arc<Mutex<BTreeMap<String, InUse>>>);
+pub(crate) struct CertificateStatus(Arc<Mutex<BTreeMap<String, InUse>>>);
 
 #[derive(Debug)]
 struct InUse {
@@ -22,7 +22,7 @@ struct InUse {
     closed: Option<String>,
 }
 
-impl Expiries {
+impl CertificateStatus {
     /// Notes that a listener has loaded a certificate, and warns if that is not valid now.
     pub(super) fn note(&self, listener: &str, validity: Validity) {
         if let Some(problem) = problem(listener, &validity) {

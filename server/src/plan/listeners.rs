@@ -4,11 +4,11 @@ use quipu_core::config::Settings;
 use quipu_core::config::value::words;
 
 use crate::addresses::host_name;
-use crate::listeners::{Endpoint, is_bare};
+use crate::endpoint::{Endpoint, is_bare};
 
 /// A local address, and the advertised one.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Door {
+pub(crate) struct Listener {
     /// The address to bind.
     pub(crate) listen: Endpoint,
     /// The address that clients are told to connect to. Port 0 stands for the port that was bound.
@@ -16,43 +16,48 @@ pub(crate) struct Door {
 }
 
 /// Returns the listeners for clients, at least one.
-pub(super) fn of_clients(settings: &Settings) -> Result<Vec<Door>, String> {
+pub(super) fn of_clients(settings: &Settings) -> Result<Vec<Listener>, String> {
     let mut listen = parsed("listeners", settings.get("listeners").unwrap_or("127.0.0.1:9092"))?;
     listen.retain(|endpoint| !is_controllers(settings, endpoint));
     if listen.is_empty() {
         return Err("listeners names no address for clients".to_string());
     }
-    let told = advertised(settings)?;
+    let addresses = advertised(settings)?;
     let single = listen.len() == 1;
-    listen.into_iter().map(|endpoint| reachable(door(endpoint, &told, single))).collect()
+    listen
+        .into_iter()
+        .map(|endpoint| reachable(with_advertised(endpoint, &addresses, single)))
+        .collect()
 }
 
 /// Returns the controller listener, if there is one.
-pub(super) fn of_controller(settings: &Settings) -> Result<Option<Door>, String> {
-    let told = advertised(settings)?;
+pub(super) fn of_controller(settings: &Settings) -> Result<Option<Listener>, String> {
+    let addresses = advertised(settings)?;
     let listen = listed(settings, "listeners")?
         .into_iter()
         .find(|endpoint| is_controllers(settings, endpoint));
-    Ok(listen.map(|listen| door(listen, &told, false)))
+    Ok(listen.map(|listen| with_advertised(listen, &addresses, false)))
 }
 
 /// Returns the index of the listener whose advertised address other brokers can reach.
-pub(crate) fn between_brokers(settings: &Settings, doors: &[Door]) -> Option<usize> {
+pub(crate) fn between_brokers(settings: &Settings, listeners: &[Listener]) -> Option<usize> {
     let name = settings
         .get("inter.broker.listener.name")
         .or(settings.get("security.inter.broker.protocol"));
-    doors.iter().position(|door| door.listen.name.eq_ignore_ascii_case(name.unwrap_or("PLAINTEXT")))
+    listeners
+        .iter()
+        .position(|listener| listener.listen.name.eq_ignore_ascii_case(name.unwrap_or("PLAINTEXT")))
 }
 
 /// Listens at the advertised ports on all addresses, unless `listeners` is set. Kafka's images do
 /// the same.
 pub(super) fn listen_as_advertised(settings: &mut Settings) -> Result<(), String> {
-    let told = listed(settings, "advertised.listeners")?;
-    if told.is_empty() || settings.get("listeners").is_some() {
+    let addresses = listed(settings, "advertised.listeners")?;
+    if addresses.is_empty() || settings.get("listeners").is_some() {
         return Ok(());
     }
     let listeners: Vec<String> =
-        told.iter().map(|at| format!("{}://:{}", at.name, at.port)).collect();
+        addresses.iter().map(|at| format!("{}://:{}", at.name, at.port)).collect();
     settings.set("listeners", &listeners.join(","))
 }
 
@@ -81,23 +86,29 @@ fn is_controllers(settings: &Settings, endpoint: &Endpoint) -> bool {
 
 /// Returns the settings with complete addresses, as Kafka shows them to tools: `listeners` with the
 /// name of each listener, and `advertised.listeners` even if it was not set.
-pub(super) fn spelled_out(settings: &Settings, doors: &[Door]) -> Settings {
+pub(super) fn spelled_out(settings: &Settings, listeners: &[Listener]) -> Settings {
     let mut settings = settings.clone();
     let named = |word: &str| {
         if word.contains("://") { word.to_string() } else { format!("PLAINTEXT://{word}") }
     };
-    let listeners = settings
+    let bound = settings
         .get("listeners")
         .map(|value| words(value).map(named).collect::<Vec<_>>().join(","));
-    let told = doors.iter().map(|door| {
-        let port = if door.advertised.port == 0 { door.listen.port } else { door.advertised.port };
-        format!("{}://{}", door.listen.name, Endpoint { port, ..door.advertised.clone() })
+    let addresses = listeners.iter().map(|listener| {
+        let port = if listener.advertised.port == 0 {
+            listener.listen.port
+        } else {
+            listener.advertised.port
+        };
+        format!("{}://{}", listener.listen.name, Endpoint { port, ..listener.advertised.clone() })
     });
     // If the system chooses a port, it is not known yet.
-    let is_known = !doors.is_empty()
-        && doors.iter().all(|door| door.listen.port != 0 || door.advertised.port != 0);
-    let told = is_known.then(|| told.collect::<Vec<_>>().join(","));
-    for (name, value) in [("listeners", listeners), ("advertised.listeners", told)] {
+    let is_known = !listeners.is_empty()
+        && listeners
+            .iter()
+            .all(|listener| listener.listen.port != 0 || listener.advertised.port != 0);
+    let addresses = is_known.then(|| addresses.collect::<Vec<_>>().join(","));
+    for (name, value) in [("listeners", bound), ("advertised.listeners", addresses)] {
         if let Some(value) = value {
             settings.set(name, &value).expect("a list of addresses that were read");
         }
@@ -105,9 +116,9 @@ pub(super) fn spelled_out(settings: &Settings, doors: &[Door]) -> Settings {
     settings
 }
 
-fn door(listen: Endpoint, told: &[Endpoint], single: bool) -> Door {
-    let named = told.iter().find(|endpoint| endpoint.name == listen.name);
-    let named = named.or_else(|| told.first().filter(|_| single && told.len() == 1));
+fn with_advertised(listen: Endpoint, addresses: &[Endpoint], single: bool) -> Listener {
+    let named = addresses.iter().find(|endpoint| endpoint.name == listen.name);
+    let named = named.or_else(|| addresses.first().filter(|_| single && addresses.len() == 1));
     let advertised = match named {
         Some(endpoint) => endpoint.clone(),
         None => Endpoint { port: 0, ..listen.clone() },
@@ -115,11 +126,11 @@ fn door(listen: Endpoint, told: &[Endpoint], single: bool) -> Door {
     // If no host is configured, clients are told the host name of this machine, as in Kafka.
     let own =
         Some(&advertised).filter(|advertised| advertised.host.is_empty()).and_then(|_| host_name());
-    Door { listen, advertised: Endpoint { host: own.unwrap_or(advertised.host), ..advertised } }
+    Listener { listen, advertised: Endpoint { host: own.unwrap_or(advertised.host), ..advertised } }
 }
 
-fn reachable(door: Door) -> Result<Door, String> {
-    let Door { listen, advertised } = &door;
+fn reachable(listener: Listener) -> Result<Listener, String> {
+    let Listener { listen, advertised } = &listener;
     if advertised.is_wildcard() {
         return Err(format!(
             "the broker would tell its clients to connect to '{}', which is no address of a \
@@ -128,5 +139,5 @@ fn reachable(door: Door) -> Result<Door, String> {
             advertised.host, listen.name
         ));
     }
-    Ok(door)
+    Ok(listener)
 }

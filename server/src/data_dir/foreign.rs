@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     /// Returns the error for a directory with these files.
-    fn told(files: &[&str]) -> Option<String> {
+    fn message(files: &[&str]) -> Option<String> {
         let scratch = tempfile::tempdir().unwrap();
         for file in files {
             let path = scratch.path().join(file);
@@ -70,7 +70,7 @@ mod tests {
             &["recovery-point-offset-checkpoint", "meta.properties"],
             &["bootstrap.checkpoint", "meta.properties"],
         ] {
-            assert!(told(files).is_some_and(|why| why.contains("MirrorMaker 2")), "{files:?}");
+            assert!(message(files).is_some_and(|why| why.contains("MirrorMaker 2")), "{files:?}");
         }
     }
 
@@ -81,7 +81,7 @@ mod tests {
             &["orders-0-7sZ2xGd3SZqk1cW0n9bYNg/00000000000000000000.log", "meta.properties"],
             &["photos-2024/a.jpg", "logs-2024/server.log", "notes"],
         ] {
-            assert_eq!(told(files), None, "{files:?}");
+            assert_eq!(message(files), None, "{files:?}");
         }
     }
 }
