@@ -1,0 +1,233 @@
+//! The state of a cluster as it reports it: brokers, active controller, metadata quorum. Older
+//! versions of Kafka do not report all of it.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use quipu_client::{Address, CallError};
+use quipu_core::wire::messages::describe_cluster::{DescribeClusterBroker, DescribeClusterRequest};
+use quipu_core::wire::messages::describe_quorum::{
+    DescribeQuorumRequest, DescribeQuorumRequestPartition, DescribeQuorumRequestTopic,
+    DescribeQuorumResponse, DescribeQuorumResponsePartition, ReplicaState,
+};
+use quipu_core::wire::messages::metadata::MetadataResponse;
+use quipu_core::wire::{ErrorCode, Response};
+use tokio::task::JoinSet;
+
+use crate::broker_reports::{BrokerReport, request_reports};
+use crate::brokers::BrokerView;
+use crate::connection::Connection;
+use crate::direct::{MAX_CONCURRENT_REQUESTS, call_any, call_at};
+use crate::error::{BrokerError, QuorumError};
+
+/// The longest wait for an answer once the command's timeout is over.
+const LAST_REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// How long a cluster may take to fence a dead broker: Quipu, and any Kafka
+/// (`broker.session.timeout.ms`).
+const MISSED_AFTER: [Duration; 2] = [Duration::from_secs(3), Duration::from_secs(10)];
+
+/// The topic of the metadata log.
+const METADATA_TOPIC: &str = "__cluster_metadata";
+/// DescribeCluster's endpoint type for brokers.
+const BROKERS: i8 = 1;
+
+/// The state of a cluster.
+#[derive(Debug)]
+pub struct ClusterView {
+    /// The id of the cluster, if it has one.
+    pub cluster_id: Option<String>,
+    /// The active controller. `None` if the quorum has no leader.
+    pub active_controller: Option<i32>,
+    /// The brokers, sorted by id. Fenced brokers are included if the cluster reports them.
+    pub brokers: Vec<BrokerView>,
+    /// The metadata quorum.
+    pub quorum: Result<QuorumView, QuorumError>,
+    /// The report of each broker that answered.
+    pub reports: BTreeMap<i32, BrokerReport>,
+    /// The brokers that did not answer at their advertised address, with the reason.
+    pub silent: BTreeMap<i32, CallError>,
+}
+
+/// The metadata quorum, as its leader reports it.
+#[derive(Clone, Debug)]
+pub struct QuorumView {
+    /// The leader, the voters and the observers.
+    pub state: DescribeQuorumResponsePartition,
+    /// The addresses of each node, as `NAME://HOST:PORT`.
+    pub listeners: BTreeMap<i32, Vec<String>>,
+}
+
+impl ClusterView {
+    /// Requests what the metadata response does not contain.
+    pub async fn describe(cluster: &Connection, metadata: &MetadataResponse) -> ClusterView {
+        let (quorum, mut brokers) =
+            tokio::join!(quorum(cluster, metadata), fenced(cluster, metadata));
+        let active = match &quorum {
+            Ok(quorum) => quorum.state.leader_id,
+            // With ZooKeeper, brokers name the controller in their metadata. With KRaft, they name
+            // any broker there.
+            Err(error) if error.is_unsupported() => metadata.controller_id,
+            Err(_) => -1,
+        };
+        // The metadata still lists a broker for a while after it has died.
+        let listed =
+            metadata.brokers.iter().filter(|b| brokers.iter().all(|fenced| fenced.id != b.node_id));
+        let alive = listed.map(|b| BrokerView {
+            id: b.node_id,
+            host: b.host.clone(),
+            port: b.port,
+            rack: b.rack.clone(),
+            fenced: false,
+        });
+        let alive: Vec<BrokerView> = alive.collect();
+        brokers.extend(alive);
+        brokers.sort_by_key(|b| b.id);
+        let active_controller = Some(active).filter(|id| *id >= 0);
+        let (reports, silent) = request_reports(cluster, &brokers).await;
+        let cluster_id = metadata.cluster_id.clone();
+        ClusterView { cluster_id, active_controller, brokers, quorum, reports, silent }
+    }
+
+    /// Waits until the cluster has fenced the brokers that do not answer. A broker that is not
+    /// fenced by then is alive, but its advertised address is wrong.
+    pub async fn settled(
+        cluster: &Connection,
+        mut metadata: MetadataResponse,
+    ) -> (MetadataResponse, ClusterView) {
+        let begun = Instant::now();
+        loop {
+            let view = ClusterView::describe(cluster, &metadata).await;
+            let is_quipu = view.reports.values().any(|report| report.disk.is_some());
+            let limit = MISSED_AFTER[usize::from(!is_quipu)].min(cluster.timeout);
+            let counts =
+                |id: &i32| view.brokers.iter().any(|broker| broker.id == *id && !broker.fenced);
+            // A broker has sent the metadata, so they are not all dead.
+            let may_be_dead = view.silent.keys().any(counts) && !view.reports.is_empty();
+            if view.quorum.is_err() || !may_be_dead || begun.elapsed() > limit {
+                return (metadata, view);
+            }
+            tokio::time::sleep(Duration::from_millis(500)).await;
+            metadata = cluster.metadata(None).await.unwrap_or(metadata);
+        }
+    }
+
+    /// Returns whether a broker does not answer because it is down, as far as the cluster knows.
+    pub fn is_down(&self, broker: i32) -> bool {
+        let is_missed =
+            self.quorum.is_err() || self.brokers.iter().any(|b| b.id == broker && b.fenced);
+        is_missed && self.silent.contains_key(&broker) && !self.reports.is_empty()
+    }
+}
+
+impl QuorumView {
+    /// Returns all replicas that the leader knows, each with its role: `leader`, `follower` or
+    /// `observer`.
+    pub fn replicas(&self) -> impl Iterator<Item = (&'static str, &ReplicaState)> {
+        let role = |r: &ReplicaState| {
+            if r.replica_id == self.state.leader_id { "leader" } else { "follower" }
+        };
+        let voters = self.state.current_voters.iter().map(move |r| (role(r), r));
+        voters.chain(self.state.observers.iter().map(|r| ("observer", r)))
+    }
+
+    fn leader(&self) -> Option<&ReplicaState> {
+        self.state.current_voters.iter().find(|v| v.replica_id == self.state.leader_id)
+    }
+
+    /// Returns how many records the leader has and this replica lacks. `None` if the replica has
+    /// never fetched.
+    pub fn lag(&self, replica: &ReplicaState) -> Option<i64> {
+        let end = self.leader().map_or(self.state.high_watermark, |leader| leader.log_end_offset);
+        (replica.log_end_offset >= 0 && end >= 0).then(|| (end - replica.log_end_offset).max(0))
+    }
+
+    /// Returns how long ago a timestamp was, by the leader's clock, which has set it.
+    pub fn age_ms(&self, timestamp: i64) -> Option<i64> {
+        let now = self.leader()?.last_fetch_timestamp;
+        (timestamp >= 0 && now >= 0).then(|| (now - timestamp).max(0))
+    }
+}
+
+/// Asks brokers that give no metadata why their quorum has no leader. One that waits for an
+/// operator says so at once.
+pub(crate) async fn why_no_quorum(cluster: &Connection, brokers: &[Address]) -> Option<String> {
+    let mut calls = JoinSet::new();
+    for address in brokers.iter().take(MAX_CONCURRENT_REQUESTS) {
+        calls.spawn(call_at(
+            cluster.security.clone(),
+            address.clone(),
+            describe_quorum().into(),
+            LAST_REQUEST_TIMEOUT,
+        ));
+    }
+
+    while let Some(Ok(answer)) = calls.join_next().await {
+        if let Ok(Response::DescribeQuorum(response)) = answer
+            && response.error_code == ErrorCode::BROKER_NOT_AVAILABLE
+        {
+            return response.error_message;
+        }
+    }
+    None
+}
+
+fn describe_quorum() -> DescribeQuorumRequest {
+    let partitions = vec![DescribeQuorumRequestPartition { partition_index: 0 }];
+    let topics = vec![DescribeQuorumRequestTopic { topic_name: METADATA_TOPIC.into(), partitions }];
+    DescribeQuorumRequest { topics }
+}
+
+async fn quorum(
+    cluster: &Connection,
+    metadata: &MetadataResponse,
+) -> Result<QuorumView, QuorumError> {
+    match call_any(cluster, metadata, describe_quorum()).await {
+        Ok(Response::DescribeQuorum(response)) => QuorumView::read(response),
+        Ok(other) => Err(QuorumError::UnexpectedResponse(other.key())),
+        Err(CallError::Unsupported(reason)) => {
+            Err(QuorumError::Unsupported { reason: reason.to_string() })
+        }
+        Err(why) => Err(QuorumError::Unreachable(why)),
+    }
+}
+
+impl QuorumView {
+    fn read(response: DescribeQuorumResponse) -> Result<QuorumView, QuorumError> {
+        BrokerError::check(response.error_code, response.error_message.as_deref())?;
+        let state = response.topics.into_iter().flat_map(|topic| topic.partitions).next();
+        let state = state.ok_or(QuorumError::Missing)?;
+        BrokerError::check(state.error_code, state.error_message.as_deref())?;
+
+        let mut listeners = BTreeMap::new();
+        for node in response.nodes {
+            let addresses =
+                node.listeners.iter().map(|at| format!("{}://{}:{}", at.name, at.host, at.port));
+            listeners.insert(node.node_id, addresses.collect());
+        }
+        Ok(QuorumView { state, listeners })
+    }
+}
+
+/// Returns the fenced brokers. Kafka before 4.0 does not report them, and some clusters report them
+/// to authorized clients only.
+async fn fenced(cluster: &Connection, metadata: &MetadataResponse) -> Vec<BrokerView> {
+    let request = DescribeClusterRequest {
+        endpoint_type: BROKERS,
+        include_fenced_brokers: true,
+        ..Default::default()
+    };
+    let broker = |b: DescribeClusterBroker| BrokerView {
+        id: b.broker_id,
+        host: b.host,
+        port: b.port,
+        rack: b.rack,
+        fenced: true,
+    };
+    match call_any(cluster, metadata, request).await {
+        Ok(Response::DescribeCluster(r)) => {
+            r.brokers.into_iter().filter(|b| b.is_fenced).map(broker).collect()
+        }
+        _ => Vec::new(),
+    }
+}

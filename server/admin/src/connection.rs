@@ -1,0 +1,97 @@
+//! A client of one cluster, with its credentials and its timeout.
+
+use std::time::Duration;
+
+use quipu_client::{ClientSettings, Target};
+use quipu_core::ids::BrokerId;
+use quipu_core::wire::messages::metadata::{MetadataResponse, MetadataResponseBroker};
+use quipu_core::wire::{ErrorCode, Request, Response};
+use quipu_net::client::{Events, Kafka};
+use quipu_net::security::Security;
+
+use crate::answer::Answer;
+use crate::error::{AdminError, BrokerError, Partial};
+
+/// A client of a cluster, logged in as one user. Clones share its sockets.
+#[derive(Clone, Debug)]
+pub struct Connection {
+    /// The client, which can also produce and consume.
+    pub kafka: Kafka,
+    /// How long each request is tried.
+    pub timeout: Duration,
+    /// TLS and the login, for the requests that need a client of their own.
+    pub(crate) security: Security,
+}
+
+impl Connection {
+    /// Opens a client. The events report unreachable brokers, and the records of a consumer.
+    ///
+    /// # Panics
+    /// Panics outside a tokio runtime, and if `settings` name no bootstrap server.
+    pub fn open(
+        settings: ClientSettings,
+        security: Security,
+        timeout: Duration,
+    ) -> (Connection, Events) {
+        let (kafka, events) = Kafka::open_secured(settings, security.clone());
+        (Connection { kafka, timeout, security }, events)
+    }
+
+    /// Sends a request, and returns its response.
+    pub async fn send<R>(
+        &self,
+        target: Target,
+        request: impl Into<Request>,
+    ) -> Result<R, AdminError>
+    where
+        Response: Answer<R>,
+    {
+        let response = self.kafka.call(target, request, self.timeout).await?;
+        let api = response.key();
+        response.into_answer().ok_or(AdminError::UnexpectedResponse { api })
+    }
+
+    /// Requests the metadata of these topics, or of all topics.
+    pub async fn metadata(
+        &self,
+        topics: Option<&[String]>,
+    ) -> Result<MetadataResponse, AdminError> {
+        let response: MetadataResponse =
+            self.send(Target::Any, quipu_client::metadata_of(topics)).await?;
+        match response.error_code {
+            ErrorCode::NONE => Ok(response),
+            code => Err(AdminError::Metadata(BrokerError::new(code, None))),
+        }
+    }
+
+    /// Sends a request to each of these brokers. Returns the responses with the brokers' ids.
+    pub(crate) async fn send_to_each<R>(
+        &self,
+        brokers: &[MetadataResponseBroker],
+        request: &Request,
+        error_code: fn(&R) -> ErrorCode,
+    ) -> Partial<(i32, R)>
+    where
+        Response: Answer<R>,
+    {
+        let mut responses = Partial::default();
+        for broker in brokers.iter().map(|broker| broker.node_id) {
+            let cause =
+                match self.send::<R>(Target::Broker(BrokerId(broker)), request.clone()).await {
+                    Ok(response) if error_code(&response).is_none() => {
+                        responses.values.push((broker, response));
+                        continue;
+                    }
+                    Ok(response) => BrokerError::new(error_code(&response), None).into(),
+                    Err(error) => error,
+                };
+            responses.failures.push(AdminError::AtBroker { broker, cause: Box::new(cause) });
+        }
+        responses
+    }
+
+    /// Returns the timeout as requests carry it.
+    pub(crate) fn timeout_ms(&self) -> i32 {
+        i32::try_from(self.timeout.as_millis()).unwrap_or(i32::MAX)
+    }
+}

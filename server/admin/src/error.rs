@@ -1,0 +1,548 @@
+//! The errors of admin operations.
+
+use std::fmt;
+
+use quipu_client::{CallError, Failure, TopicPartition};
+use quipu_core::cluster::topic_names::TRANSACTION_STATE;
+use quipu_core::wire::messages::describe_producers::ProducerState;
+use quipu_core::wire::{ApiKey, ErrorCode};
+
+use crate::text::list;
+
+/// An error code in a broker's response.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{code}: {}", self.text())]
+pub struct BrokerError {
+    /// The error code.
+    pub code: ErrorCode,
+    /// The broker's message. Without one, the usual message of the code is shown.
+    pub message: Option<String>,
+}
+
+impl BrokerError {
+    /// Returns the error for a code and the message beside it.
+    pub fn new(code: ErrorCode, message: Option<&str>) -> BrokerError {
+        BrokerError { code, message: message.map(str::to_owned) }
+    }
+
+    fn text(&self) -> &str {
+        self.message.as_deref().filter(|text| !text.is_empty()).unwrap_or(self.code.message())
+    }
+
+    /// Fails with the error of a response, if it has one.
+    pub fn check(code: ErrorCode, message: Option<&str>) -> Result<(), BrokerError> {
+        if code.is_err() { Err(BrokerError::new(code, message)) } else { Ok(()) }
+    }
+}
+
+/// The result of an operation on several objects or brokers, of which some may fail.
+#[derive(Debug)]
+#[must_use]
+pub struct Partial<T> {
+    /// What has succeeded.
+    pub values: Vec<T>,
+    /// Why the rest has failed.
+    pub failures: Vec<AdminError>,
+}
+
+impl<T> Partial<T> {
+    /// Returns the values if nothing has failed.
+    pub fn into_result(self) -> Result<Vec<T>, AdminError> {
+        AdminError::check_all(self.failures).map(|()| self.values)
+    }
+}
+
+impl<T> Default for Partial<T> {
+    fn default() -> Partial<T> {
+        Partial { values: Vec::new(), failures: Vec::new() }
+    }
+}
+
+/// The reason why an operation has failed. Some messages name the command or the flag that helps.
+#[derive(Debug, thiserror::Error)]
+pub enum AdminError {
+    /// A request has got no response.
+    #[error("{}{}", .0, hint(.0))]
+    Unanswered(CallError),
+
+    /// The broker has refused a whole request.
+    #[error(transparent)]
+    Refused(#[from] BrokerError),
+
+    /// The broker has refused to send metadata.
+    #[error("metadata: {0}")]
+    Metadata(BrokerError),
+
+    /// A request to one broker, or about one, has failed.
+    #[error("broker {broker}: {cause}")]
+    AtBroker {
+        /// The id of the broker.
+        broker: i32,
+        /// The cause.
+        cause: Box<AdminError>,
+    },
+
+    /// The response belongs to another request.
+    #[error("the broker sent an unexpected response: {api}")]
+    UnexpectedResponse {
+        /// The type of the response.
+        api: ApiKey,
+    },
+
+    /// The response lacks what was requested.
+    #[error("the broker's response does not contain {0}")]
+    Incomplete(Missing),
+
+    /// An operation has failed for several objects or brokers.
+    #[error("{}", joined(.0))]
+    Several(Vec<AdminError>),
+
+    /// The voters cannot change, because the quorum cannot be described.
+    #[error("the metadata quorum is not known: {0}")]
+    QuorumUnknown(QuorumError),
+
+    /// A topic that was requested by its name does not exist.
+    #[error(
+        "topic {topic} does not exist; `quipu topic list` lists all topics, `quipu topic create \
+         {topic}` creates it"
+    )]
+    TopicNotFound {
+        /// The name of the topic.
+        topic: String,
+    },
+
+    /// A topic whose partitions were chosen does not exist.
+    #[error("topic {topic} does not exist; `quipu topic list` lists all topics")]
+    TopicNotListed {
+        /// The name of the topic.
+        topic: String,
+    },
+
+    /// The broker has refused a request about a topic.
+    #[error("topic {topic}: {cause}")]
+    Topic {
+        /// The name of the topic.
+        topic: String,
+        /// The cause.
+        cause: BrokerError,
+    },
+
+    /// A topic has no partition with this number.
+    #[error("topic {topic} has no partition {partition}")]
+    PartitionNotFound {
+        /// The name of the topic.
+        topic: String,
+        /// The partition.
+        partition: i32,
+    },
+
+    /// The broker has refused a request about a partition.
+    #[error("{partition}: {cause}")]
+    Partition {
+        /// The partition.
+        partition: TopicPartition,
+        /// The cause.
+        cause: BrokerError,
+    },
+
+    /// The offsets of a partition are unknown without its leader.
+    #[error("partition {partition} of {topic} has no leader now")]
+    NoLeader {
+        /// The name of the topic.
+        topic: String,
+        /// The partition.
+        partition: i32,
+    },
+
+    /// The leader has refused to send the offsets of a partition.
+    #[error("offsets of {partition}: {cause}")]
+    Offsets {
+        /// The partition.
+        partition: TopicPartition,
+        /// The cause.
+        cause: BrokerError,
+    },
+
+    /// A group has neither members nor offsets.
+    #[error("group {group} does not exist; `quipu group list` lists all groups")]
+    GroupNotFound {
+        /// The id of the group.
+        group: String,
+    },
+
+    /// The coordinator has refused a request about a group.
+    #[error("group {group}: {cause}")]
+    Group {
+        /// The id of the group.
+        group: String,
+        /// The cause.
+        cause: BrokerError,
+    },
+
+    /// The coordinator has refused to send the committed offsets.
+    #[error("offsets of group {group}: {cause}")]
+    GroupOffsets {
+        /// The id of the group.
+        group: String,
+        /// The cause.
+        cause: BrokerError,
+    },
+
+    /// A group with members cannot be deleted.
+    #[error(
+        "group {group} has members: stop them first; `quipu group describe {group}` shows them"
+    )]
+    GroupNotEmpty {
+        /// The id of the group.
+        group: String,
+    },
+
+    /// The offsets of a group with members cannot be reset.
+    #[error(
+        "group {group} has {members} members, which would overwrite the new offsets: stop them \
+         first"
+    )]
+    GroupActive {
+        /// The id of the group.
+        group: String,
+        /// The number of members.
+        members: usize,
+        /// The state of the group.
+        state: String,
+    },
+
+    /// The coordinator is not Quipu, or is an older version.
+    #[error("this broker keeps no history of groups; see its log")]
+    NoHistory,
+
+    /// A shift needs a committed offset to start from.
+    #[error("{partition} has no committed offset to shift")]
+    NothingToShift {
+        /// The partition.
+        partition: TopicPartition,
+    },
+
+    /// The coordinator has refused to commit an offset.
+    #[error("partition {partition}: {cause}")]
+    Commit {
+        /// The partition.
+        partition: i32,
+        /// The cause.
+        cause: BrokerError,
+    },
+
+    /// A broker cannot both lose and get replicas.
+    #[error("--from and --to both name broker {broker}")]
+    SourceIsDestination {
+        /// The id of the broker.
+        broker: i32,
+    },
+
+    /// A broker that is to get replicas does not run.
+    #[error("--to: broker {broker} is not running; brokers {} are", list(.running))]
+    BrokerNotRunning {
+        /// The id of the broker.
+        broker: i32,
+        /// The ids of the running brokers.
+        running: Vec<i32>,
+    },
+
+    /// A broker that was named takes no new replicas.
+    #[error(
+        "--to: broker {broker} is cordoned and takes no new replicas; leave it out, or remove its \
+         cordoned.log.dirs"
+    )]
+    BrokerCordoned {
+        /// The id of the broker.
+        broker: i32,
+    },
+
+    /// There are fewer brokers than replicas.
+    #[error(
+        "{topic}-{partition} cannot have {wanted} replicas on these brokers: {}. Name more \
+         brokers with --to, or fewer replicas with --replication-factor",
+        list(.brokers)
+    )]
+    TooFewBrokers {
+        /// The name of the topic.
+        topic: String,
+        /// The partition.
+        partition: i32,
+        /// The number of replicas that was asked for.
+        wanted: usize,
+        /// The ids of the brokers.
+        brokers: Vec<i32>,
+    },
+
+    /// Replicas cannot be placed, and cordoned brokers may be the reason.
+    #[error("{cause}. These brokers are cordoned (cordoned.log.dirs): {}", list(.brokers))]
+    WithCordons {
+        /// The cause.
+        cause: Box<AdminError>,
+        /// The ids of the brokers.
+        brokers: Vec<i32>,
+    },
+
+    /// A reassignment has ended with other replicas than the requested ones.
+    #[error(
+        "{topic}-{partition} does not have the replicas {}: the reassignment was cancelled or \
+         replaced",
+        list(.replicas)
+    )]
+    ReassignmentReplaced {
+        /// The name of the topic.
+        topic: String,
+        /// The partition.
+        partition: i32,
+        /// The ids of the replicas.
+        replicas: Vec<i32>,
+    },
+
+    /// No coordinator knows a transactional id.
+    #[error("transactional id {id} does not exist, or has expired; `quipu txn list` lists all")]
+    TransactionNotFound {
+        /// The transactional id.
+        id: String,
+    },
+
+    /// The coordinator has refused a request about a transaction.
+    #[error("transactional id {id}: {cause}")]
+    Transaction {
+        /// The transactional id.
+        id: String,
+        /// The cause.
+        cause: BrokerError,
+    },
+
+    /// Some transactions have no coordinator now.
+    #[error(
+        "{count} partitions of {TRANSACTION_STATE} have no leader, so their transactions are \
+         unknown"
+    )]
+    TransactionsUnknown {
+        /// The number of partitions without a leader.
+        count: usize,
+    },
+
+    /// The leader has refused to describe the producers of a partition.
+    #[error("producers of {partition}: {cause}")]
+    Producers {
+        /// The partition.
+        partition: TopicPartition,
+        /// The cause.
+        cause: BrokerError,
+    },
+
+    /// A partition has no transaction to abort.
+    #[error("no transaction is open in {partition}")]
+    NoOpenTransaction {
+        /// The partition.
+        partition: TopicPartition,
+    },
+
+    /// No open transaction begins at the given offset.
+    #[error(
+        "{}; the open transactions of {partition} begin at {}",
+        wrong_start(.start_offset),
+        starts(.open)
+    )]
+    NoTransactionAt {
+        /// The partition.
+        partition: TopicPartition,
+        /// The offset that was asked for.
+        start_offset: Option<i64>,
+        /// The producers that have an open transaction there.
+        open: Vec<ProducerState>,
+    },
+
+    /// Whether a transaction hangs cannot be found out.
+    #[error(
+        "a coordinator that did not answer may still run the transaction; --force aborts it anyway"
+    )]
+    MayStillRun,
+
+    /// A coordinator still runs the transaction.
+    #[error(
+        "the transaction does not hang: its producer can still end it, and the coordinator aborts \
+         it after its timeout of {timeout_s} s; `quipu txn describe {id}` shows it. --force \
+         aborts it in {partition} alone"
+    )]
+    NotHanging {
+        /// The timeout of the transaction, in seconds.
+        timeout_s: f64,
+        /// The transactional id.
+        id: String,
+        /// The partition.
+        partition: TopicPartition,
+    },
+
+    /// A producer epoch does not fit into a marker.
+    #[error("the broker sent an invalid producer epoch: {epoch}")]
+    InvalidProducerEpoch {
+        /// The epoch that the broker has sent.
+        epoch: i32,
+    },
+
+    /// The abort has failed for now.
+    #[error("{partition}: {cause} Run the command again")]
+    AbortInterrupted {
+        /// The partition.
+        partition: TopicPartition,
+        /// The cause.
+        cause: BrokerError,
+    },
+
+    /// The transaction has ended before the abort.
+    #[error("the transaction in {partition} has just ended by itself; nothing was aborted")]
+    TransactionEnded {
+        /// The partition.
+        partition: TopicPartition,
+    },
+
+    /// The value of a quota is not a number.
+    #[error("{key} must be a number without a unit")]
+    QuotaNotANumber {
+        /// The name of the quota.
+        key: String,
+    },
+
+    /// An ACL is malformed.
+    #[error("{reason}")]
+    InvalidAcl {
+        /// The message of the check in `quipu-core`.
+        reason: String,
+    },
+
+    /// An entity is malformed, or has no such quota.
+    #[error("{reason}")]
+    InvalidQuota {
+        /// The message of the check in `quipu-core`.
+        reason: String,
+    },
+
+    /// The name of a user or the number of iterations is not allowed.
+    #[error("{reason}")]
+    InvalidCredential {
+        /// The message of the check in `quipu-core`.
+        reason: String,
+    },
+
+    /// A password must not be empty.
+    #[error("the password is empty")]
+    EmptyPassword,
+
+    /// The system gives no random bytes for a salt.
+    #[error("cannot get random bytes")]
+    NoRandomBytes,
+}
+
+/// The reason why the state of the quorum is unknown.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum QuorumError {
+    /// The cluster is a Kafka before 3.3, or one with ZooKeeper.
+    #[error("{reason}")]
+    Unsupported {
+        /// The message of the client.
+        reason: String,
+    },
+    /// No broker has answered.
+    #[error("{0}")]
+    Unreachable(CallError),
+    /// The broker has answered with an error.
+    #[error(transparent)]
+    Refused(#[from] BrokerError),
+    /// The response belongs to another request.
+    #[error("the broker sent an unexpected response: {0}")]
+    UnexpectedResponse(ApiKey),
+    /// The response lacks the metadata log.
+    #[error("the broker's response does not contain the metadata quorum")]
+    Missing,
+}
+
+impl QuorumError {
+    /// Returns whether the cluster has no quorum that it could describe.
+    pub fn is_unsupported(&self) -> bool {
+        matches!(self, QuorumError::Unsupported { .. })
+    }
+}
+
+/// The part that a response lacks.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Missing {
+    /// The result for the only topic of the request.
+    TopicResult,
+    /// The result for the configs of the request.
+    Configs,
+    /// The topic of this name.
+    Topic(String),
+    /// This partition.
+    Partition(TopicPartition),
+    /// The group with this id.
+    Group(String),
+    /// The transaction with this transactional id.
+    Transaction(String),
+}
+
+impl fmt::Display for Missing {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Missing::TopicResult => f.write_str("the topic"),
+            Missing::Configs => f.write_str("the configs"),
+            Missing::Topic(name) => write!(f, "topic {name}"),
+            Missing::Partition(partition) => write!(f, "{partition}"),
+            Missing::Group(id) => write!(f, "group {id}"),
+            Missing::Transaction(id) => write!(f, "transactional id {id}"),
+        }
+    }
+}
+
+impl AdminError {
+    /// Fails with all of these errors, if there are any.
+    pub(crate) fn check_all(errors: Vec<AdminError>) -> Result<(), AdminError> {
+        if errors.is_empty() { Ok(()) } else { Err(AdminError::Several(errors)) }
+    }
+}
+
+impl From<CallError> for AdminError {
+    fn from(error: CallError) -> AdminError {
+        AdminError::Unanswered(error)
+    }
+}
+
+/// Fails with the error of a response, if it has one.
+pub(crate) fn accepted(code: ErrorCode, message: &Option<String>) -> Result<(), AdminError> {
+    Ok(BrokerError::check(code, message.as_deref())?)
+}
+
+/// Returns the likely remedy for a request without a response.
+fn hint(error: &CallError) -> &'static str {
+    match error {
+        // `Failure` has no field that tells a closed connection from other failures.
+        CallError::Failed(Failure { text, .. }) if text.contains("closed the connection") => {
+            " (does this listener want TLS or SASL? see --command-config)"
+        }
+        CallError::Failed(Failure { code: ErrorCode::NONE, .. }) => " (is --bootstrap right?)",
+        _ => "",
+    }
+}
+
+fn joined(errors: &[AdminError]) -> String {
+    errors.iter().map(AdminError::to_string).collect::<Vec<_>>().join("; ")
+}
+
+fn wrong_start(start_offset: &Option<i64>) -> String {
+    match start_offset {
+        Some(offset) => format!("no open transaction begins at offset {offset}"),
+        None => "--start-offset is missing".into(),
+    }
+}
+
+fn starts(open: &[ProducerState]) -> String {
+    let one = |p: &ProducerState| {
+        format!(
+            "{} (producer {} in epoch {})",
+            p.current_txn_start_offset, p.producer_id, p.producer_epoch
+        )
+    };
+    open.iter().map(one).collect::<Vec<_>>().join(", ")
+}

@@ -1,0 +1,180 @@
+//! The state of a consumer group: its members, the partitions that each reads, the committed
+//! offsets and the lag.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quipu_client::{Target, TopicPartition};
+use quipu_core::wire::ErrorCode;
+use quipu_core::wire::consumer_protocol::decode_assignment;
+use quipu_core::wire::messages::describe_groups::{
+    DescribeGroupsRequest, DescribeGroupsResponse, DescribedGroup, DescribedGroupMember,
+};
+use quipu_core::wire::messages::offset_fetch::{
+    OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchResponse,
+};
+
+use super::offsets::{END, Offsets, queries};
+use super::share_groups::{self, SHARE, STREAMS};
+use crate::connection::Connection;
+use crate::error::{AdminError, BrokerError, Missing};
+use crate::offsets::list_offsets;
+
+/// The state of a consumer group.
+#[derive(Debug)]
+pub struct GroupView {
+    /// The state, the protocol and the members.
+    pub group: DescribedGroup,
+    /// The committed offsets.
+    pub committed: BTreeMap<TopicPartition, i64>,
+    /// The end offsets of all partitions that are committed or assigned.
+    ends: Offsets,
+    /// The readers of each partition, as indexes into the members.
+    readers: BTreeMap<TopicPartition, Vec<usize>>,
+    /// The lags of a share group, which may have finished records beyond its start offsets.
+    lags: BTreeMap<TopicPartition, i64>,
+}
+
+/// The state that DescribeGroups returns for a group that does not exist.
+const DEAD: &str = "Dead";
+
+impl GroupView {
+    /// Requests the state of a group. Fails if the group does not exist.
+    pub async fn describe(cluster: &Connection, group: &str) -> Result<GroupView, AdminError> {
+        let missing = || AdminError::GroupNotFound { group: group.to_string() };
+        GroupView::find(cluster, group).await?.ok_or_else(missing)
+    }
+
+    /// Requests the state of a group. Returns `None` if it has neither members nor committed
+    /// offsets.
+    pub async fn find(cluster: &Connection, group: &str) -> Result<Option<GroupView>, AdminError> {
+        let mut described = describe(cluster, group).await?;
+        if described.group_state == DEAD {
+            described = share_groups::describe(cluster, group).await?.unwrap_or(described);
+        }
+        let mut committed = committed(cluster, group).await?;
+        let mut lags = BTreeMap::new();
+        if described.protocol_type == SHARE {
+            for topic in share_groups::share_offsets(cluster, group).await? {
+                for part in topic.partitions.iter().filter(|part| part.start_offset >= 0) {
+                    let of = TopicPartition::new(topic.topic_name.as_str(), part.partition_index);
+                    lags.extend((part.lag >= 0).then(|| (of.clone(), part.lag)));
+                    committed.insert(of, part.start_offset);
+                }
+            }
+        }
+        if described.group_state == DEAD && committed.is_empty() {
+            return Ok(None);
+        }
+        let readers = readers(&described);
+        let topics: BTreeSet<String> =
+            committed.keys().chain(readers.keys()).map(|of| of.topic.to_string()).collect();
+        let ends = ends(cluster, &topics.into_iter().collect::<Vec<_>>()).await?;
+        Ok(Some(GroupView { group: described, committed, ends, readers, lags }))
+    }
+
+    /// Returns whether the group has no members, so that its offsets may be moved.
+    pub fn is_empty(&self) -> bool {
+        self.group.members.is_empty()
+    }
+
+    /// Returns the partitions that are assigned or have a committed offset.
+    pub fn partitions(&self) -> BTreeSet<&TopicPartition> {
+        self.committed.keys().chain(self.readers.keys()).collect()
+    }
+
+    /// Returns the high watermark of a partition, if its leader has reported it.
+    pub fn end(&self, of: &TopicPartition) -> Option<i64> {
+        self.ends.get(of).and_then(|found| found.ok())
+    }
+
+    /// Returns the number of records that the group has yet to process in a partition.
+    pub fn lag(&self, of: &TopicPartition) -> Option<i64> {
+        self.lags
+            .get(of)
+            .copied()
+            .or_else(|| Some((self.end(of)? - self.committed.get(of)?).max(0)))
+    }
+
+    /// Returns the members to which no partition is assigned.
+    pub fn idle_members(&self) -> impl Iterator<Item = &DescribedGroupMember> {
+        let is_idle = |index: &usize| !self.readers.values().any(|all| all.contains(index));
+        (0..self.group.members.len()).filter(is_idle).map(|index| &self.group.members[index])
+    }
+
+    /// Returns the member that reads a partition, or the first of several.
+    pub fn reader(&self, of: &TopicPartition) -> Option<&DescribedGroupMember> {
+        self.readers.get(of).and_then(|all| self.group.members.get(*all.first()?))
+    }
+}
+
+async fn describe(cluster: &Connection, group: &str) -> Result<DescribedGroup, AdminError> {
+    let request = DescribeGroupsRequest { groups: vec![group.to_string()], ..Default::default() };
+    let r: DescribeGroupsResponse = cluster.send(Target::Group(group.to_string()), request).await?;
+    let found = r.groups.into_iter().find(|g| g.group_id == group);
+    match found {
+        // Since version 6 an unknown group is an error. Before, it is a group in the state `Dead`.
+        Some(g) if g.error_code == ErrorCode::GROUP_ID_NOT_FOUND => {
+            Ok(DescribedGroup { error_code: ErrorCode::NONE, group_state: DEAD.into(), ..g })
+        }
+        Some(g) if g.error_code.is_err() => Err(AdminError::Group {
+            group: group.to_string(),
+            cause: BrokerError::new(g.error_code, g.error_message.as_deref()),
+        }),
+        Some(g) => Ok(g),
+        None => Err(AdminError::Incomplete(Missing::Group(group.into()))),
+    }
+}
+
+/// Returns the committed offsets of a group.
+async fn committed(
+    cluster: &Connection,
+    group: &str,
+) -> Result<BTreeMap<TopicPartition, i64>, AdminError> {
+    let of_group =
+        OffsetFetchRequestGroup { group_id: group.to_string(), topics: None, ..Default::default() };
+    let request = OffsetFetchRequest { groups: vec![of_group], ..Default::default() };
+    let r: OffsetFetchResponse = cluster.send(Target::Group(group.to_string()), request).await?;
+    let mut committed = BTreeMap::new();
+    for found in r.groups {
+        if found.error_code.is_err() && found.error_code != ErrorCode::GROUP_ID_NOT_FOUND {
+            return Err(AdminError::GroupOffsets {
+                group: group.to_string(),
+                cause: BrokerError::new(found.error_code, None),
+            });
+        }
+        for topic in found.topics {
+            for part in topic.partitions.iter().filter(|p| p.committed_offset >= 0) {
+                committed.insert(
+                    TopicPartition::new(topic.name.as_str(), part.partition_index),
+                    part.committed_offset,
+                );
+            }
+        }
+    }
+    Ok(committed)
+}
+
+/// Returns the readers of each partition, if the members are consumers of any kind.
+fn readers(group: &DescribedGroup) -> BTreeMap<TopicPartition, Vec<usize>> {
+    let mut readers = BTreeMap::<_, Vec<_>>::new();
+    if !["consumer", SHARE, STREAMS].contains(&&*group.protocol_type) {
+        return readers;
+    }
+    for (i, member) in group.members.iter().enumerate() {
+        let Ok((_, assignment)) = decode_assignment(&member.member_assignment) else { continue };
+        for topic in assignment.assigned_partitions {
+            let of = |p: i32| TopicPartition::new(topic.topic.as_str(), p);
+            topic.partitions.iter().for_each(|p| readers.entry(of(*p)).or_default().push(i));
+        }
+    }
+    readers
+}
+
+async fn ends(cluster: &Connection, topics: &[String]) -> Result<Offsets, AdminError> {
+    if topics.is_empty() {
+        return Ok(Offsets::new());
+    }
+    let r = cluster.metadata(Some(topics)).await?;
+    let all: Vec<_> = r.topics.iter().flat_map(|t| queries(t, END).0).collect();
+    list_offsets(cluster, &all).await
+}

@@ -1,0 +1,97 @@
+//! Lists and deletes groups, and finds their coordinators and their history.
+
+use quipu_client::Target;
+use quipu_core::group::HISTORY;
+use quipu_core::time::Timestamp;
+use quipu_core::wire::ErrorCode;
+use quipu_core::wire::messages::delete_groups::{DeleteGroupsRequest, DeleteGroupsResponse};
+use quipu_core::wire::messages::describe_configs::{
+    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse,
+};
+use quipu_core::wire::messages::find_coordinator::{
+    Coordinator, FindCoordinatorRequest, FindCoordinatorResponse,
+};
+use quipu_core::wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse, ListedGroup};
+use quipu_core::wire::resource_type::GROUP;
+
+use crate::connection::Connection;
+use crate::error::{AdminError, BrokerError, Missing, Partial, accepted};
+
+/// An event in the life of a group.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct GroupEvent {
+    /// When it happened, by the coordinator's clock.
+    pub at: Timestamp,
+    /// What happened, and why.
+    pub text: String,
+}
+
+/// Returns the groups, sorted by name. It asks every broker: only its coordinator knows a group.
+pub async fn list(cluster: &Connection) -> Result<Partial<ListedGroup>, AdminError> {
+    let brokers = cluster.metadata(Some(&[])).await?.brokers;
+    let request = ListGroupsRequest::default().into();
+    let responses =
+        cluster.send_to_each(&brokers, &request, |r: &ListGroupsResponse| r.error_code).await;
+
+    let mut groups: Vec<_> = responses.values.into_iter().flat_map(|(_, r)| r.groups).collect();
+    groups.sort_by(|a, b| a.group_id.cmp(&b.group_id));
+    Ok(Partial { values: groups, failures: responses.failures })
+}
+
+/// Deletes groups without members, and their offsets. Returns the ids of those that were deleted.
+/// Each failure is an [`AdminError::GroupNotEmpty`] or an [`AdminError::Group`].
+pub async fn delete(
+    cluster: &Connection,
+    groups: &[String],
+) -> Result<Partial<String>, AdminError> {
+    let mut deleted = Partial::default();
+    for group in groups.iter().cloned() {
+        let request = DeleteGroupsRequest { groups_names: vec![group.clone()] };
+        let response: DeleteGroupsResponse =
+            cluster.send(Target::Group(group.clone()), request).await?;
+
+        match response.results.first().map(|result| result.error_code) {
+            Some(ErrorCode::NONE) => deleted.values.push(group),
+            Some(ErrorCode::NON_EMPTY_GROUP) => {
+                deleted.failures.push(AdminError::GroupNotEmpty { group })
+            }
+            Some(code) => deleted
+                .failures
+                .push(AdminError::Group { group, cause: BrokerError::new(code, None) }),
+            None => return Err(AdminError::Incomplete(Missing::Group(group))),
+        }
+    }
+    Ok(deleted)
+}
+
+/// Returns the coordinator of a group, if the broker names one.
+pub async fn coordinator(
+    cluster: &Connection,
+    group: &str,
+) -> Result<Option<Coordinator>, AdminError> {
+    let request =
+        FindCoordinatorRequest { coordinator_keys: vec![group.into()], ..Default::default() };
+    let response: FindCoordinatorResponse = cluster.send(Target::Any, request).await?;
+    Ok(response.coordinators.into_iter().next())
+}
+
+/// Returns the last rebalances of a group, since its coordinator took over. Only Quipu keeps them.
+pub async fn history(cluster: &Connection, group: &str) -> Result<Vec<GroupEvent>, AdminError> {
+    let resource = DescribeConfigsResource {
+        resource_type: GROUP,
+        resource_name: group.into(),
+        configuration_keys: Some(vec![HISTORY.into()]),
+    };
+    let request = DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
+    let response: DescribeConfigsResponse =
+        cluster.send(Target::Group(group.into()), request).await?;
+    response.results.iter().try_for_each(|r| accepted(r.error_code, &r.error_message))?;
+    let text =
+        response.results.iter().flat_map(|r| &r.configs).find_map(|config| config.value.as_ref());
+    let lines = text.ok_or(AdminError::NoHistory)?.lines();
+    let event = |(ms, text): (&str, &str)| GroupEvent {
+        at: Timestamp(ms.parse().unwrap_or(0)),
+        text: text.into(),
+    };
+    Ok(lines.filter_map(|line| line.split_once(' ')).map(event).collect())
+}

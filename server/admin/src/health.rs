@@ -1,0 +1,207 @@
+//! Finds the problems of a cluster: of its partitions, its brokers, and the voters of its metadata
+//! quorum.
+
+mod damage;
+pub mod finding;
+mod members;
+mod partitions;
+mod settings;
+
+use std::collections::BTreeSet;
+
+use quipu_client::Address;
+use quipu_core::wire::messages::describe_configs::{
+    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse,
+};
+use quipu_core::wire::messages::describe_quorum::ReplicaState;
+use quipu_core::wire::messages::metadata::MetadataResponse;
+use quipu_core::wire::resource_type::TOPIC;
+
+use self::finding::{Finding, MIN_INSYNC, Required, bad, note};
+use super::cluster_view::{ClusterView, QuorumView};
+use crate::answer::Answer;
+use crate::cluster_view::why_no_quorum;
+use crate::connection::Connection;
+use crate::direct::call_any;
+use crate::error::AdminError;
+
+/// A voter that has not fetched for this long, or has not caught up with the leader for this long,
+/// is a problem. Followers of Quipu and of Kafka fetch at least every half second to a second.
+const PATIENCE_MS: i64 = 10_000;
+/// The most topics in one DescribeConfigs request.
+const TOPICS_AT_ONCE: usize = 500;
+
+/// All findings: first those about the quorum, then about brokers, then about partitions.
+#[derive(Debug)]
+pub struct Health {
+    /// The problems and the notes.
+    pub findings: Vec<Finding>,
+    /// The summary in one line.
+    pub verdict: String,
+}
+
+/// Requests `min.insync.replicas` of each topic.
+async fn required_replicas(
+    cluster: &Connection,
+    metadata: &MetadataResponse,
+) -> Result<Required, AdminError> {
+    let names: Vec<&String> = metadata.topics.iter().filter_map(|t| t.name.as_ref()).collect();
+    let resource = |name: &&String| DescribeConfigsResource {
+        resource_type: TOPIC,
+        resource_name: name.to_string(),
+        configuration_keys: Some(vec![MIN_INSYNC.into()]),
+    };
+    let mut required = Required::new();
+    for some in names.chunks(TOPICS_AT_ONCE) {
+        let resources = some.iter().map(resource).collect();
+        let request = DescribeConfigsRequest { resources, ..Default::default() };
+        let response = call_any(cluster, metadata, request).await?;
+        let api = response.key();
+        let r: DescribeConfigsResponse =
+            response.into_answer().ok_or(AdminError::UnexpectedResponse { api })?;
+
+        for topic in r.results.into_iter().filter(|topic| topic.error_code.is_none()) {
+            let value =
+                topic.configs.iter().find(|c| c.name == MIN_INSYNC).and_then(|c| c.value.clone());
+            required
+                .extend(value.and_then(|v| v.parse().ok()).map(|n: i32| (topic.resource_name, n)));
+        }
+    }
+    Ok(required)
+}
+
+impl Health {
+    /// Examines a cluster. If no broker sends metadata, the `bootstrap` brokers may still say why.
+    pub async fn examine(
+        cluster: &Connection,
+        bootstrap: &[Address],
+    ) -> Result<Health, AdminError> {
+        let metadata = match cluster.metadata(None).await {
+            Ok(metadata) => metadata,
+            Err(error) => {
+                return why_no_quorum(cluster, bootstrap).await.map(without_quorum).ok_or(error);
+            }
+        };
+
+        let view = ClusterView::describe(cluster, &metadata).await;
+        Health::of_view(cluster, &view, &metadata).await
+    }
+
+    /// Examines a cluster whose state was already requested.
+    pub async fn of_view(
+        cluster: &Connection,
+        view: &ClusterView,
+        metadata: &MetadataResponse,
+    ) -> Result<Health, AdminError> {
+        let required = required_replicas(cluster, metadata).await?;
+        Ok(Health::of(view, metadata, &required))
+    }
+
+    /// Finds the problems in the state that the cluster reports.
+    fn of(view: &ClusterView, metadata: &MetadataResponse, required: &Required) -> Health {
+        let mut findings = match &view.quorum {
+            Ok(quorum) => of_quorum(quorum),
+            Err(none) if none.is_unsupported() => {
+                vec![note("quorum_unknown", Vec::new(), format!("the metadata quorum: {none}"))]
+            }
+            Err(none) => vec![members::of_lost_quorum(view, none)],
+        };
+        // Without a quorum, the metadata does not change any more and still lists dead brokers.
+        let is_frozen = view.quorum.as_ref().is_err_and(|none| !none.is_unsupported());
+        let dead: BTreeSet<i32> = view.silent.keys().copied().filter(|_| is_frozen).collect();
+        findings.extend(members::of_brokers(view, metadata));
+        findings.extend(settings::of_settings(view));
+        findings.extend(damage::of_damage(view, metadata));
+        findings.extend(
+            metadata.topics.iter().flat_map(|t| partitions::of_topic(view, t, required, &dead)),
+        );
+        findings.extend(partitions::unled(metadata));
+        let problems = findings.iter().filter(|f| f.bad).count();
+        let partitions: usize = metadata.topics.iter().map(|t| t.partitions.len()).sum();
+        let there =
+            view.brokers.iter().filter(|b| !b.fenced && !view.silent.contains_key(&b.id)).count();
+        let seen = format!("{there} brokers, {partitions} partitions");
+        let verdict = match problems {
+            0 => format!("healthy: {seen}"),
+            1 => format!("unhealthy: 1 problem; {seen}"),
+            _ => format!("unhealthy: {problems} problems; {seen}"),
+        };
+        Health { findings, verdict }
+    }
+
+    /// Returns whether there are no problems.
+    pub fn is_well(&self) -> bool {
+        self.findings.iter().all(|f| !f.bad)
+    }
+}
+
+fn of_quorum(quorum: &QuorumView) -> Vec<Finding> {
+    let leader = quorum.state.leader_id;
+    let epoch = quorum.state.leader_epoch;
+    let voters = &quorum.state.current_voters;
+    let others = voters.iter().filter(|v| v.replica_id != leader);
+    let mut findings: Vec<Finding> = others.filter_map(|v| of_voter(quorum, v)).collect();
+    let well = voters.len() - findings.len();
+    if well < voters.len() {
+        let needed = voters.len() / 2 + 1;
+        let text = format!(
+            "metadata quorum led by {leader} in epoch {epoch}: {well} of {} voters keep up, \
+             {needed} are needed",
+            voters.len()
+        );
+        findings.push(note("quorum_margin", Vec::new(), text));
+    }
+    findings
+}
+
+/// Returns the problem of a voter that is not the leader, if it has one.
+fn of_voter(quorum: &QuorumView, voter: &ReplicaState) -> Option<Finding> {
+    let id = voter.replica_id;
+    let leader = quorum.state.leader_id;
+    let Some(lag) = quorum.lag(voter) else {
+        let text = format!(
+            "voter {id} has fetched nothing since {leader} leads the metadata quorum: it is down, \
+             cannot reach {leader}, or lost its data directory"
+        );
+        return Some(bad("voter_silent", vec![id], text));
+    };
+    let long_ago = |at: i64| quorum.age_ms(at).filter(|ms| *ms > PATIENCE_MS);
+    if let Some(ms) = long_ago(voter.last_fetch_timestamp) {
+        let text = format!(
+            "voter {id} has not fetched from {leader} for {} s: it is down or cut off; it lacks \
+             {lag} records of metadata",
+            ms / 1000
+        );
+        return Some(bad("voter_silent", vec![id], text));
+    }
+    // The oldest version of the protocol has no timestamps.
+    let has_timestamps = quorum.age_ms(voter.last_fetch_timestamp).is_some();
+    let never = has_timestamps && voter.last_caught_up_timestamp < 0;
+    let since = long_ago(voter.last_caught_up_timestamp).map(|ms| format!(" for {} s", ms / 1000));
+    if lag == 0 || (since.is_none() && !never) {
+        return None;
+    }
+    let since = since.unwrap_or_else(|| " since it is back".into());
+    let text = format!(
+        "voter {id} has not caught up with {leader}{since}: it lacks {lag} records of metadata"
+    );
+    Some(bad("voter_lags", vec![id], text))
+}
+
+/// Returns the health of a cluster whose brokers cannot finish their start.
+fn without_quorum(text: String) -> Health {
+    let finding = Finding {
+        bad: true,
+        kind: "quorum_unknown",
+        partitions: Vec::new(),
+        nodes: Vec::new(),
+        text,
+    };
+    Health {
+        findings: vec![finding],
+        verdict: "unhealthy: 1 problem; no broker serves clients".into(),
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,47 @@
+//! A problem or a note about a cluster, and what all checks share.
+
+use std::collections::BTreeMap;
+
+use quipu_core::wire::messages::metadata::{
+    MetadataResponse, MetadataResponsePartition, MetadataResponseTopic,
+};
+
+/// The config for the number of in-sync replicas that a write with acks=all requires.
+pub(super) const MIN_INSYNC: &str = "min.insync.replicas";
+
+/// The kind of a finding about a broker that is not fenced, but that clients cannot reach.
+pub const UNREACHABLE: &str = "broker_unreachable";
+
+/// A problem, or a note worth knowing.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Finding {
+    /// True for a problem, which makes the cluster unhealthy. False for a note.
+    pub bad: bool,
+    /// The kind of the finding, for programs.
+    pub kind: &'static str,
+    /// The affected partitions.
+    pub partitions: Vec<(String, i32)>,
+    /// The affected brokers or voters.
+    pub nodes: Vec<i32>,
+    /// The description, for users.
+    pub text: String,
+}
+
+/// `min.insync.replicas` by topic. Topics that do not report it are missing.
+pub(super) type Required = BTreeMap<String, i32>;
+
+pub(super) fn bad(kind: &'static str, nodes: Vec<i32>, text: impl Into<String>) -> Finding {
+    Finding { bad: true, kind, partitions: Vec::new(), nodes, text: text.into() }
+}
+
+pub(super) fn note(kind: &'static str, nodes: Vec<i32>, text: impl Into<String>) -> Finding {
+    Finding { bad: false, ..bad(kind, nodes, text) }
+}
+
+pub(super) fn partitions(
+    metadata: &MetadataResponse,
+) -> impl Iterator<Item = (&str, &MetadataResponsePartition)> {
+    let of = |t: &MetadataResponseTopic| t.name.is_some();
+    let topics = metadata.topics.iter().filter(move |t| of(t));
+    topics.flat_map(|t| t.partitions.iter().map(|p| (t.name.as_deref().unwrap_or_default(), p)))
+}

@@ -1,0 +1,127 @@
+//! Finds the problems of brokers: brokers that are down or unreachable, and a lost majority of the
+//! voters.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quipu_core::wire::messages::metadata::MetadataResponse;
+
+use super::finding::{Finding, UNREACHABLE, bad, note, partitions};
+use crate::broker_reports::BrokerReport;
+use crate::brokers::BrokerView;
+use crate::cluster_view::ClusterView;
+use crate::error::QuorumError;
+use crate::text::list;
+
+/// Describes a metadata quorum without a leader.
+pub(super) fn of_lost_quorum(view: &ClusterView, none: &QuorumError) -> Finding {
+    let voters = voters(view);
+    let silent: Vec<i32> =
+        voters.iter().copied().filter(|id| !view.reports.contains_key(id)).collect();
+    let lost = "no new leaders are elected, and topics, configs and brokers cannot change";
+    let voters: Vec<i32> = voters.into_iter().collect();
+    let text = match (voters.len(), silent.len()) {
+        (0, _) => format!("the metadata quorum has no leader: {lost}. {none}"),
+        (all, 0) => format!(
+            "the metadata quorum has no leader: {lost}. The voters {} all answer here: {} of them \
+             must reach one another at the addresses in --voters ({})",
+            list(&voters),
+            all / 2 + 1,
+            none
+        ),
+        (all, _) => format!(
+            "the metadata quorum has no leader: {lost}. {} of the voters {} must run; {} {}: \
+             start them. If they are lost for good, `quipu serve --recover-quorum` continues \
+             without them (docs/operating.md)",
+            all / 2 + 1,
+            list(&voters),
+            list(&silent),
+            if silent.len() == 1 { "does not answer" } else { "do not answer" }
+        ),
+    };
+    bad("quorum_unknown", silent, text)
+}
+
+/// Returns the voters that the brokers report. If none does, returns those in their `--voters`,
+/// where a removed voter may still be listed.
+fn voters(view: &ClusterView) -> BTreeSet<i32> {
+    let all = |ids: fn(&BrokerReport) -> &BTreeSet<i32>| -> BTreeSet<i32> {
+        view.reports.values().flat_map(ids).copied().collect()
+    };
+    let reported = all(|broker| &broker.quorum_voters);
+    if reported.is_empty() { all(|broker| &broker.voters) } else { reported }
+}
+
+/// Finds brokers that are fenced, or that do not answer at their advertised address.
+pub(super) fn of_brokers(view: &ClusterView, metadata: &MetadataResponse) -> Vec<Finding> {
+    let mut kept: BTreeMap<i32, Vec<(String, i32)>> = BTreeMap::new();
+    for (topic, partition) in partitions(metadata) {
+        let of = (topic.to_string(), partition.partition_index);
+        partition.replica_nodes.iter().for_each(|id| kept.entry(*id).or_default().push(of.clone()));
+    }
+    let known: BTreeMap<i32, &BrokerView> = view.brokers.iter().map(|b| (b.id, b)).collect();
+    let is_well =
+        |id: &i32| known.get(id).is_some_and(|b| !b.fenced) && !view.silent.contains_key(id);
+    let all: BTreeSet<i32> = kept.keys().chain(known.keys()).copied().collect();
+    let finding = |id: i32| {
+        let partitions = kept.get(&id).cloned().unwrap_or_default();
+        let (kind, what) = describe_broker(view, id, known.get(&id).copied());
+        match partitions.len() {
+            // An unreachable broker is a problem even without replicas, because clients are sent to
+            // it.
+            0 if kind == "broker_missing" => {
+                note(kind, vec![id], format!("{what}. It has no replicas"))
+            }
+            n => {
+                let text = format!("{what}. It has replicas of {n} partitions");
+                Finding { partitions, ..bad(kind, vec![id], text) }
+            }
+        }
+    };
+    all.into_iter().filter(|id| !is_well(id)).map(finding).collect()
+}
+
+/// Returns the kind of the finding, and a description that says what to do.
+fn describe_broker(
+    view: &ClusterView,
+    id: i32,
+    known: Option<&BrokerView>,
+) -> (&'static str, String) {
+    let for_good = format!(
+        "If it is gone for good, `quipu cluster reassign --from {id}` gives its replicas to others"
+    );
+    let Some(broker) = known else {
+        let text = format!(
+            "broker {id} is missing: it is down, or not in the cluster any more. Start it. \
+             {for_good}"
+        );
+        return ("broker_missing", text);
+    };
+    let at = broker.address();
+    match view.silent.get(&id) {
+        Some(why) if broker.fenced => {
+            ("broker_missing", format!("broker {id} ({at}) is down: {why}. Start it. {for_good}"))
+        }
+        None if view.reports.get(&id).is_some_and(|settings| settings.is_stalled) => (
+            "broker_missing",
+            format!("broker {id} ({at}) is running but fenced, until its disk works again"),
+        ),
+        None => {
+            let text = format!(
+                "broker {id} ({at}) is running but fenced: it is starting, or cannot reach the \
+                 active controller. Its log says which"
+            );
+            ("broker_missing", text)
+        }
+        Some(why) if view.quorum.is_err() => {
+            ("broker_missing", format!("broker {id} ({at}) does not answer: {why}. Start it"))
+        }
+        Some(why) => {
+            let text = format!(
+                "broker {id} does not answer at {at}: {why}. The cluster still counts it as \
+                 running: it went down just now, or clients here cannot reach it at that address \
+                 (advertised.listeners, quipu serve --advertise)"
+            );
+            (UNREACHABLE, text)
+        }
+    }
+}

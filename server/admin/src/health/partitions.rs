@@ -1,0 +1,147 @@
+//! Finds the problems of partitions: no leader, or too few in-sync replicas.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quipu_core::wire::messages::metadata::{
+    MetadataResponse, MetadataResponsePartition, MetadataResponseTopic,
+};
+
+use super::finding::{Finding, MIN_INSYNC, Required, bad, note, partitions};
+use crate::cluster_view::ClusterView;
+use crate::error::BrokerError;
+use crate::text::{list, named};
+
+/// Finds the problems of a topic's partitions. Partitions with the same problem share a finding.
+pub(super) fn of_topic(
+    view: &ClusterView,
+    topic: &MetadataResponseTopic,
+    required: &Required,
+    dead: &BTreeSet<i32>,
+) -> Vec<Finding> {
+    let name = topic.name.as_deref().unwrap_or_default();
+    if topic.error_code.is_err() {
+        let text = format!("topic {name}: {}", BrokerError::new(topic.error_code, None));
+        return vec![bad("topic_error", Vec::new(), text)];
+    }
+    let mut partitions: Vec<_> = topic.partitions.iter().collect();
+    partitions.sort_by_key(|p| p.partition_index);
+    let needed = required.get(name).copied();
+    let mut findings: Vec<Finding> = Vec::new();
+    for found in partitions.into_iter().filter_map(|p| of_partition(view, name, p, needed, dead)) {
+        match findings.iter_mut().find(|other| other.text == found.text) {
+            Some(other) => other.partitions.extend(found.partitions),
+            None => findings.push(found),
+        }
+    }
+    findings.iter_mut().for_each(|f| f.text = format!("{}: {}", named(&f.partitions), f.text));
+    findings
+}
+
+/// Returns the worst problem of a partition. Its text is the same for all partitions with the same
+/// problem.
+fn of_partition(
+    view: &ClusterView,
+    topic: &str,
+    p: &MetadataResponsePartition,
+    needed: Option<i32>,
+    dead: &BTreeSet<i32>,
+) -> Option<Finding> {
+    let sorted = |nodes: &[i32]| {
+        nodes.iter().copied().collect::<BTreeSet<i32>>().into_iter().collect::<Vec<i32>>()
+    };
+    let all = sorted(&p.replica_nodes);
+    let mut isr = sorted(&p.isr_nodes);
+    isr.retain(|id| !dead.contains(id));
+    let missing: Vec<i32> = all.iter().copied().filter(|id| !isr.contains(id)).collect();
+    let in_sync = isr.len() as i32;
+    let all = list(&all);
+    let isr = list(&isr);
+    let lacks = format!("not in sync: {}; in sync: {isr}; replicas: {all}", list(&missing));
+    let finding = |kind, text: String| {
+        let partitions = vec![(topic.to_string(), p.partition_index)];
+        Some(Finding { partitions, ..bad(kind, missing.clone(), text) })
+    };
+    if let Some(text) = without_leader(view, topic, p, dead, &all, &isr) {
+        return finding("no_leader", format!("it cannot be read or written: {text}"));
+    }
+    if let Some(needed) = needed.filter(|needed| in_sync < *needed) {
+        let text = match missing.is_empty() {
+            // A broker waits only for the replicas that exist.
+            true => format!(
+                "it has {in_sync} replicas, and {MIN_INSYNC} is {needed}: records are \
+                 acknowledged with fewer copies than that. Give it more replicas, with `quipu \
+                 cluster reassign --topic {topic} --replication-factor {needed}`, or lower \
+                 {MIN_INSYNC} of that topic"
+            ),
+            false => format!(
+                "under {MIN_INSYNC}, {in_sync} of {needed}: writes with acks=all are refused; \
+                 {lacks}"
+            ),
+        };
+        return finding("under_min_isr", text);
+    }
+    if !missing.is_empty() {
+        return finding("under_replicated", format!("under-replicated; {lacks}"));
+    }
+    None
+}
+
+/// Describes why a partition has no leader, and what to do. Returns `None` if it has one. `all` and
+/// `isr` are its replicas and its in-sync replicas.
+fn without_leader(
+    view: &ClusterView,
+    topic: &str,
+    p: &MetadataResponsePartition,
+    dead: &BTreeSet<i32>,
+    all: &str,
+    isr: &str,
+) -> Option<String> {
+    let partition = (topic.to_string(), p.partition_index);
+    let is_damaged =
+        |id: &i32| view.reports.get(id).is_some_and(|broker| broker.damaged.contains(&partition));
+
+    let mut absent: Vec<i32> =
+        p.replica_nodes.iter().copied().filter(|id| !view.reports.contains_key(id)).collect();
+    absent.sort_unstable();
+    let to_start = if absent.is_empty() { format!("{all} if any is down") } else { list(&absent) };
+
+    match p.leader_id {
+        leader @ 0.. if dead.contains(&leader) => Some(format!(
+            "its leader, broker {leader}, does not answer, and without a quorum no other can be \
+             elected"
+        )),
+        0.. => None,
+        _ if p.replica_nodes.iter().all(is_damaged) => {
+            Some(format!("no leader, since the logs of all replicas are damaged: {all}"))
+        }
+        _ if isr.is_empty() => Some(format!(
+            "no leader. Start its brokers {to_start}: one that has all records leads it. If those \
+             are lost for good, `quipu cluster elect --unclean -t {topic}` or \
+             `kafka-leader-election --election-type unclean` lets the undamaged replica with the \
+             most records lead without them"
+        )),
+        _ => Some(format!(
+            "no leader. Start its brokers {isr}: the first that is back leads it; replicas: {all}"
+        )),
+    }
+}
+
+/// Finds partitions whose preferred leader is in sync but does not lead. Returns a note for each
+/// such broker, since it carries too little load.
+pub(super) fn unled(metadata: &MetadataResponse) -> Vec<Finding> {
+    let mut waiting: BTreeMap<i32, Vec<(String, i32)>> = BTreeMap::new();
+    for (topic, p) in partitions(metadata).filter(|(_, p)| p.leader_id >= 0) {
+        let preferred = p.replica_nodes.first().filter(|id| p.isr_nodes.contains(id));
+        if let Some(id) = preferred.filter(|id| **id != p.leader_id) {
+            waiting.entry(*id).or_default().push((topic.to_string(), p.partition_index));
+        }
+    }
+    let finding = |(id, mut partitions): (i32, Vec<(String, i32)>)| {
+        partitions.sort();
+        let names = named(&partitions);
+        let text =
+            format!("broker {id} is the preferred leader and in sync, but others lead: {names}");
+        Finding { partitions, ..note("not_preferred_leader", vec![id], text) }
+    };
+    waiting.into_iter().map(finding).collect()
+}

@@ -1,0 +1,316 @@
+//! The findings for clusters in all states of health.
+
+use std::collections::BTreeMap;
+
+use quipu_client::{CallError, Failure};
+use quipu_core::wire::ErrorCode;
+use quipu_core::wire::messages::describe_quorum::DescribeQuorumResponsePartition;
+use quipu_core::wire::messages::metadata::{
+    MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
+};
+
+use super::finding::UNREACHABLE;
+use super::*;
+use crate::broker_reports::BrokerReport;
+use crate::brokers::BrokerView;
+use crate::error::QuorumError;
+
+/// The leader's clock.
+const NOW: i64 = 1_700_000_100_000;
+
+fn voter(id: i32, end: i64, fetched_ms_ago: i64, level_ms_ago: i64) -> ReplicaState {
+    ReplicaState {
+        replica_id: id,
+        log_end_offset: end,
+        last_fetch_timestamp: NOW - fetched_ms_ago,
+        last_caught_up_timestamp: NOW - level_ms_ago,
+        ..Default::default()
+    }
+}
+
+fn quorum(others: Vec<ReplicaState>) -> QuorumView {
+    let current_voters = [vec![voter(1, 100, 0, 0)], others].concat();
+    let state = DescribeQuorumResponsePartition {
+        leader_id: 1,
+        leader_epoch: 4,
+        high_watermark: 100,
+        current_voters,
+        ..Default::default()
+    };
+    QuorumView { state, listeners: BTreeMap::new() }
+}
+
+fn leaderless() -> QuorumError {
+    QuorumError::Unreachable(CallError::Failed(Failure::local("nobody leads")))
+}
+
+fn broker(id: i32, fenced: bool) -> BrokerView {
+    BrokerView { id, host: format!("host-{id}"), port: 9092, rack: None, fenced }
+}
+
+fn view(quorum: Result<QuorumView, QuorumError>, fenced: &[i32]) -> ClusterView {
+    let brokers = (1..=3).map(|id| broker(id, fenced.contains(&id))).collect();
+    ClusterView {
+        cluster_id: Some("c".into()),
+        active_controller: Some(1),
+        brokers,
+        quorum,
+        reports: BTreeMap::new(),
+        silent: BTreeMap::new(),
+    }
+}
+
+pub(super) fn well() -> ClusterView {
+    view(Ok(quorum(vec![voter(2, 100, 300, 300), voter(3, 99, 200, 700)])), &[])
+}
+
+fn partition(leader_id: i32, replicas: &[i32], isr: &[i32]) -> MetadataResponsePartition {
+    MetadataResponsePartition {
+        leader_id,
+        replica_nodes: replicas.to_vec(),
+        isr_nodes: isr.to_vec(),
+        ..Default::default()
+    }
+}
+
+/// Returns the health of a cluster of three brokers with a topic `t` of one partition and this
+/// `min.insync.replicas`.
+fn found(view: &ClusterView, of: MetadataResponsePartition, min_insync: i32) -> Health {
+    let topic = MetadataResponseTopic {
+        name: Some("t".into()),
+        partitions: vec![of],
+        ..Default::default()
+    };
+    let broker = |id| MetadataResponseBroker { node_id: id, ..Default::default() };
+    let brokers = view.brokers.iter().filter(|b| !b.fenced).map(|b| broker(b.id)).collect();
+    let metadata = MetadataResponse { topics: vec![topic], brokers, ..Default::default() };
+    Health::of(view, &metadata, &Required::from([("t".to_string(), min_insync)]))
+}
+
+fn kinds(health: &Health) -> Vec<(&'static str, bool, Vec<i32>)> {
+    health.findings.iter().map(|f| (f.kind, f.bad, f.nodes.clone())).collect()
+}
+
+#[test]
+fn cluster_without_problems_is_healthy() {
+    let health = found(&well(), partition(1, &[1, 2, 3], &[1, 2, 3]), 2);
+    assert_eq!(kinds(&health), []);
+    assert!(health.is_well());
+    assert_eq!(health.verdict, "healthy: 3 brokers, 1 partitions");
+}
+
+#[test]
+fn worst_problem_of_a_partition_is_reported() {
+    let cases = [
+        (partition(-1, &[1, 2, 3], &[2]), 2, "no_leader", vec![1, 3]),
+        (partition(-1, &[1, 2, 3], &[]), 2, "no_leader", vec![1, 2, 3]),
+        (partition(1, &[1, 2, 3], &[1]), 2, "under_min_isr", vec![2, 3]),
+        (partition(1, &[1], &[1]), 2, "under_min_isr", vec![]),
+        (partition(1, &[1, 2, 3], &[1, 3]), 2, "under_replicated", vec![2]),
+    ];
+    for (partition, min_insync, kind, missing) in cases {
+        let health = found(&well(), partition.clone(), min_insync);
+        assert_eq!(kinds(&health), [(kind, true, missing)], "{partition:?}");
+        assert!(!health.is_well() && health.findings[0].text.starts_with("t-0: "));
+        assert_eq!(health.findings[0].partitions, [("t".to_string(), 0)]);
+        assert_eq!(health.verdict, "unhealthy: 1 problem; 3 brokers, 1 partitions");
+    }
+}
+
+#[test]
+fn partitions_with_the_same_problem_are_grouped() {
+    let partition = |(partition_index, isr): (i32, &[i32])| MetadataResponsePartition {
+        partition_index,
+        ..partition(isr[0], &[isr[0], 2, 4 - isr[0]], isr)
+    };
+    let faults: [(i32, &[i32]); 5] =
+        [(4, &[1, 3]), (0, &[1, 3]), (1, &[3, 1]), (2, &[1, 3, 2]), (3, &[1])];
+    let partitions = faults.into_iter().map(partition).collect();
+    let topic = MetadataResponseTopic { name: Some("t".into()), partitions, ..Default::default() };
+    let found = partitions::of_topic(&well(), &topic, &Required::new(), &BTreeSet::new());
+    let lacks =
+        |who, isr| format!("under-replicated; not in sync: {who}; in sync: {isr}; replicas: 1,2,3");
+    let texts: Vec<&str> = found.iter().map(|f| f.text.as_str()).collect();
+    assert_eq!(
+        texts,
+        [
+            format!("t partitions 0-1,4: {}", lacks("2", "1,3")),
+            format!("t-3: {}", lacks("2,3", "1"))
+        ]
+    );
+    assert_eq!(found[0].partitions.len(), 3);
+}
+
+#[test]
+fn preferred_leader_that_does_not_lead_is_a_note() {
+    let health = found(&well(), partition(2, &[1, 2, 3], &[2, 3, 1]), 2);
+    assert_eq!(kinds(&health), [("not_preferred_leader", false, vec![1])]);
+    assert!(health.is_well() && health.findings[0].text.ends_with("others lead: t-0"));
+    let behind = found(&well(), partition(2, &[1, 2, 3], &[2, 3]), 2);
+    assert_eq!(kinds(&behind), [("under_replicated", true, vec![1])]);
+}
+
+#[test]
+fn missing_broker_is_a_problem_if_it_has_replicas() {
+    let view = view(well().quorum, &[2, 3]);
+    let health = found(&view, partition(1, &[1, 3, 9], &[1, 3, 9]), 1);
+    let expected = [
+        ("broker_missing", false, vec![2]),
+        ("broker_missing", true, vec![3]),
+        ("broker_missing", true, vec![9]),
+    ];
+    assert_eq!(kinds(&health), expected);
+    assert!(health.findings[1].text.contains("host-3:9092"), "{}", health.findings[1].text);
+    assert!(health.findings[2].text.contains("not in the cluster"), "{}", health.findings[2].text);
+}
+
+#[test]
+fn voter_that_lags_is_a_problem() {
+    let never = ReplicaState { last_caught_up_timestamp: -1, ..voter(3, 90, 100, 0) };
+    let unheard = ReplicaState {
+        replica_id: 3,
+        log_end_offset: -1,
+        last_fetch_timestamp: -1,
+        last_caught_up_timestamp: -1,
+        ..Default::default()
+    };
+    let cases = [
+        (voter(3, 90, 60_000, 61_000), Some("voter_silent"), "for 60 s"),
+        (unheard, Some("voter_silent"), "fetched nothing since 1 leads"),
+        (voter(3, 90, 100, 30_000), Some("voter_lags"), "for 30 s: it lacks 10 records"),
+        (never, Some("voter_lags"), "since it is back: it lacks 10 records"),
+        (voter(3, 90, 100, 9_000), None, ""),
+        (voter(3, 100, 9_000, 9_000), None, ""),
+    ];
+    for (third, kind, words) in cases {
+        let view = view(Ok(quorum(vec![voter(2, 100, 1, 1), third])), &[]);
+        let health = found(&view, partition(1, &[1], &[1]), 1);
+        let expected: Vec<_> = kind
+            .into_iter()
+            .flat_map(|k| [(k, true, vec![3]), ("quorum_margin", false, vec![])])
+            .collect();
+        assert_eq!(kinds(&health), expected, "{words}");
+        if let [first, margin] = &health.findings[..] {
+            assert!(first.text.contains(words), "{}", first.text);
+            assert!(
+                margin.text.ends_with("2 of 3 voters keep up, 2 are needed"),
+                "{}",
+                margin.text
+            );
+        }
+    }
+}
+
+#[test]
+fn quorum_without_timestamps_is_checked_by_offsets() {
+    let untimed = |id, end| ReplicaState {
+        replica_id: id,
+        log_end_offset: end,
+        last_fetch_timestamp: -1,
+        last_caught_up_timestamp: -1,
+        ..Default::default()
+    };
+    let mut old = quorum(vec![untimed(2, 90), untimed(3, -1)]);
+    old.state.current_voters[0] = untimed(1, 100);
+    let health = found(&view(Ok(old), &[]), partition(1, &[1], &[1]), 1);
+    assert_eq!(kinds(&health), [("voter_silent", true, vec![3]), ("quorum_margin", false, vec![])]);
+}
+
+#[test]
+fn quorum_without_a_leader_is_a_problem() {
+    for unsupported in [false, true] {
+        let reason = "the broker does not offer DescribeQuorum".into();
+        let none = if unsupported { QuorumError::Unsupported { reason } } else { leaderless() };
+        let health = found(&view(Err(none), &[]), partition(1, &[1], &[1]), 1);
+        assert_eq!(kinds(&health), [("quorum_unknown", !unsupported, vec![])]);
+    }
+}
+
+/// Returns a cluster of brokers 1, 2 and 3 of which some do not answer. The others list all three
+/// as voters.
+fn silent(quorum: Result<QuorumView, QuorumError>, silent: &[i32], fenced: &[i32]) -> ClusterView {
+    let mut view = view(quorum, fenced);
+    view.silent = silent
+        .iter()
+        .map(|id| (*id, CallError::Failed(Failure::local("connection refused"))))
+        .collect();
+    let settings = BrokerReport { voters: BTreeSet::from([1, 2, 3]), ..BrokerReport::default() };
+    view.reports =
+        (1..=3).filter(|id| !silent.contains(id)).map(|id| (id, settings.clone())).collect();
+    view
+}
+
+#[test]
+fn lost_quorum_names_the_voters_to_start() {
+    let none = || Err(leaderless());
+    let health = found(&silent(none(), &[2, 3], &[]), partition(2, &[2, 1, 3], &[2, 1, 3]), 2);
+    let expected = [
+        ("quorum_unknown", true, vec![2, 3]),
+        ("broker_missing", true, vec![2]),
+        ("broker_missing", true, vec![3]),
+        ("no_leader", true, vec![2, 3]),
+    ];
+    assert_eq!(kinds(&health), expected);
+    let texts: Vec<&str> = health.findings.iter().map(|f| f.text.as_str()).collect();
+    assert!(
+        texts[0].contains("2 of the voters 1,2,3 must run; 2,3 do not answer: start them"),
+        "{}",
+        texts[0]
+    );
+    assert!(texts[3].contains("its leader, broker 2, does not answer"), "{}", texts[3]);
+    let led = found(&silent(none(), &[2, 3], &[]), partition(1, &[1, 2, 3], &[2, 1, 3]), 2);
+    assert_eq!(led.findings.last().unwrap().kind, "under_min_isr");
+}
+
+#[test]
+fn lost_quorum_does_not_ask_for_a_removed_voter() {
+    let none = leaderless();
+    let mut view = silent(Err(none), &[2, 3], &[]);
+    view.reports.get_mut(&1).unwrap().quorum_voters = BTreeSet::from([1, 2]);
+    let older_version =
+        BrokerReport { voters: BTreeSet::from([1, 2, 3]), ..BrokerReport::default() };
+    view.reports.insert(4, older_version);
+    let health = found(&view, partition(1, &[1], &[1]), 1);
+    assert_eq!(health.findings[0].nodes, [2]);
+    assert!(health.findings[0].text.contains("2 of the voters 1,2 must run; 2 does not answer"));
+}
+
+#[test]
+fn broker_that_only_clients_cannot_reach_may_be_advertised_wrongly() {
+    let well = || well().quorum;
+    for (fenced, kind, words) in [
+        (&[][..], UNREACHABLE, "advertised.listeners"),
+        (&[3], "broker_missing", "broker 3 (host-3:9092) is down: connection refused. Start it"),
+    ] {
+        let health = found(&silent(well(), &[3], fenced), partition(1, &[1, 3], &[1, 3]), 1);
+        assert_eq!(kinds(&health), [(kind, true, vec![3])]);
+        assert!(health.findings[0].text.contains(words), "{}", health.findings[0].text);
+    }
+}
+
+#[test]
+fn damaged_records_are_reported_with_a_remedy() {
+    for (replicas, words) in
+        [(&[1, 2][..], "replaced by a copy automatically"), (&[1], "There is no other replica")]
+    {
+        let mut view = silent(well().quorum, &[], &[]);
+        view.reports.get_mut(&1).unwrap().damaged = BTreeSet::from([("t".to_string(), 0)]);
+        let health = found(&view, partition(1, replicas, replicas), 1);
+        assert_eq!(kinds(&health), [("log_damaged", true, vec![1])]);
+        assert!(health.findings[0].text.contains(words), "{}", health.findings[0].text);
+    }
+}
+
+#[test]
+fn topic_error_is_a_problem() {
+    let error_code = ErrorCode::LEADER_NOT_AVAILABLE;
+    let topic = MetadataResponseTopic { error_code, name: Some("t".into()), ..Default::default() };
+    let metadata = MetadataResponse { topics: vec![topic], ..Default::default() };
+    let health = Health::of(&well(), &metadata, &Required::new());
+    assert_eq!(kinds(&health), [("topic_error", true, vec![])]);
+    assert!(
+        health.findings[0].text.contains("LEADER_NOT_AVAILABLE"),
+        "{}",
+        health.findings[0].text
+    );
+}

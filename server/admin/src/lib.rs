@@ -1,0 +1,32 @@
+//! Admin operations for a cluster of Quipu or of any other Kafka. They return values and typed
+//! errors.
+//!
+//! Nothing here parses flags, prints, ends the process or keeps process-wide state. Each operation
+//! takes a [`connection::Connection`], which holds the credentials, so one process can be logged in
+//! as several users at once. The operations need a tokio runtime.
+
+pub mod acls;
+pub mod answer;
+pub mod broker_reports;
+pub mod brokers;
+pub mod cluster_view;
+pub mod configs;
+pub mod connection;
+mod direct;
+pub mod elections;
+pub mod error;
+pub mod group_view;
+pub mod groups;
+pub mod health;
+pub mod offset_reset;
+pub mod offsets;
+pub mod quotas;
+pub mod reassignments;
+pub mod share_groups;
+pub mod text;
+pub mod tokens;
+pub mod topics;
+pub mod transaction_abort;
+pub mod transactions;
+pub mod users;
+pub mod voters;

@@ -1,0 +1,82 @@
+//! Requests the offsets of many partitions, with one request per leader: start, end, or by time.
+
+use std::collections::BTreeMap;
+
+use quipu_client::{Target, TopicPartition};
+use quipu_core::ids::BrokerId;
+use quipu_core::wire::ErrorCode;
+use quipu_core::wire::messages::list_offsets::{
+    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
+};
+use quipu_core::wire::messages::metadata::MetadataResponseTopic;
+
+use crate::connection::Connection;
+use crate::error::AdminError;
+
+/// ListOffsets' timestamp for the end of a log.
+pub const END: i64 = -1;
+/// ListOffsets' timestamp for the start of a log.
+pub const START: i64 = -2;
+
+/// The offset to request: the partition, its leader, and the timestamp.
+pub type OffsetQuery = (TopicPartition, BrokerId, i64);
+
+/// The offsets found. An offset is -1 if no record is that recent.
+pub type Offsets = BTreeMap<TopicPartition, Result<i64, ErrorCode>>;
+
+/// Requests offsets, with one request per leader.
+pub async fn list_offsets(
+    cluster: &Connection,
+    queries: &[OffsetQuery],
+) -> Result<Offsets, AdminError> {
+    let mut leaders: BTreeMap<BrokerId, Vec<(&TopicPartition, i64)>> = BTreeMap::new();
+    for (of, leader, timestamp) in queries {
+        leaders.entry(*leader).or_default().push((of, *timestamp));
+    }
+    let mut found = Offsets::new();
+    for (leader, parts) in leaders {
+        let request = ListOffsetsRequest {
+            replica_id: -1,
+            isolation_level: 0,
+            topics: by_topic(&parts),
+            ..Default::default()
+        };
+        let r: ListOffsetsResponse = cluster.send(Target::Broker(leader), request).await?;
+        for topic in r.topics {
+            for part in topic.partitions {
+                let answer =
+                    if part.error_code.is_err() { Err(part.error_code) } else { Ok(part.offset) };
+                found
+                    .insert(TopicPartition::new(topic.name.as_str(), part.partition_index), answer);
+            }
+        }
+    }
+    Ok(found)
+}
+
+fn by_topic(parts: &[(&TopicPartition, i64)]) -> Vec<ListOffsetsTopic> {
+    let mut topics: BTreeMap<&str, Vec<ListOffsetsPartition>> = BTreeMap::new();
+    for (of, timestamp) in parts {
+        topics.entry(&of.topic).or_default().push(ListOffsetsPartition {
+            partition_index: of.partition,
+            current_leader_epoch: -1,
+            timestamp: *timestamp,
+        });
+    }
+    topics
+        .into_iter()
+        .map(|(name, partitions)| ListOffsetsTopic { name: name.to_string(), partitions })
+        .collect()
+}
+
+/// Returns a query for each partition of a topic that has a leader, and the partitions that have
+/// none.
+pub fn queries(topic: &MetadataResponseTopic, timestamp: i64) -> (Vec<OffsetQuery>, Vec<i32>) {
+    let name: std::sync::Arc<str> = topic.name.as_deref().unwrap_or_default().into();
+    let (led, leaderless): (Vec<_>, Vec<_>) =
+        topic.partitions.iter().partition(|p| p.leader_id >= 0);
+    let query = |p: &quipu_core::wire::messages::metadata::MetadataResponsePartition| {
+        (TopicPartition::new(name.clone(), p.partition_index), BrokerId(p.leader_id), timestamp)
+    };
+    (led.into_iter().map(query).collect(), leaderless.iter().map(|p| p.partition_index).collect())
+}

@@ -1,0 +1,304 @@
+//! Creates, lists, describes, alters and deletes topics.
+
+use std::collections::BTreeMap;
+
+use quipu_client::Target;
+use quipu_core::ids::TopicId;
+use quipu_core::wire::ErrorCode;
+use quipu_core::wire::messages::create_partitions::{
+    CreatePartitionsAssignment, CreatePartitionsRequest, CreatePartitionsResponse,
+    CreatePartitionsTopic,
+};
+use quipu_core::wire::messages::create_topics::{
+    CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
+    CreateTopicsResponse,
+};
+use quipu_core::wire::messages::delete_topics::{
+    DeleteTopicState, DeleteTopicsRequest, DeleteTopicsResponse,
+};
+use quipu_core::wire::messages::describe_topic_partitions::{
+    DescribeTopicPartitionsRequest, DescribeTopicPartitionsRequestCursor,
+    DescribeTopicPartitionsResponse, DescribeTopicPartitionsResponseTopic, TopicRequest,
+};
+use quipu_core::wire::messages::metadata::{MetadataResponse, MetadataResponseTopic};
+
+use crate::configs::{self, ConfigChanges, Mode, ResourceKind};
+use crate::connection::Connection;
+use crate::error::{AdminError, BrokerError, Missing, Partial};
+use crate::offsets::{END, START, list_offsets, queries};
+
+/// The source that DescribeConfigs returns for a config that was set for the topic.
+const SET_FOR_TOPIC: i8 = 1;
+
+/// A topic to create. The broker's defaults apply to what is not given.
+#[derive(Clone, Debug, Default)]
+pub struct NewTopic {
+    /// The name of the topic.
+    pub name: String,
+    /// The number of partitions.
+    pub partitions: Option<i32>,
+    /// The number of replicas of each partition.
+    pub replication_factor: Option<i16>,
+    /// The brokers of each partition, instead of the two numbers.
+    pub assignments: Vec<Vec<i32>>,
+    /// The names and values of its configs.
+    pub configs: Vec<(String, String)>,
+    /// Whether it is no error that the topic already exists.
+    pub may_exist: bool,
+}
+
+/// The result of creating a topic.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CreatedTopic {
+    /// True if the topic was there before. The other fields say nothing about it then.
+    pub existed: bool,
+    /// The id of the topic.
+    pub id: TopicId,
+    /// The number of partitions, or -1 if the broker does not report it.
+    pub partitions: i32,
+    /// The number of replicas of each partition, or -1 if the broker does not report it.
+    pub replication_factor: i16,
+}
+
+/// The start or end offsets of a topic, by partition. A partition without a leader is missing.
+pub type PartitionOffsets = BTreeMap<i32, Result<i64, ErrorCode>>;
+
+/// A topic with its configs and offsets.
+#[derive(Clone, Debug)]
+pub struct TopicDescription {
+    /// The partitions, with their leaders and replicas.
+    pub metadata: MetadataResponseTopic,
+    /// The configs that were set for the topic. A sensitive one has no value.
+    pub configs: Vec<(String, Option<String>)>,
+    /// The log start offsets.
+    pub starts: PartitionOffsets,
+    /// The high watermarks.
+    pub ends: PartitionOffsets,
+}
+
+/// Creates a topic.
+pub async fn create(cluster: &Connection, new: NewTopic) -> Result<CreatedTopic, AdminError> {
+    let config = |(name, value)| CreatableTopicConfig { name, value: Some(value) };
+    let assignment =
+        |(partition_index, broker_ids)| CreatableReplicaAssignment { partition_index, broker_ids };
+    let topic = CreatableTopic {
+        name: new.name.clone(),
+        num_partitions: new.partitions.unwrap_or(-1),
+        replication_factor: new.replication_factor.unwrap_or(-1),
+        assignments: (0..).zip(new.assignments).map(assignment).collect(),
+        configs: new.configs.into_iter().map(config).collect(),
+    };
+
+    let request = CreateTopicsRequest {
+        topics: vec![topic],
+        timeout_ms: cluster.timeout_ms(),
+        ..Default::default()
+    };
+    let response: CreateTopicsResponse = cluster.send(Target::Controller, request).await?;
+    let result =
+        response.topics.into_iter().next().ok_or(AdminError::Incomplete(Missing::TopicResult))?;
+
+    let existed = new.may_exist && result.error_code == ErrorCode::TOPIC_ALREADY_EXISTS;
+    if !existed {
+        check(&new.name, result.error_code, result.error_message.as_deref())?;
+    }
+    Ok(CreatedTopic {
+        existed,
+        id: result.topic_id,
+        partitions: result.num_partitions,
+        replication_factor: result.replication_factor,
+    })
+}
+
+/// Returns all topics, including the internal ones, sorted by name.
+pub async fn list(cluster: &Connection) -> Result<Vec<MetadataResponseTopic>, AdminError> {
+    let mut topics = cluster.metadata(None).await?.topics;
+    topics.sort_by(|a, b| a.name.cmp(&b.name));
+    Ok(topics)
+}
+
+/// Returns the metadata of one topic. Fails if it does not exist.
+pub async fn find(cluster: &Connection, name: &str) -> Result<MetadataResponseTopic, AdminError> {
+    let metadata = cluster.metadata(Some(&[name.to_owned()])).await?;
+    topic_of(&metadata, name).cloned()
+}
+
+/// Describes one topic, or all that are not internal.
+pub async fn describe(
+    cluster: &Connection,
+    name: Option<&str>,
+) -> Result<Vec<TopicDescription>, AdminError> {
+    let topics = match name {
+        Some(name) => vec![find(cluster, name).await?],
+        None => list(cluster).await?.into_iter().filter(|topic| !topic.is_internal).collect(),
+    };
+
+    let mut starts = offsets_by_topic(cluster, &topics, START).await?;
+    let mut ends = offsets_by_topic(cluster, &topics, END).await?;
+    let mut configs = changed_configs(cluster, &topics).await?;
+
+    let describe = |metadata: MetadataResponseTopic| {
+        let name = metadata.name.as_deref().unwrap_or_default();
+        TopicDescription {
+            configs: configs.remove(name).unwrap_or_default(),
+            starts: starts.remove(name).unwrap_or_default(),
+            ends: ends.remove(name).unwrap_or_default(),
+            metadata,
+        }
+    };
+    Ok(topics.into_iter().map(describe).collect())
+}
+
+/// Requests the partitions of these topics, page by page. Metadata lacks the eligible leader
+/// replicas.
+pub async fn describe_partitions(
+    cluster: &Connection,
+    names: &[String],
+) -> Result<BTreeMap<String, DescribeTopicPartitionsResponseTopic>, AdminError> {
+    let topics = names.iter().map(|name| TopicRequest { name: name.clone() }).collect();
+    let mut request = DescribeTopicPartitionsRequest { topics, ..Default::default() };
+    let mut found: BTreeMap<String, DescribeTopicPartitionsResponseTopic> = BTreeMap::new();
+    loop {
+        let page: DescribeTopicPartitionsResponse =
+            cluster.send(Target::Any, request.clone()).await?;
+        for mut topic in page.topics {
+            let partitions = std::mem::take(&mut topic.partitions);
+            found
+                .entry(topic.name.clone().unwrap_or_default())
+                .or_insert(topic)
+                .partitions
+                .extend(partitions);
+        }
+        let Some(next) = page.next_cursor else { return Ok(found) };
+        request.cursor = Some(DescribeTopicPartitionsRequestCursor {
+            topic_name: next.topic_name,
+            partition_index: next.partition_index,
+        });
+    }
+}
+
+/// Changes the configs of a topic and raises its number of partitions. Both are validated before
+/// either is applied. Returns the number of partitions that it had.
+pub async fn alter(
+    cluster: &Connection,
+    name: &str,
+    changes: &ConfigChanges,
+    partitions: Option<i32>,
+    mode: Mode,
+) -> Result<usize, AdminError> {
+    let before = find(cluster, name).await?.partitions.len();
+    let passes: &[Mode] = match mode {
+        Mode::Validate => &[Mode::Validate],
+        Mode::Apply => &[Mode::Validate, Mode::Apply],
+    };
+
+    for &pass in passes {
+        if !changes.set.is_empty() || !changes.delete.is_empty() {
+            match configs::alter(cluster, ResourceKind::Topic, name, changes, pass).await {
+                Err(AdminError::Refused(cause)) => {
+                    return Err(AdminError::Topic { topic: name.into(), cause });
+                }
+                other => other?,
+            }
+        }
+        if let Some(count) = partitions {
+            add_partitions(cluster, name, count, None, pass).await?;
+        }
+    }
+    Ok(before)
+}
+
+/// Raises the number of partitions to `count`. `assignments` are the brokers of each new one.
+pub async fn add_partitions(
+    cluster: &Connection,
+    name: &str,
+    count: i32,
+    assignments: Option<Vec<Vec<i32>>>,
+    mode: Mode,
+) -> Result<(), AdminError> {
+    let assignment = |broker_ids| CreatePartitionsAssignment { broker_ids };
+    let assignments = assignments.map(|all| all.into_iter().map(assignment).collect());
+    let request = CreatePartitionsRequest {
+        topics: vec![CreatePartitionsTopic { name: name.into(), count, assignments }],
+        timeout_ms: cluster.timeout_ms(),
+        validate_only: mode == Mode::Validate,
+    };
+
+    let response: CreatePartitionsResponse = cluster.send(Target::Controller, request).await?;
+    let result =
+        response.results.into_iter().next().ok_or(AdminError::Incomplete(Missing::TopicResult))?;
+    check(name, result.error_code, result.error_message.as_deref())
+}
+
+/// Deletes topics with all their records. Returns the names of those that were deleted.
+pub async fn delete(cluster: &Connection, names: &[String]) -> Result<Partial<String>, AdminError> {
+    let topic = |name: &String| DeleteTopicState { name: Some(name.clone()), ..Default::default() };
+    let topics = names.iter().map(topic).collect();
+    let request =
+        DeleteTopicsRequest { topics, timeout_ms: cluster.timeout_ms(), ..Default::default() };
+    let response: DeleteTopicsResponse = cluster.send(Target::Controller, request).await?;
+
+    let mut deleted = Partial::default();
+    for result in response.responses {
+        let name = result.name.unwrap_or_default();
+        match check(&name, result.error_code, result.error_message.as_deref()) {
+            Ok(()) => deleted.values.push(name),
+            Err(error) => deleted.failures.push(error),
+        }
+    }
+    Ok(deleted)
+}
+
+/// Returns a topic of a metadata response, or an error if it does not exist.
+pub fn topic_of<'a>(
+    r: &'a MetadataResponse,
+    name: &str,
+) -> Result<&'a MetadataResponseTopic, AdminError> {
+    match r.topics.iter().find(|t| t.name.as_deref() == Some(name)) {
+        Some(topic) if topic.error_code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => {
+            Err(AdminError::TopicNotFound { topic: name.to_string() })
+        }
+        // In old versions, a topic has an error of its own if one of its partitions has no leader.
+        Some(topic) if topic.error_code.is_err() && topic.partitions.is_empty() => {
+            Err(AdminError::Topic {
+                topic: name.to_string(),
+                cause: BrokerError::new(topic.error_code, None),
+            })
+        }
+        Some(topic) => Ok(topic),
+        None => Err(AdminError::Incomplete(Missing::Topic(name.into()))),
+    }
+}
+
+fn check(topic: &str, code: ErrorCode, message: Option<&str>) -> Result<(), AdminError> {
+    BrokerError::check(code, message)
+        .map_err(|cause| AdminError::Topic { topic: topic.into(), cause })
+}
+
+async fn offsets_by_topic(
+    cluster: &Connection,
+    topics: &[MetadataResponseTopic],
+    timestamp: i64,
+) -> Result<BTreeMap<String, PartitionOffsets>, AdminError> {
+    let all: Vec<_> = topics.iter().flat_map(|topic| queries(topic, timestamp).0).collect();
+    let mut by_topic: BTreeMap<String, PartitionOffsets> = BTreeMap::new();
+    for (of, offset) in list_offsets(cluster, &all).await? {
+        by_topic.entry(of.topic.to_string()).or_default().insert(of.partition, offset);
+    }
+    Ok(by_topic)
+}
+
+/// Returns the configs that were set for each topic.
+async fn changed_configs(
+    cluster: &Connection,
+    topics: &[MetadataResponseTopic],
+) -> Result<BTreeMap<String, Vec<(String, Option<String>)>>, AdminError> {
+    let names: Vec<String> = topics.iter().filter_map(|t| t.name.clone()).collect();
+    let mut changed = BTreeMap::new();
+    for result in configs::describe(cluster, ResourceKind::Topic, &names).await? {
+        let set = result.configs.into_iter().filter(|c| c.config_source == SET_FOR_TOPIC);
+        let configs = set.map(|c| (c.name, c.value)).collect();
+        changed.insert(result.resource_name, configs);
+    }
+    Ok(changed)
+}
