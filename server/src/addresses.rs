@@ -1,5 +1,6 @@
 //! Resolves the host of a listener to addresses of this machine.
 
+use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, ToSocketAddrs};
 
 use rustix::system::uname;
@@ -12,11 +13,13 @@ const LOOPBACKS: [IpAddr; 2] = [IpAddr::V4(Ipv4Addr::LOCALHOST), IpAddr::V6(Ipv6
 /// Returns the addresses to bind for an endpoint: all addresses of its host that belong to this
 /// machine. `localhost` stands for both loopback addresses, whatever `/etc/hosts` says. All get the
 /// same port, even if the system chooses it.
-pub(crate) fn of(endpoint: &Endpoint) -> Result<Vec<SocketAddr>, String> {
+pub(crate) fn of(endpoint: &Endpoint) -> Result<Vec<SocketAddr>, ResolveError> {
     let address = endpoint.bind_address();
-    let failed = |why: String| format!("cannot listen at {address}: {why}");
-    let mut found: Vec<SocketAddr> =
-        address.to_socket_addrs().map_err(|e| failed(e.to_string()))?.collect();
+
+    let mut found: Vec<SocketAddr> = address
+        .to_socket_addrs()
+        .map_err(|cause| ResolveError::Lookup { address: address.clone(), cause })?
+        .collect();
     if endpoint.host.eq_ignore_ascii_case("localhost") {
         found.extend(LOOPBACKS.map(|ip| SocketAddr::new(ip, endpoint.port)));
     }
@@ -26,7 +29,8 @@ pub(crate) fn of(endpoint: &Endpoint) -> Result<Vec<SocketAddr>, String> {
             addresses.push(at);
         }
     }
-    let first = *addresses.first().ok_or_else(|| failed("the name has no address".to_string()))?;
+    let first =
+        *addresses.first().ok_or_else(|| ResolveError::NoAddress { address: address.clone() })?;
     if addresses.len() > 1 {
         addresses.retain(|at| TcpListener::bind((at.ip(), 0)).is_ok());
     }
@@ -35,8 +39,7 @@ pub(crate) fn of(endpoint: &Endpoint) -> Result<Vec<SocketAddr>, String> {
         return Ok(vec![first]);
     }
     if endpoint.port == 0 && addresses.len() > 1 {
-        let port = free_port(&addresses)
-            .ok_or_else(|| failed("no port is free at all its addresses".to_string()))?;
+        let port = free_port(&addresses).ok_or(ResolveError::NoFreePort { address })?;
         addresses.iter_mut().for_each(|at| at.set_port(port));
     }
     Ok(addresses)
@@ -61,6 +64,17 @@ fn free_port(addresses: &[SocketAddr]) -> Option<u16> {
         let port = chosen.local_addr().ok()?.port();
         others.iter().all(|at| TcpListener::bind((at.ip(), port)).is_ok()).then_some(port)
     })
+}
+
+/// The reason why an endpoint has no address to bind.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ResolveError {
+    #[error("cannot listen at {address}: {cause}")]
+    Lookup { address: String, cause: io::Error },
+    #[error("cannot listen at {address}: the name has no address")]
+    NoAddress { address: String },
+    #[error("cannot listen at {address}: no port is free at all its addresses")]
+    NoFreePort { address: String },
 }
 
 #[cfg(test)]
@@ -94,7 +108,8 @@ mod tests {
 
     #[test]
     fn unresolvable_name_is_reported() {
-        let message = of(&Endpoint::parse("no-such-host.invalid:7").unwrap()).unwrap_err();
+        let message =
+            of(&Endpoint::parse("no-such-host.invalid:7").unwrap()).unwrap_err().to_string();
         assert!(message.contains("cannot listen at no-such-host.invalid:7"), "{message}");
     }
 }

@@ -2,31 +2,33 @@
 
 mod acl;
 mod acl_flags;
-mod admin;
+
 mod advice;
 mod alter;
+mod arguments;
 mod cells;
 mod cluster;
-mod cluster_view;
+
+mod check_status;
 mod consume;
 mod doctor;
 mod doctor_local;
 mod elect;
+mod error;
 mod group;
-mod group_kinds;
-mod group_view;
-mod health;
+mod group_output;
+
 mod lines;
 mod moment;
 mod names;
-pub(crate) mod offsets;
+
 mod output_format;
 mod produce;
 mod quota;
 mod reading;
 mod reassign;
 pub(crate) mod remote;
-mod reports;
+
 mod reset;
 pub(crate) mod scripts;
 mod share;

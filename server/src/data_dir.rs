@@ -1,5 +1,6 @@
 //! The data directory: created if it is missing, and owned by one process at a time.
 
+pub(crate) mod error;
 mod foreign;
 mod guard;
 mod volatile;
@@ -12,10 +13,11 @@ use std::thread;
 use std::time::Duration;
 
 use rustix::fs::{Mode, OFlags, openat};
-use rustix::rand::{GetRandomFlags, getrandom};
 use tracing::{info, warn};
 
+use self::error::DataDirError;
 use crate::disk::sync_directory;
+use crate::entropy::entropy;
 
 pub(crate) use guard::{Guard, GuardedDisk};
 pub(crate) use volatile::check_lasting;
@@ -51,34 +53,36 @@ pub(crate) struct DataDir {
 impl DataDir {
     /// Creates the directory if it is missing, locks it, and writes a fresh owner token into its
     /// lock file.
-    ///
-    /// The error says what to do.
-    pub(crate) fn hold(path: &Path) -> Result<DataDir, String> {
+    pub(crate) fn hold(path: &Path) -> Result<DataDir, DataDirError> {
         make(path)?;
-        let path =
-            path.canonicalize().map_err(|e| format!("cannot look at {}: {e}", path.display()))?;
+        let path = path
+            .canonicalize()
+            .map_err(|cause| DataDirError::Resolve { path: path.to_path_buf(), cause })?;
         let directory =
-            File::open(&path).map_err(|e| denied("open the data directory", &path, &e))?;
+            File::open(&path).map_err(|e| denied("open the data directory", &path, e))?;
         match directory.try_lock() {
             // Some network file systems cannot lock a directory. There, the lock file must be
             // enough.
             Ok(()) | Err(TryLockError::Error(_)) => {}
             Err(TryLockError::WouldBlock) => {
-                return Err(held(&path, File::open(path.join(LOCK_FILE)).ok()));
+                return Err(in_use_error(&path, File::open(path.join(LOCK_FILE)).ok()));
             }
         }
         let path_of_lock = path.join(LOCK_FILE);
         let lock =
-            open_lock(&directory).map_err(|e| denied("write to the data directory", &path, &e))?;
+            open_lock(&directory).map_err(|e| denied("write to the data directory", &path, e))?;
         match lock.try_lock() {
             Ok(()) => {}
-            Err(TryLockError::WouldBlock) => return Err(held(&path, Some(lock))),
+            Err(TryLockError::WouldBlock) => return Err(in_use_error(&path, Some(lock))),
             Err(TryLockError::Error(e)) => {
-                return Err(format!("cannot lock {}: {e}", path_of_lock.display()));
+                return Err(DataDirError::Lock { path: path_of_lock.to_path_buf(), cause: e });
             }
         }
         let mut data_dir = DataDir { owner: owner()?, path, directory, lock };
-        let failed = |e: io::Error| format!("cannot write {}: {e}", path_of_lock.display());
+        let failed = |cause: io::Error| DataDirError::WriteLockFile {
+            path: path_of_lock.to_path_buf(),
+            cause,
+        };
         let may_run_elsewhere = data_dir.was_left_elsewhere();
         data_dir.sign().map_err(failed)?;
         if may_run_elsewhere {
@@ -98,8 +102,9 @@ impl DataDir {
     }
 
     /// Gives an owner on another host time to find the new owner token and to end.
-    fn take_over(&mut self) -> Result<(), String> {
+    fn take_over(&mut self) -> Result<(), DataDirError> {
         info!(
+            path = %self.path.display(),
             "the last broker in {} was not stopped in order, and ran on another host or before a \
              reboot; waiting {} s for it to end",
             self.path.display(),
@@ -121,7 +126,7 @@ impl DataDir {
     /// The storage checks this in full, but only after the lock file has been written. If the
     /// directory belongs to a broker on another host, that broker would end because of the changed
     /// lock file.
-    pub(crate) fn check_broker(path: &Path, node_id: i32) -> Result<(), String> {
+    pub(crate) fn check_broker(path: &Path, node_id: i32) -> Result<(), DataDirError> {
         let text = fs::read_to_string(path.join(IDENTITY_FILE)).unwrap_or_default();
         let field =
             |key: &str| text.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix('='));
@@ -129,33 +134,28 @@ impl DataDir {
             return match foreign::refusal(path) {
                 Some(why) => Err(why),
                 None if text.is_empty() => Ok(()),
-                None => Err(format!(
-                    "the directory {} belongs to another program, perhaps Kafka: its \
-                     {IDENTITY_FILE} has no checksum; choose another with --data-dir",
-                    path.display()
-                )),
+                None => Err(DataDirError::OfAnotherProgram { path: path.to_path_buf() }),
             };
         }
         let path = path.display();
         match field("node.id") {
-            Some(id) if id != node_id.to_string() => Err(format!(
-                "the data directory {path} belongs to the broker with node.id {id}, not to \
-                 node.id {node_id}; start this broker with --node-id {id}, or choose another \
-                 directory with --data-dir. If the volumes of two containers are swapped, swap \
-                 them back"
-            )),
+            Some(id) if id != node_id.to_string() => Err(DataDirError::OfAnotherBroker {
+                path: path.to_string(),
+                owner: id.to_string(),
+                node_id,
+            }),
             _ => Ok(()),
         }
     }
 
     /// Returns which process uses the directory, if another one does. Writes nothing.
-    pub(crate) fn in_use(path: &Path) -> Option<String> {
+    pub(crate) fn in_use(path: &Path) -> Option<DataDirError> {
         let is_locked = |path: &Path| {
             File::open(path)
                 .is_ok_and(|file| matches!(file.try_lock(), Err(TryLockError::WouldBlock)))
         };
         let lock = path.join(LOCK_FILE);
-        (is_locked(path) || is_locked(&lock)).then(|| held(path, File::open(lock).ok()))
+        (is_locked(path) || is_locked(&lock)).then(|| in_use_error(path, File::open(lock).ok()))
     }
 
     /// Returns the absolute path of the directory.
@@ -176,17 +176,17 @@ impl DataDir {
     /// On some network file systems, locks do not reach other hosts. A directory can also be moved
     /// or replaced. An error means that the directory must not be written any more. If the check
     /// itself fails, that is no error.
-    pub(crate) fn check(&mut self) -> Result<(), String> {
+    pub(crate) fn check(&mut self) -> Result<(), DataDirError> {
         let path = self.path.display();
         match (fs::metadata(&self.path), self.directory.metadata()) {
             (Ok(there), Ok(opened)) if is_same(&there, &opened) => {}
             (Ok(_), Ok(_)) => {
-                return Err(format!("another directory has taken the place of {path}"));
+                return Err(DataDirError::Replaced { path: path.to_string() });
             }
             (Err(e), _)
                 if matches!(e.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) =>
             {
-                return Err(format!("the data directory {path} was moved or deleted"));
+                return Err(DataDirError::Moved { path: path.to_string() });
             }
             _ => return Ok(()),
         }
@@ -194,9 +194,10 @@ impl DataDir {
         let Ok(owner) = read(&found, OWNER_BYTES) else { return Ok(()) };
         if !owner.is_empty() && owner != self.owner {
             let other = process(&owner);
-            return Err(format!(
-                "{other}, perhaps of another host, has taken over the data directory {path}"
-            ));
+            return Err(DataDirError::TakenOver {
+                process: other.to_string(),
+                path: path.to_string(),
+            });
         }
         self.restore(found, owner.is_empty());
         Ok(())
@@ -219,6 +220,7 @@ impl DataDir {
         }
         if is_empty && self.sign().is_ok() {
             warn!(
+                path = %self.path.display(),
                 "the lock file {} was missing and has been restored",
                 self.path.join(LOCK_FILE).display()
             );
@@ -234,7 +236,7 @@ impl DataDir {
     }
 }
 
-fn make(path: &Path) -> Result<(), String> {
+fn make(path: &Path) -> Result<(), DataDirError> {
     if path.is_dir() {
         return Ok(());
     }
@@ -242,11 +244,11 @@ fn make(path: &Path) -> Result<(), String> {
         .ancestors()
         .take_while(|part| !part.as_os_str().is_empty() && !part.exists())
         .collect();
-    fs::create_dir_all(path).map_err(|e| denied("create the data directory", path, &e))?;
+    fs::create_dir_all(path).map_err(|e| denied("create the data directory", path, e))?;
     // The new directory entries must survive a power failure, just as the records below them.
     missing.iter().try_for_each(|made| {
         let parent = made.parent().filter(|parent| !parent.as_os_str().is_empty());
-        sync_directory(parent.unwrap_or(Path::new("."))).map_err(|e| e.message)
+        sync_directory(parent.unwrap_or(Path::new("."))).map_err(DataDirError::Sync)
     })
 }
 
@@ -259,13 +261,9 @@ fn open_lock(directory: &File) -> io::Result<File> {
 
 /// Returns the first lines of a lock file that names this process. They contain a new token,
 /// because processes on two hosts may have the same pid.
-fn owner() -> Result<String, String> {
-    let mut token = [0; 16];
-    // Reads of up to 256 bytes are always complete and never interrupted.
-    getrandom(&mut token, GetRandomFlags::empty())
-        .map_err(|e| format!("cannot get random bytes: {e}"))?;
+fn owner() -> Result<String, DataDirError> {
     let pid = std::process::id();
-    let token = u128::from_be_bytes(token);
+    let token = u128::from_be_bytes(entropy()?);
     let owner = format!("{pid:<0$}\n{token:032x}\n", PID_BYTES - 1);
     assert_eq!(owner.len(), OWNER_BYTES, "owners have a fixed length");
     Ok(owner)
@@ -300,17 +298,12 @@ fn process(owner: &str) -> String {
     }
 }
 
-fn held(path: &Path, lock: Option<File>) -> String {
+fn in_use_error(path: &Path, lock: Option<File>) -> DataDirError {
     let owner = lock.and_then(|lock| read(&lock, PID_BYTES).ok()).unwrap_or_default();
-    format!(
-        "the data directory {} is in use by {}; stop it first, or give this broker another one \
-         with --data-dir",
-        path.display(),
-        process(&owner)
-    )
+    DataDirError::InUse { path: path.to_path_buf(), process: process(&owner) }
 }
 
-fn denied(doing: &str, path: &Path, e: &io::Error) -> String {
+fn denied(doing: &'static str, path: &Path, e: io::Error) -> DataDirError {
     let advice = match e.kind() {
         io::ErrorKind::PermissionDenied => {
             "; run as a user who may, or choose another with --data-dir"
@@ -321,7 +314,7 @@ fn denied(doing: &str, path: &Path, e: &io::Error) -> String {
         }
         _ => "",
     };
-    format!("cannot {doing} {}: {e}{advice}", path.display())
+    DataDirError::Denied { doing, path: path.to_path_buf(), cause: e, advice }
 }
 
 #[cfg(test)]
@@ -336,7 +329,7 @@ mod tests {
         let path = scratch.path().join("a/b");
         let first = DataDir::hold(&path).unwrap();
         assert!(first.path().is_absolute());
-        let message = DataDir::hold(&path).unwrap_err();
+        let message = DataDir::hold(&path).unwrap_err().to_string();
         assert!(
             message.contains(&format!("in use by process {}", std::process::id())),
             "{message}"
@@ -351,9 +344,9 @@ mod tests {
         let scratch = tempfile::tempdir().unwrap();
         let path = scratch.path().join("file");
         std::fs::write(&path, "x").unwrap();
-        let message = DataDir::hold(&path).unwrap_err();
+        let message = DataDir::hold(&path).unwrap_err().to_string();
         assert!(message.contains("a part of the path is a file"), "{message}");
-        let below = DataDir::hold(&path.join("below")).unwrap_err();
+        let below = DataDir::hold(&path.join("below")).unwrap_err().to_string();
         assert!(below.contains("a part of the path is a file"), "{below}");
     }
 
@@ -363,12 +356,19 @@ mod tests {
         let mut data_dir = DataDir::hold(scratch.path()).unwrap();
         let lock = scratch.path().join(LOCK_FILE);
         std::fs::remove_file(&lock).unwrap();
-        assert!(DataDir::hold(scratch.path()).unwrap_err().contains("in use by another process"));
-        assert_eq!(data_dir.check(), Ok(()));
+        assert!(
+            DataDir::hold(scratch.path())
+                .unwrap_err()
+                .to_string()
+                .contains("in use by another process")
+        );
+        assert_eq!(data_dir.check().map_err(|error| error.to_string()), Ok(()));
         assert!(std::fs::read_to_string(&lock).unwrap().starts_with(&data_dir.owner));
         // The first release takes only this lock.
         assert!(File::open(&lock).unwrap().try_lock().is_err());
-        assert!(DataDir::hold(scratch.path()).unwrap_err().contains("in use by process"));
+        assert!(
+            DataDir::hold(scratch.path()).unwrap_err().to_string().contains("in use by process")
+        );
     }
 
     #[test]
@@ -378,11 +378,18 @@ mod tests {
         std::fs::write(&lock, "4242\n").unwrap();
         let held = File::open(&lock).unwrap();
         held.lock().unwrap();
-        assert!(DataDir::hold(scratch.path()).unwrap_err().contains("in use by process 4242"));
-        assert!(DataDir::in_use(scratch.path()).unwrap().contains("in use by process 4242"));
+        assert!(
+            DataDir::hold(scratch.path())
+                .unwrap_err()
+                .to_string()
+                .contains("in use by process 4242")
+        );
+        assert!(
+            DataDir::in_use(scratch.path()).unwrap().to_string().contains("in use by process 4242")
+        );
         assert_eq!(std::fs::read_to_string(&lock).unwrap(), "4242\n");
         drop(held);
-        assert_eq!(DataDir::in_use(scratch.path()), None);
+        assert!(DataDir::in_use(scratch.path()).is_none());
     }
 
     #[test]
@@ -404,7 +411,11 @@ mod tests {
         assert!(!data_dir.was_left_elsewhere());
         data_dir.sign().unwrap();
         data_dir.release();
-        assert_eq!(data_dir.check(), Ok(()), "a broker that has stopped is still the owner");
+        assert_eq!(
+            data_dir.check().map_err(|error| error.to_string()),
+            Ok(()),
+            "a broker that has stopped is still the owner"
+        );
         std::fs::write(scratch.path().join(LOCK_FILE), "4242\n").unwrap();
         assert!(!data_dir.was_left_elsewhere(), "the first release writes a pid only");
     }
@@ -412,7 +423,9 @@ mod tests {
     #[test]
     fn directory_of_another_broker_or_program_is_refused_unchanged() {
         let scratch = tempfile::tempdir().unwrap();
-        let check = |node_id| DataDir::check_broker(scratch.path(), node_id);
+        let check = |node_id| {
+            DataDir::check_broker(scratch.path(), node_id).map_err(|error| error.to_string())
+        };
         assert_eq!(check(1), Ok(()), "a new directory");
         let identity = scratch.path().join("meta.properties");
         std::fs::write(&identity, "version=1\nnode.id=1\ncrc32c=00000000\n").unwrap();
@@ -429,7 +442,7 @@ mod tests {
         let mut data_dir = DataDir::hold(scratch.path()).unwrap();
         let other = super::owner().unwrap();
         std::fs::write(scratch.path().join(LOCK_FILE), &other).unwrap();
-        let message = data_dir.check().unwrap_err();
+        let message = data_dir.check().unwrap_err().to_string();
         assert!(message.contains(&format!("process {}", std::process::id())), "{message}");
         assert_eq!(std::fs::read_to_string(scratch.path().join(LOCK_FILE)).unwrap(), other);
     }
@@ -441,9 +454,9 @@ mod tests {
         let moved = scratch.path().join("b");
         let mut data_dir = DataDir::hold(&path).unwrap();
         std::fs::rename(&path, &moved).unwrap();
-        assert!(data_dir.check().unwrap_err().contains("was moved or deleted"));
+        assert!(data_dir.check().unwrap_err().to_string().contains("was moved or deleted"));
         std::fs::create_dir(&path).unwrap();
-        assert!(data_dir.check().unwrap_err().contains("has taken the place"));
+        assert!(data_dir.check().unwrap_err().to_string().contains("has taken the place"));
         assert_eq!(std::fs::read_dir(&path).unwrap().count(), 0);
         assert!(DataDir::hold(&moved).is_err(), "the lock moves with the directory");
     }

@@ -1,9 +1,11 @@
 //! `quipu dev`: runs a cluster on this machine. Each broker is a process, and all stop together.
 
+mod error;
 mod layout;
 mod process;
 
 use std::collections::BTreeMap;
+use std::io;
 use std::path::PathBuf;
 use std::process::{ExitCode, ExitStatus};
 use std::time::Duration;
@@ -12,8 +14,9 @@ use clap::Args;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tokio::time::Instant;
 
+use self::error::DevError;
 use self::layout::{Layout, Member};
-use self::process::{Broker, Event, say};
+use self::process::{Broker, Event, Stream, say};
 use crate::signals::{Signals, StopRequest};
 
 /// How long the brokers may take to stop before they are killed.
@@ -25,7 +28,12 @@ const LINES: usize = 256;
 #[derive(Args, Debug)]
 pub(crate) struct DevArgs {
     /// The number of brokers
-    #[arg(long, value_name = "COUNT", default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=9))]
+    #[arg(
+        long,
+        value_name = "COUNT",
+        default_value_t = 3,
+        value_parser = clap::value_parser!(u16).range(1..=9)
+    )]
     pub(crate) nodes: u16,
 
     /// The data directory; each broker has a subdirectory, named after its id
@@ -59,11 +67,11 @@ pub(crate) fn run(args: &DevArgs) -> ExitCode {
     }
 }
 
-fn start(args: &DevArgs) -> Result<(), String> {
+fn start(args: &DevArgs) -> Result<(), DevError> {
     let layout = Layout::of(args)?;
     layout.check_ports()?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|e| format!("cannot start: {e}"))?;
+    let runtime = runtime.map_err(|cause| DevError::Runtime { cause })?;
     runtime.block_on(async {
         // Signals are handled before the first broker starts, so that no broker is left behind.
         let signals = Signals::listen()?;
@@ -73,7 +81,7 @@ fn start(args: &DevArgs) -> Result<(), String> {
             layout.members.iter().try_for_each(|member| supervisor.start(member, &sender));
         drop(sender);
         match started {
-            Ok(()) => say(false, &layout.summary()),
+            Ok(()) => say(Stream::Output, &layout.summary()),
             Err(why) => supervisor.fail(why),
         }
         supervisor.live(receiver, signals).await
@@ -86,11 +94,11 @@ struct Supervisor {
     brokers: BTreeMap<u16, Broker>,
     /// The deadline for all brokers to end, once they were asked to stop.
     until: Option<Instant>,
-    failed: Option<String>,
+    failed: Option<DevError>,
 }
 
 impl Supervisor {
-    fn start(&mut self, member: &Member, sender: &Sender<Event>) -> Result<(), String> {
+    fn start(&mut self, member: &Member, sender: &Sender<Event>) -> Result<(), DevError> {
         self.brokers.insert(member.id, Broker::start(member, sender)?);
         Ok(())
     }
@@ -100,7 +108,7 @@ impl Supervisor {
         mut self,
         mut receiver: Receiver<Event>,
         mut signals: Signals,
-    ) -> Result<(), String> {
+    ) -> Result<(), DevError> {
         while !self.brokers.is_empty() {
             let until = self.until;
             let overdue = async {
@@ -126,7 +134,7 @@ impl Supervisor {
             StopRequest::Graceful(_) if self.until.is_some() => {}
             StopRequest::Graceful(name) => {
                 say(
-                    true,
+                    Stream::Error,
                     &format!(
                         "{name}: stopping all brokers; Ctrl-C pressed twice ends them at once"
                     ),
@@ -138,7 +146,7 @@ impl Supervisor {
 
     fn take(&mut self, event: Event) {
         match event {
-            Event::Line { id, is_error, line } => say(is_error, &format!("{id} | {line}")),
+            Event::Line { id, stream, line } => say(stream, &format!("{id} | {line}")),
             Event::Closed { id } => {
                 let ended = self.brokers.get_mut(&id).and_then(Broker::closed);
                 if let Some(status) = ended
@@ -152,17 +160,17 @@ impl Supervisor {
 
     /// Handles the end of a broker. If a user has stopped or killed it, that may be an experiment,
     /// so the others continue.
-    fn ended(&mut self, id: u16, status: &Result<ExitStatus, String>, command: &str) {
+    fn ended(&mut self, id: u16, status: &io::Result<ExitStatus>, command: &str) {
         let outcome = match status {
             Ok(status) if status.code().is_some_and(|code| code != 0) => {
-                return self.fail(format!("broker {id} failed ({status}), see above"));
+                return self.fail(DevError::BrokerFailed { id, status: *status });
             }
             Ok(status) => status.to_string(),
-            Err(why) => why.clone(),
+            Err(why) => why.to_string(),
         };
         if self.until.is_none() {
             say(
-                true,
+                Stream::Error,
                 &format!(
                     "broker {id} has ended ({outcome}); the others continue. To start it again, \
                      run\n  {command}"
@@ -171,10 +179,10 @@ impl Supervisor {
         }
     }
 
-    fn fail(&mut self, why: String) {
+    fn fail(&mut self, why: DevError) {
         self.failed.get_or_insert(why);
         if self.until.is_none() && !self.brokers.is_empty() {
-            say(true, "stopping the other brokers");
+            say(Stream::Error, "stopping the other brokers");
         }
         self.stop();
     }
@@ -186,11 +194,8 @@ impl Supervisor {
 
     fn kill(&mut self, why: &str) {
         let ids: Vec<String> = self.brokers.keys().map(ToString::to_string).collect();
-        self.failed.get_or_insert(format!(
-            "{why}: ended broker {} at once; nothing that was acknowledged is lost, the next \
-             start recovers",
-            ids.join(", ")
-        ));
+        self.failed
+            .get_or_insert(DevError::Killed { reason: why.to_string(), brokers: ids.join(", ") });
         self.until = Some(Instant::now() + PATIENCE);
         self.brokers.values_mut().for_each(Broker::kill);
     }

@@ -19,7 +19,7 @@ pub(crate) struct Endpoint {
 
 impl Endpoint {
     /// Parses an endpoint. The default port is Kafka's, 9092. The error says what is wrong.
-    pub(crate) fn parse(text: &str) -> Result<Endpoint, String> {
+    pub(crate) fn parse(text: &str) -> Result<Endpoint, EndpointError> {
         let (name, address) = match text.split_once("://") {
             Some((name, address)) => (name.trim().to_ascii_uppercase(), address.trim()),
             None => ("PLAINTEXT".to_string(), text.trim()),
@@ -28,19 +28,28 @@ impl Endpoint {
             _ if is_bare(address) => (address, None),
             Some((host, port)) => (host, Some(port)),
             None => {
-                return Err(format!("'{text}' has no host; write :{address} or HOST:{address}"));
+                return Err(EndpointError::MissingHost {
+                    text: text.to_string(),
+                    address: address.to_string(),
+                });
             }
         };
         let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
         if bare.is_none() && host.contains(':') {
-            return Err(format!("'{text}': an IPv6 address must be in brackets, as in [::1]:9092"));
+            return Err(EndpointError::MissingBrackets { text: text.to_string() });
         }
         let host = bare.unwrap_or(host);
         if host.contains(|c: char| c.is_whitespace() || c == '/' || c == ',') {
-            return Err(format!("'{text}': '{host}' is no host"));
+            return Err(EndpointError::InvalidHost {
+                text: text.to_string(),
+                host: host.to_string(),
+            });
         }
         let port = port.map_or(Ok(PORT), |port| {
-            port.parse().map_err(|_| format!("'{text}': '{port}' is no port (0 to 65535)"))
+            port.parse().map_err(|_| EndpointError::InvalidPort {
+                text: text.to_string(),
+                port: port.to_string(),
+            })
         })?;
         Ok(Endpoint { name, host: host.to_string(), port })
     }
@@ -74,6 +83,19 @@ impl fmt::Display for Endpoint {
     }
 }
 
+/// The reason why a text is not an endpoint.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum EndpointError {
+    #[error("'{text}' has no host; write :{address} or HOST:{address}")]
+    MissingHost { text: String, address: String },
+    #[error("'{text}': an IPv6 address must be in brackets, as in [::1]:9092")]
+    MissingBrackets { text: String },
+    #[error("'{text}': '{host}' is no host")]
+    InvalidHost { text: String, host: String },
+    #[error("'{text}': '{port}' is no port (0 to 65535)")]
+    InvalidPort { text: String, port: String },
+}
+
 #[cfg(test)]
 mod tests {
     use super::Endpoint;
@@ -101,7 +123,7 @@ mod tests {
 
     #[test]
     fn invalid_endpoints_are_reported() {
-        let message = |text: &str| Endpoint::parse(text).unwrap_err();
+        let message = |text: &str| Endpoint::parse(text).unwrap_err().to_string();
         assert!(message("9092").contains("has no host; write :9092"));
         assert!(message("localhost:").contains("is no port"));
         assert!(message("localhost:99999").contains("is no port"));

@@ -8,7 +8,7 @@ use tracing_subscriber::EnvFilter;
 use crate::cli::LogFormat;
 
 /// Starts logging at a level, or with a filter by module (`info,quipu_net=debug`).
-pub(crate) fn start(level: &str, format: Option<LogFormat>) -> Result<(), String> {
+pub(crate) fn start(level: &str, format: Option<LogFormat>) -> Result<(), LogError> {
     let filter = filter(level)?;
     let terminal = std::io::stderr().is_terminal();
     // A closed standard error must not stop the broker. By default, tracing reports a failed write
@@ -19,7 +19,7 @@ pub(crate) fn start(level: &str, format: Option<LogFormat>) -> Result<(), String
         LogFormat::Text => logs.with_ansi(terminal).try_init(),
         LogFormat::Json => logs.json().flatten_event(true).try_init(),
     };
-    started.map_err(|e| format!("cannot start logging: {e}"))
+    started.map_err(|cause| LogError::Start { cause })
 }
 
 /// The names of the levels.
@@ -40,27 +40,22 @@ const LIKE_A_LEVEL: &str = "tracing";
 
 /// Parses a filter: levels, modules (`hyper`) and levels of modules (`quipu_net=debug`), separated
 /// by commas.
-fn filter(level: &str) -> Result<EnvFilter, String> {
+fn filter(level: &str) -> Result<EnvFilter, LogError> {
     // Filters for spans have their own syntax, which contains commas and equals signs.
     let parts = match level.contains('[') {
         true => Ok(level.to_string()),
         false => level
             .split(',')
             .map(directive)
-            .collect::<Result<Vec<String>, String>>()
+            .collect::<Result<Vec<String>, FilterError>>()
             .map(|all| all.join(",")),
     };
-    let filter = parts.and_then(|parts| EnvFilter::try_new(parts).map_err(|e| e.to_string()));
-    filter.map_err(|e| {
-        format!(
-            "--log-level {level}: {e}; expected error, warn, info, debug or trace, or by part, as \
-             in info,quipu_net=debug"
-        )
-    })
+    let filter = parts.and_then(|parts| EnvFilter::try_new(parts).map_err(FilterError::Syntax));
+    filter.map_err(|cause| LogError::InvalidFilter { level: level.to_string(), cause })
 }
 
 /// Checks one part of the filter, and spells its level as the library does.
-fn directive(part: &str) -> Result<String, String> {
+fn directive(part: &str) -> Result<String, FilterError> {
     let (of, word) = part.rsplit_once('=').map_or((None, part), |(of, word)| (Some(of), word));
     let word = word.trim();
     let is_known =
@@ -68,8 +63,10 @@ fn directive(part: &str) -> Result<String, String> {
     let word = if word.eq_ignore_ascii_case("warning") { "warn" } else { word };
     match (of, meant(word)) {
         _ if is_known || word.is_empty() => {}
-        (_, Some(meant)) => return Err(format!("'{word}' is no level; did you mean '{meant}'?")),
-        (Some(_), None) => return Err(format!("'{word}' is no level")),
+        (_, Some(meant)) => {
+            return Err(FilterError::MisspeltLevel { word: word.to_string(), meant });
+        }
+        (Some(_), None) => return Err(FilterError::UnknownLevel { word: word.to_string() }),
         // A module without a level: everything in it is logged.
         (None, None) => {}
     }
@@ -84,12 +81,35 @@ fn meant(word: &str) -> Option<&'static str> {
     foreign.or_else(|| nearest(&word, LEVELS).filter(|_| word != LIKE_A_LEVEL))
 }
 
+/// The reason why logging cannot start.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum LogError {
+    #[error("cannot start logging: {cause}")]
+    Start { cause: Box<dyn std::error::Error + Send + Sync> },
+    #[error(
+        "--log-level {level}: {cause}; expected error, warn, info, debug or trace, or by part, as \
+         in info,quipu_net=debug"
+    )]
+    InvalidFilter { level: String, cause: FilterError },
+}
+
+/// The mistake in a filter.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum FilterError {
+    #[error("'{word}' is no level; did you mean '{meant}'?")]
+    MisspeltLevel { word: String, meant: &'static str },
+    #[error("'{word}' is no level")]
+    UnknownLevel { word: String },
+    #[error(transparent)]
+    Syntax(tracing_subscriber::filter::ParseError),
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     fn read(level: &str) -> Result<String, String> {
-        filter(level).map(|filter| filter.to_string())
+        filter(level).map(|filter| filter.to_string()).map_err(|error| error.to_string())
     }
 
     #[test]

@@ -8,6 +8,7 @@ mod descriptors;
 mod dev;
 mod disk;
 mod endpoint;
+mod entropy;
 mod generate;
 mod logs;
 mod memory_limit;

@@ -2,6 +2,7 @@
 
 mod container;
 mod effect;
+pub(crate) mod error;
 mod kraft;
 mod listener_names;
 pub(crate) mod listeners;
@@ -16,6 +17,7 @@ use quipu_core::broker::startup_checks::StartOptions;
 use quipu_core::config::value::words;
 use quipu_core::config::{BrokerConfig, Settings};
 
+use self::error::PlanError;
 use crate::cli::ServeArgs;
 use crate::endpoint::{Endpoint, is_bare};
 use crate::security::initial_users;
@@ -69,23 +71,18 @@ impl Draft {
     pub(crate) fn read(
         args: &ServeArgs,
         environment: impl Iterator<Item = (OsString, OsString)>,
-    ) -> Result<Draft, Vec<String>> {
-        let one = |why: String| vec![why];
+    ) -> Result<Draft, Vec<PlanError>> {
         let environment: Vec<(OsString, OsString)> = environment.collect();
         let text = |(name, value): &(OsString, OsString)| {
             Some((name.to_str()?.into(), value.to_str()?.into()))
         };
         let variables: BTreeMap<String, String> = environment.iter().filter_map(text).collect();
-        let file =
-            args.config.as_deref().map(from_file).transpose().map_err(one)?.unwrap_or_default();
-        let environment = from_environment(environment.into_iter()).map_err(one)?;
-        let mut layers =
-            vec![file, environment, from_sets(&args.set).map_err(one)?, flags(args).map_err(one)?];
+        let mut layers = read_layers(args, environment)?;
         let kafkas = KafkaEnvironment::read(&variables, &layers);
         layers.insert(0, kafkas.settings.clone());
         let mut warnings = [protection::exposed_secrets(&layers), kafkas.ignored.clone()].concat();
-        resolve(&mut layers, &variables)?;
-        let mut settings = merge(&layers)?;
+        resolve(&mut layers, &variables).map_err(PlanError::all)?;
+        let mut settings = merge(&layers).map_err(PlanError::all)?;
         let in_container = variables.contains_key(CONTAINER);
 
         let all_of_kafkas = KafkaEnvironment::read(&variables, &[]);
@@ -94,25 +91,21 @@ impl Draft {
         // An overridden setting may name a variable that is not set. The others have been checked
         // above.
         let _ = resolve(&mut with_overridden, &variables);
-        listener_names::inherit(&mut settings, &with_overridden.concat(), follows_advertised)
-            .map_err(one)?;
+        listener_names::inherit(&mut settings, &with_overridden.concat(), follows_advertised)?;
 
-        let search = complete(&mut settings, &kafkas, in_container).map_err(one)?;
+        let search = complete(&mut settings, &kafkas, in_container)?;
         let is_alone = search.is_none() && BrokerConfig::new(settings.clone()).is_alone();
         if is_alone && layers.iter().flatten().any(|given| given.name == "zookeeper.connect") {
             warnings.push(NO_ZOOKEEPER.to_string());
         }
         if is_alone && args.recover_quorum {
-            return Err(one(
-                "--recover-quorum is for a broker of a cluster: give it --voters too".to_string()
-            ));
+            return Err(vec![PlanError::RecoverQuorumAlone]);
         }
         let start =
             StartOptions { new_cluster: args.new_cluster, recover_quorum: args.recover_quorum };
         let java = JavaOptions::read(|name| variables.get(name).cloned());
         let http = http_address(&settings, in_container);
-        let mut protection =
-            protect(&settings, &layers, &kafkas, java, http, is_alone).map_err(one)?;
+        let mut protection = protect(&settings, &layers, &kafkas, java, http, is_alone)?;
         let mut without_effect = effect::without_effect(&settings, &layers, is_alone);
         without_effect.retain(|name| !protection.acts_on(name));
         protection.warnings.extend(effect::unused_protections(&without_effect));
@@ -120,18 +113,28 @@ impl Draft {
     }
 
     /// Returns the address of the HTTP endpoint.
-    pub(crate) fn http_listen(&self) -> Result<Option<Endpoint>, String> {
+    pub(crate) fn http_listen(&self) -> Result<Option<Endpoint>, PlanError> {
         http_address(&self.settings, self.in_container).map(http_endpoint).transpose()
     }
 
     /// Checks the settings and returns the plan. `found` is the result of the search, as a list of
     /// `id@host:port`.
-    pub(crate) fn plan(mut self, found: Option<&str>) -> Result<Plan, Vec<String>> {
+    pub(crate) fn plan(mut self, found: Option<&str>) -> Result<Plan, Vec<PlanError>> {
         if let Some(voters) = found {
-            kraft::adopt(&mut self.settings, voters).map_err(|why| vec![why])?;
+            kraft::adopt(&mut self.settings, voters)?;
         }
         Ok(Plan { start: self.start, protection: self.protection, ..Plan::of(self.settings)? })
     }
+}
+
+/// Returns the settings of the file, the environment and the flags. Later ones take precedence.
+fn read_layers(
+    args: &ServeArgs,
+    environment: Vec<(OsString, OsString)>,
+) -> Result<Vec<Vec<Given>>, PlanError> {
+    let file = args.config.as_deref().map(from_file).transpose()?.unwrap_or_default();
+    let environment = from_environment(environment.into_iter())?;
+    Ok(vec![file, environment, from_sets(&args.set)?, flags(args)?])
 }
 
 /// Loads the security of the node. Errors in the listeners' addresses are reported later, together
@@ -143,7 +146,7 @@ fn protect(
     java: JavaOptions,
     http: Option<&str>,
     is_alone: bool,
-) -> Result<Protection, String> {
+) -> Result<Protection, PlanError> {
     let listeners = match BrokerConfig::new(settings.clone()).cluster.is_controller_only {
         true => Vec::new(),
         false => listeners::of_clients(settings).unwrap_or_default(),
@@ -154,10 +157,7 @@ fn protect(
         .iter()
         .find(|(_, security)| kafkas.forbids_plaintext && security.is_open())
     {
-        Some((name, _)) => Err(format!(
-            "ALLOW_PLAINTEXT_LISTENER forbids the listener {name}: secure it, or set the variable \
-             to yes"
-        )),
+        Some((name, _)) => Err(PlanError::PlaintextForbidden { listener: name.to_string() }),
         None => Ok(protection),
     }
 }
@@ -168,7 +168,7 @@ fn complete(
     settings: &mut Settings,
     kafkas: &KafkaEnvironment,
     in_container: bool,
-) -> Result<Option<VoterSearch>, String> {
+) -> Result<Option<VoterSearch>, PlanError> {
     if in_container || kafkas.sets("advertised.listeners") {
         listeners::listen_as_advertised(settings)?;
     }
@@ -191,13 +191,15 @@ fn complete(
 }
 
 impl Plan {
-    fn of(mut settings: Settings) -> Result<Plan, Vec<String>> {
+    fn of(mut settings: Settings) -> Result<Plan, Vec<PlanError>> {
         peers::add_ports(&mut settings);
         let config = BrokerConfig::new(settings);
-        let mut wrong = config.check();
+        let mut wrong: Vec<_> = config.check().into_iter().map(PlanError::rejected).collect();
         wrong.extend(effect::missing_protection(config.settings()));
         wrong.extend(kraft::check(&config).err());
-        wrong.extend(config.settings().check_cordon(config.settings().static_cordon()).err());
+        let cordon = config.settings().check_cordon(config.settings().static_cordon());
+        wrong.extend(cordon.map_err(PlanError::rejected).err());
+
         let data_dir = data_dir(config.settings()).map_err(|why| wrong.push(why));
         let listeners = match config.cluster.is_controller_only {
             true => Ok(Vec::new()),
@@ -231,19 +233,18 @@ fn http_address(settings: &Settings, in_container: bool) -> Option<&str> {
     address.filter(|address| !address.is_empty())
 }
 
-fn http_endpoint(address: &str) -> Result<Endpoint, String> {
-    let parsed = if is_bare(address) {
-        Err(format!("'{address}' has no port; write {address}:9404"))
-    } else {
-        Endpoint::parse(address)
-    };
-    parsed.map_err(|why| format!("quipu.http.listen (--http-listen): {why}"))
+fn http_endpoint(address: &str) -> Result<Endpoint, PlanError> {
+    if is_bare(address) {
+        return Err(PlanError::HttpWithoutPort { address: address.to_string() });
+    }
+
+    Endpoint::parse(address).map_err(|cause| PlanError::InvalidHttpAddress { cause })
 }
 
 /// Returns the flags that set a config.
-fn flags(args: &ServeArgs) -> Result<Vec<Given>, String> {
+fn flags(args: &ServeArgs) -> Result<Vec<Given>, PlanError> {
     let data_dir = match &args.data_dir {
-        Some(path) => Some(path.to_str().ok_or("--data-dir must be UTF-8")?.to_string()),
+        Some(path) => Some(path.to_str().ok_or(PlanError::DataDirNotUtf8)?.to_string()),
         None => None,
     };
     let all = [
@@ -263,15 +264,12 @@ fn flags(args: &ServeArgs) -> Result<Vec<Given>, String> {
 }
 
 /// Returns the data directory. `log.dirs` overrides `log.dir`, as in Kafka.
-pub(crate) fn data_dir(settings: &Settings) -> Result<PathBuf, String> {
+pub(crate) fn data_dir(settings: &Settings) -> Result<PathBuf, PlanError> {
     let listed: Vec<&str> = words(settings.get("log.dirs").unwrap_or_default()).collect();
     match listed.as_slice() {
         [] => Ok(PathBuf::from(settings.get("log.dir").unwrap_or("./quipu-data"))),
         [one] => Ok(PathBuf::from(one)),
-        several => Err(format!(
-            "log.dirs names {} directories; this version keeps its records in one",
-            several.len()
-        )),
+        several => Err(PlanError::SeveralLogDirs { count: several.len() }),
     }
 }
 

@@ -1,5 +1,7 @@
 //! `quipu serve`: starts a broker with the given flags, and stops it cleanly.
 
+mod error;
+
 use std::io::{self, Write};
 use std::net::SocketAddr;
 use std::process::ExitCode;
@@ -7,17 +9,16 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use quipu_core::config::Durability;
 use quipu_core::ids::TopicId;
-use quipu_core::storage::FreshIdentity;
 use quipu_core::storage::ops::Recovered;
-use quipu_core::storage::{Store, StoreOptions};
+use quipu_core::storage::{FreshIdentity, Store, StoreOptions};
 use quipu_core::time::Timestamp;
 use quipu_net::peer::discovery::Discovery;
 use quipu_net::security::Security;
 use quipu_net::{CannotListen, Limits, ListenerOptions, Node, NodeOptions, Phase, Ports, Refused};
-use rustix::rand::{GetRandomFlags, getrandom};
 use tokio::runtime::Runtime;
 use tracing::{info, warn};
 
+use self::error::ServeError;
 use crate::addresses;
 use crate::banner::Banner;
 use crate::cli::ServeArgs;
@@ -25,6 +26,7 @@ use crate::data_dir::{DataDir, Guard, GuardedDisk, check_lasting};
 use crate::descriptors::{self, Descriptors};
 use crate::disk::RealDisk;
 use crate::endpoint::Endpoint;
+use crate::entropy::entropy;
 use crate::logs;
 use crate::monitoring::Monitoring;
 use crate::plan::listeners::Listener;
@@ -38,8 +40,8 @@ use crate::voter_search::{self, VoterSearch};
 pub(crate) fn run(args: &ServeArgs) -> ExitCode {
     match serve(args) {
         Ok(()) => ExitCode::SUCCESS,
-        Err(wrong) => {
-            for line in wrong {
+        Err(error) => {
+            for line in error.lines() {
                 eprintln!("error: {line}");
             }
             ExitCode::FAILURE
@@ -51,17 +53,20 @@ pub(crate) fn run(args: &ServeArgs) -> ExitCode {
 /// and each has a stack and may hold a megabyte.
 const BLOCKING_THREADS: usize = 16;
 
-fn serve(args: &ServeArgs) -> Result<(), Vec<String>> {
-    let one = |why: String| vec![why];
+fn serve(args: &ServeArgs) -> Result<(), ServeError> {
     file_modes::close_new_files();
-    logs::start(&args.log_level, args.log_format).map_err(one)?;
-    let draft = Draft::read(args, std::env::vars_os())?;
+    logs::start(&args.log_level, args.log_format)?;
+    let draft = Draft::read(args, std::env::vars_os()).map_err(ServeError::all)?;
     draft.warnings.iter().chain(&draft.protection.warnings).for_each(|warning| warn!("{warning}"));
     if !draft.without_effect.is_empty() {
-        info!("settings without effect in this version: {}", draft.without_effect.join(", "));
+        info!(
+            count = draft.without_effect.len(),
+            "settings without effect in this version: {}",
+            draft.without_effect.join(", ")
+        );
     }
     if let Ok(data_dir) = plan::data_dir(&draft.settings)
-        && let Some(warning) = check_lasting(&data_dir).map_err(one)?
+        && let Some(warning) = check_lasting(&data_dir)?
     {
         warn!("{warning}");
     }
@@ -70,19 +75,19 @@ fn serve(args: &ServeArgs) -> Result<(), Vec<String>> {
         .thread_name("quipu")
         .max_blocking_threads(BLOCKING_THREADS)
         .build()
-        .map_err(|e| one(format!("cannot start threads: {e}")))?;
-    let monitoring = Monitoring::start(&draft).map_err(one)?;
+        .map_err(|cause| ServeError::Threads { cause })?;
+    let monitoring = Monitoring::start(&draft)?;
     let searched = match &draft.search {
-        Some(search) => {
-            match runtime.block_on(find_voters(search, &draft.protection.peers)).map_err(one)? {
-                None => return Ok(()),
-                found => found,
-            }
-        }
+        Some(search) => match runtime.block_on(find_voters(search, &draft.protection.peers))? {
+            None => return Ok(()),
+            found => found,
+        },
         None => None,
     };
-    let mut plan = draft.plan(searched.as_ref().map(|(voters, _)| voters.as_str()))?;
-    plan.listeners = spread(&plan.listeners).map_err(one)?;
+    let mut plan = draft
+        .plan(searched.as_ref().map(|(voters, _)| voters.as_str()))
+        .map_err(ServeError::all)?;
+    plan.listeners = spread(&plan.listeners)?;
     start(args, &runtime, &plan, monitoring, searched)
 }
 
@@ -91,12 +96,12 @@ fn serve(args: &ServeArgs) -> Result<(), Vec<String>> {
 async fn find_voters(
     search: &VoterSearch,
     security: &Security,
-) -> Result<Option<(String, Signals)>, String> {
+) -> Result<Option<(String, Signals)>, ServeError> {
     DataDir::check_broker(&search.data_dir, search.node.0)?;
     let mut signals = Signals::listen()?;
     let discovery = Discovery::bind(search.node, address_of(&search.listen)?, security.clone())
         .await
-        .map_err(|e| cannot_start(&e))?;
+        .map_err(cannot_start)?;
     tokio::select! {
         biased;
         _ = signals.next() => Ok(None),
@@ -112,43 +117,42 @@ fn start(
     plan: &Plan,
     monitoring: Option<Monitoring>,
     searched: Option<(String, Signals)>,
-) -> Result<(), Vec<String>> {
-    let one = |why: String| vec![why];
+) -> Result<(), ServeError> {
     let descriptors = descriptors::claim();
-    let options = node_options(plan, descriptors).map_err(one)?;
+    let options = node_options(plan, descriptors)?;
     // Ports are bound before the data directory is opened: the same command run twice must not
     // recover the logs of a running broker.
     let ports = runtime.block_on(Ports::bind(&options));
     let ports = ports.map_err(|e| {
-        DataDir::in_use(&plan.data_dir).into_iter().chain([cannot_start(&e)]).collect::<Vec<_>>()
+        let in_use = DataDir::in_use(&plan.data_dir).map(ServeError::from);
+        ServeError::Several(in_use.into_iter().chain([cannot_start(e)]).collect())
     })?;
-    DataDir::check_broker(&plan.data_dir, plan.config.node_id.0).map_err(one)?;
-    let data_dir = DataDir::hold(&plan.data_dir).map_err(one)?;
+    DataDir::check_broker(&plan.data_dir, plan.config.node_id.0)?;
+    let data_dir = DataDir::hold(&plan.data_dir)?;
     if let Err(e) = file_modes::close_metadata_log(data_dir.path()) {
         warn!(
+            path = %data_dir.path().display(),
+            error = %e,
             "other users may read the secrets in the metadata log: {e}; run `chmod -R o= {}`",
             data_dir.path().display()
         );
     }
 
-    let (store, found) = open(plan, &data_dir, args, descriptors).map_err(one)?;
+    let (store, found) = open(plan, &data_dir, args, descriptors)?;
     log_recovery(&found);
     let (voters, signals) = searched.unzip();
     if let Some(voters) = voters {
         voter_search::store(data_dir.path(), &voters);
     }
-    runtime
-        .block_on(async {
-            // Signals are handled before the first client can connect, so that none is missed.
-            let signals = signals.map_or_else(Signals::listen, Ok)?;
-            let signals = if args.stop_at_eof { signals.with_input() } else { signals };
-            plan.protection.stores.await_metadata();
-            let node =
-                Node::start_at(ports, options, store, found).await.map_err(|e| cannot_start(&e))?;
-            let http = monitoring.map(|monitoring| monitoring.watch(plan, &node)).transpose()?;
-            run_until_stopped(plan, &data_dir, node, http, signals).await
-        })
-        .map_err(one)
+    runtime.block_on(async {
+        // Signals are handled before the first client can connect, so that none is missed.
+        let signals = signals.map_or_else(Signals::listen, Ok)?;
+        let signals = if args.stop_at_eof { signals.with_input() } else { signals };
+        plan.protection.stores.await_metadata();
+        let node = Node::start_at(ports, options, store, found).await.map_err(cannot_start)?;
+        let http = monitoring.map(|monitoring| monitoring.watch(plan, &node)).transpose()?;
+        run_until_stopped(plan, &data_dir, node, http, signals).await
+    })
 }
 
 /// Opens the log directory and recovers its logs. This may block, since nothing else runs yet.
@@ -157,7 +161,7 @@ fn open(
     data_dir: &DataDir,
     args: &ServeArgs,
     descriptors: Descriptors,
-) -> Result<(Store<GuardedDisk<RealDisk>>, Recovered), String> {
+) -> Result<(Store<GuardedDisk<RealDisk>>, Recovered), ServeError> {
     let options = StoreOptions {
         synced: plan.config.durability == Durability::Synced,
         max_open_files: descriptors.files,
@@ -173,11 +177,13 @@ fn open(
     };
     let disk = RealDisk::new(data_dir.path().to_path_buf(), descriptors.files / 4);
     let disk = GuardedDisk::new(disk, Guard::start(data_dir)?);
-    Store::open(disk, options, &fresh, wall_clock())
-        .map_err(|e| format!("cannot use the data directory {}: {e}", data_dir.path().display()))
+    Store::open(disk, options, &fresh, wall_clock()).map_err(|e| ServeError::Storage {
+        path: data_dir.path().to_path_buf(),
+        reason: e.to_string(),
+    })
 }
 
-fn node_options(plan: &Plan, descriptors: Descriptors) -> Result<NodeOptions, String> {
+fn node_options(plan: &Plan, descriptors: Descriptors) -> Result<NodeOptions, ServeError> {
     let mut limits = Limits::of(&plan.config);
     limits.connections = limits.connections.min(descriptors.connections);
     limits.memory_bytes = crate::memory_limit::find();
@@ -186,7 +192,7 @@ fn node_options(plan: &Plan, descriptors: Descriptors) -> Result<NodeOptions, St
         .listeners
         .iter()
         .map(|listener| listener_options(plan, listener))
-        .collect::<Result<Vec<_>, String>>()?;
+        .collect::<Result<Vec<_>, ServeError>>()?;
     let peer_listen = plan.peer_listen.as_ref().map(address_of).transpose()?;
     let [a, b, c, d, e, f, g, h, ..] = entropy()?;
     let seed = u64::from_le_bytes([a, b, c, d, e, f, g, h]);
@@ -207,11 +213,13 @@ async fn run_until_stopped(
     node: Node,
     http: Option<SocketAddr>,
     mut signals: Signals,
-) -> Result<(), String> {
+) -> Result<(), ServeError> {
     if let Some(at) = node.peer_addr() {
         systemd::notify("STATUS=waiting for the voters to elect a controller");
         let voters: Vec<String> = plan.config.voters.keys().map(ToString::to_string).collect();
         info!(
+            broker = plan.config.node_id.0,
+            address = %at,
             "listening for other brokers at {at}; clients are answered once the voters ({}) have \
              elected a controller",
             voters.join(", ")
@@ -231,7 +239,10 @@ async fn run_until_stopped(
             }
             request = signals.next() => {
                 if let StopRequest::Graceful(name) = request {
-                    info!("{name}: stopping in order; Ctrl-C pressed twice ends the process at once");
+                    info!(
+                        signal = name,
+                        "{name}: stopping in order; Ctrl-C pressed twice ends the process at once"
+                    );
                 }
                 return stop(data_dir, node, signals).await;
             }
@@ -239,7 +250,7 @@ async fn run_until_stopped(
     }
 }
 
-async fn stop(data_dir: &DataDir, node: Node, mut signals: Signals) -> Result<(), String> {
+async fn stop(data_dir: &DataDir, node: Node, mut signals: Signals) -> Result<(), ServeError> {
     systemd::notify("STOPPING=1\nSTATUS=stopping in order");
     tokio::select! {
         biased;
@@ -249,11 +260,11 @@ async fn stop(data_dir: &DataDir, node: Node, mut signals: Signals) -> Result<()
                 info!("stopped; everything is on disk");
                 Ok(())
             }
-            other => Err(words(other)),
+            other => Err(error_of_phase(other)),
         },
         () = signals.end() => {
             warn!("Ctrl-C pressed twice: ending at once; the next start recovers");
-            Err("ended before everything was on disk; nothing that was acknowledged is lost".to_string())
+            Err(ServeError::Interrupted)
         }
     }
 }
@@ -262,7 +273,7 @@ fn log_recovery(found: &Recovered) {
     info!(logs = found.logs.len(), clean = found.clean, "opened the data directory");
     for log in &found.logs {
         if let Some(damage) = &log.damage {
-            warn!("{damage}");
+            warn!(log = ?log.log, "{damage}");
         }
     }
 }
@@ -295,7 +306,7 @@ fn shown(listener: &Listener, local: SocketAddr) -> (String, String) {
     (local.to_string(), advertised.to_string())
 }
 
-fn listener_options(plan: &Plan, listener: &Listener) -> Result<ListenerOptions, String> {
+fn listener_options(plan: &Plan, listener: &Listener) -> Result<ListenerOptions, ServeError> {
     let security = plan.protection.listeners[&listener.listen.name].clone();
     let advertised = Some((listener.advertised.host.clone(), listener.advertised.port));
     Ok(ListenerOptions {
@@ -307,13 +318,13 @@ fn listener_options(plan: &Plan, listener: &Listener) -> Result<ListenerOptions,
 }
 
 /// Returns the first address of an endpoint. Other brokers use the first address too.
-fn address_of(endpoint: &Endpoint) -> Result<SocketAddr, String> {
-    addresses::of(endpoint).map(|all| all[0])
+fn address_of(endpoint: &Endpoint) -> Result<SocketAddr, ServeError> {
+    Ok(addresses::of(endpoint)?[0])
 }
 
 /// Returns one listener for each address that the host of a listener stands for.
-fn spread(listeners: &[Listener]) -> Result<Vec<Listener>, String> {
-    let spread = |listener: &Listener| -> Result<Vec<Listener>, String> {
+fn spread(listeners: &[Listener]) -> Result<Vec<Listener>, ServeError> {
+    let spread = |listener: &Listener| -> Result<Vec<Listener>, ServeError> {
         let at = |at: SocketAddr| Endpoint {
             host: at.ip().to_string(),
             port: at.port(),
@@ -325,12 +336,12 @@ fn spread(listeners: &[Listener]) -> Result<Vec<Listener>, String> {
     listeners.iter().map(spread).collect::<Result<Vec<_>, _>>().map(|all| all.concat())
 }
 
-fn cannot_start(e: &io::Error) -> String {
+fn cannot_start(e: io::Error) -> ServeError {
     if let Some(Refused(why)) = e.get_ref().and_then(|inner| inner.downcast_ref()) {
-        return why.clone();
+        return ServeError::Refused { reason: why.to_string() };
     }
     let Some(at) = e.get_ref().and_then(|inner| inner.downcast_ref::<CannotListen>()) else {
-        return format!("cannot start: {e}");
+        return ServeError::Start { cause: e };
     };
     let address = at.address;
     let (flag, advertise_flag) = if at.is_for_peers {
@@ -339,57 +350,29 @@ fn cannot_start(e: &io::Error) -> String {
         ("--listen", "--advertise")
     };
     match e.kind() {
-        io::ErrorKind::AddrInUse => {
-            format!(
-                "another process listens at {address} already; stop it, or choose another port \
-                 with {flag}"
-            )
+        io::ErrorKind::AddrInUse => ServeError::AddressInUse { address, flag },
+        io::ErrorKind::AddrNotAvailable => {
+            ServeError::ForeignAddress { address, flag, advertise_flag }
         }
-        io::ErrorKind::AddrNotAvailable => format!(
-            "{address} is no address of this machine; choose one with {flag}, and what others are \
-             told with {advertise_flag}"
-        ),
-        io::ErrorKind::PermissionDenied => {
-            format!("this user may not listen at {address}; choose a port above 1023 with {flag}")
-        }
-        _ => at.to_string(),
+        io::ErrorKind::PermissionDenied => ServeError::PrivilegedPort { address, flag },
+        _ => ServeError::Listen(e),
     }
 }
 
-fn ended(phase: Phase, node: &Node) -> String {
+fn ended(phase: Phase, node: &Node) -> ServeError {
     if phase == Phase::Refused {
-        return node.status().dead.unwrap_or_default();
+        let reason = node.status().dead.map(|why| why.to_string()).unwrap_or_default();
+        return ServeError::Refused { reason };
     }
-    words(phase)
+    error_of_phase(phase)
 }
 
-fn words(phase: Phase) -> String {
+fn error_of_phase(phase: Phase) -> ServeError {
     match phase {
-        Phase::Dead => {
-            "the broker cannot continue after the error that is logged above; records that were \
-             not acknowledged may be lost. Remove the cause, then start the broker again"
-                .to_string()
-        }
-        Phase::Broken => {
-            "an internal invariant broke, as logged above; the next start recovers what was \
-             acknowledged. Please report it"
-                .to_string()
-        }
-        other => format!(
-            "the broker ended unexpectedly ({other:?}); the next start recovers what was \
-             acknowledged"
-        ),
+        Phase::Dead => ServeError::Dead,
+        Phase::Broken => ServeError::Broken,
+        other => ServeError::Ended { phase: other },
     }
-}
-
-/// Returns random bytes from the system.
-fn entropy() -> Result<[u8; 16], String> {
-    let mut bytes = [0; 16];
-    // Reads of up to 256 bytes are always complete and never interrupted.
-    let got = getrandom(&mut bytes, GetRandomFlags::empty())
-        .map_err(|e| format!("cannot get random bytes: {e}"))?;
-    assert_eq!(got, 16, "the system gives small requests of random bytes whole");
-    Ok(bytes)
 }
 
 fn wall_clock() -> Timestamp {

@@ -26,10 +26,15 @@ pub(crate) enum StopRequest {
     Immediate,
 }
 
+/// The error of a process that cannot install its signal handlers.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot listen for signals: {0}")]
+pub(crate) struct SignalError(pub(crate) io::Error);
+
 impl Signals {
     /// Starts to handle signals. From now on they do not end the process by themselves.
-    pub(crate) fn listen() -> Result<Signals, String> {
-        let on = |kind| signal(kind).map_err(|e| format!("cannot listen for signals: {e}"));
+    pub(crate) fn listen() -> Result<Signals, SignalError> {
+        let on = |kind| signal(kind).map_err(SignalError);
         Ok(Signals {
             terminate: on(SignalKind::terminate())?,
             interrupt: on(SignalKind::interrupt())?,
@@ -70,7 +75,8 @@ impl Signals {
         tokio::select! {
             biased;
             _ = self.interrupt.recv() => {
-                if std::mem::replace(&mut self.was_interrupted, true) { StopRequest::Immediate } else { StopRequest::Graceful("SIGINT") }
+                let is_second = std::mem::replace(&mut self.was_interrupted, true);
+                if is_second { StopRequest::Immediate } else { StopRequest::Graceful("SIGINT") }
             }
             _ = self.terminate.recv() => StopRequest::Graceful("SIGTERM"),
             () = hung_up => StopRequest::Graceful("SIGHUP"),

@@ -14,6 +14,8 @@ pub(crate) fn notify(state: &str) {
     });
     if let Err(e) = sent {
         tracing::warn!(
+            socket = %name.display(),
+            error = %e,
             "cannot notify the service manager at {} (NOTIFY_SOCKET): {e}",
             name.display()
         );

@@ -59,6 +59,8 @@ impl VoterSearch {
             if Instant::now() >= reminder {
                 reminder += REMINDER;
                 warn!(
+                    broker = self.node.0,
+                    missing = missing.len(),
                     "waiting for {}: a first start asks each of \
                      controller.quorum.bootstrap.servers for its id. Start them, or name the ids \
                      in controller.quorum.voters",
@@ -84,6 +86,11 @@ pub(crate) fn store(data_dir: &Path, voters: &str) {
     if !fs::read_to_string(&path).is_ok_and(|stored| stored == voters)
         && let Err(e) = write()
     {
-        warn!("cannot write {}: {e}; the next start needs all voters to run", path.display());
+        warn!(
+            path = %path.display(),
+            error = %e,
+            "cannot write {}: {e}; the next start needs all voters to run",
+            path.display()
+        );
     }
 }

@@ -150,15 +150,22 @@ fn broker_prints_its_banner_and_stops_cleanly() {
 
 #[test]
 fn config_files_of_every_kafka_generation_start_a_broker() {
-    let with_zookeeper = "broker.id=7\nlisteners=PLAINTEXT://127.0.0.1:0\nzookeeper.connect=z:2181\nzookeeper.set.acl=true";
-    let combined = "process.roles=broker,controller\nnode.id=7\ncontroller.quorum.voters=7@localhost:9093\n\
-                    listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://:9093\ncontroller.listener.names=CONTROLLER\n\
-                    listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL\nnum.network.threads=9";
+    let with_zookeeper = "broker.id=7\nlisteners=PLAINTEXT://127.0.0.1:0\n\
+                          zookeeper.connect=z:2181\nzookeeper.set.acl=true";
+    let combined = "process.roles=broker,controller\nnode.id=7\n\
+                    controller.quorum.voters=7@localhost:9093\n\
+                    listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://:9093\n\
+                    controller.listener.names=CONTROLLER\n\
+                    listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,\
+                    SSL:SSL\n\
+                    num.network.threads=9";
     let beside = "process.roles=broker\nnode.id=7\ncontroller.quorum.voters=1@localhost:9093\n\
                   controller.listener.names=CONTROLLER\nlisteners=PLAINTEXT://127.0.0.1:0";
-    let plugins = "node.id=7\nlisteners=IN://127.0.0.1:0\nlistener.security.protocol.map=IN:PLAINTEXT\n\
+    let plugins = "node.id=7\nlisteners=IN://127.0.0.1:0\n\
+                   listener.security.protocol.map=IN:PLAINTEXT\n\
                    listener.name.in.ssl.keystore.location=/k\nconfluent.license=x";
-    let oldest = "broker.id=7\nhost.name=127.0.0.1\nport=0\nlog.cleanup.interval.mins=1\nenable.zookeeper=true";
+    let oldest = "broker.id=7\nhost.name=127.0.0.1\nport=0\nlog.cleanup.interval.mins=1\n\
+                  enable.zookeeper=true";
     for (file, in_vain) in [
         (oldest, "enable.zookeeper, log.cleanup.interval.mins"),
         (with_zookeeper, "zookeeper.connect, zookeeper.set.acl"),

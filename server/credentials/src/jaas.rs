@@ -28,19 +28,25 @@ pub fn single_entry(text: &str) -> Option<Entry> {
 }
 
 /// Parses a file. Returns the entries of each section.
-pub fn file(text: &str) -> Result<BTreeMap<String, Vec<Entry>>, String> {
+pub fn file(text: &str) -> Result<BTreeMap<String, Vec<Entry>>, JaasError> {
     let mut parser = Parser { rest: text.trim_start_matches('\u{feff}') };
     let mut sections = BTreeMap::new();
 
     while !parser.is_at_end() {
-        let why = match parser.section().map(|(name, entries)| sections.insert(name, entries)) {
-            Some(None) => continue,
-            Some(Some(_)) => "the section that ends here has the name of an earlier one",
-            None => "expected SECTION { MODULE required NAME=\"VALUE\" NAME=\"VALUE\"; };",
+        let is_duplicate = match parser.section() {
+            Some((name, entries)) => match sections.insert(name, entries) {
+                None => continue,
+                Some(_) => true,
+            },
+            None => false,
         };
 
         let line = 1 + text[..text.len() - parser.rest.len()].matches('\n').count();
-        return Err(format!("line {line}: {why}"));
+        return Err(if is_duplicate {
+            JaasError::DuplicateSection { line }
+        } else {
+            JaasError::Syntax { line }
+        });
     }
     Ok(sections)
 }
@@ -159,6 +165,24 @@ impl Parser<'_> {
     }
 }
 
+/// The reason why a file cannot be parsed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum JaasError {
+    /// Two sections have the same name.
+    #[error("line {line}: the section that ends here has the name of an earlier one")]
+    DuplicateSection {
+        /// The number of the line, from 1.
+        line: usize,
+    },
+
+    /// The text is not a list of sections.
+    #[error("line {line}: expected SECTION {{ MODULE required NAME=\"VALUE\" NAME=\"VALUE\"; }};")]
+    Syntax {
+        /// The number of the line, from 1.
+        line: usize,
+    },
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -172,7 +196,7 @@ mod tests {
 
     #[test]
     fn error_in_a_file_names_only_the_line() {
-        let error = file("A {\n Module required a=\"secret\"\n};").err().unwrap();
+        let error = file("A {\n Module required a=\"secret\"\n};").err().unwrap().to_string();
 
         assert!(error.starts_with("line 3: ") && !error.contains("secret"), "{error}");
         assert!(file("A {}; A {};").is_err());

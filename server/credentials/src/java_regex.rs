@@ -35,16 +35,16 @@ pub(super) struct JavaRegex {
 }
 
 impl JavaRegex {
-    pub(super) fn new(pattern: &str) -> Result<JavaRegex, String> {
+    pub(super) fn new(pattern: &str) -> Result<JavaRegex, RegexError> {
         let flags_of =
             |group: &str| group.chars().take_while(char::is_ascii_alphabetic).collect::<String>();
         let flags: String = pattern.split("(?").skip(1).map(flags_of).collect();
         if flags.contains('U') {
-            return Err(r"the flag U is not supported; write \p{L} for any letter".into());
+            return Err(RegexError::UnicodeFlag);
         }
 
         let translated = translate(pattern)?;
-        let compile = |text: &str| Regex::new(text).map_err(|error| error.to_string());
+        let compile = |text: &str| Regex::new(text).map_err(engine_error);
 
         Ok(JavaRegex {
             anywhere: compile(&translated)?,
@@ -55,7 +55,7 @@ impl JavaRegex {
 
     /// Fails if a replacement names a group that does not exist. Different texts would get the same
     /// result.
-    pub(super) fn check_replacement(&self, replacement: &str) -> Result<(), String> {
+    pub(super) fn check_replacement(&self, replacement: &str) -> Result<(), RegexError> {
         let mut rest = replacement.chars();
 
         while let Some(character) = rest.next() {
@@ -65,7 +65,7 @@ impl JavaRegex {
                 && let Some((name, _)) = group_name(rest.as_str())
                 && !self.has_group(name)
             {
-                return Err(format!("the pattern has no group {name}"));
+                return Err(RegexError::UnknownGroup { name: name.to_string() });
             }
         }
         Ok(())
@@ -78,23 +78,23 @@ impl JavaRegex {
     }
 
     /// Returns whether the whole text matches.
-    pub(super) fn matches(&self, text: &str) -> Result<bool, String> {
+    pub(super) fn matches(&self, text: &str) -> Result<bool, RegexError> {
         if self.ignores_case && text.contains(LIKE_ASCII) {
-            return Err("it has a letter that only resembles k or s".into());
+            return Err(RegexError::LookalikeLetter);
         }
 
-        self.whole.is_match(text).map_err(|error| error.to_string())
+        self.whole.is_match(text).map_err(engine_error)
     }
 
     /// Replaces all matches. As in Java, an empty match counts also right behind another match.
-    pub(super) fn replace_all(&self, text: &str, replacement: &str) -> Result<String, String> {
+    pub(super) fn replace_all(&self, text: &str, replacement: &str) -> Result<String, RegexError> {
         let mut out = String::new();
         let mut copied = 0;
         let mut from = 0;
 
         while from <= text.len()
             && let Some(groups) =
-                self.anywhere.captures_from_pos(text, from).map_err(|error| error.to_string())?
+                self.anywhere.captures_from_pos(text, from).map_err(engine_error)?
         {
             let found = groups.get(0).expect("group 0 is the match").range();
             out += &text[copied..found.start];
@@ -111,11 +111,11 @@ impl JavaRegex {
 }
 
 /// Rewrites the escapes that have another meaning in fancy-regex.
-fn translate(mut rest: &str) -> Result<String, String> {
+fn translate(mut rest: &str) -> Result<String, RegexError> {
     let mut out = String::new();
 
     while let Some((before, escape)) = rest.split_once('\\') {
-        let letter = escape.chars().next().ok_or("the pattern ends with a backslash")?;
+        let letter = escape.chars().next().ok_or(RegexError::TrailingBackslash)?;
         out += before;
         rest = &escape[letter.len_utf8()..];
 
@@ -131,7 +131,7 @@ fn translate(mut rest: &str) -> Result<String, String> {
             out.extend(quoted.chars().map(literal));
             rest = after;
         } else if "hHvVK".contains(letter) {
-            return Err(format!(r"\{letter} is not supported"));
+            return Err(RegexError::UnsupportedEscape { letter });
         } else if letter.is_ascii_alphanumeric() {
             out.extend(['\\', letter]);
         } else {
@@ -139,6 +139,10 @@ fn translate(mut rest: &str) -> Result<String, String> {
         }
     }
     Ok(out + rest)
+}
+
+fn engine_error(error: fancy_regex::Error) -> RegexError {
+    RegexError::Engine { reason: error.to_string() }
 }
 
 fn literal(character: char) -> String {
@@ -189,4 +193,41 @@ fn group_name(text: &str) -> Option<(&str, &str)> {
     let is_letter = |next: char| next.is_ascii_alphabetic() || next == '_';
     let length = text.chars().take_while(|next| is_letter(*next) || next.is_ascii_digit()).count();
     text.starts_with(is_letter).then(|| text.split_at(length))
+}
+
+/// The reason why a pattern or its replacement cannot be used.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum RegexError {
+    /// The pattern has Java's flag `UNICODE_CHARACTER_CLASS`.
+    #[error(r"the flag U is not supported; write \p{{L}} for any letter")]
+    UnicodeFlag,
+
+    /// The replacement names a group that does not exist.
+    #[error("the pattern has no group {name}")]
+    UnknownGroup {
+        /// The name.
+        name: String,
+    },
+
+    /// The text has a letter that would match here, but not in Java.
+    #[error("it has a letter that only resembles k or s")]
+    LookalikeLetter,
+
+    /// The last escape is incomplete.
+    #[error("the pattern ends with a backslash")]
+    TrailingBackslash,
+
+    /// The escape has another meaning here than in Java.
+    #[error(r"\{letter} is not supported")]
+    UnsupportedEscape {
+        /// The letter after the backslash.
+        letter: char,
+    },
+
+    /// The pattern is invalid, or has exceeded the limit on backtracking.
+    #[error("{reason}")]
+    Engine {
+        /// The message of fancy-regex.
+        reason: String,
+    },
 }

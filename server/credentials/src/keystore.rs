@@ -2,34 +2,29 @@
 
 pub mod contents;
 mod encryption;
+pub mod error;
 mod jks;
 pub mod pem;
 mod pkcs12;
 
+use self::error::KeystoreError;
 use crate::subject::Subject;
 use contents::{Contents, Passwords};
 
 /// The first bytes of a keystore in the format JCEKS.
 const JCEKS: [u8; 4] = [0xce; 4];
-const CONVERT: &str =
-    "keytool -importkeystore -srckeystore OLD -destkeystore NEW -deststoretype PKCS12";
 
 /// Reads a store in PEM, PKCS#12 or JKS. No error quotes a password or the contents.
-pub fn read(bytes: &[u8], passwords: Passwords<'_>) -> Result<Contents, String> {
+pub fn read(bytes: &[u8], passwords: Passwords<'_>) -> Result<Contents, KeystoreError> {
     match str::from_utf8(bytes) {
-        Ok(text) if text.trim().is_empty() => Err("it is empty".into()),
+        Ok(text) if text.trim().is_empty() => Err(KeystoreError::Empty),
         Ok(text) => pem::read(text, passwords),
         Err(_) if bytes.starts_with(&jks::MAGIC) => jks::read(bytes, passwords),
-        Err(_) if bytes.starts_with(&JCEKS) => {
-            Err(format!("JCEKS is not supported; convert it: {CONVERT}"))
-        }
+        Err(_) if bytes.starts_with(&JCEKS) => Err(KeystoreError::Jceks),
         // Comments between the blocks may be in another encoding, as the names of authorities often
         // are.
         Err(_) if pem::has_block(bytes) => pem::read(&String::from_utf8_lossy(bytes), passwords),
-        Err(_) if Subject::of(bytes).is_ok() => {
-            Err("it is a certificate in DER; convert it: openssl x509 -inform der -in OLD -out NEW"
-                .into())
-        }
+        Err(_) if Subject::of(bytes).is_ok() => Err(KeystoreError::DerCertificate),
         Err(_) => pkcs12::read(bytes, passwords),
     }
 }
@@ -50,6 +45,9 @@ fn error_names_the_format_of_a_file() {
             "line 4",
         ),
     ] {
-        assert!(read(text.as_bytes(), passwords).err().unwrap().contains(why), "{text}");
+        assert!(
+            read(text.as_bytes(), passwords).err().unwrap().to_string().contains(why),
+            "{text}"
+        );
     }
 }

@@ -6,6 +6,7 @@ use std::sync::LazyLock;
 use regex_lite::Regex;
 
 use crate::java_regex::JavaRegex;
+pub use crate::java_regex::RegexError;
 use crate::subject::Subject;
 
 /// The first rule of a list.
@@ -37,14 +38,14 @@ pub struct UserNames {
 
 impl MappingRules {
     /// Parses the setting. Without it, a user is its subject.
-    pub fn parse(rules: Option<&str>) -> Result<MappingRules, String> {
+    pub fn parse(rules: Option<&str>) -> Result<MappingRules, MappingError> {
         let mut rest = rules.unwrap_or("DEFAULT");
         let mut all = Vec::new();
         while !rest.is_empty() {
-            let wrong = |why: &str| format!("ssl.principal.mapping.rules, at {rest}: {why}");
+            let wrong = |cause| MappingError::InvalidPattern { rules: rest.into(), cause };
             let found = RULE
                 .captures(rest)
-                .ok_or_else(|| wrong("write RULE:pattern/replacement/[LU] or DEFAULT"))?;
+                .ok_or_else(|| MappingError::InvalidRule { rules: rest.into() })?;
             let part = |at, default| found.get(at).map_or(default, |part| part.as_str());
             let case = match part(3, "") {
                 "L" => str::to_lowercase,
@@ -52,9 +53,9 @@ impl MappingRules {
                 _ => str::to_string,
             };
 
-            let pattern = JavaRegex::new(part(1, "(?s).*")).map_err(|why| wrong(&why))?;
+            let pattern = JavaRegex::new(part(1, "(?s).*")).map_err(wrong)?;
             let replacement = part(2, "$0").to_owned();
-            pattern.check_replacement(&replacement).map_err(|why| wrong(&why))?;
+            pattern.check_replacement(&replacement).map_err(wrong)?;
 
             all.push(Rule { pattern, replacement, case });
             rest = &rest[found[0].len()..];
@@ -64,7 +65,7 @@ impl MappingRules {
 
     /// Returns the user of a subject. The first rule that matches either spelling decides, so that
     /// rules which were written for the former spelling still apply.
-    pub fn user_names(&self, subject: &Subject) -> Result<UserNames, String> {
+    pub fn user_names(&self, subject: &Subject) -> Result<UserNames, MappingError> {
         let spelling = subject.spelling();
         let former_spelling = subject.former_spelling();
 
@@ -97,7 +98,7 @@ impl MappingRules {
     }
 
     /// Applies the rules to one spelling of a subject, as Kafka does.
-    pub fn user(&self, subject: &str) -> Result<String, String> {
+    pub fn user(&self, subject: &str) -> Result<String, MappingError> {
         let first = self.0.iter().find_map(|rule| rule.apply(subject).transpose());
 
         first.unwrap_or_else(|| Err(unmatched(subject)))
@@ -106,9 +107,8 @@ impl MappingRules {
 
 impl Rule {
     /// Returns the user, or `None` if the rule does not match.
-    fn apply(&self, subject: &str) -> Result<Option<String>, String> {
-        let failed =
-            |why| format!("ssl.principal.mapping.rules cannot be applied to {subject:?}: {why}");
+    fn apply(&self, subject: &str) -> Result<Option<String>, MappingError> {
+        let failed = |cause| MappingError::NotApplicable { subject: subject.to_string(), cause };
         if !self.pattern.matches(subject).map_err(failed)? {
             return Ok(None);
         }
@@ -118,8 +118,46 @@ impl Rule {
     }
 }
 
-fn unmatched(subject: &str) -> String {
-    format!("none of ssl.principal.mapping.rules matches {subject:?}")
+fn unmatched(subject: &str) -> MappingError {
+    MappingError::NoMatch { subject: subject.to_string() }
+}
+
+/// The reason why rules cannot be parsed or applied.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum MappingError {
+    /// A pattern cannot be matched against the subject.
+    #[error("ssl.principal.mapping.rules cannot be applied to {subject:?}: {cause}")]
+    NotApplicable {
+        /// The subject of the certificate.
+        subject: String,
+        /// The cause.
+        cause: RegexError,
+    },
+
+    /// No rule matches the subject.
+    #[error("none of ssl.principal.mapping.rules matches {subject:?}")]
+    NoMatch {
+        /// The subject of the certificate.
+        subject: String,
+    },
+
+    /// A rule has the wrong form.
+    #[error(
+        "ssl.principal.mapping.rules, at {rules}: write RULE:pattern/replacement/[LU] or DEFAULT"
+    )]
+    InvalidRule {
+        /// The rules, from the invalid one on.
+        rules: String,
+    },
+
+    /// The pattern or the replacement of a rule is invalid.
+    #[error("ssl.principal.mapping.rules, at {rules}: {cause}")]
+    InvalidPattern {
+        /// The rules, from the invalid one on.
+        rules: String,
+        /// The cause.
+        cause: RegexError,
+    },
 }
 
 #[test]
@@ -144,7 +182,7 @@ fn named_group_is_replaced_or_refused() {
 
     assert_eq!(rules(r"$cn-${cn}-${1}-\$x").unwrap().user("CN=a").as_deref(), Ok("a-a-a-$x"));
     for misspelt in ["$nc", "${nc}", "${2}"] {
-        assert!(rules(misspelt).unwrap_err().contains("has no group"), "{misspelt}");
+        assert!(rules(misspelt).unwrap_err().to_string().contains("has no group"), "{misspelt}");
     }
 }
 

@@ -37,13 +37,17 @@ pub struct Subject {
     pub(crate) imitates_attribute: bool,
 }
 
+/// The error for bytes that are not a certificate.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("a certificate cannot be read")]
+pub struct UnreadableCertificate;
+
 impl Subject {
     /// Returns the subject of a certificate in DER.
-    pub fn of(certificate: &[u8]) -> Result<Subject, String> {
+    pub fn of(certificate: &[u8]) -> Result<Subject, UnreadableCertificate> {
         let read = x509_parser::parse_x509_certificate(certificate).ok();
 
-        read.and_then(|(_, read)| Subject::of_name(read.subject()))
-            .ok_or("a certificate cannot be read".into())
+        read.and_then(|(_, read)| Subject::of_name(read.subject())).ok_or(UnreadableCertificate)
     }
 
     /// Reads a subject in either spelling.

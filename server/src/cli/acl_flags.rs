@@ -3,9 +3,11 @@
 use clap::{Args, ValueEnum};
 use quipu_core::security::acl::Operation::{self, *};
 use quipu_core::security::acl::ResourceType::{self, *};
-use quipu_core::security::acl::{ANY, Acl, CLUSTER, Permission, WILDCARD};
+use quipu_core::security::acl::{ANY, CLUSTER, Permission, WILDCARD};
 use quipu_core::wire::messages::create_acls::AclCreation;
 use quipu_core::wire::messages::delete_acls::DeleteAclsFilter;
+
+use super::error::ArgumentError;
 
 // No doc comment: clap would show it as the description of each command.
 #[derive(Args, Debug)]
@@ -33,7 +35,11 @@ pub(super) struct AclFlags {
     #[arg(long, requires = "producer")]
     idempotent: bool,
     /// The operations that a consumer needs
-    #[arg(long, requires_all = ["topic", "group"], conflicts_with_all = ["operation", "deny_principal"])]
+    #[arg(
+        long,
+        requires_all = ["topic", "group"],
+        conflicts_with_all = ["operation", "deny_principal"]
+    )]
     consumer: bool,
     /// A topic; * for all
     #[arg(long)]
@@ -76,15 +82,15 @@ enum Pattern {
     Match = 2,
 }
 
-pub(super) fn principal(text: &str) -> Result<String, String> {
+pub(super) fn principal(text: &str) -> Result<String, ArgumentError> {
     match text.trim() {
-        "" => Err("the name is empty".into()),
+        "" => Err(ArgumentError::EmptyPrincipal),
         typed if typed.contains(':') => Ok(typed.into()),
         name => Ok(format!("User:{name}")),
     }
 }
 
-fn operation(text: &str) -> Result<Operation, String> {
+fn operation(text: &str) -> Result<Operation, ArgumentError> {
     let is_it = |known: &Operation| {
         format!("{known:?}").eq_ignore_ascii_case(&text.trim().replace(['_', '-'], ""))
     };
@@ -92,7 +98,7 @@ fn operation(text: &str) -> Result<Operation, String> {
         .iter()
         .copied()
         .find(is_it)
-        .ok_or(format!("the operations are {:?}", Operation::VALUES))
+        .ok_or(ArgumentError::UnknownOperation { known: Operation::VALUES })
 }
 
 fn operations_of(resource: ResourceType) -> &'static [Operation] {
@@ -134,16 +140,6 @@ fn filter(
     }
 }
 
-/// Returns the filter for one ACL.
-pub(super) fn exactly(acl: &Acl) -> DeleteAclsFilter {
-    let principal_filter = Some(acl.principal.clone());
-    let host_filter = Some(acl.host.clone());
-    let operation = acl.operation as i8;
-    let permission_type = acl.permission as i8;
-    let of = filter(acl.resource as i8, Some(&acl.name), acl.pattern as i8);
-    DeleteAclsFilter { principal_filter, host_filter, operation, permission_type, ..of }
-}
-
 impl AclFlags {
     fn resources(&self) -> Vec<(ResourceType, DeleteAclsFilter)> {
         let named = [
@@ -167,7 +163,7 @@ impl AclFlags {
             .collect()
     }
 
-    fn operations(&self, resource: ResourceType) -> Result<Vec<Operation>, String> {
+    fn operations(&self, resource: ResourceType) -> Result<Vec<Operation>, ArgumentError> {
         let of_roles: &[Operation] = match (resource, self.producer, self.consumer) {
             (_, false, false) if self.operation.is_empty() => &[All],
             (_, false, false) => &self.operation,
@@ -181,9 +177,10 @@ impl AclFlags {
         };
         match of_roles.iter().all(|operation| operations_of(resource).contains(operation)) {
             true => Ok(of_roles.to_vec()),
-            false => {
-                Err(format!("a {resource:?} has only the operations {:?}", operations_of(resource)))
-            }
+            false => Err(ArgumentError::OperationOfOtherResource {
+                resource,
+                known: operations_of(resource),
+            }),
         }
     }
 
@@ -216,13 +213,13 @@ impl AclFlags {
         if self.principals().is_empty() { filters.clone() } else { narrowed.collect() }
     }
 
-    pub(super) fn to_remove(&self) -> Result<Vec<DeleteAclsFilter>, String> {
+    pub(super) fn to_remove(&self) -> Result<Vec<DeleteAclsFilter>, ArgumentError> {
         if self.resources().is_empty() {
-            return Err("name a resource: --topic, --group, --transactional-id or --cluster".into());
+            return Err(ArgumentError::MissingResource);
         }
         if self.principals().is_empty() {
             let is_all = self.operation.is_empty() && !self.producer && !self.consumer;
-            return if is_all { Ok(self.to_list()) } else { Err(NOBODY.into()) };
+            return if is_all { Ok(self.to_list()) } else { Err(ArgumentError::MissingPrincipal) };
         }
         let mut filters = Vec::new();
         for (resource, of) in self.resources() {
@@ -244,16 +241,16 @@ impl AclFlags {
         Ok(filters)
     }
 
-    pub(super) fn to_add(&self) -> Result<Vec<AclCreation>, String> {
+    pub(super) fn to_add(&self) -> Result<Vec<AclCreation>, ArgumentError> {
         if matches!(self.resource_pattern_type, Pattern::Any | Pattern::Match) {
-            return Err("the pattern of a new ACL is literal or prefixed".into());
+            return Err(ArgumentError::PatternOfFilter);
         }
         let creation = |filter: DeleteAclsFilter| {
             Ok(AclCreation {
                 resource_type: filter.resource_type_filter,
                 resource_name: filter.resource_name_filter.unwrap_or_default(),
                 resource_pattern_type: filter.pattern_type_filter,
-                principal: filter.principal_filter.ok_or(NOBODY)?,
+                principal: filter.principal_filter.ok_or(ArgumentError::MissingPrincipal)?,
                 host: filter.host_filter.unwrap_or_default(),
                 operation: filter.operation,
                 permission_type: filter.permission_type,
@@ -262,5 +259,3 @@ impl AclFlags {
         self.to_remove()?.into_iter().map(creation).collect()
     }
 }
-
-const NOBODY: &str = "name a user: --allow-principal or --deny-principal";

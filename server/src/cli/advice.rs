@@ -1,9 +1,11 @@
 //! The advice of `quipu doctor`: what is wrong, how a client notices it, and which setting to
 //! change.
 
+use std::fmt;
+
 use quipu_client::Address;
 
-use super::doctor::Status;
+use super::check_status::Status;
 
 /// The setting for the address that clients connect to.
 const SETTING: &str = "advertised.listeners (quipu serve --advertise)";
@@ -21,7 +23,7 @@ fn whose(addr: &Address, broker: Option<i32>) -> String {
 }
 
 /// Describes a host name that this machine cannot resolve.
-pub(crate) fn unresolved(addr: &Address, broker: Option<i32>, why: &str) -> String {
+pub(crate) fn unresolved(addr: &Address, broker: Option<i32>, why: impl fmt::Display) -> String {
     let head = format!("{} {} cannot be resolved here ({why}).", whose(addr, broker), addr.host);
     match broker {
         Some(_) => format!(
@@ -33,7 +35,7 @@ pub(crate) fn unresolved(addr: &Address, broker: Option<i32>, why: &str) -> Stri
 }
 
 /// Describes an address that does not accept connections.
-pub(crate) fn unreachable(addr: &Address, broker: Option<i32>, why: &str) -> String {
+pub(crate) fn unreachable(addr: &Address, broker: Option<i32>, why: impl fmt::Display) -> String {
     let head = format!("{} {why}.", whose(addr, broker));
     match broker {
         Some(_) => format!(
@@ -49,7 +51,7 @@ pub(crate) fn unreachable(addr: &Address, broker: Option<i32>, why: &str) -> Str
 }
 
 /// Describes an address that accepts connections but does not speak Kafka's protocol.
-pub(crate) fn mute(addr: &Address, broker: Option<i32>, why: &str) -> String {
+pub(crate) fn mute(addr: &Address, broker: Option<i32>, why: impl fmt::Display) -> String {
     let head = format!(
         "{} it accepts connections and does not answer as Kafka ({why}).",
         whose(addr, broker)

@@ -1,16 +1,14 @@
 //! `quipu topic alter`: changes a topic's configs and adds partitions.
 
 use clap::Args;
-use quipu_core::wire::messages::create_partitions::CreatePartitionsTopic;
-use quipu_core::wire::messages::incremental_alter_configs::AlterConfigsResource;
-use quipu_core::wire::resource_type::TOPIC;
+use quipu_admin::configs::{ConfigChanges, Mode};
+use quipu_admin::topics;
 use serde_json::{Map, json};
 
-use super::admin::{self, Verdict};
+use super::arguments::pair;
+use super::error::CommandError;
 use super::names::TopicName;
-use super::offsets::topic_of;
-use super::remote::{Cluster, Failed, Format, Remote, put, told};
-use super::topic::pair;
+use super::remote::{Format, Remote, put};
 
 /// Flags of `quipu topic alter`.
 #[derive(Args, Debug)]
@@ -23,7 +21,12 @@ pub(crate) struct AlterArgs {
     #[command(flatten)]
     topic: TopicName,
     /// The new number of partitions of the topic
-    #[arg(short, long, value_parser = clap::value_parser!(i32).range(1..), required_unless_present_any = ["config", "delete_config"])]
+    #[arg(
+        short,
+        long,
+        value_parser = clap::value_parser!(i32).range(1..),
+        required_unless_present_any = ["config", "delete_config"]
+    )]
     partitions: Option<i32>,
     /// Set a config of the topic; may be given more than once
     #[arg(short, long, value_name = "NAME=VALUE", value_parser = pair)]
@@ -41,50 +44,14 @@ pub(crate) struct AlterArgs {
 
 impl AlterArgs {
     /// Makes all requested changes, or none if the broker refuses any of them.
-    pub(crate) async fn run(self) -> Result<(), Failed> {
+    pub(crate) async fn run(self) -> Result<(), CommandError> {
         let cluster = self.remote.open();
-        let names = [self.topic.to_string()];
-        let metadata = cluster.metadata(Some(&names)).await?;
-        let before = topic_of(&metadata, &self.topic)?.partitions.len();
-        for validate_only in [true, false] {
-            self.alter_configs(&cluster, validate_only).await?;
-            self.add_partitions(&cluster, validate_only).await?;
-            if self.dry_run {
-                break;
-            }
-        }
+        let changes =
+            ConfigChanges { set: self.config.clone(), delete: self.delete_config.clone() };
+        let mode = if self.dry_run { Mode::Validate } else { Mode::Apply };
+        let before = topics::alter(&cluster, &self.topic, &changes, self.partitions, mode).await?;
+
         self.print(before);
-        Ok(())
-    }
-
-    async fn alter_configs(&self, cluster: &Cluster, validate_only: bool) -> Result<(), Failed> {
-        let configs = admin::config_changes(&self.config, &self.delete_config);
-        if configs.is_empty() {
-            return Ok(());
-        }
-        let resource = AlterConfigsResource {
-            resource_type: TOPIC,
-            resource_name: self.topic.to_string(),
-            configs,
-        };
-        self.judge(admin::alter_configs(cluster, resource, validate_only).await?)
-    }
-
-    async fn add_partitions(&self, cluster: &Cluster, validate_only: bool) -> Result<(), Failed> {
-        let Some(count) = self.partitions else { return Ok(()) };
-        let topic =
-            CreatePartitionsTopic { name: self.topic.to_string(), count, assignments: None };
-        self.judge(admin::add_partitions(cluster, topic, validate_only).await?)
-    }
-
-    fn judge(&self, (code, why): Verdict) -> Result<(), Failed> {
-        if code.is_err() {
-            return Err(Failed::one(format!(
-                "topic {}: {}",
-                self.topic,
-                told(code, why.as_deref())
-            )));
-        }
         Ok(())
     }
 
@@ -92,8 +59,13 @@ impl AlterArgs {
         if self.remote.format == Format::Json {
             let set: Map<String, _> =
                 self.config.iter().map(|(n, v)| (n.clone(), json!(v))).collect();
-            return put(json!({"topic": *self.topic, "partitions": self.partitions, "set": set,
-                "deleted": self.delete_config, "dry_run": self.dry_run}));
+            return put(json!({
+                "topic": *self.topic,
+                "partitions": self.partitions,
+                "set": set,
+                "deleted": self.delete_config,
+                "dry_run": self.dry_run,
+            }));
         }
         let mut done: Vec<String> =
             self.config.iter().map(|(name, value)| format!("{name} is {value}")).collect();

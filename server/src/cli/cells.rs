@@ -3,6 +3,8 @@
 
 use bytes::Bytes;
 
+use super::error::LineError;
+
 /// The rules for splitting lines.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Cells {
@@ -17,14 +19,14 @@ impl Cells {
     ///
     /// # Errors
     /// Fails if a cell begins with a quote, and its closing quote is missing or not at its end.
-    pub(crate) fn split(&self, line: &[u8]) -> Result<(Option<Bytes>, Bytes), String> {
+    pub(crate) fn split(&self, line: &[u8]) -> Result<(Option<Bytes>, Bytes), LineError> {
         let separator = self.separator.as_deref().filter(|separator| !separator.is_empty());
         if self.quoted && line.starts_with(b"\"") {
             let (cell, rest) = unquoted(line)?;
             return match separator.and_then(|separator| rest.strip_prefix(separator)) {
                 Some(value) => Ok((Some(cell), self.value(value)?)),
                 None if rest.is_empty() => Ok((None, cell)),
-                None => Err("has text between a closing quote and the separator".to_string()),
+                None => Err(LineError::TextBeforeSeparator),
             };
         }
         let at = separator
@@ -37,19 +39,19 @@ impl Cells {
         }
     }
 
-    fn value(&self, cell: &[u8]) -> Result<Bytes, String> {
+    fn value(&self, cell: &[u8]) -> Result<Bytes, LineError> {
         if !self.quoted || !cell.starts_with(b"\"") {
             return Ok(Bytes::copy_from_slice(cell));
         }
         match unquoted(cell)? {
             (value, []) => Ok(value),
-            _ => Err("has text after the closing quote".to_string()),
+            _ => Err(LineError::TextAfterQuote),
         }
     }
 }
 
 /// Returns the text of a cell that begins with a quote, and the bytes after its closing quote.
-fn unquoted(cell: &[u8]) -> Result<(Bytes, &[u8]), String> {
+fn unquoted(cell: &[u8]) -> Result<(Bytes, &[u8]), LineError> {
     let mut text = Vec::new();
     let mut at = 1;
     loop {
@@ -64,9 +66,7 @@ fn unquoted(cell: &[u8]) -> Result<(Bytes, &[u8]), String> {
                 at += 1;
             }
             (None, _) => {
-                return Err(
-                    "has no closing quote on its line: remove line breaks from cells".to_string()
-                );
+                return Err(LineError::UnclosedQuote);
             }
         }
     }
@@ -90,7 +90,10 @@ mod tests {
     ) -> Result<(Option<String>, String), String> {
         let text = |bytes: Bytes| String::from_utf8(bytes.to_vec()).unwrap();
         let cells = Cells { separator: Some(Bytes::from(separator.to_string())), quoted };
-        cells.split(line.as_bytes()).map(|(key, value)| (key.map(text), text(value)))
+        cells
+            .split(line.as_bytes())
+            .map(|(key, value)| (key.map(text), text(value)))
+            .map_err(|error| error.to_string())
     }
 
     fn both(key: &str, value: &str) -> Result<(Option<String>, String), String> {

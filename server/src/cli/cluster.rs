@@ -4,15 +4,18 @@
 use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
+use quipu_admin::brokers::BrokerView;
+use quipu_admin::cluster_view::{ClusterView, QuorumView};
+use quipu_admin::health::Health;
+use quipu_admin::health::finding::Finding;
 use quipu_core::ids::TopicId;
 use quipu_core::wire::messages::describe_quorum::ReplicaState;
 use serde_json::{Value, json};
 
-use super::cluster_view::{BrokerView, ClusterView, QuorumView, why_no_quorum};
 use super::elect::ElectArgs;
-use super::health::{Finding, Health, configs};
+use super::error::CommandError;
 use super::reassign::ReassignArgs;
-use super::remote::{Failed, Format, Remote, put};
+use super::remote::{Format, Remote, put};
 use super::table::table;
 use super::unregister::{UnregisterArgs, unregister};
 use super::voters::{self, VoterArgs};
@@ -59,7 +62,7 @@ pub(crate) struct HealthArgs {
 }
 
 impl ClusterCommand {
-    pub(crate) async fn run(self) -> Result<ExitCode, Failed> {
+    pub(crate) async fn run(self) -> Result<ExitCode, CommandError> {
         match self {
             ClusterCommand::Info(args) => info(args).await.map(|()| ExitCode::SUCCESS),
             ClusterCommand::Health(args) => health(args).await,
@@ -74,11 +77,11 @@ impl ClusterCommand {
     }
 }
 
-async fn info(args: OverviewArgs) -> Result<(), Failed> {
+async fn info(args: OverviewArgs) -> Result<(), CommandError> {
     let cluster = args.remote.open();
-    let none: Vec<String> = Vec::new();
-    let metadata = cluster.metadata(Some(&none)).await?;
-    let view = ClusterView::look(&cluster, &metadata).await;
+
+    let metadata = cluster.metadata(Some(&[])).await?;
+    let view = ClusterView::describe(&cluster, &metadata).await;
     match args.remote.format {
         Format::Json => put(cluster_json(&view)),
         Format::Text => put(cluster_text(&view).trim_end()),
@@ -86,8 +89,8 @@ async fn info(args: OverviewArgs) -> Result<(), Failed> {
     Ok(())
 }
 
-async fn health(args: HealthArgs) -> Result<ExitCode, Failed> {
-    let health = examine(&args.remote).await?;
+async fn health(args: HealthArgs) -> Result<ExitCode, CommandError> {
+    let health = Health::examine(&args.remote.open(), &args.remote.bootstrap).await?;
     match args.remote.format {
         Format::Json => put(health_json(&health)),
         Format::Text => {
@@ -100,35 +103,6 @@ async fn health(args: HealthArgs) -> Result<ExitCode, Failed> {
     Ok(if health.is_well() { ExitCode::SUCCESS } else { ExitCode::from(UNHEALTHY) })
 }
 
-async fn examine(remote: &Remote) -> Result<Health, Failed> {
-    let cluster = remote.open();
-    let metadata = match cluster.metadata(None).await {
-        Ok(metadata) => metadata,
-        Err(failed) => {
-            return why_no_quorum(&remote.bootstrap).await.map(without_quorum).ok_or(failed);
-        }
-    };
-
-    let view = ClusterView::look(&cluster, &metadata).await;
-    let required = configs(&cluster, &metadata).await?;
-    Ok(Health::of(&view, &metadata, &required))
-}
-
-/// Returns the health of a cluster whose brokers cannot finish their start.
-fn without_quorum(text: String) -> Health {
-    let finding = Finding {
-        bad: true,
-        kind: "quorum_unknown",
-        partitions: Vec::new(),
-        nodes: Vec::new(),
-        text,
-    };
-    Health {
-        findings: vec![finding],
-        verdict: "unhealthy: 1 problem; no broker serves clients".into(),
-    }
-}
-
 fn cluster_text(view: &ClusterView) -> String {
     let id = view.cluster_id.as_deref().unwrap_or("unknown");
     let active = view.active_controller.map_or("unknown".to_string(), |id| id.to_string());
@@ -137,7 +111,7 @@ fn cluster_text(view: &ClusterView) -> String {
             "leader {} in epoch {}, high watermark {}",
             quorum.state.leader_id, quorum.state.leader_epoch, quorum.state.high_watermark
         ),
-        Err(none) => format!("not known: {}", none.why),
+        Err(none) => format!("not known: {none}"),
     };
     let mut out = format!(
         "cluster id         {id}\nactive controller  {active}\nmetadata quorum    {quorum}\n\n"
@@ -189,34 +163,64 @@ fn directory(replica: &ReplicaState) -> Option<String> {
 
 fn cluster_json(view: &ClusterView) -> Value {
     let broker = |b: &BrokerView| {
-        json!({"broker": b.id, "host": b.host, "port": b.port, "rack": b.rack, "fenced": b.fenced,
-        "answers": !view.silent.contains_key(&b.id)})
+        json!({
+            "broker": b.id,
+            "host": b.host,
+            "port": b.port,
+            "rack": b.rack,
+            "fenced": b.fenced,
+            "answers": !view.silent.contains_key(&b.id),
+        })
     };
     let quorum = view.quorum.as_ref().ok().map(quorum_json);
-    json!({"cluster_id": view.cluster_id, "active_controller": view.active_controller,
-        "brokers": view.brokers.iter().map(broker).collect::<Vec<_>>(), "quorum": quorum,
-        "quorum_error": view.quorum.as_ref().err().map(|none| &none.why)})
+    json!({
+        "cluster_id": view.cluster_id,
+        "active_controller": view.active_controller,
+        "brokers": view.brokers.iter().map(broker).collect::<Vec<_>>(),
+        "quorum": quorum,
+        "quorum_error": view.quorum.as_ref().err().map(ToString::to_string),
+    })
 }
 
 fn quorum_json(quorum: &QuorumView) -> Value {
     let known = |n: i64| Some(n).filter(|n| *n >= 0);
     let replica = |(role, r): (&str, &ReplicaState)| {
-        json!({"node": r.replica_id, "role": role, "directory_id": directory(r), "end_offset": known(r.log_end_offset),
-            "lag": quorum.lag(r), "last_fetch_timestamp": known(r.last_fetch_timestamp),
+        json!({
+            "node": r.replica_id,
+            "role": role,
+            "directory_id": directory(r),
+            "end_offset": known(r.log_end_offset),
+            "lag": quorum.lag(r),
+            "last_fetch_timestamp": known(r.last_fetch_timestamp),
             "last_caught_up_timestamp": known(r.last_caught_up_timestamp),
-            "listeners": quorum.listeners.get(&r.replica_id).cloned().unwrap_or_default()})
+            "listeners": quorum.listeners.get(&r.replica_id).cloned().unwrap_or_default(),
+        })
     };
-    json!({"leader": quorum.state.leader_id, "leader_epoch": quorum.state.leader_epoch,
-        "high_watermark": quorum.state.high_watermark, "replicas": quorum.replicas().map(replica).collect::<Vec<_>>()})
+    json!({
+        "leader": quorum.state.leader_id,
+        "leader_epoch": quorum.state.leader_epoch,
+        "high_watermark": quorum.state.high_watermark,
+        "replicas": quorum.replicas().map(replica).collect::<Vec<_>>(),
+    })
 }
 
 fn health_json(health: &Health) -> Value {
     let finding = |f: &Finding| {
         let partitions = f.partitions.iter().map(|(t, p)| json!({"topic": t, "partition": p}));
-        json!({"kind": f.kind, "partitions": partitions.collect::<Vec<_>>(), "nodes": f.nodes, "text": f.text})
+        json!({
+            "kind": f.kind,
+            "partitions": partitions.collect::<Vec<_>>(),
+            "nodes": f.nodes,
+            "text": f.text,
+        })
     };
     let all = |bad: bool| {
         health.findings.iter().filter(|f| f.bad == bad).map(finding).collect::<Vec<_>>()
     };
-    json!({"healthy": health.is_well(), "problems": all(true), "notes": all(false), "text": health.verdict})
+    json!({
+        "healthy": health.is_well(),
+        "problems": all(true),
+        "notes": all(false),
+        "text": health.verdict,
+    })
 }

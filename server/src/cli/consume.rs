@@ -2,8 +2,13 @@
 //! requested format.
 
 use std::collections::BTreeSet;
+use std::future::Future;
 
 use clap::Args;
+use quipu_admin::connection::Connection;
+use quipu_admin::error::BrokerError;
+use quipu_admin::offsets::{END, Offsets, START, list_offsets, queries};
+use quipu_admin::topics;
 use quipu_client::{
     ClientSettings, Command, ConsumerSettings, Isolation, MemberSettings, Reset, Start,
     TopicPartition,
@@ -11,14 +16,13 @@ use quipu_client::{
 use quipu_core::ids::Offset;
 use quipu_net::client::{Events, Kafka};
 
+use super::error::{ArgumentError, CommandError};
 use super::moment;
 use super::names::TopicName;
-use super::offsets::{END, Offsets, START, offsets, questions, topic_of};
 use super::output_format::{self, OutputFormat};
 use super::reading::{Print, Reading, ReadingSettings};
-use super::remote::{Cluster, Failed, Format, Remote, complain_once, told};
+use super::remote::{Format, Remote, complain_once};
 use super::share::Worker;
-use crate::security::client;
 
 /// Flags of `quipu consume`.
 #[derive(Args, Debug)]
@@ -29,13 +33,25 @@ pub(crate) struct ConsumeArgs {
     /// Where to start: beginning, end, an offset, -N (the last N records of each partition), @TIME
     /// (milliseconds or 2026-11-22T01:30:00Z), or stored (the group's committed offsets) [default:
     /// beginning; stored with --group]
-    #[arg(short = 'o', long, alias = "offset", value_name = "WHERE", allow_hyphen_values = true, value_parser = from)]
+    #[arg(
+        short = 'o',
+        long,
+        alias = "offset",
+        value_name = "WHERE",
+        allow_hyphen_values = true,
+        value_parser = from
+    )]
     from: Option<From>,
     /// The same as --from beginning
     #[arg(long, conflicts_with = "from")]
     from_beginning: bool,
     /// Read only this partition; may be given more than once
-    #[arg(short, long, value_parser = clap::value_parser!(i32).range(0..), conflicts_with = "group")]
+    #[arg(
+        short,
+        long,
+        value_parser = clap::value_parser!(i32).range(0..),
+        conflicts_with = "group"
+    )]
     partition: Vec<i32>,
     /// Read as a member of this consumer group, and commit the offsets of the records that are
     /// written
@@ -75,7 +91,7 @@ enum From {
     Stored,
 }
 
-fn from(text: &str) -> Result<From, String> {
+fn from(text: &str) -> Result<From, ArgumentError> {
     match text {
         "beginning" | "start" | "earliest" => return Ok(From::Start(Start::Beginning)),
         "end" | "latest" => return Ok(From::Start(Start::End)),
@@ -89,17 +105,18 @@ fn from(text: &str) -> Result<From, String> {
     match text.parse::<i64>() {
         Ok(offset @ 0..) => Ok(From::Start(Start::Offset(Offset(offset)))),
         Ok(back @ i64::MIN..=-1) if back != i64::MIN => Ok(From::Last(-back)),
-        _ => Err(format!("'{text}' is none of beginning, end, OFFSET, -N, @TIME, stored")),
+        _ => Err(ArgumentError::InvalidStart { text: text.to_string() }),
     }
 }
 
 impl ConsumeArgs {
-    pub(crate) async fn run(self) -> Result<(), Failed> {
+    pub(crate) async fn run(self) -> Result<(), CommandError> {
         if let Some(group) = self.share.clone() {
             return self.work(group).await;
         }
         let settings = ClientSettings { unknown_topic_timeout_ms: 3_000, ..self.remote.settings() };
-        let (kafka, mut events) = client::open(settings);
+        let (cluster, mut events) = self.remote.connect(settings);
+        let kafka = &cluster.kafka;
         let reset = match self.start() {
             Some(From::Start(Start::End)) => Reset::Latest,
             _ => Reset::Earliest,
@@ -120,9 +137,8 @@ impl ConsumeArgs {
             ReadingSettings { print, count, exit_at_end, grouped, shows_rebalances: true };
         let mut reading = Reading::new(kafka.clone(), settings);
         match &self.group {
-            Some(group) => self.join(&kafka, group).await?,
+            Some(group) => self.join(kafka, group).await?,
             None => {
-                let cluster = Cluster { kafka: kafka.clone(), timeout: self.remote.timeout };
                 let starts = self.starts(&cluster, &mut events).await?;
                 reading.assign(starts.iter().map(|(of, _)| of.clone()));
                 kafka.tell(Command::Assign(starts)).await;
@@ -133,15 +149,12 @@ impl ConsumeArgs {
         ended.and(reading.outcome())
     }
 
-    async fn work(self, group: String) -> Result<(), Failed> {
+    async fn work(self, group: String) -> Result<(), CommandError> {
         let from_beginning = match self.start() {
             None | Some(From::Start(Start::Beginning)) => true,
             Some(From::Stored | From::Start(Start::End)) => false,
             Some(_) => {
-                return Err(Failed::one(format!(
-                    "--share allows only beginning, end and stored; `quipu group reset-offsets \
-                     {group}` sets other offsets"
-                )));
+                return Err(CommandError::StartOfShareGroup { group: group.to_string() });
             }
         };
         let cluster = self.remote.open();
@@ -172,16 +185,14 @@ impl ConsumeArgs {
         if self.from_beginning { Some(From::Start(Start::Beginning)) } else { self.from }
     }
 
-    async fn join(&self, kafka: &Kafka, group: &str) -> Result<(), Failed> {
+    async fn join(&self, kafka: &Kafka, group: &str) -> Result<(), CommandError> {
         match self.start() {
             None | Some(From::Stored | From::Start(Start::Beginning | Start::End)) => {}
             Some(_) => {
-                return Err(Failed::one(format!(
-                    "a group resumes at its committed offsets, so --group allows only beginning, \
-                     end and stored; `quipu group reset-offsets {group} --topic {}` sets other \
-                     offsets",
-                    self.topic
-                )));
+                return Err(CommandError::StartOfGroup {
+                    group: group.to_string(),
+                    topic: self.topic.to_string(),
+                });
             }
         }
         let mut settings = MemberSettings::new(group, vec![self.topic.clone()]);
@@ -193,20 +204,17 @@ impl ConsumeArgs {
     /// Returns the partitions to read, each with its start position.
     async fn starts(
         &self,
-        cluster: &Cluster,
+        cluster: &Connection,
         events: &mut Events,
-    ) -> Result<Vec<(TopicPartition, Start)>, Failed> {
-        let names = [self.topic.clone()];
-        let metadata = cluster.metadata(Some(&names));
-        let r = with_complaints(metadata, events).await?;
-        let topic = topic_of(&r, &self.topic)?;
+    ) -> Result<Vec<(TopicPartition, Start)>, CommandError> {
+        let topic = &with_complaints(topics::find(cluster, &self.topic), events).await?;
         let all: Vec<i32> = topic.partitions.iter().map(|p| p.partition_index).collect();
         if let Some(missing) = self.partition.iter().find(|p| !all.contains(p)) {
-            return Err(Failed::one(format!(
-                "topic {} has {} partitions; there is no partition {missing}",
-                self.topic,
-                all.len()
-            )));
+            return Err(CommandError::NoSuchPartition {
+                topic: self.topic.to_string(),
+                partitions: all.len(),
+                missing: *missing,
+            });
         }
         let chosen = if self.partition.is_empty() { &all } else { &self.partition };
         let name: std::sync::Arc<str> = self.topic.as_str().into();
@@ -215,13 +223,11 @@ impl ConsumeArgs {
             None => Start::Beginning,
             Some(From::Start(start)) => start,
             Some(From::Stored) => {
-                return Err(Failed::one(
-                    "stored needs --group, the group whose committed offsets to start at",
-                ));
+                return Err(CommandError::StoredWithoutGroup);
             }
             Some(From::Last(back)) => {
-                let starts = offsets(cluster, &questions(topic, START).0).await?;
-                let ends = offsets(cluster, &questions(topic, END).0).await?;
+                let starts = list_offsets(cluster, &queries(topic, START).0).await?;
+                let ends = list_offsets(cluster, &queries(topic, END).0).await?;
                 return chosen
                     .iter()
                     .map(|p| Ok((of(p), before_end(&of(p), &starts, &ends, back)?)))
@@ -238,15 +244,14 @@ fn before_end(
     starts: &Offsets,
     ends: &Offsets,
     back: i64,
-) -> Result<Start, Failed> {
+) -> Result<Start, CommandError> {
     let known = |found: &Offsets| match found.get(of) {
         Some(Ok(offset)) => Ok(*offset),
-        Some(Err(code)) => {
-            Err(Failed::one(format!("the offsets of {of} are not known: {}", told(*code, None))))
-        }
-        None => Err(Failed::one(format!(
-            "no broker knows the offsets of {of}: it may have no leader now"
-        ))),
+        Some(Err(code)) => Err(CommandError::OffsetsRefused {
+            partition: of.clone(),
+            cause: BrokerError::new(*code, None),
+        }),
+        None => Err(CommandError::OffsetsUnknown { partition: of.clone() }),
     };
     Ok(Start::Offset(Offset((known(ends)? - back).max(known(starts)?))))
 }

@@ -1,22 +1,27 @@
 //! `quipu doctor`: connects to every advertised address as a client would, and names the setting
 //! that is wrong.
 
+use std::io;
 use std::net::ToSocketAddrs;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use clap::Args;
+use quipu_admin::broker_reports::is_another_broker;
+use quipu_admin::brokers;
+use quipu_admin::cluster_view::ClusterView;
+use quipu_admin::connection::Connection;
+use quipu_admin::health::Health;
+use quipu_admin::health::finding::UNREACHABLE;
 use quipu_client::{Address, ClientSettings, Target};
-use quipu_core::wire::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use quipu_core::wire::messages::metadata::{MetadataResponse, MetadataResponseBroker};
-use quipu_net::client::{Kafka, dial};
+use quipu_net::client::dial;
 use serde_json::{Value, json};
 
-use super::cluster_view::ClusterView;
-use super::health::{Health, UNREACHABLE, configs};
-use super::remote::{Answer, Cluster, Failed, Format, Remote, put, words};
-use super::{advice, doctor_local, reports};
-use crate::security::client;
+use super::check_status::Status;
+use super::error::CommandError;
+use super::remote::{Format, Remote, put};
+use super::{advice, doctor_local};
 
 /// Flags of `quipu doctor`.
 #[derive(Args, Debug)]
@@ -34,19 +39,9 @@ pub(crate) struct DoctorArgs {
     config: Option<PathBuf>,
 }
 
-/// The result of a check.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Status {
-    Good,
-    /// Worth knowing, but nothing fails because of it now.
-    Warning,
-    Bad,
-}
-
 /// The results of the checks so far.
 struct Examination {
-    format: Format,
-    timeout: Duration,
+    remote: Remote,
     findings: Vec<Value>,
     bad: usize,
 }
@@ -56,13 +51,8 @@ const PINGS: usize = 5;
 
 impl DoctorArgs {
     /// Runs all checks. Fails if any of them fails.
-    pub(crate) async fn run(self) -> Result<(), Failed> {
-        let mut exam = Examination {
-            format: self.remote.format,
-            timeout: self.remote.timeout,
-            findings: Vec::new(),
-            bad: 0,
-        };
+    pub(crate) async fn run(self) -> Result<(), CommandError> {
+        let mut exam = Examination { remote: self.remote.clone(), findings: Vec::new(), bad: 0 };
         if self.local {
             exam.headline("this broker");
             doctor_local::check(self.config, |status, check, text| exam.note(status, check, text));
@@ -78,11 +68,11 @@ impl DoctorArgs {
         }
         if let Some((from, metadata)) = seen {
             let cluster = self.remote.open();
-            let (metadata, view) = settled(&cluster, metadata).await;
-            let required = configs(&cluster, &metadata).await?;
-            exam.cluster(&metadata, &view, Health::of(&view, &metadata, &required));
-            for broker in metadata.brokers.iter().filter(|broker| !is_down(&view, broker.node_id)) {
-                exam.broker(&from, broker, &metadata).await;
+            let (metadata, view) = ClusterView::settled(&cluster, metadata).await;
+            let health = Health::of_view(&cluster, &view, &metadata).await?;
+            exam.cluster(&metadata, &view, health);
+            for broker in metadata.brokers.iter().filter(|broker| !view.is_down(broker.node_id)) {
+                exam.broker(&cluster, &from, broker, &metadata).await;
             }
         }
         exam.verdict("everything a client needs works from here")
@@ -91,7 +81,7 @@ impl DoctorArgs {
 
 impl Examination {
     fn headline(&self, text: &str) {
-        if self.format == Format::Text {
+        if self.remote.format == Format::Text {
             put(text);
         }
     }
@@ -104,7 +94,7 @@ impl Examination {
             Status::Bad => ("FAIL", "failed"),
         };
         self.bad += usize::from(status == Status::Bad);
-        if self.format == Format::Text {
+        if self.remote.format == Format::Text {
             put(format!("  {mark}  {text}"));
         }
         self.findings.push(json!({"check": check, "status": name, "text": text}));
@@ -121,7 +111,7 @@ impl Examination {
                 return None;
             }
         }
-        match dial(addr, self.timeout.min(Duration::from_secs(5))).await {
+        match dial(addr, self.remote.timeout.min(Duration::from_secs(5))).await {
             Ok(took) => self.note(
                 Status::Good,
                 "connect",
@@ -139,9 +129,12 @@ impl Examination {
         let usual = ClientSettings::new(vec![addr.clone()]);
         let settings =
             ClientSettings { client_id: "quipu-doctor".into(), auto_create_topics: false, ..usual };
-        let (kafka, _events) = client::open(settings);
-        let limit = self.timeout.min(Duration::from_secs(5));
-        let versions: ApiVersionsResponse = match ask(&kafka, hello(), limit).await {
+        let (mut cluster, _events) = self.remote.connect(settings);
+        cluster.timeout = self.remote.timeout.min(Duration::from_secs(5));
+
+        // ApiVersions costs a broker almost nothing.
+        let ping = || brokers::api_versions(&cluster, Target::Any, "quipu-doctor");
+        let versions = match ping().await {
             Ok(versions) => versions,
             Err(why) => {
                 self.note(Status::Bad, "protocol", advice::mute(addr, broker, &why));
@@ -156,7 +149,7 @@ impl Examination {
         let mut trips = Vec::new();
         for _ in 0..PINGS {
             let begun = Instant::now();
-            let pong: Result<ApiVersionsResponse, String> = ask(&kafka, hello(), limit).await;
+            let pong = ping().await;
             trips.extend(pong.ok().map(|_| begun.elapsed()));
         }
         trips.sort_unstable();
@@ -167,7 +160,7 @@ impl Examination {
             "protocol",
             format!("it speaks Kafka's protocol: {count} APIs, round trip {trip}"),
         );
-        match ask(&kafka, quipu_client::metadata_of(None), limit).await {
+        match cluster.send(Target::Any, quipu_client::metadata_of(None)).await {
             Ok(metadata) => Some(metadata),
             Err(why) => {
                 self.note(
@@ -233,7 +226,7 @@ impl Examination {
                 finding.text,
             );
         }
-        if view.silent.keys().any(|id| is_down(view, *id)) {
+        if view.silent.keys().any(|id| view.is_down(*id)) {
             self.note(Status::Warning, "start", advice::DOES_NOT_START);
         }
     }
@@ -241,6 +234,7 @@ impl Examination {
     /// Checks the advertised address of a broker.
     async fn broker(
         &mut self,
+        connection: &Connection,
         from: &Address,
         broker: &MetadataResponseBroker,
         cluster: &MetadataResponse,
@@ -278,83 +272,30 @@ impl Examination {
             let Some(metadata) = self.visit(&addr, Some(id)).await else { return };
             self.same_cluster(&addr, &metadata, Some(cluster));
         }
-        if reports::is_another_broker(&addr, id, self.timeout).await {
+        if is_another_broker(connection, &addr, id).await {
             self.note(Status::Bad, "another_broker", advice::another_broker(&addr, id));
         }
     }
 
-    fn verdict(self, all_is_well: &str) -> Result<(), Failed> {
-        if self.format == Format::Json {
+    fn verdict(self, all_is_well: &str) -> Result<(), CommandError> {
+        if self.remote.format == Format::Json {
             put(json!({"ok": self.bad == 0, "checks": self.findings}));
         }
         match self.bad {
             0 => {
-                if self.format == Format::Text {
+                if self.remote.format == Format::Text {
                     put(all_is_well);
                 }
                 Ok(())
             }
-            1 => Err(Failed::one("one check failed")),
-            n => Err(Failed::one(format!("{n} checks failed"))),
+            1 => Err(CommandError::OneCheckFailed),
+            n => Err(CommandError::ChecksFailed { count: n }),
         }
-    }
-}
-
-/// How long a cluster may take to fence a dead broker: Quipu, and any Kafka
-/// (`broker.session.timeout.ms`).
-const MISSED_AFTER: [Duration; 2] = [Duration::from_secs(3), Duration::from_secs(10)];
-
-/// Waits until the cluster has fenced the brokers that do not answer. A broker that is not fenced
-/// by then is alive, but its advertised address is wrong.
-async fn settled(
-    cluster: &Cluster,
-    mut metadata: MetadataResponse,
-) -> (MetadataResponse, ClusterView) {
-    let begun = Instant::now();
-    loop {
-        let view = ClusterView::look(cluster, &metadata).await;
-        let is_quipu = view.settings.values().any(|report| report.disk.is_some());
-        let limit = MISSED_AFTER[usize::from(!is_quipu)].min(cluster.timeout);
-        let counts =
-            |id: &i32| view.brokers.iter().any(|broker| broker.id == *id && !broker.fenced);
-        // A broker has sent the metadata, so they are not all dead.
-        let may_be_dead = view.silent.keys().any(counts) && !view.settings.is_empty();
-        if view.quorum.is_err() || !may_be_dead || begun.elapsed() > limit {
-            return (metadata, view);
-        }
-        tokio::time::sleep(Duration::from_millis(500)).await;
-        metadata = cluster.metadata(None).await.unwrap_or(metadata);
-    }
-}
-
-/// Returns whether a broker does not answer because it is down, as far as the cluster knows.
-fn is_down(view: &ClusterView, broker: i32) -> bool {
-    let is_missed = view.quorum.is_err() || view.brokers.iter().any(|b| b.id == broker && b.fenced);
-    is_missed && view.silent.contains_key(&broker) && !view.settings.is_empty()
-}
-
-async fn ask<R>(
-    kafka: &Kafka,
-    request: impl Into<quipu_core::wire::Request>,
-    limit: Duration,
-) -> Result<R, String>
-where
-    quipu_core::wire::Response: Answer<R>,
-{
-    let response = kafka.call(Target::Any, request, limit).await.map_err(|e| words(&e))?;
-    response.into_answer().ok_or_else(|| "the broker sent an unexpected response".to_string())
-}
-
-/// Returns a request that costs a broker almost nothing.
-fn hello() -> ApiVersionsRequest {
-    ApiVersionsRequest {
-        client_software_name: "quipu-doctor".into(),
-        client_software_version: env!("CARGO_PKG_VERSION").into(),
     }
 }
 
 /// Resolves a host name on this machine. Returns its addresses.
-async fn resolve(addr: &Address) -> Result<String, String> {
+async fn resolve(addr: &Address) -> io::Result<String> {
     let wanted = (addr.host.clone(), addr.port);
     let found = tokio::task::spawn_blocking(move || {
         wanted.to_socket_addrs().map(|all| all.collect::<Vec<_>>())
@@ -366,9 +307,9 @@ async fn resolve(addr: &Address) -> Result<String, String> {
             shown.dedup();
             Ok(shown.join(", "))
         }
-        Ok(Ok(_)) => Err("the name has no address".into()),
-        Ok(Err(error)) => Err(error.to_string()),
-        Err(failed) => Err(failed.to_string()),
+        Ok(Ok(_)) => Err(io::Error::other("the name has no address")),
+        Ok(Err(error)) => Err(error),
+        Err(failed) => Err(io::Error::other(failed)),
     }
 }
 

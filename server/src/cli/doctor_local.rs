@@ -8,7 +8,8 @@ use rustix::fs::{Access, access};
 use rustix::process::{getgid, getuid};
 
 use super::ServeArgs;
-use super::doctor::Status;
+use super::check_status::Status;
+use crate::data_dir::error::DataDirError;
 use crate::data_dir::{DataDir, check_lasting};
 use crate::plan::{self, Draft};
 
@@ -18,7 +19,9 @@ pub(super) fn check(config: Option<PathBuf>, mut note: impl FnMut(Status, &str, 
         match Draft::read(&ServeArgs { config, ..ServeArgs::default() }, std::env::vars_os()) {
             Ok(draft) => draft,
             Err(wrong) => {
-                return wrong.into_iter().for_each(|why| note(Status::Bad, "settings", why));
+                return wrong
+                    .into_iter()
+                    .for_each(|why| note(Status::Bad, "settings", why.to_string()));
             }
         };
     draft.warnings.iter().for_each(|warning| note(Status::Warning, "settings", warning.clone()));
@@ -32,24 +35,22 @@ pub(super) fn check(config: Option<PathBuf>, mut note: impl FnMut(Status, &str, 
                 "volume",
                 format!("{} is new or belongs to node {node}", path.display()),
             ),
-            Err(why) => note(Status::Bad, "volume", why),
+            Err(why) => note(Status::Bad, "volume", why.to_string()),
         }
     }
     match draft.http_listen().map_err(|why| vec![why]).and_then(|_| draft.plan(None)) {
         Ok(_) => note(Status::Good, "settings", "the settings are valid".into()),
-        Err(wrong) => wrong.into_iter().for_each(|why| note(Status::Bad, "settings", why)),
+        Err(wrong) => {
+            wrong.into_iter().for_each(|why| note(Status::Bad, "settings", why.to_string()))
+        }
     }
 }
 
-fn writable(path: &Path) -> Result<(), String> {
+fn writable(path: &Path) -> Result<(), DataDirError> {
     let existing = path.ancestors().find(|part| part.exists()).unwrap_or(Path::new("."));
-    access(existing, Access::WRITE_OK | Access::EXEC_OK).map_err(|e| {
+    access(existing, Access::WRITE_OK | Access::EXEC_OK).map_err(|cause| {
         let user = getuid().as_raw();
         let group = getgid().as_raw();
-        format!(
-            "cannot write to {}: {e}. Mount a writable volume there, and `chown -R \
-             {user}:{group}` it",
-            existing.display()
-        )
+        DataDirError::NotWritable { path: existing.into(), cause, user, group }
     })
 }

@@ -1,15 +1,12 @@
 //! `quipu cluster elect`: puts preferred leaders back, or lets replicas lead that may lack records.
 
 use clap::{ArgGroup, Args};
-use quipu_client::Target;
-use quipu_core::wire::ErrorCode;
-use quipu_core::wire::messages::elect_leaders::{
-    ElectLeadersRequest, ElectLeadersResponse, TopicPartitions,
-};
+use quipu_admin::elections::{self, ElectionType};
+use quipu_admin::text::named;
 use serde_json::{Value, json};
 
-use super::remote::{Cluster, Failed, Format, Remote, put, told};
-use super::table::named;
+use super::error::CommandError;
+use super::remote::{Format, Remote, put};
 
 /// Flags of `quipu cluster elect`.
 #[derive(Args, Debug)]
@@ -35,62 +32,29 @@ pub(crate) struct ElectArgs {
 
 const HELP: &str = "Examples:
   quipu cluster elect --all                     put all preferred leaders back
-  quipu cluster elect --unclean -t orders -p 0  continue without the records of a broker that is lost for good";
+  quipu cluster elect --unclean -t orders -p 0  continue without the records of a broker \
+  that is lost for good";
 
 impl ElectArgs {
-    pub(crate) async fn run(self) -> Result<(), Failed> {
+    pub(crate) async fn run(self) -> Result<(), CommandError> {
         let cluster = self.remote.open();
-        let request = ElectLeadersRequest {
-            election_type: i8::from(self.unclean),
-            topic_partitions: self.chosen(&cluster).await?.map(|topic| vec![topic]),
-            timeout_ms: i32::try_from(cluster.timeout.as_millis()).unwrap_or(i32::MAX),
-        };
-        let response: ElectLeadersResponse = cluster.ask(Target::Controller, request).await?;
-        if response.error_code.is_err() {
-            return Err(Failed::one(told(response.error_code, None)));
-        }
+        let election = if self.unclean { ElectionType::Unclean } else { ElectionType::Preferred };
+        let elected =
+            elections::elect(&cluster, election, self.topic.as_deref(), &self.partition).await?;
 
-        let mut elected = Vec::new();
-        let mut wrong = Vec::new();
-        for topic in response.replica_election_results {
-            for result in topic.partition_result {
-                match result.error_code {
-                    ErrorCode::NONE => elected.push((topic.topic.clone(), result.partition_id)),
-                    ErrorCode::ELECTION_NOT_NEEDED => {}
-                    code => {
-                        let why = told(code, result.error_message.as_deref());
-                        wrong.push(format!("{}-{}: {why}", topic.topic, result.partition_id));
-                    }
-                }
-            }
-        }
-
-        self.print(&elected);
-        if wrong.is_empty() { Ok(()) } else { Err(Failed(wrong)) }
-    }
-
-    /// Returns the partitions that the flags name, or `None` for all.
-    async fn chosen(&self, cluster: &Cluster) -> Result<Option<TopicPartitions>, Failed> {
-        let Some(topic) = self.topic.clone() else { return Ok(None) };
-        if !self.partition.is_empty() {
-            return Ok(Some(TopicPartitions { topic, partitions: self.partition.clone() }));
-        }
-
-        let metadata = cluster.metadata(Some(std::slice::from_ref(&topic))).await?;
-        let all = metadata.topics.iter().flat_map(|found| &found.partitions);
-        let partitions: Vec<i32> = all.map(|partition| partition.partition_index).collect();
-        if partitions.is_empty() {
-            return Err(Failed::one(format!(
-                "topic {topic} does not exist; `quipu topic list` lists all topics"
-            )));
-        }
-        Ok(Some(TopicPartitions { topic, partitions }))
+        self.print(&elected.values);
+        CommandError::check_all(elected.failures)
     }
 
     fn print(&self, elected: &[(String, i32)]) {
         match self.remote.format {
             Format::Json => {
-                let one = |(topic, partition): &(String, i32)| json!({"topic": topic, "partition": partition});
+                let one = |(topic, partition): &(String, i32)| {
+                    json!({
+                        "topic": topic,
+                        "partition": partition,
+                    })
+                };
                 put(json!({"elected": elected.iter().map(one).collect::<Vec<Value>>()}));
             }
             Format::Text if elected.is_empty() => put("no partition got a new leader"),

@@ -1,23 +1,18 @@
 //! `quipu group`: lists, describes and deletes consumer groups, and moves their offsets.
 
 use clap::{Args, Subcommand};
-use quipu_client::Target;
-use quipu_core::group::HISTORY;
-use quipu_core::time::Timestamp;
-use quipu_core::wire::ErrorCode;
-use quipu_core::wire::messages::describe_configs::{
-    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse,
-};
-use quipu_core::wire::resource_type::GROUP;
+use quipu_admin::error::Partial;
+use quipu_admin::group_view::GroupView;
+use quipu_admin::groups::{self, GroupEvent};
+use quipu_core::wire::messages::list_groups::ListedGroup;
 use serde_json::{Value, json};
 
-use super::admin;
-use super::group_view::GroupView;
-use super::moment;
+use super::error::CommandError;
 use super::names::GroupName;
-use super::remote::{Cluster, Failed, Format, Remote, accepted, put, told};
+use super::remote::{Format, Remote, put};
 use super::reset::ResetArgs;
 use super::table::{printable, table};
+use super::{group_output, moment};
 
 /// The subcommands of `quipu group`.
 #[derive(Debug, Subcommand)]
@@ -65,7 +60,7 @@ pub(crate) struct ManyArgs {
 }
 
 impl GroupCommand {
-    pub(crate) async fn run(self) -> Result<(), Failed> {
+    pub(crate) async fn run(self) -> Result<(), CommandError> {
         match self {
             GroupCommand::List(args) => list(args).await,
             GroupCommand::Describe(args) => describe(args).await,
@@ -75,15 +70,22 @@ impl GroupCommand {
     }
 }
 
-async fn list(args: ListArgs) -> Result<(), Failed> {
-    let (groups, wrong) = admin::list_groups(&args.remote.open()).await?;
+async fn list(args: ListArgs) -> Result<(), CommandError> {
+    let Partial { values: groups, failures } = groups::list(&args.remote.open()).await?;
     match args.remote.format {
         Format::Json => {
-            let one = |g: &quipu_core::wire::messages::list_groups::ListedGroup| json!({"group": g.group_id, "state": g.group_state, "type": g.group_type, "protocol": g.protocol_type});
+            let one = |g: &ListedGroup| {
+                json!({
+                    "group": g.group_id,
+                    "state": g.group_state,
+                    "type": g.group_type,
+                    "protocol": g.protocol_type,
+                })
+            };
             put(Value::from(groups.iter().map(one).collect::<Vec<_>>()));
         }
         Format::Text => {
-            let row = |g: &quipu_core::wire::messages::list_groups::ListedGroup| {
+            let row = |g: &ListedGroup| {
                 vec![
                     g.group_id.clone(),
                     g.group_state.clone(),
@@ -95,71 +97,47 @@ async fn list(args: ListArgs) -> Result<(), Failed> {
             put(table(&["GROUP", "STATE", "TYPE", "PROTOCOL"], &rows).trim_end());
         }
     }
-    if wrong.is_empty() { Ok(()) } else { Err(Failed(wrong)) }
+    CommandError::check_all(failures)
 }
 
-async fn describe(args: OneArgs) -> Result<(), Failed> {
+async fn describe(args: OneArgs) -> Result<(), CommandError> {
     let cluster = args.remote.open();
-    let view = GroupView::look(&cluster, &args.group).await?;
+    let view = GroupView::describe(&cluster, &args.group).await?;
     if args.history {
-        return history(&cluster, &args.group, args.remote.format).await;
+        print_history(&groups::history(&cluster, &args.group).await?, args.remote.format);
+        return Ok(());
     }
     match args.remote.format {
-        Format::Text => put(view.text().trim_end()),
-        Format::Json => put(view.json()),
+        Format::Text => put(group_output::text(&view).trim_end()),
+        Format::Json => put(group_output::json(&view)),
     }
     Ok(())
 }
 
-async fn delete(args: ManyArgs) -> Result<(), Failed> {
+async fn delete(args: ManyArgs) -> Result<(), CommandError> {
     let cluster = args.remote.open();
-    let mut gone = Vec::new();
-    let mut wrong = Vec::new();
-    for group in args.groups.into_iter().chain(args.group) {
-        match admin::delete_group(&cluster, &group).await? {
-            ErrorCode::NONE => gone.push(group),
-            ErrorCode::NON_EMPTY_GROUP => {
-                wrong.push(format!(
-                    "group {group} has members: stop them first; `quipu group describe {group}` \
-                     shows them"
-                ));
-            }
-            code => wrong.push(format!("group {group}: {}", told(code, None))),
-        }
-    }
+    let Partial { values: gone, failures } =
+        groups::delete(&cluster, &[args.groups, args.group].concat()).await?;
+
     match args.remote.format {
         Format::Json => put(json!({ "deleted": gone })),
         Format::Text => {
             gone.iter().for_each(|group| put(format!("deleted group {}", printable(group))))
         }
     }
-    if wrong.is_empty() { Ok(()) } else { Err(Failed(wrong)) }
+    CommandError::check_all(failures)
 }
 
-async fn history(cluster: &Cluster, group: &str, format: Format) -> Result<(), Failed> {
-    let resource = DescribeConfigsResource {
-        resource_type: GROUP,
-        resource_name: group.into(),
-        configuration_keys: Some(vec![HISTORY.into()]),
-    };
-    let request = DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
-    let response: DescribeConfigsResponse =
-        cluster.ask(Target::Group(group.into()), request).await?;
-    response.results.iter().try_for_each(|r| accepted(r.error_code, &r.error_message))?;
-    let text =
-        response.results.iter().flat_map(|r| &r.configs).find_map(|config| config.value.as_ref());
-    let lines =
-        text.ok_or(Failed::one("this broker keeps no history of groups; see its log"))?.lines();
-    let events = lines
-        .filter_map(|line| line.split_once(' '))
-        .map(|(ms, event)| (ms.parse().unwrap_or(0_i64), event));
+fn print_history(events: &[GroupEvent], format: Format) {
     match format {
         Format::Text => {
-            events.for_each(|(ms, event)| put(format!("{}  {event}", moment::text(Timestamp(ms)))))
+            for event in events {
+                put(format!("{}  {}", moment::text(event.at), event.text));
+            }
         }
-        Format::Json => put(events
-            .map(|(ms, event)| json!({"timestamp": ms, "event": event}))
-            .collect::<Value>()),
+        Format::Json => {
+            let one = |event: &GroupEvent| json!({"timestamp": event.at.0, "event": event.text});
+            put(events.iter().map(one).collect::<Value>());
+        }
     }
-    Ok(())
 }

@@ -6,6 +6,8 @@ use jiff::SignedDuration;
 use jiff::civil::DateTime;
 use quipu_core::time::Timestamp;
 
+use super::error::ArgumentError;
+
 const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
 /// The period of the Gregorian calendar.
 const CYCLE_YEARS: i64 = 400;
@@ -16,17 +18,16 @@ const SECONDS_DIGITS: usize = 10;
 
 /// Parses `1700000000000`, `1700000000`, `2026-11-22`, `2026-11-22T01:30` or
 /// `2026-11-22T01:30:05.250Z` (UTC, as RFC 3339).
-pub(crate) fn parse(text: &str) -> Result<Timestamp, String> {
+pub(crate) fn parse(text: &str) -> Result<Timestamp, ArgumentError> {
     if let Ok(number) = text.parse::<i64>() {
         let ms = if text.len() == SECONDS_DIGITS { number.saturating_mul(1000) } else { number };
-        return if ms >= 0 { Ok(Timestamp(ms)) } else { Err(format!("'{text}' lies before 1970")) };
+        return if ms >= 0 {
+            Ok(Timestamp(ms))
+        } else {
+            Err(ArgumentError::BeforeEpoch { text: text.to_string() })
+        };
     }
-    dated(text).map(Timestamp).ok_or_else(|| {
-        format!(
-            "'{text}' is not a time: write seconds or milliseconds since 1970, or a date and time \
-             in UTC as 2026-11-22T01:30:00Z"
-        )
-    })
+    dated(text).map(Timestamp).ok_or_else(|| ArgumentError::NotATime { text: text.to_string() })
 }
 
 /// Formats a time in UTC, as `2026-11-22T01:30:05.250Z`.

@@ -48,19 +48,19 @@ pub(crate) const HELP: &str = "Formats (-f) as in kcat: %t topic, %p partition, 
                                sign; \\n \\r \\t \\\\ \\0 \\xHH";
 
 /// Parses a format string.
-pub(crate) fn parse(text: &str) -> Result<OutputFormat, String> {
+pub(crate) fn parse(text: &str) -> Result<OutputFormat, FormatError> {
     let mut pieces = Vec::new();
     let mut plain = Vec::new();
     let mut rest = text.chars();
     while let Some(c) = rest.next() {
         match c {
             '%' => {
-                let name = rest.next().ok_or("the format ends after a %")?;
+                let name = rest.next().ok_or(FormatError::TrailingPercent)?;
                 if name == '%' {
                     plain.push(b'%');
                     continue;
                 }
-                let piece = piece(name).ok_or_else(|| format!("%{name} is no format; {HELP}"))?;
+                let piece = piece(name).ok_or(FormatError::UnknownField { name })?;
                 if !plain.is_empty() {
                     pieces.push(Piece::Plain(std::mem::take(&mut plain)));
                 }
@@ -110,7 +110,7 @@ pub(crate) fn unescaped(text: &str) -> Vec<u8> {
     out
 }
 
-fn escaped(rest: &mut std::str::Chars<'_>) -> Result<u8, String> {
+fn escaped(rest: &mut std::str::Chars<'_>) -> Result<u8, FormatError> {
     match rest.next() {
         Some('n') => Ok(b'\n'),
         Some('r') => Ok(b'\r'),
@@ -120,10 +120,10 @@ fn escaped(rest: &mut std::str::Chars<'_>) -> Result<u8, String> {
         Some('x') => {
             let digits: String = rest.by_ref().take(2).collect();
             u8::from_str_radix(&digits, 16)
-                .map_err(|_| format!("\\x{digits} is no byte in hexadecimal"))
+                .map_err(|_| FormatError::InvalidByte { digits: digits.to_string() })
         }
-        Some(other) => Err(format!("\\{other} is no escape; {HELP}")),
-        None => Err("the format ends after a \\".into()),
+        Some(other) => Err(FormatError::UnknownEscape { letter: other }),
+        None => Err(FormatError::TrailingBackslash),
     }
 }
 
@@ -213,6 +213,21 @@ fn field(object: &mut Map<String, Value>, name: &str, bytes: Option<&[u8]>) {
             object.insert(format!("{name}_base64"), json!(Base64::encode_string(bytes)))
         }
     };
+}
+
+/// The mistake in the format of `--print`.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum FormatError {
+    #[error("the format ends after a %")]
+    TrailingPercent,
+    #[error("%{name} is no format; {HELP}")]
+    UnknownField { name: char },
+    #[error("\\x{digits} is no byte in hexadecimal")]
+    InvalidByte { digits: String },
+    #[error("\\{letter} is no escape; {HELP}")]
+    UnknownEscape { letter: char },
+    #[error("the format ends after a \\")]
+    TrailingBackslash,
 }
 
 #[cfg(test)]

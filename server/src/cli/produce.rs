@@ -9,6 +9,7 @@ use std::path::PathBuf;
 
 use bytes::Bytes;
 use clap::{Args, ValueEnum};
+use quipu_admin::connection::Connection;
 use quipu_client::{
     Acks, NewRecord, Outcome, Partitioner, Placed, ProducerSettings, Target, TopicPartition,
 };
@@ -18,13 +19,14 @@ use quipu_net::client::Delivery;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 
+use super::arguments::pair;
 use super::cells::{Cells, is_of_a_spreadsheet};
+use super::error::{ArgumentError, CommandError, LineError};
 use super::lines::Lines;
 use super::names::TopicName;
 use super::output_format::unescaped;
-use super::remote::{Cluster, Failed, Format, Remote, put};
+use super::remote::{Format, Remote, put};
 use super::table::printable;
-use super::topic::pair;
 
 /// Flags of `quipu produce`.
 #[derive(Args, Debug)]
@@ -58,7 +60,13 @@ pub(crate) struct ProduceArgs {
     #[arg(short, long, value_parser = clap::value_parser!(i32).range(0..))]
     partition: Option<i32>,
     /// The compression codec of batches
-    #[arg(short = 'z', long, alias = "compression-codec", value_enum, default_value_t = CodecName::None)]
+    #[arg(
+        short = 'z',
+        long,
+        alias = "compression-codec",
+        value_enum,
+        default_value_t = CodecName::None
+    )]
     codec: CodecName,
     /// The acknowledgements to wait for: 0 for none, 1 for the leader's, all for those of all
     /// in-sync replicas
@@ -71,7 +79,12 @@ pub(crate) struct ProduceArgs {
     #[arg(long, value_name = "BYTES", default_value_t = 1 << 20)]
     max_bytes: usize,
     /// How long a record waits for others to join its batch, in milliseconds
-    #[arg(long, value_name = "MS", default_value_t = 5, value_parser = clap::value_parser!(i64).range(0..=60_000))]
+    #[arg(
+        long,
+        value_name = "MS",
+        default_value_t = 5,
+        value_parser = clap::value_parser!(i64).range(0..=60_000)
+    )]
     linger_ms: i64,
     /// Spread records over the partitions in turn, regardless of their keys
     #[arg(long)]
@@ -102,12 +115,12 @@ impl CodecName {
     }
 }
 
-pub(crate) fn acks(text: &str) -> Result<Acks, String> {
+pub(crate) fn acks(text: &str) -> Result<Acks, ArgumentError> {
     match text {
         "0" => Ok(Acks::None),
         "1" => Ok(Acks::Leader),
         "all" | "-1" => Ok(Acks::All),
-        _ => Err(format!("'{text}' is none of 0, 1, all")),
+        _ => Err(ArgumentError::InvalidAcks { text: text.to_string() }),
     }
 }
 
@@ -129,7 +142,7 @@ struct Tally {
 pub(crate) struct Report {
     written: u64,
     partitions: BTreeMap<i32, Tally>,
-    wrong: Vec<String>,
+    wrong: Vec<CommandError>,
     failed: u64,
     unknown: u64,
     keyless: u64,
@@ -146,7 +159,7 @@ const LINES_AHEAD: usize = 1024;
 const UNDER_WAY: usize = 100_000;
 
 impl ProduceArgs {
-    pub(crate) async fn run(self) -> Result<(), Failed> {
+    pub(crate) async fn run(self) -> Result<(), CommandError> {
         let settings =
             quipu_client::ClientSettings { auto_create_topics: true, ..self.remote.settings() };
         let cluster = self.remote.open_with(settings);
@@ -177,11 +190,13 @@ impl ProduceArgs {
         }
     }
 
-    fn input(&self) -> Result<mpsc::Receiver<io::Result<Vec<u8>>>, Failed> {
+    fn input(&self) -> Result<mpsc::Receiver<io::Result<Vec<u8>>>, CommandError> {
         let input: Box<dyn BufRead + Send> = match &self.file {
             Some(path) => match File::open(path) {
                 Ok(file) => Box::new(BufReader::with_capacity(1 << 16, file)),
-                Err(e) => return Err(Failed::one(format!("cannot open {}: {e}", path.display()))),
+                Err(e) => {
+                    return Err(CommandError::OpenInput { path: path.to_path_buf(), cause: e });
+                }
             },
             None => Box::new(BufReader::with_capacity(1 << 16, io::stdin())),
         };
@@ -189,12 +204,9 @@ impl ProduceArgs {
     }
 
     /// Converts a line to a record, or returns what is wrong with it.
-    fn record(&self, line: &[u8]) -> Result<NewRecord, String> {
+    fn record(&self, line: &[u8]) -> Result<NewRecord, LineError> {
         if line.len() > self.max_bytes {
-            return Err(format!(
-                "is longer than {} bytes; --max-bytes raises the limit",
-                self.max_bytes
-            ));
+            return Err(LineError::AboveMaxBytes { max_bytes: self.max_bytes });
         }
         let cells = Cells { separator: self.key_separator.clone(), quoted: self.quoted };
         let (key, value) = cells.split(line)?;
@@ -213,7 +225,7 @@ impl ProduceArgs {
         })
     }
 
-    fn print(&self, report: Report) -> Result<(), Failed> {
+    fn print(&self, report: Report) -> Result<(), CommandError> {
         if self.key_separator.is_some() && report.keyless > 0 {
             eprintln!(
                 "warning: {} records have no key: their lines have no separator (-K)",
@@ -267,17 +279,17 @@ pub(crate) fn read_lines(
 
 /// Writes a record for each line, up to the first failure, and waits for the outcome of all.
 pub(crate) async fn send_lines(
-    cluster: &Cluster,
+    cluster: &Connection,
     settings: ProducerSettings,
     mut lines: mpsc::Receiver<io::Result<Vec<u8>>>,
-    to_record: impl Fn(&[u8]) -> Result<NewRecord, String>,
-) -> Result<Report, Failed> {
+    to_record: impl Fn(&[u8]) -> Result<NewRecord, LineError>,
+) -> Result<Report, CommandError> {
     let producer = cluster.kafka.producer(settings).await;
     let mut report = Report::default();
     let mut under_way: VecDeque<(u64, Delivery)> = VecDeque::new();
     let mut number = 0;
     while let Some(line) = next(&mut lines, &mut under_way, &mut report).await {
-        let line = line.map_err(|e| Failed::one(format!("cannot read the input: {e}")))?;
+        let line = line.map_err(|cause| CommandError::ReadInput { cause })?;
         number += 1;
         match to_record(&line) {
             Ok(record) => {
@@ -285,7 +297,7 @@ pub(crate) async fn send_lines(
                 under_way.push_back((number, producer.send(record).await));
             }
             Err(why) => {
-                report.wrong.push(format!("record {number} {why}"));
+                report.wrong.push(CommandError::InvalidLine { number, cause: why });
                 report.failed += 1;
             }
         }
@@ -329,27 +341,27 @@ impl Report {
     /// have arrived.
     pub(crate) async fn wait_for_brokers(
         &self,
-        cluster: &Cluster,
+        cluster: &Connection,
         topic: &str,
-    ) -> Result<(), Failed> {
+    ) -> Result<(), CommandError> {
         for partition in self.partitions.keys() {
             let leader = Target::Leader(TopicPartition::new(topic, *partition));
             let none: Vec<String> = Vec::new();
             let _: MetadataResponse =
-                cluster.ask(leader, quipu_client::metadata_of(Some(&none))).await?;
+                cluster.send(leader, quipu_client::metadata_of(Some(&none))).await?;
         }
         Ok(())
     }
 
     /// Fails with the first errors, unless all records were written.
-    pub(crate) fn outcome(self) -> Result<(), Failed> {
+    pub(crate) fn outcome(self) -> Result<(), CommandError> {
         let more = (self.failed + self.unknown).saturating_sub(ERRORS_SHOWN as u64);
         let mut wrong = self.wrong;
         wrong.truncate(ERRORS_SHOWN);
         if more > 0 {
-            wrong.push(format!("and {more} more records"));
+            wrong.push(CommandError::MoreRecords { count: more });
         }
-        if wrong.is_empty() { Ok(()) } else { Err(Failed(wrong)) }
+        CommandError::check_all(wrong)
     }
 
     /// Counts records that the user may not have meant this way.
@@ -371,18 +383,18 @@ impl Report {
             }
             Outcome::Failed(why) => {
                 self.failed += 1;
-                self.complain(format!("record {number} was not written: {why}"));
+                self.complain(CommandError::NotWritten { number, cause: why });
             }
             Outcome::Unknown(why) => {
                 self.unknown += 1;
-                self.complain(format!("record {number} may or may not have been written: {why}"));
+                self.complain(CommandError::PerhapsWritten { number, cause: why });
             }
         }
     }
 
-    fn complain(&mut self, text: String) {
+    fn complain(&mut self, error: CommandError) {
         if self.wrong.len() < ERRORS_SHOWN {
-            self.wrong.push(text);
+            self.wrong.push(error);
         }
     }
 
@@ -405,12 +417,21 @@ impl Report {
 
     fn json(&self, topic: &str) -> Value {
         let partition = |(partition, tally): (&i32, &Tally)| {
-            json!({"partition": partition, "records": tally.records,
-                "first_offset": tally.offsets.map(|o| o.0), "last_offset": tally.offsets.map(|o| o.1)})
+            json!({
+                "partition": partition,
+                "records": tally.records,
+                "first_offset": tally.offsets.map(|o| o.0),
+                "last_offset": tally.offsets.map(|o| o.1),
+            })
         };
         let partitions: Vec<Value> = self.partitions.iter().map(partition).collect();
-        json!({"topic": topic, "written": self.written, "failed": self.failed, "unknown": self.unknown,
-            "partitions": partitions})
+        json!({
+            "topic": topic,
+            "written": self.written,
+            "failed": self.failed,
+            "unknown": self.unknown,
+            "partitions": partitions,
+        })
     }
 }
 

@@ -1,21 +1,14 @@
 //! `quipu quota`: lists, sets and deletes client quotas.
 
-use std::collections::BTreeMap;
-
 use clap::{Args, Subcommand};
-use quipu_client::Target;
-use quipu_core::security::quotas::{ENTITY_TYPES, Entity};
-use quipu_core::wire::messages::alter_client_quotas::{
-    AlterClientQuotasRequest, AlterClientQuotasResponse, QuotaChange, QuotaOp,
-};
-use quipu_core::wire::messages::describe_client_quotas::{
-    DescribeClientQuotasRequest, DescribeClientQuotasResponse, EntityData, ValueData,
-};
+use quipu_admin::quotas;
+use quipu_core::security::quotas::ENTITY_TYPES;
 use serde_json::{Value, json};
 
-use super::remote::{Cluster, Failed, Format, Remote, accepted, put};
+use super::arguments::pair;
+use super::error::CommandError;
+use super::remote::{Format, Remote, put};
 use super::table::table;
-use super::topic::pair;
 
 /// The subcommands of `quipu quota`.
 #[derive(Debug, Subcommand)]
@@ -85,14 +78,14 @@ impl EntityFlags {
 }
 
 impl QuotaCommand {
-    pub(crate) async fn run(self) -> Result<(), Failed> {
+    pub(crate) async fn run(self) -> Result<(), CommandError> {
         let (set, deleted, entity, remote) = match self {
             QuotaCommand::List(remote) => return list(&remote).await,
             QuotaCommand::Set { quotas, entity, remote } => (quotas, Vec::new(), entity, remote),
             QuotaCommand::Delete { quotas, entity, remote } => (Vec::new(), quotas, entity, remote),
         };
-        let entity = Entity::parse(entity.parts())?;
-        alter(&remote.open(), &entity, &set, &deleted).await?;
+        let entity = quotas::entity(entity.parts())?;
+        quotas::alter(&remote.open(), &entity, &set, &deleted).await?;
         match remote.format {
             Format::Json => put(json!({"changed": entity.parts().collect::<Value>()})),
             Format::Text => put(format!("changed the quotas of {entity}")),
@@ -101,12 +94,18 @@ impl QuotaCommand {
     }
 }
 
-async fn list(remote: &Remote) -> Result<(), Failed> {
-    let all = describe(&remote.open()).await?;
+async fn list(remote: &Remote) -> Result<(), CommandError> {
+    let all = quotas::describe(&remote.open()).await?;
     let all = all.iter().flat_map(|(entity, values)| values.iter().map(move |v| (entity, v)));
     if remote.format == Format::Json {
         put(all
-            .map(|(of, v)| json!({"entity": of.parts().collect::<Value>(), "quota": v.key, "value": v.value}))
+            .map(|(of, v)| {
+                json!({
+                    "entity": of.parts().collect::<Value>(),
+                    "quota": v.key,
+                    "value": v.value,
+                })
+            })
             .collect::<Value>());
     } else {
         let rows: Vec<_> =
@@ -114,45 +113,4 @@ async fn list(remote: &Remote) -> Result<(), Failed> {
         put(table(&["FOR", "QUOTA", "VALUE"], &rows).trim_end());
     }
     Ok(())
-}
-
-pub(super) async fn describe(
-    cluster: &Cluster,
-) -> Result<BTreeMap<Entity, Vec<ValueData>>, Failed> {
-    let response: DescribeClientQuotasResponse =
-        cluster.ask(Target::Any, DescribeClientQuotasRequest::default()).await?;
-    accepted(response.error_code, &response.error_message)?;
-    let entries = response.entries.into_iter().flatten().map(|entry| {
-        let parts = entry
-            .entity
-            .iter()
-            .map(|part| (part.entity_type.as_str(), part.entity_name.as_deref()));
-        Ok((Entity::parse(parts)?, entry.values))
-    });
-    entries.collect()
-}
-
-pub(super) async fn alter(
-    cluster: &Cluster,
-    entity: &Entity,
-    set: &[(String, String)],
-    deleted: &[String],
-) -> Result<(), Failed> {
-    let mut ops: Vec<_> =
-        deleted.iter().map(|key| QuotaOp { key: key.clone(), value: 0.0, remove: true }).collect();
-    for (key, value) in set {
-        entity.quota_type(key)?;
-        let value = value.parse().map_err(|_| format!("{key} must be a number without a unit"))?;
-        ops.push(QuotaOp { key: key.clone(), value, remove: false });
-    }
-    let entity = entity.parts().map(|(kind, name)| EntityData {
-        entity_type: kind.into(),
-        entity_name: name.map(Into::into),
-    });
-    let request = AlterClientQuotasRequest {
-        entries: vec![QuotaChange { entity: entity.collect(), ops }],
-        validate_only: false,
-    };
-    let response: AlterClientQuotasResponse = cluster.ask(Target::Any, request).await?;
-    response.entries.iter().try_for_each(|r| accepted(r.error_code, &r.error_message))
 }

@@ -5,18 +5,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 use std::time::{Duration, Instant};
 
+use quipu_admin::text::named;
 use quipu_client::{Command, Event, Fetched, Outcome, TopicPartition};
 use quipu_core::ids::Offset;
 use quipu_net::client::{Events, Kafka};
 
-use super::remote::{self, Failed, complain_once};
-use super::table;
+use super::error::{CommandError, DeserializeError};
+use super::remote::{self, complain_once};
 use super::table::printable;
 use super::unread::unread;
 
 /// Formats a record, given with its number from 1, or returns why it cannot.
 pub(crate) type Print =
-    Box<dyn Fn(&mut Vec<u8>, &TopicPartition, &Fetched, u64) -> Result<(), String>>;
+    Box<dyn Fn(&mut Vec<u8>, &TopicPartition, &Fetched, u64) -> Result<(), DeserializeError>>;
 
 /// What a consumer writes, and when it stops.
 pub(crate) struct ReadingSettings {
@@ -36,7 +37,7 @@ pub(crate) struct Reading {
     ends: BTreeMap<TopicPartition, bool>,
     /// True once the partitions to read are known. With a group, the assignment may take a while.
     assigned: bool,
-    wrong: Vec<String>,
+    wrong: Vec<CommandError>,
     said: BTreeSet<String>,
     out: Vec<u8>,
 }
@@ -63,8 +64,8 @@ impl Reading {
     }
 
     /// Fails if any record could not be read or written.
-    pub(crate) fn outcome(self) -> Result<(), Failed> {
-        if self.wrong.is_empty() { Ok(()) } else { Err(Failed(self.wrong)) }
+    pub(crate) fn outcome(self) -> Result<(), CommandError> {
+        CommandError::check_all(self.wrong)
     }
 
     /// Reads until there is a reason to stop. Fails if no broker has answered within `patience`.
@@ -72,7 +73,7 @@ impl Reading {
         &mut self,
         events: &mut Events,
         patience: Duration,
-    ) -> Result<(), Failed> {
+    ) -> Result<(), CommandError> {
         let mut interrupt = std::pin::pin!(tokio::signal::ctrl_c());
         let mut unread = std::pin::pin!(unread());
         let mut heard = Instant::now();
@@ -86,10 +87,10 @@ impl Reading {
                 () = &mut unread => return Ok(()),
                 event = events.next() => event,
                 () = tokio::time::sleep(left), if silent => {
-                    return Err(Failed::one(format!("no answer within {} s", patience.as_secs_f64())));
+                    return Err(CommandError::NoAnswer { seconds: patience.as_secs_f64() });
                 }
             };
-            let Some(event) = event else { return Err(Failed::one("the client has ended")) };
+            let Some(event) = event else { return Err(CommandError::ClientEnded) };
             if !matches!(event, Event::Unreachable { .. } | Event::Astray { .. }) {
                 (silent, heard) = (false, Instant::now());
             }
@@ -114,13 +115,13 @@ impl Reading {
                 self.note_rebalance(&format!(
                     "assigned in generation {}: {}",
                     assigned.generation,
-                    named(&assigned.partitions)
+                    describe(&assigned.partitions)
                 ));
                 self.assign(assigned.partitions.into_iter());
             }
             Event::Revoked { partitions, lost } => {
                 let how = if lost { "lost" } else { "given back" };
-                self.note_rebalance(&format!("{how}: {}", named(&partitions)));
+                self.note_rebalance(&format!("{how}: {}", describe(&partitions)));
                 (self.ends, self.assigned) = (BTreeMap::new(), false);
             }
             Event::Positioned { partition, offset, instead_of: Some(gone) } => {
@@ -129,14 +130,17 @@ impl Reading {
                 ));
             }
             Event::Unreadable { partition, failure } => {
-                self.wrong.push(format!("cannot read {partition}: {failure}"));
+                self.wrong.push(CommandError::Unreadable {
+                    partition: partition.clone(),
+                    cause: failure,
+                });
                 self.ends.remove(&partition);
                 if self.ends.is_empty() {
                     return Then::Stop;
                 }
             }
             Event::Expelled(failure) => {
-                self.wrong.push(format!("removed from the group: {failure}"));
+                self.wrong.push(CommandError::Expelled { cause: failure });
                 return Then::Stop;
             }
             other => self.aside(other),
@@ -170,7 +174,7 @@ impl Reading {
         let stopped_at = self.print(&of, &records);
         let processed = stopped_at.unwrap_or(next);
         if let Err(error) = self.flush() {
-            self.wrong.extend(remote::unwritten(&error));
+            self.wrong.extend(remote::unwritten(error));
             return Then::Stop;
         }
         if end.is_some_and(|end| processed >= end)
@@ -199,7 +203,11 @@ impl Reading {
                 return Some(offset);
             }
             if let Err(why) = (self.settings.print)(&mut self.out, of, fetched, self.written + 1) {
-                self.wrong.push(format!("{of}, offset {offset}: {why}"));
+                self.wrong.push(CommandError::Deserialize {
+                    partition: of.clone(),
+                    offset,
+                    cause: why,
+                });
                 return Some(offset);
             }
             self.written += 1;
@@ -241,9 +249,9 @@ impl Reading {
     }
 }
 
-fn named(partitions: &[TopicPartition]) -> String {
+fn describe(partitions: &[TopicPartition]) -> String {
     let mut all: Vec<(String, i32)> =
         partitions.iter().map(|p| (p.topic.to_string(), p.partition)).collect();
     all.sort();
-    if all.is_empty() { "no partition".into() } else { table::named(&all) }
+    if all.is_empty() { "no partition".into() } else { named(&all) }
 }

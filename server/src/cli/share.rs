@@ -5,16 +5,19 @@ use std::hash::BuildHasher;
 use std::io::Write;
 use std::time::Duration;
 
+use quipu_admin::connection::Connection;
+use quipu_admin::error::{AdminError, BrokerError};
+use quipu_admin::share_groups::{set_share_offsets, share_offsets};
+use quipu_admin::topics::topic_of;
 use quipu_client::share::{Acknowledgement, Delivery, ShareConsumer, has_finished};
 use quipu_client::{Target, TopicPartition};
 use quipu_core::ids::TopicId;
 use quipu_core::time::Instant;
 use quipu_core::wire::{ErrorCode, Request};
 
-use super::group_kinds::{set_share_offsets, share_offsets};
-use super::offsets::topic_of;
+use super::error::CommandError;
 use super::output_format::OutputFormat;
-use super::remote::{Cluster, Failed, accepted, unwritten};
+use super::remote::unwritten;
 use super::table::printable;
 use super::unread::unread;
 
@@ -25,7 +28,7 @@ const PATIENCE: Duration = Duration::from_secs(10);
 
 /// What a worker reads and writes, and when it stops.
 pub(crate) struct Worker {
-    pub(crate) cluster: Cluster,
+    pub(crate) cluster: Connection,
     pub(crate) group: String,
     pub(crate) topic: String,
     pub(crate) output_format: OutputFormat,
@@ -36,7 +39,7 @@ pub(crate) struct Worker {
 impl Worker {
     /// Works until there is a reason to stop. A group that is new to the topic begins at its start
     /// if `from_beginning`.
-    pub(crate) async fn run(self, from_beginning: bool) -> Result<(), Failed> {
+    pub(crate) async fn run(self, from_beginning: bool) -> Result<(), CommandError> {
         let metadata = self.cluster.metadata(Some(std::slice::from_ref(&self.topic))).await?;
         let partitions = &topic_of(&metadata, &self.topic)?.partitions;
         if from_beginning
@@ -48,16 +51,21 @@ impl Worker {
             let starts = partitions
                 .iter()
                 .map(|part| (TopicPartition::new(self.topic.as_str(), part.partition_index), 0));
-            match set_share_offsets(&self.cluster, &self.group, starts.collect()).await? {
-                ErrorCode::NON_EMPTY_GROUP => {
+            match set_share_offsets(&self.cluster, &self.group, starts.collect()).await {
+                Err(AdminError::Refused(BrokerError {
+                    code: ErrorCode::NON_EMPTY_GROUP, ..
+                })) => {
                     eprintln!(
                         "note: group {} has members, so its start is not moved",
                         printable(&self.group)
                     )
                 }
                 // The first heartbeat tells what kind of group it is.
-                ErrorCode::GROUP_ID_NOT_FOUND => {}
-                code => accepted(code, &None)?,
+                Err(AdminError::Refused(BrokerError {
+                    code: ErrorCode::GROUP_ID_NOT_FOUND,
+                    ..
+                })) => {}
+                other => other?,
             }
         }
         let [high, low] =
@@ -66,14 +74,14 @@ impl Worker {
         let mut member = ShareConsumer::new(self.group.clone(), id, vec![self.topic.clone()]);
         let ended = self.work(&mut member).await;
         while let Some((target, request)) = member.next_farewell() {
-            if self.ask(&mut member, Instant::default(), target, request).await.is_err() {
+            if self.exchange(&mut member, Instant::default(), target, request).await.is_err() {
                 break;
             }
         }
         ended
     }
 
-    async fn work(&self, member: &mut ShareConsumer) -> Result<(), Failed> {
+    async fn work(&self, member: &mut ShareConsumer) -> Result<(), CommandError> {
         // A request is not interrupted: the records in its response would count as delivered.
         let stop = tokio::spawn(async {
             tokio::select! { biased; _ = tokio::signal::ctrl_c() => {}, () = unread() => {} }
@@ -90,7 +98,7 @@ impl Worker {
             };
             let is_fetch = matches!(request, Request::ShareFetch(_));
             let mut out = Vec::new();
-            let held = self.ask(member, now, target, request).await?;
+            let held = self.exchange(member, now, target, request).await?;
             for one in &held {
                 written += 1;
                 self.output_format.write(&mut out, &one.partition, &one.fetched, written);
@@ -98,7 +106,7 @@ impl Worker {
             if let Err(error) =
                 std::io::stdout().write_all(&out).and_then(|()| std::io::stdout().flush())
             {
-                return unwritten(&error).map_or(Ok(()), |why| Err(why.into()));
+                return unwritten(error).map_or(Ok(()), Err);
             }
             held.iter().for_each(|one| member.acknowledge(one, Acknowledgement::Accept));
             if self.exit_at_end
@@ -112,19 +120,19 @@ impl Worker {
         Ok(())
     }
 
-    async fn ask(
+    async fn exchange(
         &self,
         member: &mut ShareConsumer,
         now: Instant,
         target: Target,
         request: Request,
-    ) -> Result<Vec<Delivery>, Failed> {
+    ) -> Result<Vec<Delivery>, CommandError> {
         let held = member.answered(now, self.cluster.kafka.call(target, request, PATIENCE).await);
         if std::mem::take(&mut member.has_lost_acknowledgements) {
             eprintln!(
                 "note: some records were written but not acknowledged; they may be delivered again"
             );
         }
-        held.map_err(|why| Failed::one(format!("group {}: {why}", self.group)))
+        held.map_err(|cause| CommandError::ShareGroup { group: self.group.to_string(), cause })
     }
 }

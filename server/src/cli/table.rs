@@ -54,48 +54,9 @@ pub(crate) fn printable_lines(text: &str) -> String {
     out
 }
 
-/// Joins numbers with commas: `1,2,3`.
-pub(crate) fn list(numbers: &[i32]) -> String {
-    numbers.iter().map(i32::to_string).collect::<Vec<_>>().join(",")
-}
-
-/// Names partitions, which must be sorted: `orders-3; payments partitions 0-5,8`.
-pub(crate) fn named(partitions: &[(String, i32)]) -> String {
-    let of_topic = |of: &[(String, i32)]| match of {
-        [(topic, partition)] => format!("{topic}-{partition}"),
-        several => {
-            let numbers: Vec<i32> = several.iter().map(|(_, partition)| *partition).collect();
-            format!("{} partitions {}", several[0].0, ranges(&numbers))
-        }
-    };
-    partitions.chunk_by(|a, b| a.0 == b.0).map(of_topic).collect::<Vec<_>>().join("; ")
-}
-
-/// Formats numbers in ascending order, with consecutive ones as a range: `0-5,8`.
-fn ranges(numbers: &[i32]) -> String {
-    let range = |run: &[i32]| match run {
-        [first, .., last] => format!("{first}-{last}"),
-        one => list(one),
-    };
-    numbers.chunk_by(|a, b| a + 1 == *b).map(range).collect::<Vec<_>>().join(",")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn consecutive_numbers_are_shown_as_a_range() {
-        assert_eq!(ranges(&[0, 1, 2, 4, 7, 8]), "0-2,4,7-8");
-        assert_eq!(ranges(&[3]), "3");
-    }
-
-    #[test]
-    fn partitions_are_named_by_topic() {
-        let of = |topic: &str, partition| (topic.to_string(), partition);
-        let all = [of("orders", 3), of("payments", 0), of("payments", 1), of("payments", 8)];
-        assert_eq!(named(&all), "orders-3; payments partitions 0-1,8");
-    }
 
     #[test]
     fn columns_fit_their_widest_cell() {

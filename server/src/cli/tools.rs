@@ -8,10 +8,11 @@ use super::acl::AclCommand;
 use super::cluster::ClusterCommand;
 use super::consume::ConsumeArgs;
 use super::doctor::DoctorArgs;
+use super::error::CommandError;
 use super::group::GroupCommand;
 use super::produce::ProduceArgs;
 use super::quota::QuotaCommand;
-use super::remote::{Failed, run};
+use super::remote::run;
 use super::topic::TopicCommand;
 use super::txn::TxnCommand;
 use super::user::UserCommand;
@@ -54,7 +55,7 @@ impl Tool {
         run(self.act())
     }
 
-    async fn act(self) -> Result<ExitCode, Failed> {
+    async fn act(self) -> Result<ExitCode, CommandError> {
         match self {
             Tool::Topic(command) => command.run().await?,
             Tool::Produce(args) => args.run().await?,

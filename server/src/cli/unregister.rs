@@ -1,14 +1,11 @@
 //! `quipu cluster unregister`: removes the registration of a broker that is gone for good.
 
 use clap::Args;
-use quipu_client::Target;
-use quipu_core::wire::messages::metadata::MetadataResponse;
-use quipu_core::wire::messages::unregister_broker::{
-    UnregisterBrokerRequest, UnregisterBrokerResponse,
-};
+use quipu_admin::brokers::{self, Unregistered};
 use serde_json::json;
 
-use super::remote::{Failed, Format, Remote, put, told};
+use super::error::CommandError;
+use super::remote::{Format, Remote, put};
 
 /// Flags of `quipu cluster unregister`.
 #[derive(Args, Debug)]
@@ -20,27 +17,33 @@ use super::remote::{Failed, Format, Remote, put, told};
 )]
 pub(crate) struct UnregisterArgs {
     /// The id of the broker
-    #[arg(value_name = "ID", required_unless_present = "id", value_parser = clap::value_parser!(i32).range(0..))]
+    #[arg(
+        value_name = "ID",
+        required_unless_present = "id",
+        value_parser = clap::value_parser!(i32).range(0..)
+    )]
     broker: Option<i32>,
     /// The same as ID, with the same flag as in kafka-cluster
-    #[arg(short, long, value_name = "ID", conflicts_with = "broker", value_parser = clap::value_parser!(i32).range(0..))]
+    #[arg(
+        short,
+        long,
+        value_name = "ID",
+        conflicts_with = "broker",
+        value_parser = clap::value_parser!(i32).range(0..)
+    )]
     id: Option<i32>,
     #[command(flatten)]
     remote: Remote,
 }
 
-pub(crate) async fn unregister(args: UnregisterArgs) -> Result<(), Failed> {
+pub(crate) async fn unregister(args: UnregisterArgs) -> Result<(), CommandError> {
     let broker_id = args.broker.or(args.id).expect("one of both is required");
     let cluster = args.remote.open();
-    let r: UnregisterBrokerResponse =
-        cluster.ask(Target::Any, UnregisterBrokerRequest { broker_id }).await?;
-    let why = r.error_message.as_deref().filter(|why| !why.is_empty());
-    if r.error_code.is_err() {
-        return Err(Failed::one(format!("broker {broker_id}: {}", told(r.error_code, why))));
-    }
-    let left = replicas_at(&cluster.metadata(None).await?, broker_id);
+    let Unregistered { replicas_left: left, note } =
+        brokers::unregister(&cluster, broker_id).await?;
+
     if args.remote.format == Format::Json {
-        put(json!({"unregistered": broker_id, "replicas_left": left, "note": why}));
+        put(json!({"unregistered": broker_id, "replicas_left": left, "note": note}));
         return Ok(());
     }
     put(format!("broker {broker_id} is unregistered"));
@@ -50,11 +53,8 @@ pub(crate) async fn unregister(args: UnregisterArgs) -> Result<(), Failed> {
              cluster reassign --from {broker_id}` gives them to other brokers"
         );
     }
-    why.iter().for_each(|why| eprintln!("note: {why}"));
+    if let Some(note) = note {
+        eprintln!("note: {note}");
+    }
     Ok(())
-}
-
-fn replicas_at(metadata: &MetadataResponse, broker: i32) -> usize {
-    let partitions = metadata.topics.iter().flat_map(|topic| &topic.partitions);
-    partitions.filter(|partition| partition.replica_nodes.contains(&broker)).count()
 }

@@ -4,22 +4,14 @@
 use std::io::stdin;
 
 use clap::{Args, Subcommand};
-use quipu_client::Target;
-use quipu_core::security::scram::{self, Scram};
-use quipu_core::wire::ErrorCode;
-use quipu_core::wire::messages::alter_user_scram_credentials::{
-    AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse, ScramCredentialDeletion,
-    ScramCredentialUpsertion,
-};
-use quipu_core::wire::messages::describe_user_scram_credentials::{
-    DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse, UserName,
-};
+use quipu_admin::users::{self, UserCredential};
+use quipu_core::security::scram::Scram;
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 use serde_json::{Value, json};
 
-use super::remote::{Cluster, Failed, Format, Remote, accepted, put};
+use super::error::{ArgumentError, CommandError};
+use super::remote::{Format, Remote, put};
 use super::table::{printable, table};
-use crate::security::random;
 
 /// The subcommands of `quipu user`.
 #[derive(Debug, Subcommand)]
@@ -45,14 +37,14 @@ pub(crate) struct UserArgs {
     name: String,
     /// The mechanisms
     #[arg(long, value_delimiter = ',', default_value = "SCRAM-SHA-256,SCRAM-SHA-512")]
-    #[arg(value_parser = |name: &str| Scram::named(&name.to_uppercase()).ok_or("write SCRAM-SHA-256 or SCRAM-SHA-512"))]
+    #[arg(value_parser = mechanism)]
     mechanism: Vec<Scram>,
     #[command(flatten)]
     remote: Remote,
 }
 
 impl UserCommand {
-    pub(crate) async fn run(self) -> Result<(), Failed> {
+    pub(crate) async fn run(self) -> Result<(), CommandError> {
         let (UserArgs { name, mut mechanism, remote }, password) = match self {
             UserCommand::List(remote) => return list(&remote).await,
             UserCommand::Set { user, iterations } => (user, Some((read_password()?, iterations))),
@@ -60,17 +52,20 @@ impl UserCommand {
         };
         let cluster = remote.open();
         if password.is_none() {
-            let known = describe(&cluster, Some(&name)).await?;
-            mechanism.retain(|scram| known.iter().any(|(_, has, _)| has == scram));
+            let known = users::describe(&cluster, Some(&name)).await?;
+            mechanism.retain(|scram| known.iter().any(|has| has.scram == *scram));
         }
         if mechanism.is_empty() {
-            return Err(Failed::one(format!(
-                "'{}' has no such password; `quipu user list` shows all",
-                printable(&name)
-            )));
+            return Err(CommandError::NoSuchPassword { user: printable(&name) });
         }
         for scram in mechanism {
-            alter(&cluster, &name, scram, password.clone()).await?;
+            match &password {
+                Some((password, iterations)) => {
+                    users::set_password(&cluster, &name, scram, password, *iterations).await?
+                }
+                None => users::delete_password(&cluster, &name, scram).await?,
+            }
+
             let done = if password.is_some() { "set" } else { "deleted" };
             match remote.format {
                 Format::Json => put(json!({"user": name, done: scram.name()})),
@@ -83,16 +78,22 @@ impl UserCommand {
     }
 }
 
-async fn list(remote: &Remote) -> Result<(), Failed> {
-    let all = describe(&remote.open(), None).await?.into_iter();
+async fn list(remote: &Remote) -> Result<(), CommandError> {
+    let all = users::describe(&remote.open(), None).await?.into_iter();
     if remote.format == Format::Json {
         put(all
-            .map(|(user, scram, count)| json!({"user": user, "mechanism": scram.name(), "iterations": count}))
+            .map(|UserCredential { user, scram, iterations }| {
+                json!({
+                    "user": user,
+                    "mechanism": scram.name(),
+                    "iterations": iterations,
+                })
+            })
             .collect::<Value>());
     } else {
         let rows: Vec<_> = all
-            .map(|(user, scram, count)| {
-                vec![printable(&user), scram.name().into(), count.to_string()]
+            .map(|UserCredential { user, scram, iterations }| {
+                vec![printable(&user), scram.name().into(), iterations.to_string()]
             })
             .collect();
         put(table(&["USER", "MECHANISM", "ITERATIONS"], &rows).trim_end());
@@ -100,8 +101,12 @@ async fn list(remote: &Remote) -> Result<(), Failed> {
     Ok(())
 }
 
+fn mechanism(name: &str) -> Result<Scram, ArgumentError> {
+    Scram::named(&name.to_uppercase()).ok_or(ArgumentError::UnknownMechanism)
+}
+
 /// Reads one line. A terminal does not show it.
-fn read_password() -> Result<String, String> {
+fn read_password() -> Result<String, CommandError> {
     let read = || -> std::io::Result<String> {
         let Ok(usual) = tcgetattr(stdin()) else {
             return stdin().lines().next().unwrap_or(Ok(String::new()));
@@ -114,59 +119,5 @@ fn read_password() -> Result<String, String> {
         tcsetattr(stdin(), OptionalActions::Now, &usual)?;
         line.unwrap_or(Ok(String::new()))
     };
-    read().map_err(|e| format!("cannot read the password from standard input: {e}"))
-}
-
-/// Returns the credentials of one user or of all, each with its iterations.
-pub(super) async fn describe(
-    cluster: &Cluster,
-    user: Option<&str>,
-) -> Result<Vec<(String, Scram, i32)>, Failed> {
-    let request = DescribeUserScramCredentialsRequest {
-        users: user.map(|name| vec![UserName { name: name.into() }]),
-    };
-    let response: DescribeUserScramCredentialsResponse = cluster.ask(Target::Any, request).await?;
-    accepted(response.error_code, &response.error_message)?;
-    let mut all = Vec::new();
-    for r in response.results.iter().filter(|r| r.error_code != ErrorCode::RESOURCE_NOT_FOUND) {
-        accepted(r.error_code, &r.error_message)?;
-        all.extend(
-            r.credential_infos.iter().filter_map(|c| {
-                Some((r.user.clone(), Scram::from_code(c.mechanism)?, c.iterations))
-            }),
-        );
-    }
-    Ok(all)
-}
-
-/// Sets a password with so many iterations, or deletes it.
-pub(super) async fn alter(
-    cluster: &Cluster,
-    user: &str,
-    scram: Scram,
-    password: Option<(String, i32)>,
-) -> Result<(), Failed> {
-    let mut request = AlterUserScramCredentialsRequest::default();
-    let name = user.into();
-    let mechanism = scram as i8;
-    match password {
-        Some((password, _)) if password.is_empty() => {
-            return Err(Failed::one("the password is empty"));
-        }
-        Some((password, iterations)) => {
-            let salt = random()?.to_vec();
-            scram::check(user, &salt, iterations)?;
-            let salted_password = scram.salted(&password, &salt, iterations).into();
-            request.upsertions.push(ScramCredentialUpsertion {
-                name,
-                mechanism,
-                iterations,
-                salt: salt.into(),
-                salted_password,
-            });
-        }
-        None => request.deletions.push(ScramCredentialDeletion { name, mechanism }),
-    }
-    let response: AlterUserScramCredentialsResponse = cluster.ask(Target::Any, request).await?;
-    response.results.iter().try_for_each(|r| accepted(r.error_code, &r.error_message))
+    read().map_err(|cause| CommandError::ReadPassword { cause })
 }

@@ -3,6 +3,8 @@
 use std::fs;
 use std::path::Path;
 
+use super::error::DataDirError;
+
 /// Files that Kafka keeps beside its logs, and Quipu does not.
 const OF_KAFKA: [&str; 5] = [
     "__cluster_metadata-0",
@@ -13,7 +15,7 @@ const OF_KAFKA: [&str; 5] = [
 ];
 
 /// Returns an error for the user if the directory belongs to Kafka, else `None`.
-pub(super) fn refusal(path: &Path) -> Option<String> {
+pub(super) fn refusal(path: &Path) -> Option<DataDirError> {
     let entries: Vec<String> = fs::read_dir(path)
         .ok()?
         .flatten()
@@ -24,13 +26,7 @@ pub(super) fn refusal(path: &Path) -> Option<String> {
     if !is_marked && logs == 0 {
         return None;
     }
-    Some(format!(
-        "the directory {} belongs to Apache Kafka ({logs} topic partitions). Quipu cannot run on \
-         it, and has left it as it is. To migrate, start Quipu with another --data-dir and copy \
-         the topics with Kafka's MirrorMaker 2 while both run: \"Coming from Apache Kafka\" in \
-         docs/operating.md has the steps",
-        path.display()
-    ))
+    Some(DataDirError::OfKafka { path: path.to_path_buf(), logs })
 }
 
 /// Returns whether a folder is a log of Kafka: named `topic-partition`, with segments in it. Quipu
@@ -59,7 +55,7 @@ mod tests {
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, "").unwrap();
         }
-        refusal(scratch.path())
+        refusal(scratch.path()).map(|error| error.to_string())
     }
 
     #[test]

@@ -3,9 +3,8 @@
 
 use std::io::{self, Write};
 use std::process;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc;
+use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::Duration;
 
@@ -14,6 +13,7 @@ use quipu_core::disk::{Disk, DiskResult};
 use quipu_core::time::Timestamp;
 
 use super::DataDir;
+use super::error::DataDirError;
 
 /// The time between two checks.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -33,10 +33,9 @@ impl Guard {
     ///
     /// Since the thread is separate, it also works during recovery and during a clean stop. If a
     /// network file system does not answer, only this thread is blocked.
-    pub(crate) fn start(data_dir: &DataDir) -> Result<Guard, String> {
-        let failed = |e: io::Error| {
-            format!("cannot watch the data directory {}: {e}", data_dir.path.display())
-        };
+    pub(crate) fn start(data_dir: &DataDir) -> Result<Guard, DataDirError> {
+        let failed =
+            |cause: io::Error| DataDirError::Watch { path: data_dir.path.to_path_buf(), cause };
         let guard = Guard::default();
         let mut watched = data_dir.try_clone().map_err(failed)?;
         let is_lost = Arc::clone(&guard.is_lost);
@@ -62,7 +61,7 @@ impl Guard {
     }
 }
 
-fn end(why: &str) -> ! {
+fn end(why: &DataDirError) -> ! {
     let line =
         format!("error: {why}; this broker stops at once. Let only one broker use the directory\n");
     let (sender, receiver) = mpsc::channel();

@@ -4,6 +4,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use super::error::DataDirError;
+
 /// The file systems that keep their files in memory.
 const IN_MEMORY: [&str; 4] = ["tmpfs", "ramfs", "devtmpfs", "rootfs"];
 /// The beginnings of the names of block devices in memory.
@@ -29,7 +31,7 @@ struct Mount<'a> {
 ///
 /// # Errors
 /// Fails if systemd empties it whenever the service stops.
-pub(crate) fn check_lasting(path: &Path) -> Result<Option<String>, String> {
+pub(crate) fn check_lasting(path: &Path) -> Result<Option<String>, DataDirError> {
     // Other systems than Linux have no such file, and no systemd.
     let mounts = fs::read("/proc/self/mountinfo").unwrap_or_default();
     check_mounts(&resolved(path), &String::from_utf8_lossy(&mounts))
@@ -45,7 +47,7 @@ fn resolved(path: &Path) -> PathBuf {
     path.ancestors().find_map(through).unwrap_or_else(|| path.clone())
 }
 
-fn check_mounts(path: &Path, mountinfo: &str) -> Result<Option<String>, String> {
+fn check_mounts(path: &Path, mountinfo: &str) -> Result<Option<String>, DataDirError> {
     let mounts: Vec<Mount<'_>> = mountinfo.lines().filter_map(Mount::parse).collect();
 
     // Of several mounts at one place, the last one hides the others.
@@ -56,11 +58,7 @@ fn check_mounts(path: &Path, mountinfo: &str) -> Result<Option<String>, String> 
 
     let path = path.display();
     if mount.is_private_tmp(&mounts) {
-        return Err(format!(
-            "the data directory {path} is in a private temporary directory (PrivateTmp), which \
-             systemd empties whenever the service stops: all records would be lost. Set log.dirs \
-             (--data-dir) to a lasting directory, such as /var/lib/quipu"
-        ));
+        return Err(DataDirError::InPrivateTmp { path: path.to_string() });
     }
 
     Ok(mount.is_in_memory().then(|| {
@@ -132,7 +130,8 @@ mod tests {
         24 21 252:0 / /fast rw - ext4 /dev/zram0 rw\n";
     const PRIVATE: &str = "\
         31 21 8:1 /tmp/systemd-private-1f-quipu.service-aB/tmp /tmp rw - ext4 /dev/sda1 rw\n\
-        32 21 8:1 /var/tmp/systemd-private-1f-quipu.service-cD/tmp /var/tmp rw - ext4 /dev/sda1 rw\n\
+        32 21 8:1 /var/tmp/systemd-private-1f-quipu.service-cD/tmp /var/tmp rw - ext4 \
+        /dev/sda1 rw\n\
         33 31 8:1 /srv/logs /tmp/bound rw - ext4 /dev/sda1 rw\n";
     const DISCONNECTED: &str = "\
         31 21 0:61 /tmp /tmp rw - tmpfs tmpfs rw\n\
@@ -140,6 +139,7 @@ mod tests {
 
     fn checked(path: &str, service: &str) -> Result<Option<String>, String> {
         check_mounts(Path::new(path), &format!("{HOST}{service}"))
+            .map_err(|error| error.to_string())
     }
 
     #[test]

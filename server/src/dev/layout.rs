@@ -5,10 +5,12 @@ use std::net::TcpListener;
 use std::path::Path;
 
 use super::DevArgs;
+use super::error::DevError;
 use crate::endpoint::Endpoint;
 
 /// The distance between a broker's port for clients and its port for other brokers.
 const PEERS_ABOVE: u16 = 10_000;
+
 /// The replication factor of topics that are created without one, if there are as many brokers.
 /// With Kafka's default of one, the partitions of a broker that is stopped as an experiment would
 /// be unavailable.
@@ -34,23 +36,21 @@ pub(super) struct Member {
 
 impl Layout {
     /// Assigns ports and directories to the brokers.
-    pub(super) fn of(args: &DevArgs) -> Result<Layout, String> {
-        let first = Endpoint::parse(&args.listen).map_err(|why| format!("--listen: {why}"))?;
+    pub(super) fn of(args: &DevArgs) -> Result<Layout, DevError> {
+        let first =
+            Endpoint::parse(&args.listen).map_err(|cause| DevError::InvalidListen { cause })?;
         if first.is_wildcard() || first.port == 0 {
-            return Err(format!(
-                "--listen {}: give an address of this machine and a port, as in 127.0.0.1:9092",
-                args.listen
-            ));
+            return Err(DevError::UnspecificListen { listen: args.listen.to_string() });
         }
         let most = u16::MAX - PEERS_ABOVE - (args.nodes - 1);
         if first.port > most {
-            return Err(format!(
-                "--listen {}: brokers meet {PEERS_ABOVE} ports above, so choose a port up to \
-                 {most}",
-                args.listen
-            ));
+            return Err(DevError::PortTooHigh {
+                listen: args.listen.to_string(),
+                max_port: most,
+                distance: PEERS_ABOVE,
+            });
         }
-        let data_dir = args.data_dir.to_str().ok_or("--data-dir must be UTF-8")?;
+        let data_dir = args.data_dir.to_str().ok_or(DevError::DataDirNotUtf8)?;
         let at = |id: u16, above: u16| {
             Endpoint { port: first.port + above + (id - 1), ..first.clone() }.bind_address()
         };
@@ -71,7 +71,7 @@ impl Layout {
 
     /// Checks that every port is free before any broker is started. Another process may still take
     /// one before the start.
-    pub(super) fn check_ports(&self) -> Result<(), String> {
+    pub(super) fn check_ports(&self) -> Result<(), DevError> {
         let mut held = Vec::new();
         for member in &self.members {
             let ports =
@@ -81,19 +81,16 @@ impl Layout {
                 match TcpListener::bind(address) {
                     Ok(listener) => held.push(listener),
                     Err(e) if e.kind() == io::ErrorKind::AddrInUse => {
-                        return Err(format!(
-                            "another process listens at {address}, where {who} must reach broker \
-                             {}; stop it, or choose other ports with --listen: {} ports from \
-                             there on are for clients, and as many for brokers, {PEERS_ABOVE} \
-                             above them",
-                            member.id,
-                            self.members.len()
-                        ));
+                        return Err(DevError::PortInUse {
+                            address: address.to_string(),
+                            who,
+                            broker: member.id,
+                            brokers: self.members.len(),
+                            distance: PEERS_ABOVE,
+                        });
                     }
                     Err(e) => {
-                        return Err(format!(
-                            "cannot listen at {address}: {e}; choose another with --listen"
-                        ));
+                        return Err(DevError::Listen { address: address.to_string(), cause: e });
                     }
                 }
             }
@@ -166,7 +163,7 @@ mod tests {
         else {
             panic!("dev was asked for")
         };
-        Layout::of(&args)
+        Layout::of(&args).map_err(|error| error.to_string())
     }
 
     #[test]
@@ -219,12 +216,12 @@ mod tests {
         let [.., a, b] = std::process::id().to_be_bytes();
         let host = format!("127.{}.{b}.77", a.max(1));
         let layout = layout(&["--listen", &format!("{host}:9092")]).unwrap();
-        assert_eq!(layout.check_ports(), Ok(()));
+        layout.check_ports().unwrap();
         for (port, words) in
             [(9093, "clients must reach broker 2"), (19094, "other brokers must reach broker 3")]
         {
             let _taken = std::net::TcpListener::bind((host.as_str(), port)).unwrap();
-            let message = layout.check_ports().unwrap_err();
+            let message = layout.check_ports().unwrap_err().to_string();
             assert!(message.contains(words) && message.contains("--listen"), "{message}");
         }
     }

@@ -6,6 +6,7 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 
 use tokio::sync::mpsc::Sender;
 
+use super::error::DevError;
 use super::layout::Member;
 use crate::settings::kafka_environment::PREFIX;
 
@@ -19,8 +20,8 @@ pub(super) enum Event {
     Line {
         /// The id of the broker.
         id: u16,
-        /// Whether the line was written to standard error.
-        is_error: bool,
+        /// Where the line was written.
+        stream: Stream,
         /// The line, without its line ending.
         line: String,
     },
@@ -29,6 +30,13 @@ pub(super) enum Event {
         /// The id of the broker.
         id: u16,
     },
+}
+
+/// Standard output or standard error.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Stream {
+    Output,
+    Error,
 }
 
 /// A broker process.
@@ -42,8 +50,8 @@ pub(super) struct Broker {
 
 impl Broker {
     /// Starts a broker. It stops when this process ends, for whatever reason.
-    pub(super) fn start(member: &Member, sender: &Sender<Event>) -> Result<Broker, String> {
-        let failed = |e: io::Error| format!("cannot start broker {}: {e}", member.id);
+    pub(super) fn start(member: &Member, sender: &Sender<Event>) -> Result<Broker, DevError> {
+        let failed = |cause: io::Error| DevError::Spawn { broker: member.id, cause };
         let mut command = Command::new(std::env::current_exe().map_err(failed)?);
         command.args(&member.arguments).args(["--log-format", "text", "--stop-at-eof"]);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -59,8 +67,8 @@ impl Broker {
         let stdout = child.stdout.take();
         let stderr = child.stderr.take();
         let id = member.id;
-        listen(id, false, stdout.expect("it is piped"), sender.clone());
-        listen(id, true, stderr.expect("it is piped"), sender.clone());
+        listen(id, Stream::Output, stdout.expect("it is piped"), sender.clone());
+        listen(id, Stream::Error, stderr.expect("it is piped"), sender.clone());
         Ok(Broker { child, open: 2, command: member.command() })
     }
 
@@ -76,21 +84,21 @@ impl Broker {
 
     /// Notes that one of the outputs was closed. After the last one, returns the exit status of the
     /// broker.
-    pub(super) fn closed(&mut self) -> Option<Result<ExitStatus, String>> {
+    pub(super) fn closed(&mut self) -> Option<io::Result<ExitStatus>> {
         self.open -= 1;
-        (self.open == 0).then(|| self.child.wait().map_err(|e| e.to_string()))
+        (self.open == 0).then(|| self.child.wait())
     }
 }
 
 /// Starts a thread that passes on each line until the output is closed.
-fn listen(id: u16, is_error: bool, output: impl Read + Send + 'static, sender: Sender<Event>) {
+fn listen(id: u16, stream: Stream, output: impl Read + Send + 'static, sender: Sender<Event>) {
     std::thread::spawn(move || {
         let mut output = BufReader::new(output);
         let mut line = Vec::new();
         while matches!(output.by_ref().take(LONGEST_LINE).read_until(b'\n', &mut line), Ok(1..)) {
             let text = String::from_utf8_lossy(&line).trim_end_matches(['\n', '\r']).to_string();
             line.clear();
-            if sender.blocking_send(Event::Line { id, is_error, line: text }).is_err() {
+            if sender.blocking_send(Event::Line { id, stream, line: text }).is_err() {
                 return;
             }
         }
@@ -99,8 +107,8 @@ fn listen(id: u16, is_error: bool, output: impl Read + Send + 'static, sender: S
 }
 
 /// Shows a line. An error is ignored: a closed terminal is no reason to stop.
-pub(super) fn say(is_error: bool, line: &str) {
-    let _ = if is_error {
+pub(super) fn say(stream: Stream, line: &str) {
+    let _ = if stream == Stream::Error {
         writeln!(io::stderr().lock(), "{line}")
     } else {
         let mut out = io::stdout().lock();

@@ -4,16 +4,16 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use quipu_admin::connection::Connection;
+use quipu_admin::offsets::{END, OffsetQuery, list_offsets};
 use quipu_client::{Address, ClientSettings, TopicPartition};
 use quipu_core::broker::metrics::PartitionMetrics;
 use quipu_core::group::GroupOffsets;
 use quipu_core::ids::{BrokerId, Offset};
-use quipu_net::client::Kafka;
+use quipu_net::security::Security;
 use tokio::task::JoinSet;
 
 use super::exposition::{Page, label};
-use crate::cli::offsets::{END, Question, offsets};
-use crate::cli::remote::Cluster;
 
 /// The longest wait for the leaders of partitions that are not on this broker.
 const PATIENCE: Duration = Duration::from_secs(2);
@@ -96,7 +96,7 @@ async fn ends<'a>(
         .flat_map(|group| &group.offsets)
         .map(|(topic, index, _)| ((topic.as_str(), *index), None))
         .collect();
-    let mut elsewhere: BTreeMap<BrokerId, Vec<Question>> = BTreeMap::new();
+    let mut elsewhere: BTreeMap<BrokerId, Vec<OffsetQuery>> = BTreeMap::new();
     for partition in partitions {
         let topic = partition.topic.name.as_str();
         let index = partition.index;
@@ -124,20 +124,18 @@ async fn ends<'a>(
 /// Asks all leaders at once, so that one that is down hides only its own partitions.
 async fn ask_leaders(
     own: &Address,
-    questions: BTreeMap<BrokerId, Vec<Question>>,
+    queries: BTreeMap<BrokerId, Vec<OffsetQuery>>,
 ) -> BTreeMap<TopicPartition, i64> {
     let usual = ClientSettings::new(vec![own.clone()]);
-    let (kafka, _events) = Kafka::open(ClientSettings {
-        client_id: "quipu-metrics".into(),
-        auto_create_topics: false,
-        ..usual
-    });
-    let mut asked = JoinSet::new();
-    for of_leader in questions.into_values() {
-        let cluster = Cluster { kafka: kafka.clone(), timeout: PATIENCE };
-        asked.spawn(async move { offsets(&cluster, &of_leader).await.unwrap_or_default() });
+    let settings =
+        ClientSettings { client_id: "quipu-metrics".into(), auto_create_topics: false, ..usual };
+    let (cluster, _events) = Connection::open(settings, Security::default(), PATIENCE);
+    let mut requests = JoinSet::new();
+    for of_leader in queries.into_values() {
+        let cluster = cluster.clone();
+        requests.spawn(async move { list_offsets(&cluster, &of_leader).await.unwrap_or_default() });
     }
-    let answers = asked.join_all().await.into_iter().flatten();
+    let answers = requests.join_all().await.into_iter().flatten();
     answers
         .filter_map(|(partition, end)| Some((partition, end.ok().filter(|end| *end >= 0)?)))
         .collect()

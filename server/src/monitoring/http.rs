@@ -49,7 +49,7 @@ pub(super) async fn serve(
 ) {
     let listener = match TcpListener::from_std(listener) {
         Ok(listener) => listener,
-        Err(e) => return tracing::error!("cannot serve HTTP: {e}"),
+        Err(e) => return tracing::error!(error = %e, "cannot serve HTTP: {e}"),
     };
     let mut open: VecDeque<JoinHandle<()>> = VecDeque::new();
     loop {
@@ -74,7 +74,10 @@ impl Routes {
             match tls.accept(socket).await {
                 Ok((secured, _)) => socket = secured,
                 Err(why) => {
-                    return tracing::debug!("refused a connection to the HTTP endpoint: {why}");
+                    return tracing::debug!(
+                        error = %why,
+                        "refused a connection to the HTTP endpoint: {why}"
+                    );
                 }
             }
         }

@@ -1,7 +1,7 @@
 //! The HTTP endpoint (`quipu.http.listen`): `/metrics`, `/health/live` and `/health/ready`.
 //!
 //! ```text
-//! machine ──short pages──► sampler thread ──health, metrics page──► HTTP thread ──► Prometheus, probes
+//! machine ──short pages──► sampler thread ──health, metrics──► HTTP thread ──► Prometheus, probes
 //! ```
 //!
 //! The HTTP thread never takes the machine's lock and shares no runtime with it, so it also answers
@@ -15,6 +15,8 @@ mod http;
 mod sampler;
 mod topic_metrics;
 
+use std::future::Future;
+use std::io;
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 
@@ -23,7 +25,9 @@ use quipu_net::Node;
 use tokio::sync::mpsc;
 use tracing::warn;
 
-use crate::addresses;
+use crate::addresses::{self, ResolveError};
+use crate::endpoint::Endpoint;
+use crate::plan::error::PlanError;
 use crate::plan::{Draft, Plan, listeners};
 use health::Health;
 use sampler::{Sampler, Scrape};
@@ -37,19 +41,14 @@ pub(crate) struct Monitoring {
 
 impl Monitoring {
     /// Starts to answer health checks, if there is to be an endpoint.
-    pub(crate) fn start(draft: &Draft) -> Result<Option<Monitoring>, String> {
+    pub(crate) fn start(draft: &Draft) -> Result<Option<Monitoring>, MonitoringError> {
         let Some(endpoint) = &draft.http_listen()? else { return Ok(None) };
-        let failed = |e| {
-            format!(
-                "cannot serve HTTP at {endpoint}: {e}; choose another address with --http-listen \
-                 (quipu.http.listen)"
-            )
-        };
+        let failed = |cause| MonitoringError::Listen { endpoint: endpoint.clone(), cause };
         let listener = match TcpListener::bind(addresses::of(endpoint)?[0]) {
             Ok(listener) => listener,
             // Containers on the host's network share the image's default port.
             Err(e) if draft.settings.get("quipu.http.listen").is_none() => {
-                warn!("{}", failed(e));
+                warn!(address = %endpoint, "{}", failed(e));
                 return Ok(None);
             }
             Err(e) => return Err(failed(e)),
@@ -67,7 +66,7 @@ impl Monitoring {
     }
 
     /// Begins to report on a node. Returns the address of the endpoint.
-    pub(crate) fn watch(self, plan: &Plan, node: &Node) -> Result<SocketAddr, String> {
+    pub(crate) fn watch(self, plan: &Plan, node: &Node) -> Result<SocketAddr, MonitoringError> {
         let at = listeners::between_brokers(plan.config.settings(), &plan.listeners).unwrap_or(0);
         // The sampler has no login for a secured listener.
         let own = node
@@ -83,10 +82,29 @@ impl Monitoring {
 }
 
 /// Runs a task on a thread and a runtime of its own, until the process ends.
-fn on_thread(name: &str, task: impl Future<Output = ()> + Send + 'static) -> Result<(), String> {
+fn on_thread(
+    name: &str,
+    task: impl Future<Output = ()> + Send + 'static,
+) -> Result<(), MonitoringError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let thread = runtime.and_then(|runtime| {
         std::thread::Builder::new().name(name.into()).spawn(move || runtime.block_on(task))
     });
-    thread.map(drop).map_err(|e| format!("cannot start threads: {e}"))
+    thread.map(drop).map_err(|cause| MonitoringError::Threads { cause })
+}
+
+/// The reason why the HTTP endpoint cannot start.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum MonitoringError {
+    #[error(
+        "cannot serve HTTP at {endpoint}: {cause}; choose another address with --http-listen \
+         (quipu.http.listen)"
+    )]
+    Listen { endpoint: Endpoint, cause: io::Error },
+    #[error("cannot start threads: {cause}")]
+    Threads { cause: io::Error },
+    #[error(transparent)]
+    Address(#[from] PlanError),
+    #[error(transparent)]
+    Resolve(#[from] ResolveError),
 }

@@ -5,6 +5,8 @@ use std::path::Path;
 
 use quipu_core::config::Settings;
 
+use super::error::{PlanError, set};
+
 /// Where Bitnami's, Confluent's and Apache's images keep their data, and last where this one does.
 const DIRECTORIES: [&str; 6] = [
     "/bitnami/kafka/data",
@@ -19,25 +21,22 @@ const OWN: &str = "/var/lib/quipu";
 pub(super) const HTTP: &str = ":9404";
 
 /// Sets the listeners and the data directory, unless they are set.
-pub(super) fn add_defaults(settings: &mut Settings) -> Result<(), String> {
+pub(super) fn add_defaults(settings: &mut Settings) -> Result<(), PlanError> {
     if settings.get("listeners").is_none() {
-        settings.set("listeners", "PLAINTEXT://:9092")?;
-        settings.set("advertised.listeners", "PLAINTEXT://localhost:9092")?;
+        set(settings, "listeners", "PLAINTEXT://:9092")?;
+        set(settings, "advertised.listeners", "PLAINTEXT://localhost:9092")?;
     }
     if settings.get("log.dirs").or(settings.get("log.dir")).is_none() {
-        let mounts = std::fs::read_to_string("/proc/self/mounts").map_err(|e| {
-            format!("cannot find the data volume in /proc/self/mounts: {e}; set QUIPU_DATA_DIR")
-        })?;
-        settings.set(
-            "log.dirs",
-            data_dir(&mounts, |dir| Path::new(dir).join("meta.properties").exists())?,
-        )?;
+        let mounts = std::fs::read_to_string("/proc/self/mounts")
+            .map_err(|cause| PlanError::UnreadableMounts { cause })?;
+        let has_data = |dir: &str| Path::new(dir).join("meta.properties").exists();
+        set(settings, "log.dirs", data_dir(&mounts, has_data)?)?;
     }
     Ok(())
 }
 
 /// Returns the directory that has data, or else the first one on a volume.
-fn data_dir(mounts: &str, has_data: impl Fn(&str) -> bool) -> Result<&'static str, String> {
+fn data_dir(mounts: &str, has_data: impl Fn(&str) -> bool) -> Result<&'static str, PlanError> {
     let volumes = mounts
         .lines()
         .filter_map(|line| line.split(' ').nth(1))
@@ -46,9 +45,7 @@ fn data_dir(mounts: &str, has_data: impl Fn(&str) -> bool) -> Result<&'static st
     match DIRECTORIES.into_iter().filter(|dir| has_data(dir)).collect::<Vec<_>>()[..] {
         [] => Ok(DIRECTORIES.into_iter().find(is_on_volume).unwrap_or(OWN)),
         [only] => Ok(only),
-        [one, other, ..] => Err(format!(
-            "both {one} and {other} hold a broker's data; choose one with QUIPU_DATA_DIR"
-        )),
+        [one, other, ..] => Err(PlanError::SeveralVolumes { one, other }),
     }
 }
 
@@ -66,8 +63,10 @@ fn data_goes_to_the_mounted_volume_and_stays_where_it_is() {
         ("/tmp/kraft-combined-logs", "/tmp/kraft-combined-logs"),
         ("/bitnami/kafka/config", OWN),
     ] {
-        assert_eq!(data_dir(&mounts(at), |_| false), Ok(dir));
-        assert_eq!(data_dir(&mounts(at), |dir| dir == OWN), Ok(OWN));
+        assert_eq!(data_dir(&mounts(at), |_| false).ok(), Some(dir));
+        assert_eq!(data_dir(&mounts(at), |dir| dir == OWN).ok(), Some(OWN));
     }
-    assert!(data_dir("", |dir| dir.starts_with("/var")).unwrap_err().contains("choose one"));
+    assert!(
+        data_dir("", |dir| dir.starts_with("/var")).unwrap_err().to_string().contains("choose one")
+    );
 }

@@ -7,6 +7,7 @@ use quipu_core::config::definition::{ConfigDef, ConfigEffect};
 use quipu_core::config::listener_security::is_of_security;
 use quipu_core::config::security::AUTHORIZERS;
 
+use super::error::PlanError;
 use super::kraft::{SERVERS, VOTERS};
 use crate::settings::{Given, is_declaration, is_meaningless};
 
@@ -30,17 +31,14 @@ const PROTECTIONS: [(&str, &str); 5] = [
 const READ_AT_START: [&str; 2] = ["inter.broker.listener.name", "listener.security.protocol.map"];
 
 /// Returns an error for each requested protection that this version lacks.
-pub(super) fn missing_protection(settings: &Settings) -> Vec<String> {
-    let asked = PROTECTIONS.iter().filter_map(|(name, risk)| {
+pub(super) fn missing_protection(settings: &Settings) -> Vec<PlanError> {
+    let requested = PROTECTIONS.iter().filter_map(|(name, risk)| {
         let default = broker_def(name).and_then(|def| def.default).unwrap_or_default();
         let value =
             settings.get(name).filter(|value| *value != default && !AUTHORIZERS.contains(value))?;
-        Some(format!(
-            "{name}={value}: this version does not support it, and {risk}. Remove the setting to \
-             start without it"
-        ))
+        Some(PlanError::UnsupportedProtection { name, value: value.to_string(), risk })
     });
-    asked.collect()
+    requested.collect()
 }
 
 /// Returns the names of the settings that have no effect. `is_alone` is true for a single broker.
@@ -104,13 +102,13 @@ mod tests {
             ("alter.config.policy.class.name", "a.Policy"),
         ] {
             let message = missing_protection(&settings(&[(name, value)]));
-            assert!(message.len() == 1 && message[0].starts_with(name), "{message:?}");
+            assert!(message.len() == 1 && message[0].to_string().starts_with(name), "{message:?}");
         }
         let harmless = [
             ("authorizer.class.name", AUTHORIZERS[0]),
             ("security.inter.broker.protocol", "PLAINTEXT"),
         ];
-        assert_eq!(missing_protection(&settings(&harmless)), Vec::<String>::new());
+        assert!(missing_protection(&settings(&harmless)).is_empty());
     }
 
     #[test]

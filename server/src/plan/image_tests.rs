@@ -3,7 +3,7 @@
 use super::{Draft, Plan};
 use crate::cli::ServeArgs;
 
-fn draft(variables: &str) -> Result<Draft, Vec<String>> {
+fn draft(variables: &str) -> Result<Draft, Vec<super::error::PlanError>> {
     let pairs = variables.split_whitespace().map(|pair| pair.split_once('=').unwrap());
     Draft::read(&ServeArgs::default(), pairs.map(|(name, value)| (name.into(), value.into())))
 }
@@ -15,7 +15,11 @@ fn plan(variables: &str) -> Plan {
 }
 
 fn refused(variables: &str) -> String {
-    draft(variables).and_then(|draft| draft.plan(None)).unwrap_err().join("\n")
+    draft(variables)
+        .and_then(|draft| draft.plan(None))
+        .map_err(crate::settings::error::messages)
+        .unwrap_err()
+        .join("\n")
 }
 
 fn listeners(plan: &Plan) -> Vec<String> {
@@ -28,8 +32,10 @@ fn listeners(plan: &Plan) -> Vec<String> {
 #[test]
 fn bitnamis_variables_form_a_cluster() {
     let plan = plan(
-        "KAFKA_ENABLE_KRAFT=yes ALLOW_PLAINTEXT_LISTENER=yes KAFKA_KRAFT_CLUSTER_ID=shop KAFKA_CFG_NODE_ID=0
-         KAFKA_NODE_ID=9 KAFKA_CFG_PROCESS_ROLES=broker,controller KAFKA_CFG_CONTROLLER_LISTENER_NAMES=CONTROLLER
+        "KAFKA_ENABLE_KRAFT=yes ALLOW_PLAINTEXT_LISTENER=yes KAFKA_KRAFT_CLUSTER_ID=shop
+         KAFKA_CFG_NODE_ID=0
+         KAFKA_NODE_ID=9 KAFKA_CFG_PROCESS_ROLES=broker,controller
+         KAFKA_CFG_CONTROLLER_LISTENER_NAMES=CONTROLLER
          KAFKA_CFG_CONTROLLER_QUORUM_VOTERS=0@a:9093,1@b:9093,2@c:9093 KAFKA_CFG_NUM_PARTITIONS=
          KAFKA_CFG_LISTENERS=PLAINTEXT://:9092,CONTROLLER://0.0.0.0:9093,EXTERNAL://:9094
          KAFKA_CFG_ADVERTISED_LISTENERS=PLAINTEXT://a:9092,EXTERNAL://127.0.0.1:9095
@@ -45,7 +51,8 @@ fn bitnamis_variables_form_a_cluster() {
 fn broker_without_a_vote_is_reached_at_its_inter_broker_host() {
     let plan = plan(
         "KAFKA_NODE_ID=4 KAFKA_PROCESS_ROLES=broker KAFKA_CONTROLLER_QUORUM_VOTERS=1@a:9093
-         KAFKA_ADVERTISED_LISTENERS=OUT://localhost:29092,IN://d:19092 KAFKA_INTER_BROKER_LISTENER_NAME=IN
+         KAFKA_ADVERTISED_LISTENERS=OUT://localhost:29092,IN://d:19092
+         KAFKA_INTER_BROKER_LISTENER_NAME=IN
          KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=IN:PLAINTEXT,OUT:PLAINTEXT",
     );
     assert_eq!(listeners(&plan), ["0.0.0.0:29092 as localhost:29092", "0.0.0.0:19092 as d:19092"]);
@@ -69,7 +76,8 @@ fn only_voter_is_open_to_brokers_unless_it_is_at_localhost() {
 #[test]
 fn variables_of_the_jvm_and_kubernetes_are_no_settings() {
     let plan = plan(
-        "KAFKA_OPTS=-Da KAFKA_HEAP_OPTS=-Xmx1g KAFKA_JMX_PORT=9101 KAFKA_LOG4J_ROOT_LOGLEVEL=WARN CLUSTER_ID=of-the-cloud
+        "KAFKA_OPTS=-Da KAFKA_HEAP_OPTS=-Xmx1g KAFKA_JMX_PORT=9101 KAFKA_LOG4J_ROOT_LOGLEVEL=WARN
+         CLUSTER_ID=of-the-cloud
          KAFKA_PORT=tcp://10.0.0.7:9092 KAFKA_PORT_9092_TCP_PORT=9092 KAFKA_SERVICE_HOST=10.0.0.7
          KAFKA_LOG_DIR=/var/log/kafka KAFKA_UI_SERVICE_PORT=80 KAFKA_UI_PORT=tcp://10.0.0.8:80",
     );
@@ -98,7 +106,8 @@ fn wrong_variables_of_a_broker_are_refused_by_name() {
 #[test]
 fn quipus_variables_win_under_any_name_of_a_config() {
     let plan = plan(
-        "KAFKA_NODE_ID=one QUIPU_BROKER_ID=5 KAFKA_LOG_DIRS=/k QUIPU_LOG_DIR=/q KAFKA_LOG_RETENTION_MS=1
+        "KAFKA_NODE_ID=one QUIPU_BROKER_ID=5 KAFKA_LOG_DIRS=/k QUIPU_LOG_DIR=/q
+         KAFKA_LOG_RETENTION_MS=1
          QUIPU_LOG_RETENTION_HOURS=2",
     );
     assert_eq!((plan.config.node_id.0, plan.data_dir.to_str()), (5, Some("/q")));

@@ -4,6 +4,7 @@
 use quipu_core::config::value::words;
 use quipu_core::config::{BrokerConfig, Settings};
 
+use super::error::{PlanError, set};
 use super::listeners::{self, Listener};
 use crate::endpoint::Endpoint;
 
@@ -29,7 +30,7 @@ pub(super) enum Quorum {
 /// A single voter mostly means a single broker, which starts faster and opens no port for others.
 /// In a file it always does if the voter is this node or on this machine, as in Kafka's sample
 /// files.
-pub(super) fn quorum(config: &BrokerConfig, by_variable: bool) -> Result<Quorum, String> {
+pub(super) fn quorum(config: &BrokerConfig, by_variable: bool) -> Result<Quorum, PlanError> {
     let list = |name| words(config.settings().get(name).unwrap_or_default()).collect::<Vec<_>>();
     let voters = list(VOTERS);
     let servers = list(SERVERS);
@@ -59,17 +60,14 @@ pub(super) fn quorum(config: &BrokerConfig, by_variable: bool) -> Result<Quorum,
 
 /// Checks that `controller.quorum.voters` names no node that `quipu.voters` lacks. It would be
 /// ignored.
-fn no_strangers(config: &BrokerConfig, voters: &[&str]) -> Result<(), String> {
+fn no_strangers(config: &BrokerConfig, voters: &[&str]) -> Result<(), PlanError> {
     let is_known = |id: &str| {
         config.voters.keys().chain([&config.node_id]).any(|known| known.to_string() == id)
     };
     let ids = voters.iter().filter_map(|voter| voter.split('@').next());
     match ids.filter(|id| !is_known(id)).collect::<Vec<_>>().join(", ") {
         none if none.is_empty() => Ok(()),
-        ids => Err(format!(
-            "{VOTERS} names brokers ({ids}) that quipu.voters (--voters) does not: remove one of \
-             the two"
-        )),
+        ids => Err(PlanError::UnknownVoters { ids }),
     }
 }
 
@@ -80,7 +78,8 @@ pub(super) fn is_loopback(address: &str) -> bool {
 
 /// Returns whether an address has the port of this node's controller listener.
 fn is_own_port(settings: &Settings, address: &str) -> bool {
-    matches!(listeners::of_controller(settings), Ok(Some(own)) if address.ends_with(&format!(":{}", own.listen.port)))
+    let own = listeners::of_controller(settings).ok().flatten();
+    own.is_some_and(|own| address.ends_with(&format!(":{}", own.listen.port)))
 }
 
 fn may_vote(settings: &Settings) -> bool {
@@ -89,17 +88,14 @@ fn may_vote(settings: &Settings) -> bool {
 
 /// Returns the address to bind for other nodes, and the one at which they reach a node that is no
 /// voter.
-pub(super) fn peer_listener(settings: &Settings) -> Result<Listener, String> {
+pub(super) fn peer_listener(settings: &Settings) -> Result<Listener, PlanError> {
     let mut listener = match listeners::of_controller(settings)? {
         Some(listener) => listener,
         None => {
             let all = listeners::of_clients(settings)?;
             let mut listener = all[listeners::between_brokers(settings, &all).unwrap_or(0)].clone();
-            listener.listen.port = listener
-                .listen
-                .port
-                .checked_add(PEER_PORT_ABOVE)
-                .ok_or("no port is left for other brokers: set --peer-listen")?;
+            listener.listen.port =
+                listener.listen.port.checked_add(PEER_PORT_ABOVE).ok_or(PlanError::NoPeerPort)?;
             listener.advertised.port = 0;
             listener
         }
@@ -114,52 +110,43 @@ pub(super) fn peer_listener(settings: &Settings) -> Result<Listener, String> {
 }
 
 /// Sets `quipu.voters`, and the addresses for other nodes unless they are set.
-pub(super) fn adopt(settings: &mut Settings, voters: &str) -> Result<(), String> {
-    settings.set("quipu.voters", voters)?;
+pub(super) fn adopt(settings: &mut Settings, voters: &str) -> Result<(), PlanError> {
+    set(settings, "quipu.voters", voters)?;
     let config = BrokerConfig::new(settings.clone());
     if config.voters.len() != words(voters).count() {
-        return Err(format!(
-            "{VOTERS} must be a list of id@host:port, each node.id once; the voters are {voters}"
-        ));
+        return Err(PlanError::InvalidVoters { voters: voters.to_string() });
     }
     if config.is_voter() && !may_vote(settings) {
         let id = config.node_id;
-        return Err(format!(
-            "node {id} is among the voters ({voters}), but has process.roles=broker: add the role \
-             controller, or choose another node.id"
-        ));
+        return Err(PlanError::VoterWithoutRole { id, voters: voters.to_string() });
     }
     if config.is_voter() && listeners::of_controller(settings)?.is_none() {
         return Ok(());
     }
     let listener = peer_listener(settings)?;
     if settings.get("quipu.peer.listen").is_none() {
-        settings.set("quipu.peer.listen", &listener.listen.to_string())?;
+        set(settings, "quipu.peer.listen", &listener.listen.to_string())?;
     }
     if !config.is_voter() && settings.get("quipu.peer.advertised").is_none() {
-        settings.set("quipu.peer.advertised", &listener.advertised.to_string())?;
+        set(settings, "quipu.peer.advertised", &listener.advertised.to_string())?;
     }
     Ok(())
 }
 
 /// Checks `process.roles` and the cluster id.
-pub(super) fn check(config: &BrokerConfig) -> Result<(), String> {
+pub(super) fn check(config: &BrokerConfig) -> Result<(), PlanError> {
     let roles = config.settings().get("process.roles").unwrap_or_default();
     if !roles.is_empty()
         && !config.cluster.is_controller_only
         && words(roles).all(|role| role != "broker")
     {
-        return Err(format!(
-            "process.roles={roles}: write broker, controller, or broker,controller"
-        ));
+        return Err(PlanError::InvalidRoles { roles: roles.to_string() });
     }
     if config.cluster.is_controller_only
         && config.is_alone()
         && config.settings().get(SERVERS).is_none_or(|list| words(list).next().is_none())
     {
-        return Err(format!(
-            "process.roles=controller needs a cluster: name its voters in {VOTERS} or --voters"
-        ));
+        return Err(PlanError::ControllerAlone);
     }
     match &config.cluster.id {
         Some(id)
@@ -167,9 +154,7 @@ pub(super) fn check(config: &BrokerConfig) -> Result<(), String> {
                 || id.contains("crc32c=")
                 || !id.bytes().all(|b| b.is_ascii_graphic()) =>
         {
-            Err(format!(
-                "the cluster id {id:?} cannot be used: write up to 128 letters, digits, '-' and '_'"
-            ))
+            Err(PlanError::InvalidClusterId { id: id.to_string() })
         }
         _ => Ok(()),
     }

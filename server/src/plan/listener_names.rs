@@ -5,6 +5,7 @@
 use quipu_core::config::Settings;
 use quipu_core::config::value::words;
 
+use super::error::{PlanError, set};
 use super::listeners;
 use super::protection::protocol;
 use crate::settings::Given;
@@ -20,7 +21,7 @@ pub(super) fn inherit(
     settings: &mut Settings,
     given: &[Given],
     follows_advertised: bool,
-) -> Result<(), String> {
+) -> Result<(), PlanError> {
     let configs: &[&str] = if follows_advertised { &[LISTENERS, ADVERTISED] } else { &[LISTENERS] };
     let mut sources =
         configs.iter().flat_map(|name| given.iter().rev().filter(move |one| one.name == *name));
@@ -37,19 +38,18 @@ pub(super) fn inherit(
     let Some(secured) = names.iter().find(is_secured) else { return Ok(()) };
 
     if names.len() > 1 {
-        return Err(format!(
-            "{} replaces the listeners {} of {}, and {secured} is secured: write each address as \
-             NAME://HOST:PORT",
-            winner.origin,
-            names.join(", "),
-            replaced.origin
-        ));
+        return Err(PlanError::ReplacesSecuredListener {
+            by: winner.origin.clone(),
+            listeners: names.join(", "),
+            of: replaced.origin.clone(),
+            secured: secured.to_string(),
+        });
     }
 
     let named = |address: &str| {
         if has_name(address) { address.into() } else { format!("{secured}://{address}") }
     };
-    settings.set(&winner.name, &words(&winner.value).map(named).collect::<Vec<_>>().join(","))?;
+    set(settings, &winner.name, &words(&winner.value).map(named).collect::<Vec<_>>().join(","))?;
 
     listeners::listen_as_advertised(settings)
 }

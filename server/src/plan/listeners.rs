@@ -3,6 +3,7 @@
 use quipu_core::config::Settings;
 use quipu_core::config::value::words;
 
+use super::error::{PlanError, set};
 use crate::addresses::host_name;
 use crate::endpoint::{Endpoint, is_bare};
 
@@ -16,11 +17,11 @@ pub(crate) struct Listener {
 }
 
 /// Returns the listeners for clients, at least one.
-pub(super) fn of_clients(settings: &Settings) -> Result<Vec<Listener>, String> {
+pub(super) fn of_clients(settings: &Settings) -> Result<Vec<Listener>, PlanError> {
     let mut listen = parsed("listeners", settings.get("listeners").unwrap_or("127.0.0.1:9092"))?;
     listen.retain(|endpoint| !is_controllers(settings, endpoint));
     if listen.is_empty() {
-        return Err("listeners names no address for clients".to_string());
+        return Err(PlanError::NoClientListener);
     }
     let addresses = advertised(settings)?;
     let single = listen.len() == 1;
@@ -31,7 +32,7 @@ pub(super) fn of_clients(settings: &Settings) -> Result<Vec<Listener>, String> {
 }
 
 /// Returns the controller listener, if there is one.
-pub(super) fn of_controller(settings: &Settings) -> Result<Option<Listener>, String> {
+pub(super) fn of_controller(settings: &Settings) -> Result<Option<Listener>, PlanError> {
     let addresses = advertised(settings)?;
     let listen = listed(settings, "listeners")?
         .into_iter()
@@ -51,28 +52,29 @@ pub(crate) fn between_brokers(settings: &Settings, listeners: &[Listener]) -> Op
 
 /// Listens at the advertised ports on all addresses, unless `listeners` is set. Kafka's images do
 /// the same.
-pub(super) fn listen_as_advertised(settings: &mut Settings) -> Result<(), String> {
+pub(super) fn listen_as_advertised(settings: &mut Settings) -> Result<(), PlanError> {
     let addresses = listed(settings, "advertised.listeners")?;
     if addresses.is_empty() || settings.get("listeners").is_some() {
         return Ok(());
     }
     let listeners: Vec<String> =
         addresses.iter().map(|at| format!("{}://:{}", at.name, at.port)).collect();
-    settings.set("listeners", &listeners.join(","))
+    set(settings, "listeners", &listeners.join(","))
 }
 
 /// Returns the addresses in a config.
-pub(super) fn listed(settings: &Settings, name: &str) -> Result<Vec<Endpoint>, String> {
+pub(super) fn listed(settings: &Settings, name: &str) -> Result<Vec<Endpoint>, PlanError> {
     parsed(name, settings.get(name).unwrap_or_default())
 }
 
-fn parsed(name: &str, value: &str) -> Result<Vec<Endpoint>, String> {
-    words(value).map(|word| Endpoint::parse(word).map_err(|why| format!("{name}: {why}"))).collect()
+fn parsed(name: &str, value: &str) -> Result<Vec<Endpoint>, PlanError> {
+    let invalid = |cause| PlanError::InvalidAddress { setting: name.into(), cause };
+    words(value).map(|word| Endpoint::parse(word).map_err(invalid)).collect()
 }
 
 /// Returns the advertised addresses. One without a port gets port 0, which stands for the bound
 /// port.
-fn advertised(settings: &Settings) -> Result<Vec<Endpoint>, String> {
+fn advertised(settings: &Settings) -> Result<Vec<Endpoint>, PlanError> {
     let one = |word: &str| if is_bare(word) { format!("{word}:0") } else { word.to_string() };
     let all: Vec<String> =
         words(settings.get("advertised.listeners").unwrap_or_default()).map(one).collect();
@@ -129,15 +131,14 @@ fn with_advertised(listen: Endpoint, addresses: &[Endpoint], single: bool) -> Li
     Listener { listen, advertised: Endpoint { host: own.unwrap_or(advertised.host), ..advertised } }
 }
 
-fn reachable(listener: Listener) -> Result<Listener, String> {
+fn reachable(listener: Listener) -> Result<Listener, PlanError> {
     let Listener { listen, advertised } = &listener;
     if advertised.is_wildcard() {
-        return Err(format!(
-            "the broker would tell its clients to connect to '{}', which is no address of a \
-             machine; set --advertise (advertised.listeners) to the host name or address under \
-             which clients reach {}://{listen}",
-            advertised.host, listen.name
-        ));
+        return Err(PlanError::AdvertisedWildcard {
+            host: advertised.host.to_string(),
+            listener: listen.name.to_string(),
+            listen: listen.clone(),
+        });
     }
     Ok(listener)
 }

@@ -3,6 +3,7 @@
 
 use quipu_core::config::{BrokerConfig, Settings};
 
+use super::error::PlanError;
 use super::listeners::Listener;
 use crate::endpoint::{Endpoint, is_bare};
 
@@ -34,16 +35,11 @@ fn port_of(address: &str) -> Option<u16> {
 /// Returns the address to bind for other brokers: `quipu.peer.listen`, or else the address of this
 /// broker in `quipu.voters`. Returns `None` for a single broker, and if no address is set. Each
 /// config has already been checked by itself.
-pub(super) fn listen(config: &BrokerConfig) -> Result<Option<Endpoint>, String> {
+pub(super) fn listen(config: &BrokerConfig) -> Result<Option<Endpoint>, PlanError> {
     let given = config.settings().get("quipu.peer.listen").filter(|address| !address.is_empty());
     if config.is_alone() {
         return match given {
-            Some(_) => {
-                Err("quipu.peer.listen (--peer-listen) is for other brokers, but quipu.voters \
-                     (--voters) is not set: name the brokers that elect the controller there, or \
-                     remove this setting"
-                    .to_string())
-            }
+            Some(_) => Err(PlanError::PeerListenAlone),
             None => Ok(None),
         };
     }
@@ -53,22 +49,18 @@ pub(super) fn listen(config: &BrokerConfig) -> Result<Option<Endpoint>, String> 
         None => ("quipu.voters (--voters)", own.as_str()),
     };
     if is_bare(address) {
-        return Err(format!(
-            "{name}: '{address}' has no port; write HOST:PORT, as in {address}:9192"
-        ));
+        return Err(PlanError::PeerWithoutPort { setting: name, address: address.to_string() });
     }
-    let listen = Endpoint::parse(address).map_err(|why| format!("{name}: {why}"))?;
+    let listen = Endpoint::parse(address)
+        .map_err(|cause| PlanError::InvalidAddress { setting: name.to_string(), cause })?;
     if listen.port == 0 {
-        return Err(format!(
-            "{name}: other brokers connect to {own}, so port 0, which picks any free port, cannot \
-             be used"
-        ));
+        return Err(PlanError::PeerPortZero { setting: name, own: own.to_string() });
     }
     Ok(Some(listen))
 }
 
 /// Checks that clients and other brokers connect to different ports.
-pub(super) fn apart(peers: &Endpoint, listeners: &[Listener]) -> Result<(), String> {
+pub(super) fn apart(peers: &Endpoint, listeners: &[Listener]) -> Result<(), PlanError> {
     let same_host =
         |one: &Endpoint| one.host == peers.host || one.is_wildcard() || peers.is_wildcard();
     match listeners
@@ -76,10 +68,8 @@ pub(super) fn apart(peers: &Endpoint, listeners: &[Listener]) -> Result<(), Stri
         .find(|listener| listener.listen.port == peers.port && same_host(&listener.listen))
     {
         None => Ok(()),
-        Some(listener) => Err(format!(
-            "clients connect to {} and other brokers to {peers}: these must be different ports \
-             (listeners, --listen; quipu.peer.listen, --peer-listen; quipu.voters, --voters)",
-            listener.listen
-        )),
+        Some(listener) => {
+            Err(PlanError::SharedPort { clients: listener.listen.clone(), peers: peers.clone() })
+        }
     }
 }

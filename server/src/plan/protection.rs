@@ -7,6 +7,7 @@ use quipu_core::config::value::words;
 use quipu_core::config::{BrokerConfig, Settings};
 use quipu_net::security::Security;
 
+use super::error::PlanError;
 use super::kraft::is_loopback;
 use super::listeners::{self, Listener};
 use crate::security::dynamic_stores::DynamicStores;
@@ -39,7 +40,7 @@ impl Protection {
         listeners: &[Listener],
         http: Option<&str>,
         is_alone: bool,
-    ) -> Result<Protection, String> {
+    ) -> Result<Protection, PlanError> {
         let all =
             SecuritySettings::new(layers.iter().flatten().map(|given| (&given.name, &given.value)));
         let all = all.with_java_options(java);
@@ -48,24 +49,27 @@ impl Protection {
             Protection { stores: DynamicStores::new(&all).into(), ..Protection::default() };
 
         if settings.get("quipu.http.tls").is_some_and(|is_on| is_on.eq_ignore_ascii_case("true")) {
-            protection.http = of_http(&all, &protection.stores)
-                .map_err(|why| format!("quipu.http.tls: {why}"))?;
+            protection.http =
+                of_http(&all, &protection.stores).map_err(|cause| PlanError::HttpTls { cause })?;
             protection
                 .ports
                 .push(SecuredPort { listener: HTTP_LISTENER.into(), purpose: Purpose::Http });
         } else if http.is_some()
             && let Some(name) = asks_for_https(settings, layers)
         {
-            return Err(format!(
-                "{name} is for the HTTP endpoint, which has no TLS: set quipu.http.tls=true"
-            ));
+            return Err(PlanError::HttpWithoutTls { setting: name.to_string() });
         }
 
         for at in listeners.iter().map(|listener| &listener.listen) {
-            let named = |why| format!("listener {}://{at}: {why}", at.name);
+            let named = |why| PlanError::Listener {
+                name: at.name.to_string(),
+                at: at.clone(),
+                cause: Box::new(why),
+            };
             let protocol = protocol(settings, &at.name).map_err(named)?;
             let security = of_listener(all.of_listener(&at.name), protocol, &protection.stores);
-            protection.listeners.insert(at.name.clone(), security.map_err(named)?);
+            let security = security.map_err(|why| named(why.into()))?;
+            protection.listeners.insert(at.name.clone(), security);
             protection.ports.push(SecuredPort {
                 listener: at.name.clone(),
                 purpose: Purpose::Clients(protocol),
@@ -76,17 +80,17 @@ impl Protection {
                 && admits_anyone(&all.of_listener(&at.name), protocol)
                 && !is_loopback(&at.to_string())
             {
-                protection.warnings.push(named(
-                    "whoever reaches it can read, write and delete everything; see \
-                     docs/security.md"
-                        .into(),
+                protection.warnings.push(format!(
+                    "listener {}://{at}: whoever reaches it can read, write and delete \
+                     everything; see docs/security.md",
+                    at.name
                 ));
             }
         }
         if !is_alone {
             let (listener, mode) = between_nodes(settings, listeners)?;
             protection.peers = of_peers(all.of_listener(&listener), mode, &protection.stores)
-                .map_err(|why| format!("TLS between nodes: {why}"))?;
+                .map_err(|cause| PlanError::PeerTls { cause })?;
             if mode != "off" {
                 protection.ports.push(SecuredPort { listener, purpose: Purpose::Nodes });
             }
@@ -165,9 +169,9 @@ fn mapped<'a>(settings: &'a Settings, listener: &str) -> Option<&'a str> {
         .last()
 }
 
-pub(super) fn protocol(settings: &Settings, listener: &str) -> Result<Protocol, String> {
+pub(super) fn protocol(settings: &Settings, listener: &str) -> Result<Protocol, PlanError> {
     Protocol::parse(mapped(settings, listener).unwrap_or(listener))
-        .map_err(|why| format!("{why}. Map it to one in listener.security.protocol.map"))
+        .map_err(|cause| PlanError::UnmappedListener { cause })
 }
 
 /// Returns the listener whose `ssl.*` settings nodes use between them, and the value of
@@ -178,7 +182,7 @@ pub(super) fn protocol(settings: &Settings, listener: &str) -> Result<Protocol, 
 fn between_nodes<'a>(
     settings: &'a Settings,
     listeners: &[Listener],
-) -> Result<(String, &'a str), String> {
+) -> Result<(String, &'a str), PlanError> {
     let list = |name| words(settings.get(name).unwrap_or_default());
     let mut names: Vec<&str> =
         list("controller.listener.names").chain(list("security.inter.broker.protocol")).collect();
@@ -198,11 +202,7 @@ fn between_nodes<'a>(
         match (settings.get("quipu.peer.tls"), used.iter().find(|(_, protocol)| protocol.sasl)) {
             (Some(mode), _) => mode,
             (None, Some((name, _))) => {
-                return Err(format!(
-                    "the listener {name} asks for SASL between nodes, but nodes authenticate each \
-                     other by certificates: set quipu.peer.tls=require, or off to leave their \
-                     port open"
-                ));
+                return Err(PlanError::SaslBetweenNodes { listener: name.to_string() });
             }
             (None, None) if encrypted.is_some() => "require",
             (None, None) => "off",

@@ -17,7 +17,9 @@ fn plan(args: &ServeArgs, variables: &[(&str, &str)]) -> Result<Plan, String> {
     let variables =
         [SCRAM, MAP].iter().chain(variables).map(|(name, value)| (name.into(), value.into()));
 
-    Draft::read(args, variables).and_then(|draft| draft.plan(None)).map_err(|wrong| wrong.concat())
+    Draft::read(args, variables)
+        .and_then(|draft| draft.plan(None))
+        .map_err(|wrong| crate::settings::error::messages(wrong).concat())
 }
 
 /// Returns the errors for a setting in a flag, a file and each kind of variable.

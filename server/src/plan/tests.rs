@@ -8,7 +8,8 @@ use quipu_core::config::broker_table::broker_configs;
 
 fn plan(pairs: &[(&str, &str)]) -> Result<Plan, Vec<String>> {
     let set = pairs.iter().map(|(name, value)| format!("{name}={value}")).collect();
-    Draft::read(&ServeArgs { set, ..ServeArgs::default() }, std::iter::empty())?.plan(None)
+    let draft = Draft::read(&ServeArgs { set, ..ServeArgs::default() }, std::iter::empty());
+    draft.and_then(|draft| draft.plan(None)).map_err(crate::settings::error::messages)
 }
 
 fn message(pairs: &[(&str, &str)]) -> String {

@@ -7,6 +7,8 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use x509_parser::certificate::Validity;
 use x509_parser::time::ASN1Time;
 
+use super::error::SecurityError;
+
 const SECONDS_A_DAY: f64 = 86_400.0;
 
 /// The certificates in use, by listener. Clones share them.
@@ -26,7 +28,7 @@ impl CertificateStatus {
     /// Notes that a listener has loaded a certificate, and warns if that is not valid now.
     pub(super) fn note(&self, listener: &str, validity: Validity) {
         if let Some(problem) = problem(listener, &validity) {
-            tracing::warn!("{problem}");
+            tracing::warn!(listener, "{problem}");
         }
 
         self.all()
@@ -34,24 +36,24 @@ impl CertificateStatus {
     }
 
     /// Notes that the replaced files of a listener cannot be used.
-    pub(super) fn note_failed_rotation(&self, listener: &str, why: &str) {
+    pub(super) fn note_failed_rotation(&self, listener: &str, why: &SecurityError) {
         let line = format!("the old certificates stay in use for listener {listener}: {why}");
 
-        tracing::warn!("{line}");
+        tracing::warn!(listener, "{line}");
         self.all()
             .entry(listener.to_owned())
             .and_modify(|in_use| in_use.failed_rotation = Some(line));
     }
 
     /// Notes that the stores in the dynamic configs of a listener cannot be used.
-    pub(super) fn note_closed(&self, listener: &str, why: &str) {
+    pub(super) fn note_closed(&self, listener: &str, why: &SecurityError) {
         let line = format!(
             "listener {listener} refuses all connections, because the stores of its dynamic \
              configs cannot be used: {why}. Restore the file, or start with \
              quipu.ssl.dynamic.enable=false and delete these configs"
         );
 
-        tracing::error!("{line}");
+        tracing::error!(listener, "{line}");
         self.all().entry(listener.to_owned()).and_modify(|in_use| in_use.closed = Some(line));
     }
 

@@ -12,8 +12,11 @@ use quipu_core::wire::{self, Out, Request, RequestHeader, Response};
 use quipu_net::security::Socket;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
+use super::error::SecurityError;
+use super::handshake_error::LoginError;
+use super::jaas;
+use super::random::random;
 use super::settings::SecuritySettings;
-use super::{jaas, random};
 
 const TOKEN_URL: &str = "sasl.oauthbearer.token.endpoint.url";
 
@@ -27,14 +30,12 @@ pub(super) struct Credentials {
 }
 
 impl Credentials {
-    pub(super) fn read(settings: &SecuritySettings) -> Result<Credentials, String> {
+    pub(super) fn read(settings: &SecuritySettings) -> Result<Credentials, SecurityError> {
         let mechanism = Mechanism::parse(settings.get("sasl.mechanism").unwrap_or("GSSAPI"))
-            .map_err(|why| format!("sasl.mechanism: {why}"))?;
+            .map_err(|why| SecurityError::ClientMechanism { reason: why.to_string() })?;
         if mechanism == Mechanism::Bearer {
             let file = settings.get(TOKEN_URL).and_then(|url| url.strip_prefix("file:"));
-            let file = file.ok_or(format!(
-                "this command fetches no token: save one, and set {TOKEN_URL}=file:PATH"
-            ))?;
+            let file = file.ok_or(SecurityError::MissingTokenFile)?;
             return Ok(Credentials {
                 mechanism,
                 user: String::new(),
@@ -44,9 +45,7 @@ impl Credentials {
         }
         let mut options = jaas::of_client(settings, mechanism)?;
         let both = options.remove("username").zip(options.remove("password"));
-        let (user, secret) = both.ok_or(
-            "sasl.jaas.config, or KafkaClient in the JAAS file, needs a username and a password",
-        )?;
+        let (user, secret) = both.ok_or(SecurityError::MissingPassword)?;
         Ok(Credentials {
             mechanism,
             user,
@@ -55,23 +54,23 @@ impl Credentials {
         })
     }
 
-    pub(super) async fn log_in(&self, socket: &mut Box<dyn Socket>) -> Result<(), String> {
+    pub(super) async fn log_in(&self, socket: &mut Box<dyn Socket>) -> Result<(), LoginError> {
         let Credentials { mechanism, user, secret, .. } = self;
         call(socket, SaslHandshakeRequest { mechanism: mechanism.name().into() }.into()).await?;
         let message = match mechanism {
             Mechanism::Scram(scram) => return self.prove(*scram, socket).await,
             Mechanism::Plain => format!("\0{user}\0{secret}"),
             Mechanism::Bearer => {
-                let token =
-                    std::fs::read_to_string(secret).map_err(|e| format!("{TOKEN_URL}: {e}"))?;
+                let token = std::fs::read_to_string(secret)
+                    .map_err(|cause| LoginError::TokenFile { cause })?;
                 format!("n,,\x01auth=Bearer {}\x01\x01", token.trim())
             }
         };
         let error = send(socket, message).await?;
-        if error.is_empty() { Ok(()) } else { Err(error) }
+        if error.is_empty() { Ok(()) } else { Err(LoginError::Refused { message: error }) }
     }
 
-    async fn prove(&self, scram: Scram, socket: &mut Box<dyn Socket>) -> Result<(), String> {
+    async fn prove(&self, scram: Scram, socket: &mut Box<dyn Socket>) -> Result<(), LoginError> {
         let name = self.user.replace('=', "=3D").replace(',', "=2C");
         let own = Base64::encode_string(&random()?);
         let first =
@@ -85,7 +84,7 @@ impl Credentials {
                 .and_then(|count| count.parse().ok())
                 .filter(|count| ITERATIONS.contains(count)),
         ) else {
-            return Err("the broker's challenge is not valid".into());
+            return Err(LoginError::InvalidChallenge);
         };
         let last = format!("c=biws,r={nonce}");
         let (proof, signature) = scram.prove(
@@ -95,16 +94,16 @@ impl Credentials {
         let answer = send(socket, format!("{last},p={}", Base64::encode_string(&proof))).await?;
         let knows =
             answer.split(',').next() == Some(&format!("v={}", Base64::encode_string(&signature)));
-        if knows { Ok(()) } else { Err("the broker has not proved that it knows the user".into()) }
+        if knows { Ok(()) } else { Err(LoginError::InvalidSignature) }
     }
 }
 
-async fn send(socket: &mut Box<dyn Socket>, message: String) -> Result<String, String> {
+async fn send(socket: &mut Box<dyn Socket>, message: String) -> Result<String, LoginError> {
     call(socket, SaslAuthenticateRequest { auth_bytes: message.into() }.into()).await
 }
 
 /// Sends one request of a login, checks its response, and returns the message in it.
-async fn call(socket: &mut Box<dyn Socket>, request: Request) -> Result<String, String> {
+async fn call(socket: &mut Box<dyn Socket>, request: Request) -> Result<String, LoginError> {
     let header = RequestHeader {
         api_key: request.key(),
         version: 1,
@@ -112,21 +111,25 @@ async fn call(socket: &mut Box<dyn Socket>, request: Request) -> Result<String, 
         client_id: Some("quipu-cli".into()),
     };
     let mut out = Out::new();
-    wire::encode_request(&mut out, &header, &request).map_err(|e| e.to_string())?;
+    wire::encode_request(&mut out, &header, &request)
+        .map_err(|e| LoginError::Encode { reason: e.to_string() })?;
     let exchange = async {
         socket.write_all(&out.take_joined()).await?;
         socket.flush().await?;
         let mut frame = vec![0; socket.read_u32().await?.min(FRAME_BYTES as u32) as usize];
         socket.read_exact(&mut frame).await.map(|_| Bytes::from(frame))
     };
-    let frame = exchange.await.map_err(|e| format!("{e}; is security.protocol right?"))?;
-    match wire::decode_response(header.api_key, 1, &frame).map_err(|e| e.to_string())?.1 {
+    let frame = exchange.await.map_err(|cause| LoginError::Connection { cause })?;
+
+    let (_, response) = wire::decode_response(header.api_key, 1, &frame)
+        .map_err(|e| LoginError::Decode { reason: e.to_string() })?;
+    match response {
         Response::SaslHandshake(r) if r.error_code.is_err() => {
-            Err(format!("the listener offers the mechanisms {:?}", r.mechanisms))
+            Err(LoginError::UnsupportedMechanism { mechanisms: r.mechanisms })
         }
-        Response::SaslAuthenticate(r) if r.error_code.is_err() => {
-            Err(r.error_message.unwrap_or(r.error_code.to_string()))
-        }
+        Response::SaslAuthenticate(r) if r.error_code.is_err() => Err(LoginError::Refused {
+            message: r.error_message.unwrap_or(r.error_code.to_string()),
+        }),
         Response::SaslAuthenticate(r) => Ok(String::from_utf8_lossy(&r.auth_bytes).into()),
         _ => Ok(String::new()),
     }

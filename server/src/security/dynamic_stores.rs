@@ -12,6 +12,7 @@ use tokio_rustls::rustls::pki_types::UnixTime;
 
 use super::certificate::{self, Role};
 use super::certificate_status::CertificateStatus;
+use super::error::SecurityError;
 use super::identity::Identity;
 use super::rotation::{Load, Rotating};
 use super::settings::SecuritySettings;
@@ -44,7 +45,10 @@ trait Certificates: Debug + Send + Sync {
     fn settings(&self) -> &SecuritySettings;
     /// Loads the stores of new configs without using them. Returns the old and the new settings, if
     /// they differ.
-    fn try_out(&self, configs: &StoreConfigs) -> Result<Option<[SecuritySettings; 2]>, String>;
+    fn try_out(
+        &self,
+        configs: &StoreConfigs,
+    ) -> Result<Option<[SecuritySettings; 2]>, SecurityError>;
     fn set(&self, configs: Option<StoreConfigs>);
 }
 
@@ -61,7 +65,7 @@ impl DynamicStores {
         name: &str,
         settings: SecuritySettings,
         load: Load<T>,
-    ) -> Result<Arc<Rotating<T>>, String> {
+    ) -> Result<Arc<Rotating<T>>, SecurityError> {
         let rotating = Rotating::start(name, settings, self.certificate_status.clone(), load)?;
 
         locked(&self.ports)
@@ -111,18 +115,19 @@ impl DynamicStores {
         own.retain(|name, _| !self.is_disabled && port.certificates.settings().is_own_store(name));
         own
     }
-}
 
-impl Stores for DynamicStores {
-    fn check(&self, configs: &StoreConfigs) -> Result<(), String> {
+    /// Fails unless all ports can use the stores of these configs.
+    fn check_stores(&self, configs: &StoreConfigs) -> Result<(), SecurityError> {
         if let Some(unused) = self.unused_changes(configs).first() {
-            return Err(format!("Cannot update these configs dynamically: {unused}"));
+            return Err(SecurityError::UnusedConfig { unused: unused.to_string() });
         }
 
         for port in self.ports() {
             let listener = port.certificates.settings().listener();
-            let refused =
-                |why| format!("The stores of listener {listener} stay as they are: {why}");
+            let refused = |why| SecurityError::StoresRefused {
+                listener: listener.to_string(),
+                cause: Box::new(why),
+            };
 
             let change =
                 port.certificates.try_out(&self.configs_of(&port, configs)).map_err(refused)?;
@@ -132,10 +137,16 @@ impl Stores for DynamicStores {
         }
         Ok(())
     }
+}
+
+impl Stores for DynamicStores {
+    fn check(&self, configs: &StoreConfigs) -> Result<(), String> {
+        self.check_stores(configs).map_err(|error| error.to_string())
+    }
 
     fn set(&self, configs: &StoreConfigs) {
         for unused in self.unused_changes(configs) {
-            tracing::warn!("a dynamic config has no effect: {unused}");
+            tracing::warn!(config = unused, "a dynamic config has no effect: {unused}");
         }
         locked(&self.stored).clone_from(configs);
 
@@ -150,7 +161,10 @@ impl<T: Send + Sync + 'static> Certificates for Rotating<T> {
         &self.settings
     }
 
-    fn try_out(&self, configs: &StoreConfigs) -> Result<Option<[SecuritySettings; 2]>, String> {
+    fn try_out(
+        &self,
+        configs: &StoreConfigs,
+    ) -> Result<Option<[SecuritySettings; 2]>, SecurityError> {
         let settings = self.settings.overridden(configs);
         let (in_use, old) = self.in_use();
 
@@ -177,7 +191,7 @@ fn check_successor(
     old: &Identity,
     new: &Identity,
     settings: &SecuritySettings,
-) -> Result<(), String> {
+) -> Result<(), SecurityError> {
     let names = |identity: &Identity| {
         certificate::parse(identity.certificate())
             .map(|own| certificate::alternative_names(&own))
@@ -189,34 +203,34 @@ fn check_successor(
     }
     if !new.validity.is_valid() {
         let validity = &new.validity;
-        return Err(format!(
-            "the new certificate is valid only from {} to {}",
-            validity.not_before, validity.not_after
-        ));
+        return Err(SecurityError::SuccessorNotValid {
+            not_before: validity.not_before,
+            not_after: validity.not_after,
+        });
     }
     if old.suits_role && !new.suits_role {
-        return Err("the new certificate lacks the usage serverAuth".into());
+        return Err(SecurityError::SuccessorUsage);
     }
 
     let subjects = [old.subject()?, new.subject()?];
     let [old_subject, new_subject] = subjects.each_ref().map(Subject::spelling);
     if old_subject != new_subject && !settings.is_true("ssl.allow.dn.changes") {
-        return Err(format!(
-            "the new certificate has the subject {new_subject:?} instead of {old_subject:?}, \
-             which needs ssl.allow.dn.changes"
-        ));
+        return Err(SecurityError::SuccessorSubject {
+            new_subject: new_subject.to_string(),
+            old_subject: old_subject.to_string(),
+        });
     }
 
     match names(old).difference(&names(new)).next() {
-        Some(name) if !settings.is_true("ssl.allow.san.changes") => Err(format!(
-            "the new certificate lacks the name {name}, which needs ssl.allow.san.changes"
-        )),
+        Some(name) if !settings.is_true("ssl.allow.san.changes") => {
+            Err(SecurityError::SuccessorName { name: name.to_string() })
+        }
         _ => Ok(()),
     }
 }
 
 /// Fails if a node with the old stores and one with the new stores would not accept each other.
-fn check_mutual_trust(old: &SecuritySettings, new: &SecuritySettings) -> Result<(), String> {
+fn check_mutual_trust(old: &SecuritySettings, new: &SecuritySettings) -> Result<(), SecurityError> {
     let own = Identity::required(new, Role::Client)?;
     let check = |trust: Trust| {
         trust.check(own.certificate(), own.issuers(), Role::Client, UnixTime::now()).map(drop)
@@ -226,13 +240,7 @@ fn check_mutual_trust(old: &SecuritySettings, new: &SecuritySettings) -> Result<
     let of_old = Trust::load(old, Role::Client).map_or(Ok(()), check);
     let of_new = check(Trust::load(new, Role::Client)?);
 
-    of_old.and(of_new).map_err(|why| {
-        format!(
-            "nodes use them between each other, and would refuse this node's certificate ({why}). \
-             Add a new authority to all truststores first, then change the keystores, and remove \
-             the old authority last"
-        )
-    })
+    of_old.and(of_new).map_err(|cause| SecurityError::NoMutualTrust { cause })
 }
 
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -10,11 +10,9 @@ use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
 use x509_parser::certificate::{Validity, X509Certificate};
 
 use super::certificate::{self, Role, is_issued_by};
+use super::error::{KeyError, SecurityError};
 use super::keystore::{self, KEYSTORE};
 use super::settings::SecuritySettings;
-
-const KEY_TYPES: &str =
-    "its key must be RSA with 2048 to 4096 bits, EC with P-256 or P-384, or Ed25519";
 
 /// A key with its certificates.
 #[derive(Debug)]
@@ -31,7 +29,7 @@ impl Identity {
     pub(super) fn load(
         settings: &SecuritySettings,
         role: Role,
-    ) -> Result<Option<Identity>, String> {
+    ) -> Result<Option<Identity>, SecurityError> {
         let Some(contents) = keystore::keystore(settings)? else { return Ok(None) };
 
         let candidates =
@@ -43,22 +41,24 @@ impl Identity {
                 .map(|identity| (identity.suits_role, identity.validity.is_valid()))
         });
 
-        best.unwrap_or(Err("it has no private key")).map(Some).map_err(|why| {
+        best.unwrap_or(Err(KeyError::Missing)).map(Some).map_err(|why| {
             match settings.get(KEYSTORE) {
-                Some(path) => format!("{KEYSTORE}={path}: {why}"),
-                None => format!("ssl.keystore.key with ssl.keystore.certificate.chain: {why}"),
+                Some(path) => SecurityError::Key { path: path.to_string(), cause: why },
+                None => SecurityError::InlineKey { cause: why },
             }
         })
     }
 
     /// Loads the keystore, and fails if there is none.
-    pub(super) fn required(settings: &SecuritySettings, role: Role) -> Result<Identity, String> {
-        Identity::load(settings, role)?
-            .ok_or(format!("TLS needs a certificate and its key: set {KEYSTORE}"))
+    pub(super) fn required(
+        settings: &SecuritySettings,
+        role: Role,
+    ) -> Result<Identity, SecurityError> {
+        Identity::load(settings, role)?.ok_or(SecurityError::MissingKeystore)
     }
 
-    pub(super) fn subject(&self) -> Result<Subject, String> {
-        Subject::of(self.certificate())
+    pub(super) fn subject(&self) -> Result<Subject, SecurityError> {
+        Ok(Subject::of(self.certificate())?)
     }
 
     pub(super) fn certificate(&self) -> &CertificateDer<'static> {
@@ -78,12 +78,12 @@ impl Identity {
         key: &PrivateKeyDer,
         all: &[CertificateDer],
         role: Role,
-    ) -> Result<Identity, &'static str> {
+    ) -> Result<Identity, KeyError> {
         let key = any_supported_type(key)
             .ok()
             .or_else(|| any_supported_type(&with_public_key(key)?).ok());
-        let key = key.ok_or(KEY_TYPES)?;
-        let public_key = key.public_key().ok_or(KEY_TYPES)?;
+        let key = key.ok_or(KeyError::UnsupportedType)?;
+        let public_key = key.public_key().ok_or(KeyError::UnsupportedType)?;
 
         // A renewed certificate may stand beside the old one.
         let mut others: Vec<X509Certificate> =
@@ -91,8 +91,7 @@ impl Identity {
         others.sort_by_cached_key(|other| !other.validity().is_valid());
 
         let at = others.iter().position(|other| other.public_key().raw == public_key.as_ref());
-        let mut chain =
-            vec![others.remove(at.ok_or("it has no certificate that belongs to its key")?)];
+        let mut chain = vec![others.remove(at.ok_or(KeyError::WithoutCertificate)?)];
 
         while let Some(last) = chain.last().filter(|last| !is_issued_by(last, last))
             && let Some(at) = others.iter().position(|other| is_issued_by(last, other))

@@ -9,15 +9,17 @@ use std::path::Path;
 use quipu_core::config::Settings;
 use quipu_core::security::initial_users::{InitialUser, parse};
 
-use super::{file_modes, random};
+use super::error::SecurityError;
+use super::file_modes;
+use super::random::random;
 
 const SETTING: &str = "quipu.scram.initial.users";
 const FILE: &str = "initial-users";
 
 /// Writes the users to a data directory, with salted passwords.
-pub(crate) fn store(data_dir: &Path, entries: &[String]) -> Result<(), String> {
-    let users =
-        parse(&entries.join(";"), &random()?).map_err(|why| format!("--add-scram: {why}"))?;
+pub(crate) fn store(data_dir: &Path, entries: &[String]) -> Result<(), SecurityError> {
+    let users = parse(&entries.join(";"), &random()?)
+        .map_err(|why| SecurityError::AddScram { reason: why.to_string() })?;
     file_modes::close_new_files();
 
     let write = || {
@@ -33,20 +35,23 @@ pub(crate) fn store(data_dir: &Path, entries: &[String]) -> Result<(), String> {
         )?;
         file.sync_all()
     };
-    write().map_err(|e| format!("cannot write {}: {e}", data_dir.join(FILE).display()))
+    write().map_err(|cause| SecurityError::WriteUsers { path: data_dir.join(FILE), cause })
 }
 
 /// Takes the users from the file unless the setting names any, and checks them.
-pub(crate) fn adopt(settings: &mut Settings, data_dir: &Path) -> Result<(), String> {
+pub(crate) fn adopt(settings: &mut Settings, data_dir: &Path) -> Result<(), SecurityError> {
     let path = data_dir.join(FILE);
     let (list, origin) = match settings.get(SETTING).filter(|list| !list.is_empty()) {
         Some(list) => (io::Result::Ok(list.to_owned()), SETTING.to_owned()),
         None if path.exists() => (fs::read_to_string(&path), path.display().to_string()),
         None => return Ok(()),
     };
-    let users = list
-        .map_err(|e| e.to_string())
-        .and_then(|list| parse(&list, &random()?))
-        .map_err(|why| format!("{origin}: {why}"))?;
-    settings.set(SETTING, &users.iter().map(InitialUser::entry).collect::<Vec<_>>().join(";"))
+    let invalid = |reason| SecurityError::InitialUsers { origin: origin.clone(), reason };
+    let list = list.map_err(|error| invalid(error.to_string()))?;
+    let users = parse(&list, &random()?).map_err(|why| invalid(why.to_string()))?;
+
+    let entries = &users.iter().map(InitialUser::entry).collect::<Vec<_>>().join(";");
+    settings
+        .set(SETTING, entries)
+        .map_err(|why| SecurityError::RejectedUsers { reason: why.to_string() })
 }

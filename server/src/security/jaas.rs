@@ -4,22 +4,19 @@
 use quipu_core::exchange::sasl::mechanisms::Mechanism;
 use quipu_credentials::jaas::{self as syntax, Options};
 
+use super::error::{JaasFileError, SecurityError};
 use super::java_options::{JavaOptions, Property};
 use super::settings::SecuritySettings;
 
 const SETTING: &str = "sasl.jaas.config";
 const FILE: &str = "java.security.auth.login.config";
 
-const FORM: &str = "sasl.jaas.config must be one entry such as: \
-                    org.apache.kafka.common.security.plain.PlainLoginModule required \
-                    NAME=\"VALUE\" NAME=\"VALUE\";";
-
 /// Returns the options of a listener. Kafka reads the setting only with the prefixes of the
 /// listener and the mechanism, so without them it counts only if no file is named.
 pub(super) fn of_listener(
     settings: &SecuritySettings,
     mechanism: Mechanism,
-) -> Result<Options, String> {
+) -> Result<Options, SecurityError> {
     if let Some(text) = settings.of_mechanism_only(mechanism.name(), SETTING) {
         return of_setting(text);
     }
@@ -29,6 +26,7 @@ pub(super) fn of_listener(
     };
     if settings.get(SETTING).is_some() {
         tracing::warn!(
+            listener = settings.listener(),
             "{SETTING} is ignored, as in Kafka, because {} names a JAAS file",
             file.variable
         );
@@ -42,19 +40,19 @@ pub(super) fn of_listener(
 pub(super) fn of_client(
     settings: &SecuritySettings,
     mechanism: Mechanism,
-) -> Result<Options, String> {
+) -> Result<Options, SecurityError> {
     match (settings.get(SETTING), settings.java.get(FILE)) {
         (None, Some(file)) => of_file(file, &settings.java, &["KafkaClient"], mechanism),
         (text, _) => of_setting(text.unwrap_or_default()),
     }
 }
 
-fn of_setting(text: &str) -> Result<Options, String> {
-    let entry = syntax::single_entry(text).ok_or(FORM)?;
+fn of_setting(text: &str) -> Result<Options, SecurityError> {
+    let entry = syntax::single_entry(text).ok_or(SecurityError::InvalidJaasConfig)?;
     let is_known =
         Mechanism::ALL.into_iter().any(|mechanism| entry.module.ends_with(module_of(mechanism)));
 
-    if is_known { Ok(entry.options) } else { Err(FORM.into()) }
+    if is_known { Ok(entry.options) } else { Err(SecurityError::InvalidJaasConfig) }
 }
 
 /// Returns the options of a mechanism's module in the first of these sections that the file has.
@@ -63,17 +61,20 @@ fn of_file(
     java: &JavaOptions,
     names: &[&str],
     mechanism: Mechanism,
-) -> Result<Options, String> {
+) -> Result<Options, SecurityError> {
     // A second `=` tells Java to read no other file.
     let path = file.value.trim_start_matches('=').trim_start_matches("file:");
-    let failed =
-        |why: String| format!("the JAAS file {path}, which {} names: {why}", file.variable);
+    let failed = |cause: JaasFileError| SecurityError::JaasFile {
+        path: path.to_string(),
+        variable: file.variable,
+        cause,
+    };
 
-    let text = std::fs::read_to_string(path).map_err(|error| failed(error.to_string()))?;
-    let mut sections = syntax::file(&text).map_err(failed)?;
+    let text = std::fs::read_to_string(path).map_err(|error| failed(error.into()))?;
+    let mut sections = syntax::file(&text).map_err(|error| failed(error.into()))?;
     let entries = names.iter().find_map(|name| sections.remove(*name));
-    let entries =
-        entries.ok_or_else(|| failed(format!("it has no section {}", names.join(" or "))))?;
+    let entries = entries
+        .ok_or_else(|| failed(JaasFileError::MissingSection { sections: names.join(" or ") }))?;
 
     // The first entry with an option decides it.
     let own =
@@ -81,7 +82,7 @@ fn of_file(
     own.flat_map(|entry| entry.options)
         .map(|(name, value)| match with_properties(&value, java) {
             Some(value) => Ok((name, value)),
-            None => Err(failed(format!("{name} refers to a system property that no -D sets"))),
+            None => Err(failed(JaasFileError::UnknownProperty { option: name.to_string() })),
         })
         .collect()
 }
@@ -119,7 +120,12 @@ fn options_are_read_with_any_quotes_and_errors_show_none() {
     for wrong in
         ["required u=\"secret\"", "required u=\"secret;", "u=secret;", "required u=secret; more"]
     {
-        assert!(!of_setting(&format!("PlainLoginModule {wrong}")).unwrap_err().contains("secret"));
+        assert!(
+            !of_setting(&format!("PlainLoginModule {wrong}"))
+                .unwrap_err()
+                .to_string()
+                .contains("secret")
+        );
     }
     assert!(of_setting("JndiLoginModule required;").is_err());
 }

@@ -1,7 +1,7 @@
 //! The public keys for OAUTHBEARER (RFC 7517), from a file or a URL. A thread keeps them current;
 //! no login waits for it.
 
-use std::error::Error;
+use std::io;
 use std::sync::{Arc, Mutex, Weak, mpsc};
 use std::time::{Duration, Instant};
 
@@ -16,6 +16,8 @@ use quipu_core::quoted::quoted;
 use quipu_net::security::Socket;
 use serde_json::{Map, Value};
 
+use super::error::SecurityError;
+use super::handshake_error::HandshakeError;
 use super::settings::SecuritySettings;
 use super::{jwt_signatures, tls};
 
@@ -45,10 +47,8 @@ enum Source {
 
 impl KeySet {
     /// Loads the keys. A provider that does not answer does not stop the start.
-    pub(super) fn start(settings: &SecuritySettings) -> Result<KeySet, String> {
-        let url = settings
-            .get(URL)
-            .ok_or(format!("OAUTHBEARER accepts only signed tokens: set {URL}"))?;
+    pub(super) fn start(settings: &SecuritySettings) -> Result<KeySet, SecurityError> {
+        let url = settings.get(URL).ok_or(SecurityError::MissingJwksUrl)?;
         let is_web = |uri: &Uri| matches!(uri.scheme_str(), Some("http" | "https"));
         let (source, period) = match (
             url.strip_prefix("file://").or(url.strip_prefix("file:")),
@@ -61,12 +61,15 @@ impl KeySet {
                 (Source::Url(uri, settings.clone()), Duration::from_millis(period_ms.into()))
             }
             (None, None) => {
-                return Err(format!("{URL} must begin with https://, http:// or file:"));
+                return Err(SecurityError::InvalidJwksUrl);
             }
         };
         let mut unreadable = Vec::new();
         if let Source::File(path) = &source {
-            source.load(&mut unreadable).map_err(|why| format!("{URL}: {path}: {why}"))?;
+            source.load(&mut unreadable).map_err(|why| SecurityError::JwksFile {
+                path: path.to_string(),
+                cause: why.into(),
+            })?;
         }
         let keys = Arc::default();
         let (tried, first_attempt) = mpsc::channel();
@@ -74,8 +77,8 @@ impl KeySet {
         let thread = std::thread::Builder::new().name("quipu-jwks".into());
         thread
             .spawn(move || source.watch(&used, period, &tried, unreadable))
-            .map_err(|e| format!("cannot start threads: {e}"))?;
-        first_attempt.recv().map(|()| KeySet(keys)).map_err(|e| e.to_string())
+            .map_err(|cause| SecurityError::Threads { cause })?;
+        first_attempt.recv().map(|()| KeySet(keys)).map_err(SecurityError::JwksThread)
     }
 
     /// Returns the keys with this id or, for a token without one, the first few.
@@ -123,6 +126,8 @@ impl Source {
                         (keys().is_outdated, failures) = (true, failures + 1);
                         if failures.is_power_of_two() {
                             tracing::warn!(
+                                failures,
+                                error = %why,
                                 "{URL} cannot be read, so only the keys from before are accepted: \
                                  {why}"
                             );
@@ -138,7 +143,7 @@ impl Source {
     }
 
     /// Loads the keys. `unreadable` holds the names of those that the last load has warned about.
-    fn load(&self, unreadable: &mut Vec<String>) -> Result<Vec<Jwk>, Box<dyn Error + Send + Sync>> {
+    fn load(&self, unreadable: &mut Vec<String>) -> Result<Vec<Jwk>, JwksError> {
         let bytes = match self {
             Source::File(path) => std::fs::read(path)?.into(),
             Source::Url(uri, settings) => {
@@ -152,7 +157,7 @@ impl Source {
         };
         let document: Value =
             serde_json::from_slice(bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes))?;
-        let keys = document["keys"].as_array().ok_or("it has no list \"keys\"")?;
+        let keys = document["keys"].as_array().ok_or(JwksError::MissingKeys)?;
 
         Ok(signing_keys(keys, unreadable))
     }
@@ -170,7 +175,7 @@ fn signing_keys(keys: &[Value], unreadable: &mut Vec<String>) -> Vec<Jwk> {
             Some(key) => usable.push(key),
             None if is_for_signatures(key) => {
                 let id = key["kid"].as_str();
-                unreadable.push(id.map_or(format!("number {number}"), |id| quoted(id).to_string()));
+                unreadable.push(id.map_or(format!("number {number}"), quoted));
             }
             None => {}
         }
@@ -215,11 +220,8 @@ fn signing_key(key: &Value) -> Option<Jwk> {
     serde_json::from_value(needed.into()).ok()
 }
 
-async fn get(
-    uri: &Uri,
-    settings: &SecuritySettings,
-) -> Result<Bytes, Box<dyn Error + Send + Sync>> {
-    let authority = uri.authority().ok_or("it has no host")?;
+async fn get(uri: &Uri, settings: &SecuritySettings) -> Result<Bytes, JwksError> {
+    let authority = uri.authority().ok_or(JwksError::MissingHost)?;
     let is_tls = uri.scheme_str() == Some("https");
     let host = authority.host().trim_matches(['[', ']']);
     let port = uri.port_u16().unwrap_or(if is_tls { 443 } else { 80 });
@@ -237,16 +239,51 @@ async fn get(
         .body(Empty::<Bytes>::new())?;
     let response = sender.send_request(request).await?;
     if !response.status().is_success() {
-        return Err(format!("the answer is {}", response.status()).into());
+        return Err(JwksError::Status(response.status()));
     }
-    Ok(Limited::new(response.into_body(), MAX_BYTES).collect().await?.to_bytes())
+
+    let body = Limited::new(response.into_body(), MAX_BYTES).collect().await;
+    Ok(body.map_err(JwksError::Body)?.to_bytes())
+}
+
+/// The reason why the keys cannot be loaded.
+#[derive(Debug, thiserror::Error)]
+enum JwksError {
+    #[error("it has no list \"keys\"")]
+    MissingKeys,
+    #[error("it has no host")]
+    MissingHost,
+    #[error("the answer is {0}")]
+    Status(hyper::StatusCode),
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    #[error(transparent)]
+    Timeout(#[from] tokio::time::error::Elapsed),
+    #[error(transparent)]
+    Settings(#[from] SecurityError),
+    #[error(transparent)]
+    Handshake(#[from] HandshakeError),
+    #[error(transparent)]
+    Request(#[from] hyper::http::Error),
+    #[error(transparent)]
+    Http(#[from] hyper::Error),
+    #[error(transparent)]
+    Body(Box<dyn std::error::Error + Send + Sync>),
+    #[error(transparent)]
+    Json(#[from] serde_json::Error),
 }
 
 #[test]
 fn keys_are_read_as_providers_write_them() {
     let encode = |bytes: &[u8]| Base64UrlUnpadded::encode_string(bytes);
     let long = encode(&[&[0], &[9; 32][..]].concat());
-    let mut key = serde_json::json!({"kty": "EC", "crv": "P-256", "x": encode(&[7; 31]), "y": long, "x5c": "a"});
+    let mut key = serde_json::json!({
+        "kty": "EC",
+        "crv": "P-256",
+        "x": encode(&[7; 31]),
+        "y": long,
+        "x5c": "a",
+    });
 
     let read = DecodingKey::from_jwk(&signing_key(&key).unwrap()).unwrap();
     assert_eq!(read.try_get_as_bytes().unwrap(), [&[4, 0][..], &[7; 31], &[9; 32]].concat());

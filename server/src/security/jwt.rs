@@ -7,12 +7,10 @@ use quipu_core::config::value::words;
 use quipu_core::time::Timestamp;
 use serde_json::Value;
 
+use super::error::SecurityError;
 use super::jwks::KeySet;
 use super::jwt_signatures;
 use super::settings::SecuritySettings;
-
-const NO_JWT: &str = "is not a JWT with a signature by RSA, ES256, ES384 or EdDSA";
-const UNKNOWN_KEY: &str = "is not signed by a key of sasl.oauthbearer.jwks.endpoint.url";
 
 /// The keys, and what the claims must be.
 #[derive(Debug)]
@@ -26,7 +24,7 @@ pub(super) struct Validator {
 }
 
 impl Validator {
-    pub(super) fn read(settings: &SecuritySettings) -> Result<Validator, String> {
+    pub(super) fn read(settings: &SecuritySettings) -> Result<Validator, SecurityError> {
         jwt_signatures::install();
 
         Ok(Validator {
@@ -44,44 +42,44 @@ impl Validator {
         &self,
         token: &str,
         now: Timestamp,
-    ) -> Result<(String, Timestamp), &'static str> {
+    ) -> Result<(String, Timestamp), TokenError> {
         let claims = self.signed_claims(token)?;
         let time = |claim: &Value| claim.as_f64().map(|seconds| (seconds * 1000.0) as i64);
 
-        let expires = time(&claims["exp"]).ok_or("has no expiry")?.saturating_add(self.skew_ms);
+        let expires =
+            time(&claims["exp"]).ok_or(TokenError::WithoutExpiry)?.saturating_add(self.skew_ms);
         if expires <= now.0 {
-            return Err("has expired");
+            return Err(TokenError::Expired);
         }
         if claims
             .get("nbf")
             .is_some_and(|from| time(from).is_none_or(|from| from > now.0 + self.skew_ms))
         {
-            return Err("is not valid yet");
+            return Err(TokenError::NotYetValid);
         }
 
         if self.issuer.as_ref().is_some_and(|issuer| claims["iss"] != *issuer) {
-            return Err("is not from sasl.oauthbearer.expected.issuer");
+            return Err(TokenError::WrongIssuer);
         }
 
         let audiences =
             claims["aud"].as_array().map_or(std::slice::from_ref(&claims["aud"]), Vec::as_slice);
         let is_named = |expected: &str| audiences.iter().any(|audience| audience == expected);
         if self.audiences.as_ref().is_some_and(|expected| !words(expected).any(is_named)) {
-            return Err("is not for sasl.oauthbearer.expected.audience");
+            return Err(TokenError::WrongAudience);
         }
 
         let user = claims[&self.subject].as_str().filter(|user| !user.trim().is_empty());
-        Ok((
-            user.ok_or("lacks the claim of sasl.oauthbearer.sub.claim.name")?.into(),
-            Timestamp(expires),
-        ))
+        Ok((user.ok_or(TokenError::WithoutSubject)?.into(), Timestamp(expires)))
     }
 
     /// Returns the claims of a token with a valid signature.
-    fn signed_claims(&self, token: &str) -> Result<Value, &'static str> {
+    fn signed_claims(&self, token: &str) -> Result<Value, TokenError> {
         let token = token.trim_end_matches('=');
-        let header =
-            decode_header(token).ok().filter(|header| header.crit.is_none()).ok_or(NO_JWT)?;
+        let header = decode_header(token)
+            .ok()
+            .filter(|header| header.crit.is_none())
+            .ok_or(TokenError::NotAJwt)?;
 
         // The crate would use the system's clock, and take a list of issuers.
         let mut only_signature = Validation::new(header.alg);
@@ -93,22 +91,47 @@ impl Validator {
             match decode(token, &key, &only_signature).map_err(|error| error.into_kind()) {
                 Ok(decoded) => return Ok(decoded.claims),
                 Err(ErrorKind::InvalidSignature | ErrorKind::InvalidAlgorithm) => {}
-                Err(_) => return Err(NO_JWT),
+                Err(_) => return Err(TokenError::NotAJwt),
             }
         }
-        Err(UNKNOWN_KEY)
+        Err(TokenError::UnknownKey)
     }
 }
 
 /// Returns the expected issuer or audiences, or `None` if any are allowed.
-fn expected<'a>(settings: &'a SecuritySettings, claim: &str) -> Result<Option<&'a str>, String> {
+fn expected<'a>(
+    settings: &'a SecuritySettings,
+    claim: &str,
+) -> Result<Option<&'a str>, SecurityError> {
     let expected = format!("sasl.oauthbearer.expected.{claim}");
     let allow = format!("sasl.oauthbearer.allow.unverified.{claim}");
 
     match settings.get(&expected) {
-        None if !settings.is_true(&allow) => {
-            Err(format!("set {expected}, or {allow}=true to accept any"))
-        }
+        None if !settings.is_true(&allow) => Err(SecurityError::UnverifiedClaim {
+            expected: expected.to_string(),
+            allow: allow.to_string(),
+        }),
         given => Ok(given),
     }
+}
+
+/// The reason why a token is refused. The message continues "its token".
+#[derive(Debug, thiserror::Error)]
+pub(super) enum TokenError {
+    #[error("has no expiry")]
+    WithoutExpiry,
+    #[error("has expired")]
+    Expired,
+    #[error("is not valid yet")]
+    NotYetValid,
+    #[error("is not from sasl.oauthbearer.expected.issuer")]
+    WrongIssuer,
+    #[error("is not for sasl.oauthbearer.expected.audience")]
+    WrongAudience,
+    #[error("lacks the claim of sasl.oauthbearer.sub.claim.name")]
+    WithoutSubject,
+    #[error("is not a JWT with a signature by RSA, ES256, ES384 or EdDSA")]
+    NotAJwt,
+    #[error("is not signed by a key of sasl.oauthbearer.jwks.endpoint.url")]
+    UnknownKey,
 }

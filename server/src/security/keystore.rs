@@ -3,6 +3,7 @@
 use quipu_credentials::keystore::contents::{Contents, MAX_ITERATIONS, Passwords};
 use quipu_credentials::keystore::{self, pem};
 
+use super::error::{FileError, SecurityError};
 use super::settings::SecuritySettings;
 
 pub(super) const KEYSTORE: &str = "ssl.keystore.location";
@@ -15,7 +16,7 @@ const OF_PROVIDERS: [&str; 2] = ["PKCS11", "BCFKS"];
 const MAX_FILE_BYTES: u64 = 256 << 20;
 
 /// Returns the contents of the keystore, if the settings have one.
-pub(super) fn keystore(settings: &SecuritySettings) -> Result<Option<Contents>, String> {
+pub(super) fn keystore(settings: &SecuritySettings) -> Result<Option<Contents>, SecurityError> {
     let setting = "ssl.keystore.password";
     let store = settings.get(setting);
     let key = settings.get("ssl.key.password").unwrap_or_default();
@@ -30,7 +31,7 @@ pub(super) fn keystore(settings: &SecuritySettings) -> Result<Option<Contents>, 
 }
 
 /// Returns the contents of the truststore, if the settings have one.
-pub(super) fn truststore(settings: &SecuritySettings) -> Result<Option<Contents>, String> {
+pub(super) fn truststore(settings: &SecuritySettings) -> Result<Option<Contents>, SecurityError> {
     let setting = "ssl.truststore.password";
     let passwords = Passwords {
         setting,
@@ -47,43 +48,53 @@ fn load(
     file: &str,
     inline: &[&str],
     passwords: Passwords<'_>,
-) -> Result<Option<Contents>, String> {
+) -> Result<Option<Contents>, SecurityError> {
     let kind = file.replace(".location", ".type");
     if let Some(kind_value) = settings.get(&kind)
         && OF_PROVIDERS.iter().any(|refused| refused.eq_ignore_ascii_case(kind_value))
     {
-        return Err(format!(
-            "{kind}={kind_value} needs Java's code, which cannot run here: use PEM, PKCS12 or JKS"
-        ));
+        return Err(SecurityError::StoreType {
+            setting: kind.to_string(),
+            value: kind_value.to_string(),
+        });
     }
 
     let text: String = inline.iter().filter_map(|name| settings.get(name)).collect();
 
     match settings.get(file) {
         None if text.is_empty() => Ok(None),
-        None => {
-            pem::read(&text, passwords).map(Some).map_err(|why| format!("{}: {why}", inline[0]))
-        }
-        Some(_) if !text.is_empty() => {
-            Err(format!("set either {file} or {}; give the other one an empty value", inline[0]))
-        }
+        None => pem::read(&text, passwords)
+            .map(Some)
+            .map_err(|cause| SecurityError::InlineStore { setting: inline[0].to_string(), cause }),
+        Some(_) if !text.is_empty() => Err(SecurityError::FileAndInline {
+            file: file.to_string(),
+            inline: inline[0].to_string(),
+        }),
         // The other errors quote the path.
         Some(path) if path.contains("-----BEGIN") => {
-            Err(format!("{file} must name a file; PEM text belongs in {}", inline[0]))
+            Err(SecurityError::PemAsPath { file: file.to_string(), inline: inline[0].to_string() })
         }
         Some(path) => {
-            let contents = read_file(path).and_then(|bytes| keystore::read(&bytes, passwords));
-            contents.map(Some).map_err(|why| format!("{file}={path}: {why}"))
+            let bytes = read_file(path).map_err(|cause| SecurityError::File {
+                setting: file.into(),
+                path: path.into(),
+                cause,
+            })?;
+            keystore::read(&bytes, passwords).map(Some).map_err(|cause| SecurityError::Store {
+                setting: file.into(),
+                path: path.into(),
+                cause,
+            })
         }
     }
 }
 
 /// Reads a file with keys or certificates. A pipe or a device could block, or never end.
-pub(super) fn read_file(path: &str) -> Result<Vec<u8>, String> {
-    let metadata = std::fs::metadata(path).map_err(|error| error.to_string())?;
+pub(super) fn read_file(path: &str) -> Result<Vec<u8>, FileError> {
+    let metadata = std::fs::metadata(path)?;
     if !metadata.is_file() || metadata.len() > MAX_FILE_BYTES {
-        return Err("it must be a regular file of at most 256 MiB".into());
+        return Err(FileError::NotRegular);
     }
 
-    std::fs::read(path).map_err(|error| error.to_string())
+    Ok(std::fs::read(path)?)
 }

@@ -12,6 +12,8 @@ use tokio_rustls::rustls::ServerConfig;
 
 use super::certificate::Role;
 use super::dynamic_stores::DynamicStores;
+use super::error::SecurityError;
+use super::handshake_error::HandshakeError;
 use super::identity::Identity;
 use super::realm::ListenerRealm;
 use super::rotation::{Loaded, Rotating};
@@ -28,7 +30,7 @@ pub(crate) fn of_listener(
     settings: SecuritySettings,
     protocol: Protocol,
     stores: &Arc<DynamicStores>,
-) -> Result<Security, String> {
+) -> Result<Security, SecurityError> {
     unsupported::check_listener(&settings, protocol)?;
 
     let mut security = Security { stores: Some(stores.clone()), ..Security::default() };
@@ -43,10 +45,12 @@ pub(crate) fn of_listener(
     }
     if protocol.tls {
         let auth = client_auth(&settings, protocol)?;
-        if protocol.sasl && client_auth(&settings, Protocol { sasl: false, ..protocol }) != Ok(auth)
+        if protocol.sasl
+            && client_auth(&settings, Protocol { sasl: false, ..protocol }).ok() != Some(auth)
         {
             let name = settings.listener().to_lowercase();
             tracing::warn!(
+                listener = settings.listener(),
                 "with SASL, ssl.client.auth is ignored, as in Kafka: set \
                  listener.name.{name}.ssl.client.auth"
             );
@@ -66,7 +70,7 @@ pub(crate) fn of_listener(
 pub(crate) fn of_http(
     settings: &SecuritySettings,
     stores: &DynamicStores,
-) -> Result<Security, String> {
+) -> Result<Security, SecurityError> {
     let settings = settings.of_listener(HTTP_LISTENER);
     unsupported::check_tls(&settings)?;
 
@@ -81,13 +85,14 @@ pub(crate) fn of_http(
 fn load(
     settings: &SecuritySettings,
     auth: ClientAuth,
-) -> Result<Loaded<Arc<ServerConfig>>, String> {
+) -> Result<Loaded<Arc<ServerConfig>>, SecurityError> {
     let identity = Identity::required(settings, Role::Server)?;
     let config = tls::server(settings, &identity, auth)?.into();
 
     if !identity.suits_role {
         let name = settings.listener();
         tracing::warn!(
+            listener = name,
             "clients will refuse the certificate of listener {name}: it lacks the usage serverAuth"
         );
     }
@@ -112,11 +117,15 @@ fn former_owner(owner: &str) -> Option<String> {
 
 /// Returns whether a listener needs neither a password nor a certificate.
 pub(crate) fn admits_anyone(settings: &SecuritySettings, protocol: Protocol) -> bool {
-    !(protocol.sasl || protocol.tls && client_auth(settings, protocol) == Ok(ClientAuth::Required))
+    !(protocol.sasl
+        || protocol.tls && client_auth(settings, protocol).ok() == Some(ClientAuth::Required))
 }
 
 /// With SASL, only the listener's own setting counts (KIP-684).
-fn client_auth(settings: &SecuritySettings, protocol: Protocol) -> Result<ClientAuth, String> {
+fn client_auth(
+    settings: &SecuritySettings,
+    protocol: Protocol,
+) -> Result<ClientAuth, SecurityError> {
     parse_client_auth(if protocol.sasl {
         settings.own("ssl.client.auth")
     } else {
@@ -124,12 +133,12 @@ fn client_auth(settings: &SecuritySettings, protocol: Protocol) -> Result<Client
     })
 }
 
-fn parse_client_auth(value: Option<&str>) -> Result<ClientAuth, String> {
+fn parse_client_auth(value: Option<&str>) -> Result<ClientAuth, SecurityError> {
     match value.unwrap_or("none").to_ascii_lowercase().as_str() {
         "none" => Ok(ClientAuth::None),
         "requested" => Ok(ClientAuth::Requested),
         "required" => Ok(ClientAuth::Required),
-        other => Err(format!("ssl.client.auth={other}: write required, requested or none")),
+        other => Err(SecurityError::InvalidClientAuth { value: other.to_string() }),
     }
 }
 
@@ -145,7 +154,7 @@ impl TlsListener {
         auth: ClientAuth,
         rules: MappingRules,
         stores: &DynamicStores,
-    ) -> Result<Arc<dyn Acceptor>, String> {
+    ) -> Result<Arc<dyn Acceptor>, SecurityError> {
         let name = settings.listener().to_owned();
         let certificates =
             stores.add(&name, settings, Box::new(move |settings| load(settings, auth)))?;
@@ -156,11 +165,9 @@ impl TlsListener {
 
 impl Acceptor for TlsListener {
     fn accept(&self, socket: Box<dyn Socket>) -> Handshake<'_, (Box<dyn Socket>, Option<User>)> {
-        Box::pin(async move {
+        tls::handshake(async move {
             let (socket, true) = tls::sniff(socket).await? else {
-                return Err(
-                    "this listener needs TLS: correct the client's security.protocol".into()
-                );
+                return Err(HandshakeError::ClientWithoutTls);
             };
 
             let config = self.certificates.current().await?.config.clone();

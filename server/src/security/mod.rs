@@ -3,10 +3,12 @@
 
 mod certificate;
 pub(crate) mod certificate_status;
-pub(crate) mod client;
+mod client;
 mod client_sasl;
 pub(crate) mod dynamic_stores;
+pub(crate) mod error;
 pub(crate) mod file_modes;
+mod handshake_error;
 mod identity;
 pub(crate) mod initial_users;
 mod jaas;
@@ -17,6 +19,7 @@ mod jwt_signatures;
 mod keystore;
 mod listener;
 mod peers;
+mod random;
 mod realm;
 mod rotation;
 pub(crate) mod settings;
@@ -26,11 +29,6 @@ mod unsupported;
 pub(crate) mod used_settings;
 mod verifiers;
 
+pub(crate) use client::of_client;
 pub(crate) use listener::{HTTP_LISTENER, admits_anyone, of_http, of_listener};
 pub(crate) use peers::of_peers;
-
-/// Returns bytes from the system's generator, for keys, salts and nonces.
-pub(crate) fn random() -> Result<[u8; 24], String> {
-    let bytes = ring::rand::generate(&ring::rand::SystemRandom::new());
-    bytes.map(ring::rand::Random::expose).map_err(|_| "cannot get random bytes".into())
-}

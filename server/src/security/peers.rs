@@ -12,6 +12,8 @@ use tokio_rustls::rustls::{ClientConfig, ServerConfig};
 
 use super::certificate::Role;
 use super::dynamic_stores::{DynamicStores, PEER};
+use super::error::SecurityError;
+use super::handshake_error::HandshakeError;
 use super::identity::Identity;
 use super::rotation::{Loaded, Rotating};
 use super::settings::SecuritySettings;
@@ -23,7 +25,7 @@ pub(crate) fn of_peers(
     settings: SecuritySettings,
     mode: &str,
     stores: &Arc<DynamicStores>,
-) -> Result<Security, String> {
+) -> Result<Security, SecurityError> {
     if mode == "off" {
         return Ok(Security::default());
     }
@@ -65,22 +67,16 @@ struct Ends {
 }
 
 impl Ends {
-    fn load(settings: &SecuritySettings) -> Result<Loaded<Ends>, String> {
+    fn load(settings: &SecuritySettings) -> Result<Loaded<Ends>, SecurityError> {
         let as_server = Identity::required(settings, Role::Server)?;
         let as_client = Identity::required(settings, Role::Client)?;
         if !as_server.suits_role || !as_client.suits_role {
-            return Err("a node's certificate must allow the usages serverAuth, clientAuth and \
-                        digitalSignature"
-                .into());
+            return Err(SecurityError::NodeUsages);
         }
 
         let own_subjects = [as_server.subject()?, as_client.subject()?];
         if own_subjects.iter().any(Subject::is_empty) {
-            return Err(
-                "a node's certificate needs a subject, such as CN=broker: other nodes know it by \
-                 that"
-                    .into(),
-            );
+            return Err(SecurityError::NodeWithoutSubject);
         }
 
         let server = tls::server(settings, &as_server, ClientAuth::Required)?.into();
@@ -94,11 +90,10 @@ impl Ends {
 
 impl PeerTls {
     /// Returns the socket if the other side is a node.
-    fn of_node(&self, ends: &Ends, secured: Secured) -> Result<Box<dyn Socket>, String> {
+    fn of_node(&self, ends: &Ends, secured: Secured) -> Result<Box<dyn Socket>, HandshakeError> {
         let (socket, subject) = secured;
-        let subject = subject
-            .filter(|subject| !subject.is_empty())
-            .ok_or("its certificate has no subject")?;
+        let subject =
+            subject.filter(|subject| !subject.is_empty()).ok_or(HandshakeError::MissingSubject)?;
 
         // The former spelling does not depend on how an authority has encoded a text, and loses no
         // character.
@@ -110,16 +105,13 @@ impl PeerTls {
         if [&user.name].into_iter().chain(&user.former_name).any(|name| self.nodes.contains(name)) {
             return Ok(socket);
         }
-        Err(format!(
-            "its certificate is not a node's; if it is, add User:{} to super.users",
-            user.name.escape_debug()
-        ))
+        Err(HandshakeError::NotANode { user: user.name.escape_debug().to_string() })
     }
 }
 
 impl Acceptor for PeerTls {
     fn accept(&self, socket: Box<dyn Socket>) -> Handshake<'_, (Box<dyn Socket>, Option<User>)> {
-        Box::pin(async move {
+        tls::handshake(async move {
             match tls::sniff(socket).await? {
                 (socket, true) => {
                     let ends = &self.ends.current().await?.config;
@@ -128,7 +120,7 @@ impl Acceptor for PeerTls {
                     Ok((self.of_node(ends, secured)?, None))
                 }
                 (socket, false) if self.accepts_plain => Ok((socket, None)),
-                _ => Err("it does not use TLS: give it quipu.peer.tls=require too".into()),
+                _ => Err(HandshakeError::NodeWithoutTls),
             }
         })
     }
@@ -140,7 +132,7 @@ impl Connector for PeerTls {
         host: &'a str,
         socket: Box<dyn Socket>,
     ) -> Handshake<'a, Box<dyn Socket>> {
-        Box::pin(async move {
+        tls::handshake(async move {
             let ends = &self.ends.current().await?.config;
 
             self.of_node(ends, tls::connect(ends.client.clone(), host, socket).await?)

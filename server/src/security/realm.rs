@@ -9,9 +9,11 @@ use quipu_core::security::scram::{Credential, ITERATIONS, Scram};
 use quipu_core::time::Timestamp;
 use ring::hmac;
 
+use super::error::SecurityError;
+use super::jaas;
 use super::jwt::Validator;
+use super::random::random;
 use super::settings::SecuritySettings;
-use super::{jaas, random};
 
 /// The most credentials of delegation tokens that are kept: one for each mechanism and each token
 /// that can exist.
@@ -31,7 +33,7 @@ pub(super) struct ListenerRealm {
 }
 
 impl ListenerRealm {
-    pub(super) fn read(settings: &SecuritySettings) -> Result<ListenerRealm, String> {
+    pub(super) fn read(settings: &SecuritySettings) -> Result<ListenerRealm, SecurityError> {
         let key = hmac::Key::new(hmac::HMAC_SHA256, &random()?);
         let mut realm = ListenerRealm {
             mechanisms: Vec::new(),
@@ -41,8 +43,8 @@ impl ListenerRealm {
             tokens: Mutex::default(),
         };
         for name in words(settings.get("sasl.enabled.mechanisms").unwrap_or("GSSAPI")) {
-            let mechanism =
-                Mechanism::parse(name).map_err(|why| format!("sasl.enabled.mechanisms: {why}"))?;
+            let mechanism = Mechanism::parse(name)
+                .map_err(|why| SecurityError::EnabledMechanism { reason: why.to_string() })?;
             let settings = settings.of_mechanism(name);
             settings.refuse_plugins()?;
             realm
@@ -57,11 +59,11 @@ impl ListenerRealm {
         Ok(realm)
     }
 
-    fn read_users(&mut self, settings: &SecuritySettings) -> Result<(), String> {
+    fn read_users(&mut self, settings: &SecuritySettings) -> Result<(), SecurityError> {
         for (name, password) in jaas::of_listener(settings, Mechanism::Plain)? {
             match name.strip_prefix("user_") {
                 Some(user) if password.is_empty() => {
-                    return Err(format!("the user {user} of PLAIN has an empty password"));
+                    return Err(SecurityError::EmptyPassword { user: user.to_string() });
                 }
                 Some(user) => {
                     _ = self
@@ -72,9 +74,7 @@ impl ListenerRealm {
             }
         }
         if self.hashes.is_empty() {
-            return Err("PLAIN has no users: name them as user_NAME=\"PASSWORD\" in \
-                        sasl.jaas.config or the JAAS file"
-                .into());
+            return Err(SecurityError::NoPlainUsers);
         }
         Ok(())
     }
@@ -94,15 +94,12 @@ impl Realm for ListenerRealm {
     }
 
     fn verify_bearer(&self, token: &str, now: Timestamp) -> Result<(String, Timestamp), String> {
-        self.validator
-            .as_ref()
-            .ok_or("OAUTHBEARER is not enabled")?
-            .verify(token, now)
-            .map_err(|why| format!("its token {why}"))
+        let validator = self.validator.as_ref().ok_or("OAUTHBEARER is not enabled")?;
+        validator.verify(token, now).map_err(|why| format!("its token {why}"))
     }
 
     fn nonce(&self) -> Result<[u8; 24], String> {
-        random()
+        random().map_err(|error| error.to_string())
     }
 
     fn token_credential(&self, scram: Scram, password: &str) -> Credential {

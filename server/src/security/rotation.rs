@@ -10,6 +10,7 @@ use quipu_core::config::listener_security::StoreConfigs;
 use tokio::sync::watch;
 
 use super::certificate_status::CertificateStatus;
+use super::error::SecurityError;
 use super::identity::Identity;
 use super::keystore::{KEYSTORE, TRUSTSTORE, read_file};
 use super::settings::SecuritySettings;
@@ -28,7 +29,8 @@ pub(super) struct Loaded<T> {
 }
 
 /// Loads the stores of some settings.
-pub(super) type Load<T> = Box<dyn Fn(&SecuritySettings) -> Result<Loaded<T>, String> + Send + Sync>;
+pub(super) type Load<T> =
+    Box<dyn Fn(&SecuritySettings) -> Result<Loaded<T>, SecurityError> + Send + Sync>;
 
 /// The certificates of one port.
 pub(super) struct Rotating<T> {
@@ -48,7 +50,7 @@ struct State<T> {
     wanted: Option<StoreConfigs>,
     /// The dynamic configs that `loaded` is made from.
     configs: StoreConfigs,
-    loaded: Result<Arc<Loaded<T>>, String>,
+    loaded: Result<Arc<Loaded<T>>, Arc<SecurityError>>,
 }
 
 /// The contents of the files. A mounted secret changes by a new link, whose time may be older.
@@ -62,7 +64,7 @@ impl<T: Send + Sync + 'static> Rotating<T> {
         settings: SecuritySettings,
         certificate_status: CertificateStatus,
         load: Load<T>,
-    ) -> Result<Arc<Rotating<T>>, String> {
+    ) -> Result<Arc<Rotating<T>>, SecurityError> {
         let seen = files(&settings);
         let loaded = load(&settings)?;
         certificate_status.note(name, loaded.identity.validity.clone());
@@ -86,7 +88,7 @@ impl<T: Send + Sync + 'static> Rotating<T> {
         let thread = std::thread::Builder::new().name("quipu-certs".into());
         let thread = thread
             .spawn(move || watch_files(&used, seen))
-            .map_err(|e| format!("cannot start threads: {e}"))?;
+            .map_err(|cause| SecurityError::Threads { cause })?;
         rotating.watcher.get_or_init(|| thread.thread().clone());
 
         Ok(rotating)
@@ -94,7 +96,7 @@ impl<T: Send + Sync + 'static> Rotating<T> {
 
     /// Returns the certificates for a handshake, once those of the newest dynamic configs are
     /// loaded.
-    pub(super) async fn current(&self) -> Result<Arc<Loaded<T>>, String> {
+    pub(super) async fn current(&self) -> Result<Arc<Loaded<T>>, Arc<SecurityError>> {
         let mut changes = self.state.subscribe();
         let state = changes.wait_for(|state| state.wanted.as_ref() == Some(&state.configs)).await;
 
@@ -128,7 +130,7 @@ impl<T: Send + Sync + 'static> Rotating<T> {
             return;
         }
 
-        let loaded = (self.load)(&settings).map(Arc::new);
+        let loaded = (self.load)(&settings).map(Arc::new).map_err(Arc::new);
         match &loaded {
             Ok(loaded) => {
                 self.certificate_status.note(&self.name, loaded.identity.validity.clone())
@@ -146,7 +148,11 @@ impl<T: Send + Sync + 'static> Rotating<T> {
             state.loaded = loaded;
         });
         if is_usable {
-            tracing::info!("loaded the changed certificates of listener {}", self.name);
+            tracing::info!(
+                listener = self.name,
+                "loaded the changed certificates of listener {}",
+                self.name
+            );
         }
     }
 }

@@ -6,6 +6,7 @@ use std::fmt;
 
 use quipu_core::config::listener_security::{StoreConfigs, split_store_config};
 
+use super::error::SecurityError;
 use super::java_options::JavaOptions;
 
 /// Settings for Java classes that would decide who gets in.
@@ -28,15 +29,12 @@ pub(crate) struct Protocol {
 }
 
 impl Protocol {
-    pub(crate) fn parse(name: &str) -> Result<Protocol, String> {
+    pub(crate) fn parse(name: &str) -> Result<Protocol, SecurityError> {
         match name.to_ascii_uppercase().as_str() {
             known @ ("PLAINTEXT" | "SSL" | "SASL_PLAINTEXT" | "SASL_SSL") => {
                 Ok(Protocol { tls: known.ends_with("SSL"), sasl: known.starts_with("SASL") })
             }
-            _ => Err(format!(
-                "{name} is no security protocol: there are PLAINTEXT, SSL, SASL_PLAINTEXT and \
-                 SASL_SSL"
-            )),
+            _ => Err(SecurityError::UnknownProtocol { name: name.to_string() }),
         }
     }
 
@@ -141,23 +139,23 @@ impl SecuritySettings {
         all
     }
 
-    pub(super) fn number(&self, name: &str, default: u32) -> Result<u32, String> {
+    pub(super) fn number(&self, name: &str, default: u32) -> Result<u32, SecurityError> {
         let Some(value) = self.get(name) else { return Ok(default) };
-        let number: u64 =
-            value.parse().map_err(|_| format!("{name}={value}: expected a whole number"))?;
+        let number: u64 = value.parse().map_err(|_| SecurityError::InvalidNumber {
+            name: name.to_string(),
+            value: value.to_string(),
+        })?;
         Ok(number.try_into().unwrap_or(u32::MAX))
     }
 
     /// Fails if a setting names a class that is not Kafka's own.
-    pub(super) fn refuse_plugins(&self) -> Result<(), String> {
+    pub(super) fn refuse_plugins(&self) -> Result<(), SecurityError> {
         PLUGINS.iter().try_for_each(|name| self.refuse_plugin(name))
     }
 
-    pub(super) fn refuse_plugin(&self, name: &str) -> Result<(), String> {
+    pub(super) fn refuse_plugin(&self, name: &str) -> Result<(), SecurityError> {
         if self.get(name).is_some_and(|class| !class.starts_with("org.apache.kafka.")) {
-            return Err(format!(
-                "{name} names a Java class, which cannot run here: remove the setting"
-            ));
+            return Err(SecurityError::JavaClass { name: name.to_string() });
         }
         Ok(())
     }

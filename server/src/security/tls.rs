@@ -1,12 +1,13 @@
 //! Both ends of TLS with rustls, which has only TLS 1.2 and 1.3, and only suites with forward
 //! secrecy and AEAD.
 
+use std::future::Future;
 use std::sync::Arc;
 
 use quipu_core::config::value::words;
 use quipu_core::exchange::sasl::mechanisms::Mechanism;
-use quipu_credentials::subject::Subject;
-use quipu_net::security::Socket;
+use quipu_credentials::subject::{Subject, UnreadableCertificate};
+use quipu_net::security::{Handshake, Socket};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio_rustls::rustls::crypto::CryptoProvider;
 use tokio_rustls::rustls::pki_types::ServerName;
@@ -15,6 +16,8 @@ use tokio_rustls::rustls::{ClientConfig, CommonState, Error, ServerConfig, Suppo
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::certificate::Role;
+use super::error::SecurityError;
+use super::handshake_error::HandshakeError;
 use super::identity::Identity;
 use super::jaas;
 use super::settings::SecuritySettings;
@@ -39,7 +42,7 @@ pub(super) enum ClientAuth {
 }
 
 /// Returns the cryptography that `ssl.enabled.protocols` and `ssl.cipher.suites` allow.
-pub(super) fn provider(settings: &SecuritySettings) -> Result<Arc<CryptoProvider>, String> {
+pub(super) fn provider(settings: &SecuritySettings) -> Result<Arc<CryptoProvider>, SecurityError> {
     let allows =
         |name, word: &str| settings.get(name).is_none_or(|list| words(list).any(|one| one == word));
     let mut provider = ring_provider();
@@ -50,24 +53,20 @@ pub(super) fn provider(settings: &SecuritySettings) -> Result<Arc<CryptoProvider
         allows("ssl.enabled.protocols", version) && allows("ssl.cipher.suites", &name)
     });
     if provider.cipher_suites.is_empty() {
-        return Err(
-            "ssl.enabled.protocols and ssl.cipher.suites allow no safe suite of TLSv1.2 or \
-             TLSv1.3: remove them"
-                .into(),
-        );
+        return Err(SecurityError::NoCipherSuite);
     }
     Ok(Arc::new(provider))
 }
 
-fn unusable(error: Error) -> String {
-    format!("ssl.enabled.protocols and ssl.cipher.suites cannot be used: {error}")
+fn unusable(error: Error) -> SecurityError {
+    SecurityError::CipherSuites { cause: error }
 }
 
 pub(super) fn server(
     settings: &SecuritySettings,
     own: &Identity,
     auth: ClientAuth,
-) -> Result<ServerConfig, String> {
+) -> Result<ServerConfig, SecurityError> {
     let builder = ServerConfig::builder_with_provider(provider(settings)?);
     let builder = builder.with_safe_default_protocol_versions().map_err(unusable)?;
 
@@ -86,7 +85,7 @@ pub(super) fn server(
     Ok(config)
 }
 
-pub(super) fn client(settings: &SecuritySettings) -> Result<ClientConfig, String> {
+pub(super) fn client(settings: &SecuritySettings) -> Result<ClientConfig, SecurityError> {
     let verifier = ServerVerifier {
         trust: Trust::load(settings, Role::Server)?,
         checks_host: settings.given("ssl.endpoint.identification.algorithm") != Some(""),
@@ -103,26 +102,41 @@ pub(super) fn client(settings: &SecuritySettings) -> Result<ClientConfig, String
 }
 
 /// Returns the client for an OAuth provider. As in Kafka, its `ssl.*` settings are JAAS options.
-pub(super) fn web_client(settings: &SecuritySettings) -> Result<ClientConfig, String> {
+pub(super) fn web_client(settings: &SecuritySettings) -> Result<ClientConfig, SecurityError> {
     client(&SecuritySettings::new(&jaas::of_listener(settings, Mechanism::Bearer)?))
+}
+
+/// Returns a handshake in the form that the shell takes.
+pub(super) fn handshake<'a, T>(
+    steps: impl Future<Output = Result<T, HandshakeError>> + Send + 'a,
+) -> Handshake<'a, T> {
+    Box::pin(async { steps.await.map_err(|error| error.to_string()) })
 }
 
 /// Waits for the first byte of a connection. Returns the socket, and whether a TLS handshake
 /// begins.
-pub(super) async fn sniff(socket: Box<dyn Socket>) -> Result<(Box<dyn Socket>, bool), String> {
+pub(super) async fn sniff(
+    socket: Box<dyn Socket>,
+) -> Result<(Box<dyn Socket>, bool), HandshakeError> {
     let mut socket = BufReader::with_capacity(READ_BYTES, socket);
-    let first = socket.fill_buf().await.ok().and_then(<[u8]>::first).copied().ok_or("")?;
+    let first = socket
+        .fill_buf()
+        .await
+        .ok()
+        .and_then(<[u8]>::first)
+        .copied()
+        .ok_or(HandshakeError::Closed)?;
     Ok((Box::new(socket), first == HANDSHAKE))
 }
 
 pub(super) async fn accept(
     config: Arc<ServerConfig>,
     socket: Box<dyn Socket>,
-) -> Result<Secured, String> {
+) -> Result<Secured, HandshakeError> {
     let stream = TlsAcceptor::from(config)
         .accept(socket)
         .await
-        .map_err(|e| format!("the TLS handshake failed: {e}"))?;
+        .map_err(|cause| HandshakeError::Tls { cause })?;
     let subject = subject(stream.get_ref().1)?;
     Ok((Box::new(stream), subject))
 }
@@ -131,16 +145,17 @@ pub(super) async fn connect(
     config: Arc<ClientConfig>,
     host: &str,
     socket: Box<dyn Socket>,
-) -> Result<Secured, String> {
-    let name = ServerName::try_from(host.to_string()).map_err(|e| format!("{host}: {e}"))?;
+) -> Result<Secured, HandshakeError> {
+    let name = ServerName::try_from(host.to_string())
+        .map_err(|cause| HandshakeError::InvalidHost { host: host.to_string(), cause })?;
     let stream = TlsConnector::from(config)
         .connect(name, BufReader::with_capacity(READ_BYTES, socket))
         .await;
-    let stream = stream.map_err(|e| format!("the TLS handshake failed: {e}"))?;
+    let stream = stream.map_err(|cause| HandshakeError::Tls { cause })?;
     let subject = subject(stream.get_ref().1)?;
     Ok((Box::new(stream), subject))
 }
 
-fn subject(connection: &CommonState) -> Result<Option<Subject>, String> {
+fn subject(connection: &CommonState) -> Result<Option<Subject>, UnreadableCertificate> {
     connection.peer_certificates().and_then(<[_]>::first).map(|own| Subject::of(own)).transpose()
 }

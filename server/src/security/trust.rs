@@ -14,7 +14,8 @@ use tokio_rustls::rustls::{CertificateError, DistinguishedName, OtherError};
 use webpki::{EndEntityCert, KeyUsage};
 
 use super::certificate::{self, Role};
-use super::keystore::{self, TRUSTSTORE};
+use super::error::SecurityError;
+use super::keystore;
 use super::settings::SecuritySettings;
 use normalized::NormalizedChain;
 use revocation::Revocations;
@@ -39,7 +40,7 @@ pub(super) struct Trusted {
 impl Trust {
     /// Loads the trust for certificates of one role. Without a truststore, the system's authorities
     /// vouch for servers.
-    pub(super) fn load(settings: &SecuritySettings, role: Role) -> Result<Trust, String> {
+    pub(super) fn load(settings: &SecuritySettings, role: Role) -> Result<Trust, SecurityError> {
         let certificates = match keystore::truststore(settings)? {
             Some(contents) => contents.trusted,
             None if role == Role::Server => rustls_native_certs::load_native_certs().certs,
@@ -50,6 +51,7 @@ impl Trust {
         for der in certificates {
             let Some(parsed) = certificate::parse(&der) else {
                 tracing::warn!(
+                    listener = settings.listener(),
                     "a certificate of the truststore cannot be read, and is not trusted"
                 );
                 continue;
@@ -65,10 +67,7 @@ impl Trust {
         }
 
         if trust.pinned.is_empty() {
-            return Err(format!(
-                "no authority is trusted: put its certificate into {TRUSTSTORE} or \
-                 ssl.truststore.certificates"
-            ));
+            return Err(SecurityError::NoAuthority);
         }
         Ok(trust)
     }

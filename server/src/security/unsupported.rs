@@ -1,8 +1,8 @@
 //! Refuses a listener's settings that ask for a protection which this version lacks.
 
+use super::error::SecurityError;
 use super::settings::{Protocol, SecuritySettings};
 use super::tls;
-use super::trust::revocation::REVOKED;
 
 /// Settings that choose Java's implementation of TLS, with the values that mean the usual one.
 const TLS_IMPLEMENTATIONS: [(&str, &[&str]); 3] = [
@@ -25,13 +25,13 @@ const JAVA_REVOCATION: &str = "com.sun.net.ssl.checkRevocation";
 pub(super) fn check_listener(
     settings: &SecuritySettings,
     protocol: Protocol,
-) -> Result<(), String> {
+) -> Result<(), SecurityError> {
     for (name, remedy) in LISTENER_LIMITS {
         if settings
             .own(name)
             .is_some_and(|limit| !limit.is_empty() && limit.parse() != Ok(i32::MAX))
         {
-            return Err(format!("{name} is not supported for a single listener: {remedy}"));
+            return Err(SecurityError::ListenerLimit { name, remedy });
         }
     }
 
@@ -42,7 +42,7 @@ pub(super) fn check_listener(
 }
 
 /// Checks the settings of TLS, for clients or between nodes.
-pub(super) fn check_tls(settings: &SecuritySettings) -> Result<(), String> {
+pub(super) fn check_tls(settings: &SecuritySettings) -> Result<(), SecurityError> {
     settings.refuse_plugins()?;
     tls::provider(settings)?;
 
@@ -50,24 +50,20 @@ pub(super) fn check_tls(settings: &SecuritySettings) -> Result<(), String> {
         if let Some(value) = settings.get(name)
             && !usual.iter().any(|usual| usual.eq_ignore_ascii_case(value))
         {
-            return Err(format!(
-                "{name}={value} needs Java's code, which cannot run here: remove the setting"
-            ));
+            return Err(SecurityError::TlsImplementation { name, value: value.to_string() });
         }
     }
 
     for name in JAVA_RESTRICTIONS {
         if let Some(property) = settings.java.get(name) {
-            return Err(format!("-D{name} in {} is not supported: remove it", property.variable));
+            return Err(SecurityError::JavaRestriction { name, variable: property.variable });
         }
     }
 
     match settings.java.get(JAVA_REVOCATION) {
-        Some(property) if property.value.eq_ignore_ascii_case("true") => Err(format!(
-            "-D{JAVA_REVOCATION} in {} is not supported: no revocation lists are fetched. Keep \
-             them in the file {REVOKED}, and remove the option",
-            property.variable
-        )),
+        Some(property) if property.value.eq_ignore_ascii_case("true") => {
+            Err(SecurityError::JavaRevocation { variable: property.variable })
+        }
         _ => Ok(()),
     }
 }

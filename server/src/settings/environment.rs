@@ -4,7 +4,8 @@ use std::ffi::{OsStr, OsString};
 
 use quipu_core::config::broker_table::broker_def;
 
-use super::{Given, Origin};
+use super::error::SettingsError;
+use super::given::{Given, Origin};
 
 const PREFIX: &str = "QUIPU_";
 
@@ -35,7 +36,7 @@ const NOT_SETTINGS: &[&str] = &[
 /// merged.
 pub(crate) fn from_environment(
     variables: impl Iterator<Item = (OsString, OsString)>,
-) -> Result<Vec<Given>, String> {
+) -> Result<Vec<Given>, SettingsError> {
     let mut out = Vec::new();
     for (name, value) in variables {
         let Some(name) = name.to_str().filter(|name| name.starts_with(PREFIX)) else { continue };
@@ -43,8 +44,9 @@ pub(crate) fn from_environment(
         if NOT_SETTINGS.contains(&rest) || is_of_a_service(rest, &value) {
             continue;
         }
-        let value =
-            value.into_string().map_err(|_| format!("environment variable {name} is not UTF-8"))?;
+        let value = value
+            .into_string()
+            .map_err(|_| SettingsError::VariableNotUtf8 { name: name.to_string() })?;
         out.push(Given { name: config(rest), value, origin: Origin::Variable(name.to_string()) });
     }
     // The environment has no fixed order, but error messages should have one.
@@ -125,13 +127,17 @@ mod tests {
     #[test]
     fn misspelt_variable_is_reported_by_its_own_name() {
         let variables = [(OsString::from("QUIPU_LOG_RETENSION_MS"), OsString::from("5"))];
-        let message = merge(&[from_environment(variables.into_iter()).unwrap()]).unwrap_err();
+        let message = merge(&[from_environment(variables.into_iter()).unwrap()])
+            .map_err(crate::settings::error::messages)
+            .unwrap_err();
         assert_eq!(
             message,
             ["environment variable QUIPU_LOG_RETENSION_MS: Unknown broker config \
               'log.retension.ms'; did you mean 'log.retention.ms'?"]
         );
         let binary = [(OsString::from("QUIPU_LISTEN"), OsString::from_vec(vec![0xff]))];
-        assert!(from_environment(binary.into_iter()).unwrap_err().contains("not UTF-8"));
+        assert!(
+            from_environment(binary.into_iter()).unwrap_err().to_string().contains("not UTF-8")
+        );
     }
 }

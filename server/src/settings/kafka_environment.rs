@@ -12,8 +12,8 @@ use quipu_core::config::broker_table::broker_def;
 use quipu_core::config::listener_security::is_of_security;
 
 use super::environment::is_of_a_service;
+use super::given::{Given, Origin};
 use super::obsolete::is_obsolete;
-use super::{Given, Origin};
 
 pub(crate) const PREFIX: &str = "KAFKA_";
 const BITNAMI: &str = "KAFKA_CFG_";
@@ -67,7 +67,10 @@ impl KafkaEnvironment {
         let mut all: Vec<Given> =
             variables.iter().filter_map(|(name, value)| setting(name, value)).collect();
         // Bitnami's names come last, and win.
-        let is_bitnamis = |given: &Given| matches!(&given.origin, Origin::Variable(name) if name.starts_with(BITNAMI));
+        let is_bitnamis = |given: &Given| match &given.origin {
+            Origin::Variable(name) => name.starts_with(BITNAMI),
+            _ => false,
+        };
         all.sort_by_key(is_bitnamis);
         if let Some(keystore) =
             all.iter().find(|given| is_bitnamis(given) && given.name.contains("ssl.keystore."))

@@ -2,6 +2,8 @@
 //! config file, `KAFKA_*`.
 
 mod environment;
+pub(crate) mod error;
+mod given;
 pub(crate) mod kafka_environment;
 mod obsolete;
 mod properties;
@@ -9,56 +11,21 @@ mod providers;
 mod text;
 mod toml_file;
 
-use std::fmt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use quipu_core::config::Settings;
 
-pub(crate) use environment::from_environment;
-pub(crate) use obsolete::is_meaningless;
+use self::error::SettingsError;
+use self::text::Fallback;
 use obsolete::is_obsolete;
+
+pub(crate) use environment::from_environment;
+pub(crate) use given::{Given, Origin, is_secret};
+pub(crate) use obsolete::is_meaningless;
 pub(crate) use providers::{is_declaration, resolve, resolve_for_client, resolve_here};
 
-/// A setting, and where it was set.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Given {
-    pub(crate) name: String,
-    pub(crate) value: String,
-    /// Where it was set, for error messages.
-    pub(crate) origin: Origin,
-}
-
-/// The place where a setting was set.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Origin {
-    /// A flag on the command line.
-    Flag(&'static str),
-    /// An environment variable.
-    Variable(String),
-    /// A line of a file, counted from 1.
-    Line(PathBuf, usize),
-}
-
-impl fmt::Display for Origin {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Origin::Flag(flag) => f.write_str(flag),
-            Origin::Variable(name) => write!(f, "environment variable {name}"),
-            Origin::Line(path, line) => write!(f, "{}:{line}", path.display()),
-        }
-    }
-}
-
-/// Returns whether a setting holds a secret. It may have any prefix.
-pub(crate) fn is_secret(name: &str) -> bool {
-    const ENDINGS: [&str; 6] =
-        [".password", ".passphrase", ".secret", ".jaas.config", ".key", ".initial.users"];
-
-    ENDINGS.iter().any(|ending| name.ends_with(ending))
-}
-
 /// Merges the layers; later layers override earlier ones. Returns all errors at once.
-pub(crate) fn merge(layers: &[Vec<Given>]) -> Result<Settings, Vec<String>> {
+pub(crate) fn merge(layers: &[Vec<Given>]) -> Result<Settings, Vec<SettingsError>> {
     // The other lines of such a key would be printed as unknown names.
     let is_cut = |given: &&Given| {
         given.value.contains("PRIVATE KEY-----")
@@ -66,9 +33,7 @@ pub(crate) fn merge(layers: &[Vec<Given>]) -> Result<Settings, Vec<String>> {
             && !given.value.contains("-----END")
     };
     if let Some(Given { origin, .. }) = layers.iter().flatten().find(is_cut) {
-        return Err(vec![format!(
-            "{origin}: a private key is cut short; end each of its lines but the last with \\"
-        )]);
+        return Err(vec![SettingsError::TruncatedKey { origin: origin.clone() }]);
     }
     let mut settings = Settings::new();
     let mut wrong = Vec::new();
@@ -81,7 +46,11 @@ pub(crate) fn merge(layers: &[Vec<Given>]) -> Result<Settings, Vec<String>> {
             } else {
                 ""
             };
-            wrong.push(format!("{}: {why}{hint}", given.origin));
+            wrong.push(SettingsError::InvalidValue {
+                origin: given.origin.clone(),
+                reason: why.to_string(),
+                hint,
+            });
         }
     }
     wrong.extend(obsolete::set_listeners(&mut settings, layers).err());
@@ -91,11 +60,13 @@ pub(crate) fn merge(layers: &[Vec<Given>]) -> Result<Settings, Vec<String>> {
 /// Reads a config file: TOML, or Java properties as in Kafka's `server.properties`. The file
 /// extension decides. A file with another extension is read as TOML if that is possible, else as
 /// properties.
-pub(crate) fn from_file(path: &Path) -> Result<Vec<Given>, String> {
-    let unread = |why: String| format!("cannot read the config file {}: {why}", path.display());
-    let bytes = std::fs::read(path).map_err(|e| unread(e.to_string()))?;
+pub(crate) fn from_file(path: &Path) -> Result<Vec<Given>, SettingsError> {
+    let bytes =
+        std::fs::read(path).map_err(|cause| SettingsError::Read { path: path.into(), cause })?;
     let ending = path.extension().and_then(|ending| ending.to_str());
-    let text = text::decode(&bytes, ending != Some("toml")).map_err(unread)?;
+    let fallback = if ending == Some("toml") { Fallback::None } else { Fallback::Latin1 };
+    let text = text::decode(&bytes, fallback)
+        .map_err(|cause| SettingsError::Decode { path: path.into(), cause })?;
     match ending {
         Some("properties") => properties::read(path, &text),
         Some("toml") => toml_file::read(path, &text),
@@ -104,21 +75,16 @@ pub(crate) fn from_file(path: &Path) -> Result<Vec<Given>, String> {
 }
 
 /// Parses the settings of `--set name=value`.
-pub(crate) fn from_sets(sets: &[String]) -> Result<Vec<Given>, String> {
+pub(crate) fn from_sets(sets: &[String]) -> Result<Vec<Given>, SettingsError> {
     let read = |text: &String| match text.split_once('=') {
         Some((name, value)) if !name.trim().is_empty() => Ok(Given {
             name: name.trim().into(),
             value: value.trim().into(),
             origin: Origin::Flag("--set"),
         }),
-        _ => Err(format!("--set {text}: expected name=value")),
+        _ => Err(SettingsError::InvalidSet { text: text.to_string() }),
     };
     sets.iter().map(read).collect()
-}
-
-/// Returns the line number of a byte in a text, counted from 1.
-fn line_of(text: &str, at: usize) -> usize {
-    text.as_bytes().iter().take(at).filter(|byte| **byte == b'\n').count() + 1
 }
 
 #[cfg(test)]
@@ -149,7 +115,8 @@ mod tests {
             vec![given("log.retension.ms", "1", Origin::Line("server.properties".into(), 7))];
         let environment =
             vec![given("num.partitions", "many", Origin::Variable("QUIPU_NUM_PARTITIONS".into()))];
-        let message = merge(&[file, environment]).unwrap_err();
+        let message =
+            merge(&[file, environment]).map_err(crate::settings::error::messages).unwrap_err();
         assert_eq!(
             message[0],
             "server.properties:7: Unknown broker config 'log.retension.ms'; did you mean \
@@ -169,6 +136,7 @@ mod tests {
                  KEY-----"
             );
             let message = merge(&[super::properties::read(Path::new("f"), &text).unwrap()])
+                .map_err(crate::settings::error::messages)
                 .unwrap_err()
                 .concat();
             assert!(message.contains("cut short") && !message.contains("secret"), "{message}");
@@ -178,7 +146,7 @@ mod tests {
     #[test]
     fn set_without_a_value_is_refused() {
         assert_eq!(
-            from_sets(&["num.partitions".into()]).unwrap_err(),
+            from_sets(&["num.partitions".into()]).unwrap_err().to_string(),
             "--set num.partitions: expected name=value"
         );
         assert!(from_sets(&["=1".into()]).is_err());
@@ -201,6 +169,7 @@ mod tests {
         assert!(
             from_file(Path::new("/nowhere/x.toml"))
                 .unwrap_err()
+                .to_string()
                 .contains("cannot read the config file")
         );
     }

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 
 use quipu_core::config::Settings;
 
-use super::Given;
+use super::error::SettingsError;
+use super::given::Given;
 
 /// The settings for addresses that `listeners` replaced in Kafka 0.9.
 const ADDRESSES: [&str; 4] = ["host.name", "port", "advertised.host.name", "advertised.port"];
@@ -57,7 +58,10 @@ pub(crate) fn is_meaningless(name: &str) -> bool {
 
 /// Sets `listeners` and `advertised.listeners` from the addresses in old files, unless they are
 /// already set.
-pub(super) fn set_listeners(settings: &mut Settings, layers: &[Vec<Given>]) -> Result<(), String> {
+pub(super) fn set_listeners(
+    settings: &mut Settings,
+    layers: &[Vec<Given>],
+) -> Result<(), SettingsError> {
     let all = layers.iter().flatten().filter(|given| ADDRESSES.contains(&given.name.as_str()));
     let named: BTreeMap<&str, &Given> = all.map(|given| (given.name.as_str(), given)).collect();
     let [host, port, advertised_host, advertised_port] = ADDRESSES.map(|name| {
@@ -74,7 +78,9 @@ pub(super) fn set_listeners(settings: &mut Settings, layers: &[Vec<Given>]) -> R
     ];
     for (name, address) in addresses {
         if let Some((host, port)) = address.filter(|_| settings.get(name).is_none()) {
-            settings.set(name, &format!("PLAINTEXT://{host}:{port}"))?;
+            settings
+                .set(name, &format!("PLAINTEXT://{host}:{port}"))
+                .map_err(|why| SettingsError::InvalidAddress { reason: why.to_string() })?;
         }
     }
     Ok(())

@@ -2,14 +2,18 @@
 
 use std::path::Path;
 
-use super::{Given, Origin};
+use super::error::SettingsError;
+use super::given::{Given, Origin};
 
 /// Returns the settings of a properties file. Later ones override earlier ones, as in Java.
-pub(super) fn read(path: &Path, text: &str) -> Result<Vec<Given>, String> {
+pub(super) fn read(path: &Path, text: &str) -> Result<Vec<Given>, SettingsError> {
     let mut out = Vec::new();
     for (number, line) in logical_lines(text) {
         let (name, value) = split(&line);
-        let place = |why: String| format!("{}:{number}: {why}", path.display());
+        let place = |InvalidCodePoint(digits)| SettingsError::InvalidEscape {
+            origin: Origin::Line(path.into(), number),
+            digits,
+        };
         let name = unescape(name).map_err(place)?;
         let value = unescape(value).map_err(place)?;
         out.push(Given { name, value, origin: Origin::Line(path.to_path_buf(), number) });
@@ -53,7 +57,10 @@ fn split(line: &str) -> (&str, &str) {
     (line, "")
 }
 
-fn unescape(text: &str) -> Result<String, String> {
+/// The digits of a `\u` that stand for no character.
+struct InvalidCodePoint(String);
+
+fn unescape(text: &str) -> Result<String, InvalidCodePoint> {
     let mut out = String::with_capacity(text.len());
     let mut rest = text.chars();
     while let Some(c) = rest.next() {
@@ -70,7 +77,7 @@ fn unescape(text: &str) -> Result<String, String> {
                 let digits: String = rest.by_ref().take(4).collect();
                 let code = u32::from_str_radix(&digits, 16).ok().filter(|_| digits.len() == 4);
                 let c = code.and_then(char::from_u32);
-                out.push(c.ok_or_else(|| format!("\\u{digits} is no character"))?);
+                out.push(c.ok_or(InvalidCodePoint(digits))?);
             }
             Some(other) => out.push(other),
             None => {}
@@ -118,6 +125,9 @@ mod tests {
     fn bad_escape_is_reported_with_its_line() {
         let given = read(Path::new("p"), "# c\na=1\n").unwrap();
         assert_eq!(given[0].origin, Origin::Line("p".into(), 2));
-        assert_eq!(read(Path::new("p"), "\nx=\\u12").unwrap_err(), "p:2: \\u12 is no character");
+        assert_eq!(
+            read(Path::new("p"), "\nx=\\u12").unwrap_err().to_string(),
+            "p:2: \\u12 is no character"
+        );
     }
 }

@@ -6,7 +6,10 @@ use std::path::Path;
 
 use quipu_core::config::value::words;
 
-use super::{Given, is_secret, properties, text};
+use super::error::{ProviderError, SettingsError, VariableError};
+use super::given::{Given, is_secret};
+use super::properties;
+use super::text::{self, Fallback};
 
 /// A source of the values of variables. Each stands for a class of Kafka.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,9 +31,6 @@ const CLASSES: [(&str, &str, Provider); 3] = [
     ),
 ];
 
-const MALFORMED: &str = "a variable in it lacks its closing brace, has an unknown provider, or is \
-                         not found; write ${env:NAME} or ${file:PATH:KEY}";
-
 /// Replaces the variables in all values.
 ///
 /// `env`, `file` and `directory` need no `config.providers`; other names for them do, as in Kafka.
@@ -39,7 +39,7 @@ const MALFORMED: &str = "a variable in it lacks its closing brace, has an unknow
 pub(crate) fn resolve(
     layers: &mut [Vec<Given>],
     environment: &BTreeMap<String, String>,
-) -> Result<(), Vec<String>> {
+) -> Result<(), Vec<SettingsError>> {
     let providers = declared(layers);
     let mut wrong = Vec::new();
     for given in layers.iter_mut().flatten() {
@@ -51,9 +51,16 @@ pub(crate) fn resolve(
                 if is_secret(&given.name)
                     && !has_only_plain_variables(&given.value, &providers) =>
             {
-                wrong.push(format!("{}: {}: {MALFORMED}", given.origin, given.name));
+                wrong.push(SettingsError::SecretVariable {
+                    origin: given.origin.clone(),
+                    name: given.name.to_string(),
+                });
             }
-            Err(why) => wrong.push(format!("{}: {}: {why}", given.origin, given.name)),
+            Err(why) => wrong.push(SettingsError::Variable {
+                origin: given.origin.clone(),
+                name: given.name.to_string(),
+                cause: Box::new(why),
+            }),
         }
     }
     if wrong.is_empty() { Ok(()) } else { Err(wrong) }
@@ -61,7 +68,7 @@ pub(crate) fn resolve(
 
 /// Replaces the variables in a client's file. As in Kafka, it must declare its providers: a
 /// password may look like a variable.
-pub(crate) fn resolve_for_client(given: Vec<Given>) -> Result<Vec<Given>, String> {
+pub(crate) fn resolve_for_client(given: Vec<Given>) -> Result<Vec<Given>, SettingsError> {
     if !given.iter().any(|one| is_declaration(&one.name)) {
         return Ok(given);
     }
@@ -72,12 +79,12 @@ pub(crate) fn resolve_for_client(given: Vec<Given>) -> Result<Vec<Given>, String
 }
 
 /// Replaces the variables in one file, with the environment of this process.
-pub(crate) fn resolve_here(mut given: Vec<Given>) -> Result<Vec<Given>, String> {
+pub(crate) fn resolve_here(mut given: Vec<Given>) -> Result<Vec<Given>, SettingsError> {
     let environment = std::env::vars_os()
         .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
 
     resolve(std::slice::from_mut(&mut given), &environment.collect())
-        .map_err(|wrong| wrong.join("; "))?;
+        .map_err(SettingsError::Several)?;
     Ok(given)
 }
 
@@ -124,7 +131,7 @@ fn replaced(
     value: &str,
     providers: &BTreeMap<String, Option<Provider>>,
     environment: &BTreeMap<String, String>,
-) -> Result<String, String> {
+) -> Result<String, VariableError> {
     let mut out = String::new();
     let mut rest = value;
     while let Some((before, after)) = rest.split_once("${") {
@@ -140,46 +147,48 @@ fn replaced(
         let shown = format!("${{{name}:{what}}}");
         let found = match providers.get(name) {
             Some(Some(provider)) => provider.find(what, environment),
-            Some(None) => {
-                Err(format!("the class of the config provider {name} is not in this version"))
-            }
-            None => Err(format!(
-                "there is no config provider {name}; write ${{env:NAME}} for an environment \
-                 variable"
-            )),
+            Some(None) => Err(ProviderError::UnsupportedClass { name: name.to_string() }),
+            None => Err(ProviderError::UnknownProvider { name: name.to_string() }),
         };
         out += before;
-        out += &found.map_err(|why| format!("{shown}: {why}"))?;
+        out += &found.map_err(|cause| VariableError { variable: shown, cause })?;
         rest = after;
     }
     Ok(out + rest)
 }
 
 impl Provider {
-    fn find(self, what: &str, environment: &BTreeMap<String, String>) -> Result<String, String> {
+    fn find(
+        self,
+        what: &str,
+        environment: &BTreeMap<String, String>,
+    ) -> Result<String, ProviderError> {
         match (self, what.split_once(':')) {
             (Provider::Environment, None) => environment
                 .get(what)
                 .cloned()
-                .ok_or_else(|| format!("the environment variable {what} is not set")),
-            (Provider::Environment, Some(_)) => {
-                Err("an environment variable has neither a path nor a default".into())
-            }
+                .ok_or_else(|| ProviderError::NotSet { variable: what.to_string() }),
+            (Provider::Environment, Some(_)) => Err(ProviderError::PathOfVariable),
             (Provider::File, Some((path, key))) => {
-                let given = properties::read(Path::new(path), &read(Path::new(path))?)?;
+                let given = properties::read(Path::new(path), &read(Path::new(path))?)
+                    .map_err(|cause| ProviderError::Properties(cause.into()))?;
                 let found = given.into_iter().rev().find(|given| given.name == key);
-                found.map(|given| given.value).ok_or_else(|| format!("{path} has no {key}"))
+                found.map(|given| given.value).ok_or_else(|| ProviderError::MissingKey {
+                    path: path.to_string(),
+                    key: key.to_string(),
+                })
             }
             (Provider::Directory, Some((path, key))) => read(&Path::new(path).join(key)),
-            (_, None) => Err("expected a path, a colon and a name in it".into()),
+            (_, None) => Err(ProviderError::MissingPath),
         }
     }
 }
 
-fn read(path: &Path) -> Result<String, String> {
-    let failed = |why: String| format!("cannot read {}: {why}", path.display());
-    let bytes = std::fs::read(path).map_err(|e| failed(e.to_string()))?;
-    text::decode(&bytes, true).map_err(failed)
+fn read(path: &Path) -> Result<String, ProviderError> {
+    let bytes =
+        std::fs::read(path).map_err(|cause| ProviderError::Read { path: path.into(), cause })?;
+    text::decode(&bytes, Fallback::Latin1)
+        .map_err(|cause| ProviderError::Decode { path: path.into(), cause })
 }
 
 #[cfg(test)]
@@ -189,7 +198,7 @@ mod tests {
     fn resolved(file: &str) -> Result<Vec<(String, String)>, Vec<String>> {
         let mut layers = [properties::read(Path::new("p"), file).unwrap()];
         let environment = BTreeMap::from([("HOST".to_string(), "a.example".to_string())]);
-        resolve(&mut layers, &environment)?;
+        resolve(&mut layers, &environment).map_err(crate::settings::error::messages)?;
         Ok(layers.concat().into_iter().map(|given| (given.name, given.value)).collect())
     }
 

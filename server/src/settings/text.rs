@@ -3,24 +3,31 @@
 
 use std::borrow::Cow;
 
+/// The encoding of lines that are not UTF-8.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Fallback {
+    Latin1,
+    None,
+}
+
 /// Returns the text of a file, with `\n` as line endings. Java properties are Latin-1, but are read
 /// as UTF-8 if they are valid UTF-8.
 ///
 /// # Errors
-/// Fails if the file is not UTF-8 and `latin1` is false.
-pub(super) fn decode(bytes: &[u8], latin1: bool) -> Result<String, String> {
+/// Fails if the file is not UTF-8 and there is no fallback.
+pub(super) fn decode(bytes: &[u8], fallback: Fallback) -> Result<String, DecodeError> {
     let text = match bytes {
-        [0xef, 0xbb, 0xbf, rest @ ..] => utf8(rest, latin1)?,
+        [0xef, 0xbb, 0xbf, rest @ ..] => utf8(rest, fallback)?,
         [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes)?.into(),
         [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes)?.into(),
-        _ => utf8(bytes, latin1)?,
+        _ => utf8(bytes, fallback)?,
     };
     Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
 }
 
 /// Decodes UTF-8 or, line by line, Latin-1: Java reads Latin-1, but many users save UTF-8. A line
 /// with letters in both encodings is refused as an editor's mistake.
-fn utf8(bytes: &[u8], latin1: bool) -> Result<Cow<'_, str>, String> {
+fn utf8(bytes: &[u8], fallback: Fallback) -> Result<Cow<'_, str>, DecodeError> {
     if let Ok(text) = std::str::from_utf8(bytes) {
         return Ok(text.into());
     }
@@ -29,12 +36,12 @@ fn utf8(bytes: &[u8], latin1: bool) -> Result<Cow<'_, str>, String> {
         let is_comment = line.trim_ascii_start().starts_with(b"#");
         match std::str::from_utf8(line) {
             Ok(text) => out.push_str(text),
-            Err(_) if latin1 && (is_comment || !has_utf8_letters(line)) => {
+            Err(_) if fallback == Fallback::Latin1 && (is_comment || !has_utf8_letters(line)) => {
                 out.extend(line.iter().map(|byte| char::from(*byte)));
             }
             Err(_) => {
                 let number = out.replace("\r\n", "\n").matches(['\n', '\r']).count() + 1;
-                return Err(format!("line {number} is not UTF-8: save the file as UTF-8"));
+                return Err(DecodeError::NotUtf8 { line: number });
             }
         }
     }
@@ -45,13 +52,20 @@ fn has_utf8_letters(line: &[u8]) -> bool {
     line.utf8_chunks().any(|chunk| !chunk.valid().is_ascii())
 }
 
-fn utf16(bytes: &[u8], unit: impl Fn([u8; 2]) -> u16) -> Result<String, String> {
+fn utf16(bytes: &[u8], unit: impl Fn([u8; 2]) -> u16) -> Result<String, DecodeError> {
     let (pairs, rest) = bytes.as_chunks::<2>();
     let text =
         char::decode_utf16(pairs.iter().map(|pair| unit(*pair))).collect::<Result<String, _>>();
-    text.ok()
-        .filter(|_| rest.is_empty())
-        .ok_or_else(|| "it is not UTF-16, as its first bytes say".to_string())
+    text.ok().filter(|_| rest.is_empty()).ok_or(DecodeError::NotUtf16)
+}
+
+/// The reason why the bytes of a file are not text.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum DecodeError {
+    #[error("line {line} is not UTF-8: save the file as UTF-8")]
+    NotUtf8 { line: usize },
+    #[error("it is not UTF-16, as its first bytes say")]
+    NotUtf16,
 }
 
 #[cfg(test)]
@@ -71,23 +85,24 @@ mod tests {
             &wide(u16::to_le_bytes),
             &wide(u16::to_be_bytes),
         ] {
-            assert_eq!(decode(bytes, true).as_deref(), Ok("a=é\nb"), "{bytes:?}");
+            assert_eq!(decode(bytes, Fallback::Latin1).as_deref(), Ok("a=é\nb"), "{bytes:?}");
         }
         assert!(
-            decode(b"a\r\nb=\xe9", false).is_err_and(|why| why.contains("line 2 is not UTF-8"))
+            decode(b"a\r\nb=\xe9", Fallback::None)
+                .is_err_and(|why| why.to_string().contains("line 2 is not UTF-8"))
         );
         let mixed = "# é\na=é\n".as_bytes();
         assert_eq!(
-            decode(&[mixed, b"b=\xe9\n# \xe9 \xc3\xa9"].concat(), true).as_deref(),
+            decode(&[mixed, b"b=\xe9\n# \xe9 \xc3\xa9"].concat(), Fallback::Latin1).as_deref(),
             Ok("# é\na=é\nb=é\n# é Ã©")
         );
         assert!(
-            decode(b"a\nb=\xe9\xc3\xa9", true)
-                .is_err_and(|why| why.contains("line 2 is not UTF-8"))
+            decode(b"a\nb=\xe9\xc3\xa9", Fallback::Latin1)
+                .is_err_and(|why| why.to_string().contains("line 2 is not UTF-8"))
         );
         assert!(
-            decode(&[0xff, 0xfe, b'a'], true).is_err()
-                && decode(&[0xff, 0xfe, 0, 0xd8], true).is_err()
+            decode(&[0xff, 0xfe, b'a'], Fallback::Latin1).is_err()
+                && decode(&[0xff, 0xfe, 0, 0xd8], Fallback::Latin1).is_err()
         );
     }
 }

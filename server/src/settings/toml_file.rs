@@ -6,10 +6,11 @@ use std::path::Path;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use super::{Given, Origin, line_of};
+use super::error::{SettingsError, TomlValueError};
+use super::given::{Given, Origin};
 
 /// Returns the settings of a TOML file.
-pub(super) fn read(path: &Path, text: &str) -> Result<Vec<Given>, String> {
+pub(super) fn read(path: &Path, text: &str) -> Result<Vec<Given>, SettingsError> {
     let table = DeTable::parse(text).map_err(|e| {
         let line = e.span().map_or(1, |span| line_of(text, span.start));
         let is_blank = |c: char| c.is_whitespace() && !c.is_ascii();
@@ -24,23 +25,32 @@ pub(super) fn read(path: &Path, text: &str) -> Result<Vec<Given>, String> {
             }
             _ => "",
         };
-        format!("{}:{line}: {}{hint}", path.display(), e.message().trim())
+        SettingsError::TomlSyntax {
+            path: path.to_path_buf(),
+            line,
+            reason: e.message().trim().to_string(),
+            hint,
+        }
     })?;
     let mut out = Vec::new();
     flatten(table.get_ref(), "", &mut |name, value, at| {
         let line = line_of(text, at);
-        let value =
-            plain(value).map_err(|why| format!("{}:{line}: {name}: {why}", path.display()))?;
+        let value = plain(value).map_err(|cause| SettingsError::TomlValue {
+            path: path.to_path_buf(),
+            line,
+            name: name.to_string(),
+            cause,
+        })?;
         out.push(Given { name, value, origin: Origin::Line(path.to_path_buf(), line) });
         Ok(())
     })?;
     Ok(out)
 }
 
-type Each<'a> = dyn FnMut(String, &DeValue<'_>, usize) -> Result<(), String> + 'a;
+type Each<'a> = dyn FnMut(String, &DeValue<'_>, usize) -> Result<(), SettingsError> + 'a;
 
 /// Calls `each` with every value that is not a table. The parser limits the depth of nested tables.
-fn flatten(table: &DeTable<'_>, prefix: &str, each: &mut Each<'_>) -> Result<(), String> {
+fn flatten(table: &DeTable<'_>, prefix: &str, each: &mut Each<'_>) -> Result<(), SettingsError> {
     for (key, value) in table {
         let name = if prefix.is_empty() {
             key.get_ref().to_string()
@@ -56,34 +66,35 @@ fn flatten(table: &DeTable<'_>, prefix: &str, each: &mut Each<'_>) -> Result<(),
 }
 
 /// Formats a value as in a properties file. A list becomes its words, separated by commas.
-fn plain(value: &DeValue<'_>) -> Result<String, String> {
+fn plain(value: &DeValue<'_>) -> Result<String, TomlValueError> {
     match value {
         DeValue::String(text) => Ok(text.to_string()),
         DeValue::Integer(number) => {
             let read = i128::from_str_radix(number.as_str(), number.radix());
-            read.map(|n| n.to_string()).map_err(|_| "the number is too large".to_string())
+            read.map(|n| n.to_string()).map_err(|_| TomlValueError::TooLarge)
         }
         DeValue::Float(number) => Ok(number.as_str().to_string()),
         DeValue::Boolean(yes) => Ok(yes.to_string()),
         DeValue::Array(items) => {
-            let words: Result<Vec<String>, String> =
+            let words: Result<Vec<String>, TomlValueError> =
                 items.iter().map(Spanned::get_ref).map(word).collect();
             Ok(words?.join(","))
         }
-        DeValue::Datetime(_) => {
-            Err("a setting cannot be a date; put the value in quotes".to_string())
-        }
-        DeValue::Table(_) => Err("a setting cannot be a table".to_string()),
+        DeValue::Datetime(_) => Err(TomlValueError::Date),
+        DeValue::Table(_) => Err(TomlValueError::Table),
     }
 }
 
-fn word(value: &DeValue<'_>) -> Result<String, String> {
+fn word(value: &DeValue<'_>) -> Result<String, TomlValueError> {
     match value {
-        DeValue::Array(_) | DeValue::Table(_) => {
-            Err("a list holds words or numbers, nothing else".to_string())
-        }
+        DeValue::Array(_) | DeValue::Table(_) => Err(TomlValueError::NestedList),
         other => plain(other),
     }
+}
+
+/// Returns the line number of a byte in a text, counted from 1.
+fn line_of(text: &str, at: usize) -> usize {
+    text.as_bytes().iter().take(at).filter(|byte| **byte == b'\n').count() + 1
 }
 
 #[cfg(test)]
@@ -121,7 +132,7 @@ mod tests {
 
     #[test]
     fn invalid_toml_setting_is_reported_with_its_line() {
-        let message = |text: &str| read(Path::new("q.toml"), text).unwrap_err();
+        let message = |text: &str| read(Path::new("q.toml"), text).unwrap_err().to_string();
         assert_eq!(
             message("\na = 1979-05-27"),
             "q.toml:2: a: a setting cannot be a date; put the value in quotes"

@@ -67,7 +67,8 @@ fn only_valid_certificates_get_in() {
         client(
             &dir,
             &format!(
-                "ssl.enabled.protocols={version}\nssl.keystore.location=@/{key}\nssl.keystore.password=store-secret"
+                "ssl.enabled.protocols={version}\nssl.keystore.location=@/{key}\n\
+                 ssl.keystore.password=store-secret"
             ),
         );
         let records = format!("{}\n", "x".repeat(900_000)).repeat(3);

@@ -10,6 +10,7 @@ use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, SHA1_OUTPUT_LEN, digest};
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 
 use super::contents::{Contents, Passwords};
+use super::error::KeystoreError;
 
 /// The first bytes of a file.
 pub(super) const MAGIC: [u8; 4] = [0xfe, 0xed, 0xfe, 0xed];
@@ -20,31 +21,30 @@ const TRUSTED_ENTRY: u32 = 2;
 
 /// The text between the password and the contents in the file's digest.
 const WHITENER: &[u8] = b"Mighty Aphrodite";
-const DAMAGED: &str = "this JKS file is damaged or cut short";
 
 struct Entry<'a> {
     encrypted_key: Option<&'a [u8]>,
     chain: Vec<CertificateDer<'static>>,
 }
 
-pub(super) fn read(bytes: &[u8], passwords: Passwords<'_>) -> Result<Contents, String> {
+pub(super) fn read(bytes: &[u8], passwords: Passwords<'_>) -> Result<Contents, KeystoreError> {
     let mut rest = bytes;
-    let entries = entries(&mut rest).ok_or(DAMAGED)?;
+    let entries = entries(&mut rest).ok_or(KeystoreError::DamagedJks)?;
     let body = &bytes[..bytes.len() - rest.len()];
-    let stored_digest = rest.get(..SHA1_OUTPUT_LEN).ok_or(DAMAGED)?;
+    let stored_digest = rest.get(..SHA1_OUTPUT_LEN).ok_or(KeystoreError::DamagedJks)?;
 
     if passwords
         .store
         .is_some_and(|password| hash(password, &[WHITENER, body].concat()) != stored_digest)
     {
-        return Err(format!("{} is wrong, or the file is damaged", passwords.setting));
+        return Err(KeystoreError::JksPassword { setting: passwords.setting.to_string() });
     }
 
     let mut contents = Contents::default();
     for entry in entries {
         if let Some((key, password)) = entry.encrypted_key.zip(passwords.key) {
             let key = decrypt(key, password).or_else(|| decrypt(key, passwords.store?));
-            let key = key.ok_or("a key has another password: set it in ssl.key.password")?;
+            let key = key.ok_or(KeystoreError::JksKeyPassword)?;
             contents.keys.push(PrivateKeyDer::Pkcs8(key.into()));
         }
 

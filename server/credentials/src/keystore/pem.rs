@@ -8,8 +8,7 @@ use rustls_pki_types::PrivateKeyDer;
 
 use super::contents::{Contents, Passwords};
 use super::encryption::{Password, decrypt_key};
-
-const CONVERT: &str = "convert it: openssl pkcs8 -topk8 -v2 aes256";
+use super::error::KeystoreError;
 
 /// The labels of certificates that Java does not read either, and the commands that convert them.
 const OTHER_FORMATS: [(&str, &str); 2] =
@@ -20,9 +19,9 @@ static BLOCK: LazyLock<Regex> = LazyLock::new(|| {
 });
 
 /// Reads the keys and certificates of a text.
-pub fn read(text: &str, passwords: Passwords<'_>) -> Result<Contents, String> {
+pub fn read(text: &str, passwords: Passwords<'_>) -> Result<Contents, KeystoreError> {
     if text.contains("Proc-Type: 4,ENCRYPTED") {
-        return Err(format!("its key is encrypted in OpenSSL's traditional format; {CONVERT}"));
+        return Err(KeystoreError::TraditionalEncryption);
     }
 
     let blocks = blocks(text)?;
@@ -30,9 +29,7 @@ pub fn read(text: &str, passwords: Passwords<'_>) -> Result<Contents, String> {
     if let Some((label, convert)) =
         OTHER_FORMATS.iter().find(|(label, _)| has(label) && !has("CERTIFICATE"))
     {
-        return Err(format!(
-            "its certificates are in the format {label}; convert it: {convert} -in OLD -out NEW"
-        ));
+        return Err(KeystoreError::UnsupportedBlock { label, convert });
     }
 
     let mut contents = Contents::default();
@@ -43,7 +40,10 @@ pub fn read(text: &str, passwords: Passwords<'_>) -> Result<Contents, String> {
                 let password = Password { text, max_iterations: passwords.max_iterations };
                 contents.keys.push(decrypt(&der, password)?);
             }
-            (key, Some(_)) if key.ends_with("PRIVATE KEY") => contents.keys.push(der.try_into()?),
+            (key, Some(_)) if key.ends_with("PRIVATE KEY") => {
+                let key = der.try_into().map_err(|reason| KeystoreError::InvalidKey { reason })?;
+                contents.keys.push(key);
+            }
             _ => {}
         }
     }
@@ -53,7 +53,7 @@ pub fn read(text: &str, passwords: Passwords<'_>) -> Result<Contents, String> {
 
 /// Returns the label and the bytes of each block. In a properties file, a block has lost its line
 /// breaks.
-pub fn blocks(text: &str) -> Result<Vec<(String, Vec<u8>)>, String> {
+pub fn blocks(text: &str) -> Result<Vec<(String, Vec<u8>)>, KeystoreError> {
     let block = |at: usize| {
         let found = BLOCK.captures(&text[at..])?;
         let base64: String = found[2].split_whitespace().collect();
@@ -65,12 +65,10 @@ pub fn blocks(text: &str) -> Result<Vec<(String, Vec<u8>)>, String> {
     let mut all = Vec::new();
     for (at, _) in text.match_indices("-----BEGIN") {
         let line = || 1 + text[..at].matches('\n').count();
-        all.push(block(at).ok_or_else(|| {
-            format!("it is not valid PEM, or is cut short, in the block at line {}", line())
-        })?);
+        all.push(block(at).ok_or_else(|| KeystoreError::InvalidBlock { line: line() })?);
     }
 
-    if all.is_empty() { Err("it is not valid PEM, or is cut short".into()) } else { Ok(all) }
+    if all.is_empty() { Err(KeystoreError::NoBlock) } else { Ok(all) }
 }
 
 /// Returns whether a line begins a block.
@@ -78,9 +76,8 @@ pub(super) fn has_block(bytes: &[u8]) -> bool {
     bytes.split(|byte| *byte == b'\n').any(|line| line.starts_with(b"-----BEGIN "))
 }
 
-fn decrypt(der: &[u8], password: Password<'_>) -> Result<PrivateKeyDer<'static>, String> {
-    decrypt_key(der, password)
-        .ok_or(format!("the key cannot be read with ssl.key.password. If that is right, {CONVERT}"))
+fn decrypt(der: &[u8], password: Password<'_>) -> Result<PrivateKeyDer<'static>, KeystoreError> {
+    decrypt_key(der, password).ok_or(KeystoreError::PemKeyPassword)
 }
 
 #[test]

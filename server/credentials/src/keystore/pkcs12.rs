@@ -15,21 +15,23 @@ use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 
 use super::contents::{Contents, Passwords};
 use super::encryption::{Password, decrypt, decrypt_key};
+use super::error::KeystoreError;
 
 /// The attribute of a trusted entry, and that of the certificate of a key.
 const TRUSTED: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.16.840.1.113894.746875.1.1");
 const LOCAL_KEY_ID: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.113549.1.9.21");
 
-const DAMAGED: &str = "it is none of PEM, PKCS#12 and JKS, or is damaged";
-
-pub(super) fn read(bytes: &[u8], passwords: Passwords<'_>) -> Result<Contents, String> {
+pub(super) fn read(bytes: &[u8], passwords: Passwords<'_>) -> Result<Contents, KeystoreError> {
     let text = passwords.store.unwrap_or_default();
     let store_password = Password { text, max_iterations: passwords.max_iterations };
-    let locked = format!("it cannot be read as PKCS#12 with {}", passwords.setting);
+    let setting = || passwords.setting.to_owned();
 
     let mut bags = Vec::new();
-    for part in parts(bytes).ok_or(DAMAGED)? {
-        bags.extend(bags_of(&part, store_password).ok_or(&locked)?);
+    for part in parts(bytes).ok_or(KeystoreError::UnknownFormat)? {
+        bags.extend(
+            bags_of(&part, store_password)
+                .ok_or_else(|| KeystoreError::Pkcs12Password { setting: setting() })?,
+        );
     }
 
     // `openssl pkcs12 -nokeys` does not mark the certificates of a truststore.
@@ -37,11 +39,15 @@ pub(super) fn read(bytes: &[u8], passwords: Passwords<'_>) -> Result<Contents, S
 
     let mut contents = Contents::default();
     for bag in &bags {
-        let value = AnyRef::from_der(&bag.bag_value).map_err(|_| DAMAGED)?.value();
+        let value =
+            AnyRef::from_der(&bag.bag_value).map_err(|_| KeystoreError::UnknownFormat)?.value();
 
         match (bag.bag_id, passwords.key) {
             (PKCS_12_CERT_BAG_OID, _) => {
-                let der = CertBag::from_der(value).map_err(|_| DAMAGED)?.cert_value.into_bytes();
+                let der = CertBag::from_der(value)
+                    .map_err(|_| KeystoreError::UnknownFormat)?
+                    .cert_value
+                    .into_bytes();
                 if trusts_all || is_trusted(bag) {
                     contents.trusted.push(CertificateDer::from(der.clone()));
                 }
@@ -51,7 +57,9 @@ pub(super) fn read(bytes: &[u8], passwords: Passwords<'_>) -> Result<Contents, S
                 let password = Password { text, ..store_password };
                 let key =
                     decrypt_key(value, store_password).or_else(|| decrypt_key(value, password));
-                contents.keys.push(key.ok_or(format!("{locked} and ssl.key.password"))?);
+                contents.keys.push(
+                    key.ok_or_else(|| KeystoreError::Pkcs12KeyPassword { setting: setting() })?,
+                );
             }
             (PKCS_12_KEY_BAG_OID, Some(_)) => {
                 contents.keys.push(PrivateKeyDer::Pkcs8(value.to_vec().into()))

@@ -3,12 +3,14 @@
 use std::fmt::Debug;
 
 use clap::{ArgGroup, Args};
+use quipu_admin::acls;
 use quipu_core::security::acl::Acl;
 
-use super::connection::Connection;
-use crate::cli::acl;
-use crate::cli::acl_flags::{AclFlags, exactly, principal};
-use crate::cli::remote::{Failed, put};
+use super::connection::ConnectionFlags;
+use super::error::ScriptError;
+use crate::cli::acl_flags::{AclFlags, principal};
+use crate::cli::error::CommandError;
+use crate::cli::remote::put;
 use crate::cli::table::printable;
 
 /// List, add and remove ACLs
@@ -16,7 +18,7 @@ use crate::cli::table::printable;
 #[command(group(ArgGroup::new("action").required(true)))]
 pub(super) struct Acls {
     #[command(flatten)]
-    connection: Connection,
+    connection: ConnectionFlags,
     /// Add ACLs
     #[arg(long, group = "action")]
     add: bool,
@@ -37,14 +39,13 @@ pub(super) struct Acls {
 }
 
 impl Acls {
-    pub(super) async fn run(self) -> Result<(), Failed> {
+    pub(super) async fn run(self) -> Result<(), CommandError> {
         let cluster = self.connection.open()?;
         if self.add {
-            return acl::add(&cluster, self.flags.to_add()?)
-                .await
-                .map(|added| show("Adding", &added));
+            show("Adding", &acls::add(&cluster, self.flags.to_add()?).await?);
+            return Ok(());
         }
-        let found = acl::list(
+        let found = acls::list(
             &cluster,
             &if self.list { self.flags.to_list() } else { self.flags.to_remove()? },
         )
@@ -64,19 +65,16 @@ impl Acls {
             );
         }
         if self.remove && !found.is_empty() && (self.force || is_confirmed()?) {
-            acl::remove(&cluster, found.iter().map(exactly).collect()).await?;
+            acls::remove(&cluster, &found).await?;
         }
         Ok(())
     }
 }
 
-fn is_confirmed() -> Result<bool, Failed> {
+fn is_confirmed() -> Result<bool, CommandError> {
     put("Are you sure you want to remove these ACLs? (y/n)");
     let answer = std::io::stdin().lines().next().and_then(Result::ok);
-    Ok(answer
-        .ok_or(Failed::one("nothing was removed: answer y, or add --force"))?
-        .trim()
-        .eq_ignore_ascii_case("y"))
+    Ok(answer.ok_or(ScriptError::NotConfirmed)?.trim().eq_ignore_ascii_case("y"))
 }
 
 fn show(how: &str, acls: &[Acl]) {

@@ -2,18 +2,22 @@
 //! exit code.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use clap::Args;
+use quipu_admin::brokers;
 use quipu_client::Target;
 use quipu_core::ids::BrokerId;
 use quipu_core::wire::ApiKey;
-use quipu_core::wire::messages::api_versions::{
-    ApiVersion, ApiVersionsRequest, ApiVersionsResponse,
-};
+use quipu_core::wire::messages::api_versions::{ApiVersion, ApiVersionsResponse};
 
-use super::connection::Connection;
-use crate::cli::cluster_view::PATIENCE;
-use crate::cli::remote::{Failed, put};
+use super::connection::ConnectionFlags;
+use super::error::ScriptError;
+use crate::cli::error::CommandError;
+use crate::cli::remote::put;
+
+/// The longest wait for an answer.
+const PATIENCE: Duration = Duration::from_secs(5);
 
 /// The requests of Kafka's clients that [`ApiKey`] lacks.
 const OTHER_APIS: &[(i16, &str)] = &[
@@ -28,30 +32,31 @@ const OTHER_APIS: &[(i16, &str)] = &[
 #[derive(Args, Debug)]
 pub(super) struct BrokerApiVersions {
     #[command(flatten)]
-    connection: Connection,
+    connection: ConnectionFlags,
 }
 
 impl BrokerApiVersions {
-    pub(super) async fn run(self) -> Result<(), Failed> {
+    pub(super) async fn run(self) -> Result<(), CommandError> {
         let mut cluster = self.connection.open()?;
         // Unlike its other scripts, Kafka's does not wait a minute for a broker here.
         cluster.timeout = cluster.timeout.min(PATIENCE);
-        let request = ApiVersionsRequest {
-            client_software_name: "quipu".into(),
-            client_software_version: env!("CARGO_PKG_VERSION").into(),
-        };
+
         let brokers = cluster.metadata(Some(&[])).await?.brokers;
         if brokers.is_empty() {
-            return Err(Failed::one(
-                "the cluster has no active broker yet; `quipu cluster health` may tell why",
-            ));
+            return Err(ScriptError::NoActiveBroker.into());
         }
         for broker in brokers {
             let id = broker.node_id;
             let rack = broker.rack.as_deref().unwrap_or("null");
-            let answer = match cluster.ask(Target::Broker(BrokerId(id)), request.clone()).await {
+            let answer = match brokers::api_versions(
+                &cluster,
+                Target::Broker(BrokerId(id)),
+                "quipu",
+            )
+            .await
+            {
                 Ok(response) => listed(&response),
-                Err(Failed(reasons)) => format!("ERROR: {}", reasons.join("; ")),
+                Err(error) => format!("ERROR: {error}"),
             };
             put(format!(
                 "{}:{} (id: {id} rack: {rack} isFenced: false) -> {answer}",

@@ -1,22 +1,25 @@
 //! `kafka-configs` for users, clients and addresses: their quotas and SCRAM credentials.
 
-use quipu_core::security::quotas::{Entity, Name};
+use quipu_admin::connection::Connection;
+use quipu_admin::{quotas, users};
+use quipu_core::security::quotas::Name;
 use quipu_core::security::scram::{ITERATIONS, Scram};
 
-use crate::cli::remote::{Cluster, Failed, put};
+use super::error::ScriptError;
+use crate::cli::error::CommandError;
+use crate::cli::remote::put;
 use crate::cli::table::printable;
-use crate::cli::{quota, user};
 
 /// A type of entity, and its name or `None` for the default.
 pub(super) type Part<'a> = (&'static str, Option<&'a str>);
 
 pub(super) async fn alter(
-    cluster: &Cluster,
+    cluster: &Connection,
     parts: Vec<Part<'_>>,
     set: &[(String, String)],
     deleted: &[String],
-) -> Result<(), Failed> {
-    let entity = Entity::parse(parts.iter().copied())?;
+) -> Result<(), CommandError> {
+    let entity = quotas::entity(parts.iter().copied())?;
     let changes = set
         .iter()
         .map(|(key, value)| (key, Some(value)))
@@ -24,18 +27,19 @@ pub(super) async fn alter(
     let credentials: Vec<_> =
         changes.filter_map(|(key, value)| Some((Scram::named(key)?, value))).collect();
     match &entity.0 {
-        _ if credentials.is_empty() => quota::alter(cluster, &entity, set, deleted).await?,
+        _ if credentials.is_empty() => quotas::alter(cluster, &entity, set, deleted).await?,
         [Name::Exact(name), Name::Absent, _] if credentials.len() == set.len() + deleted.len() => {
             for (scram, value) in credentials {
-                user::alter(cluster, name, scram, value.map(|value| password(value)).transpose()?)
-                    .await?;
+                match value.map(|value| password(value)).transpose()? {
+                    Some((password, iterations)) => {
+                        users::set_password(cluster, name, scram, &password, iterations).await?
+                    }
+                    None => users::delete_password(cluster, name, scram).await?,
+                }
             }
         }
         _ => {
-            return Err(Failed::one(
-                "SCRAM credentials belong to one named user, and are not changed together with \
-                 quotas",
-            ));
+            return Err(ScriptError::CredentialsWithQuotas.into());
         }
     }
     match (parts[0].0.trim_end_matches("-id"), parts[0].1) {
@@ -50,21 +54,21 @@ pub(super) async fn alter(
 }
 
 /// Reads `iterations=8192,password=secret`.
-fn password(value: &str) -> Result<(String, i32), String> {
+fn password(value: &str) -> Result<(String, i32), ScriptError> {
     let given = value.strip_prefix("iterations=").and_then(|rest| rest.split_once(','));
     let (iterations, rest) = given
         .map_or((Some(*ITERATIONS.start()), value), |(count, rest)| (count.parse().ok(), rest));
     let password = rest.strip_prefix("password=").map(str::to_owned);
-    password.zip(iterations).ok_or("write SCRAM-SHA-256=[iterations=8192,password=PASSWORD]".into())
+    password.zip(iterations).ok_or(ScriptError::InvalidCredential)
 }
 
 /// Shows the entities that have exactly these types. The first types have names.
 pub(super) async fn describe(
-    cluster: &Cluster,
+    cluster: &Connection,
     types: &[&str],
     named: &[Part<'_>],
-) -> Result<(), Failed> {
-    for (entity, values) in quota::describe(cluster).await? {
+) -> Result<(), CommandError> {
+    for (entity, values) in quotas::describe(cluster).await? {
         let parts: Vec<Part<'_>> = entity.parts().collect();
         let has_types =
             parts.len() == types.len() && parts.iter().all(|(kind, _)| types.contains(kind));
@@ -79,17 +83,17 @@ pub(super) async fn describe(
         }
     }
     if types == ["user"] && named != [("user", None)] {
-        for own in user::describe(cluster, named.first().and_then(|part| part.1))
+        for own in users::describe(cluster, named.first().and_then(|part| part.1))
             .await?
-            .chunk_by(|a, b| a.0 == b.0)
+            .chunk_by(|a, b| a.user == b.user)
         {
             let all: Vec<String> = own
                 .iter()
-                .map(|(_, scram, count)| format!("{}=iterations={count}", scram.name()))
+                .map(|one| format!("{}=iterations={}", one.scram.name(), one.iterations))
                 .collect();
             put(format!(
                 "SCRAM credential configs for {} are {}",
-                words(&("user", Some(&own[0].0))),
+                words(&("user", Some(&own[0].user))),
                 all.join(", ")
             ));
         }

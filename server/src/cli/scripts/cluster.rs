@@ -2,25 +2,24 @@
 
 use clap::Subcommand;
 
-use super::connection::Connection;
-use crate::cli::remote::{Failed, put};
+use super::connection::ConnectionFlags;
+use super::error::ScriptError;
+use crate::cli::error::CommandError;
+use crate::cli::remote::put;
 
 /// Show facts about the cluster
 #[derive(Debug, Subcommand)]
 pub(super) enum ClusterTool {
     /// Show the cluster's id
     #[command(mut_arg("command_config", |flag| flag.alias("config")))]
-    ClusterId(Connection),
+    ClusterId(ConnectionFlags),
 }
 
 impl ClusterTool {
-    pub(super) async fn run(self) -> Result<(), Failed> {
+    pub(super) async fn run(self) -> Result<(), CommandError> {
         let ClusterTool::ClusterId(connection) = self;
         let id = connection.open()?.metadata(Some(&[])).await?.cluster_id;
-        put(format!(
-            "Cluster ID: {}",
-            id.ok_or_else(|| Failed::one("the broker reports no cluster id"))?
-        ));
+        put(format!("Cluster ID: {}", id.ok_or(ScriptError::NoClusterId)?));
         Ok(())
     }
 }

@@ -1,31 +1,39 @@
 //! `kafka-configs`: shows and changes the configs of topics, brokers, users, clients and addresses.
 
 use clap::{ArgGroup, Args, ValueEnum};
+use quipu_admin::configs::{self, ConfigChanges, Mode, ResourceKind};
+use quipu_admin::connection::Connection;
+use quipu_admin::error::BrokerError;
 use quipu_core::wire::messages::describe_configs::{
     DescribeConfigsResourceResult, DescribeConfigsSynonym,
 };
-use quipu_core::wire::messages::incremental_alter_configs::AlterConfigsResource;
-use quipu_core::wire::resource_type::{BROKER, TOPIC};
 
 use super::client_configs;
-use super::connection::Connection;
+use super::connection::ConnectionFlags;
+use super::error::ScriptError;
 use super::pattern::matching;
-use crate::cli::admin;
+use crate::cli::arguments::pair;
+use crate::cli::error::CommandError;
 use crate::cli::quota::EntityFlags;
-use crate::cli::remote::{Cluster, Failed, put, told};
+use crate::cli::remote::put;
 use crate::cli::table::printable;
-use crate::cli::topic::pair;
 
 /// The name of the entity that holds the defaults of all brokers.
 const ALL_BROKERS: &str = "";
 
 /// Show and change the configs of topics, brokers, users, clients and addresses
 #[derive(Args, Debug)]
-#[command(group(ArgGroup::new("action").required(true)), group(ArgGroup::new("kind").conflicts_with("EntityFlags")))]
-#[command(group(ArgGroup::new("entity").multiple(true).conflicts_with("EntityFlags")), group(ArgGroup::new("change").multiple(true).conflicts_with("describe")))]
+#[command(
+    group(ArgGroup::new("action").required(true)),
+    group(ArgGroup::new("kind").conflicts_with("EntityFlags"))
+)]
+#[command(
+    group(ArgGroup::new("entity").multiple(true).conflicts_with("EntityFlags")),
+    group(ArgGroup::new("change").multiple(true).conflicts_with("describe"))
+)]
 pub(super) struct Configs {
     #[command(flatten)]
-    connection: Connection,
+    connection: ConnectionFlags,
     /// Show the configs that were set for the entity
     #[arg(long, group = "action")]
     describe: bool,
@@ -73,28 +81,20 @@ enum EntityType {
     Ips,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Kind {
-    Topics,
-    Brokers,
-}
-
 impl Configs {
-    pub(super) async fn run(self) -> Result<(), Failed> {
+    pub(super) async fn run(self) -> Result<(), CommandError> {
         let names = self.names();
         if names.len() > self.entity_type.len()
             || self.alter && names.len() < self.entity_type.len()
         {
-            return Err(Failed::one(
-                "give each --entity-type one --entity-name or --entity-default",
-            ));
+            return Err(ScriptError::UnpairedEntity.into());
         }
         match self.entity_type[..] {
-            [EntityType::Topics] => self.of_resource(Kind::Topics).await,
-            [EntityType::Brokers] => self.of_resource(Kind::Brokers).await,
-            [] if self.topic.is_some() => self.of_resource(Kind::Topics).await,
+            [EntityType::Topics] => self.of_resource(ResourceKind::Topic).await,
+            [EntityType::Brokers] => self.of_resource(ResourceKind::Broker).await,
+            [] if self.topic.is_some() => self.of_resource(ResourceKind::Topic).await,
             [] if self.broker.is_some() || self.broker_defaults => {
-                self.of_resource(Kind::Brokers).await
+                self.of_resource(ResourceKind::Broker).await
             }
             _ => self.of_clients(names).await,
         }
@@ -110,7 +110,7 @@ impl Configs {
         names
     }
 
-    async fn of_clients(&self, names: Vec<Option<&str>>) -> Result<(), Failed> {
+    async fn of_clients(&self, names: Vec<Option<&str>>) -> Result<(), CommandError> {
         let mut named = self.clients.parts();
         let mut types: Vec<&str> = named.iter().map(|(kind, _)| *kind).collect();
         for kind in &self.entity_type {
@@ -118,12 +118,12 @@ impl Configs {
                 EntityType::Users => "user",
                 EntityType::Clients => "client-id",
                 EntityType::Ips => "ip",
-                _ => return Err(Failed::one("only users and clients can be named together")),
+                _ => return Err(ScriptError::MixedEntities.into()),
             });
         }
         named.extend(types.iter().copied().zip(names));
         if types.is_empty() {
-            return Err(Failed::one("name an --entity-type"));
+            return Err(ScriptError::MissingEntityType.into());
         }
         let cluster = self.connection.open()?;
         match self.alter {
@@ -140,35 +140,31 @@ impl Configs {
         }
     }
 
-    async fn of_resource(&self, kind: Kind) -> Result<(), Failed> {
+    async fn of_resource(&self, kind: ResourceKind) -> Result<(), CommandError> {
         let name = self
             .entity_name
             .first()
             .or(self.topic.as_ref())
             .or(self.broker.as_ref())
             .map(String::as_str);
-        if kind == Kind::Brokers && name.is_some_and(|id| id.parse::<i32>().is_err()) {
-            return Err(Failed::one(
-                "the name of a broker is its id; `quipu cluster info` lists all",
-            ));
+        if kind == ResourceKind::Broker && name.is_some_and(|id| id.parse::<i32>().is_err()) {
+            return Err(ScriptError::BrokerNotAnId.into());
         }
         let name =
             name.or((self.entity_default > 0 || self.broker_defaults).then_some(ALL_BROKERS));
-        if kind == Kind::Topics && name == Some(ALL_BROKERS) {
-            return Err(Failed::one(
-                "name a topic; the defaults of topics are configs of --entity-type brokers",
-            ));
+        if kind == ResourceKind::Topic && name == Some(ALL_BROKERS) {
+            return Err(ScriptError::MissingTopic.into());
         }
         let cluster = self.connection.open()?;
         if let Some(name) = name.filter(|_| self.alter) {
             return self.alter(&cluster, kind, name).await;
         }
-        let mut names = kind.entities(&cluster).await?;
+        let mut names = entities(kind, &cluster).await?;
         names.retain(|known| name.is_none_or(|name| name == known));
         if let Some(name) = name.filter(|_| names.is_empty()) {
             put(format!(
                 "The {} '{name}' doesn't exist and doesn't have dynamic config.",
-                kind.word()
+                word(kind)
             ));
         }
         for name in names {
@@ -177,41 +173,42 @@ impl Configs {
         Ok(())
     }
 
-    async fn alter(&self, cluster: &Cluster, kind: Kind, name: &str) -> Result<(), Failed> {
+    async fn alter(
+        &self,
+        cluster: &Connection,
+        kind: ResourceKind,
+        name: &str,
+    ) -> Result<(), CommandError> {
         let deleted: Vec<String> =
             self.delete_config.iter().map(|name| name.trim().into()).collect();
-        let configs = admin::config_changes(&pairs(&self.add_config.join(","))?, &deleted);
-        let resource = AlterConfigsResource {
-            resource_type: kind.resource_type(),
-            resource_name: name.into(),
-            configs,
-        };
-        let (code, why) = admin::alter_configs(cluster, resource, false).await?;
+        let changes = ConfigChanges { set: pairs(&self.add_config.join(","))?, delete: deleted };
+        configs::alter(cluster, kind, name, &changes, Mode::Apply).await?;
+
         match name {
-            _ if code.is_err() => return Err(told(code, why.as_deref()).into()),
             ALL_BROKERS => put("Completed updating default config for brokers in the cluster."),
-            _ => put(format!("Completed updating config for {} {name}.", kind.word())),
+            _ => put(format!("Completed updating config for {} {name}.", word(kind))),
         }
         Ok(())
     }
 
-    async fn describe(&self, cluster: &Cluster, kind: Kind, name: &str) -> Result<(), Failed> {
+    async fn describe(
+        &self,
+        cluster: &Connection,
+        kind: ResourceKind,
+        name: &str,
+    ) -> Result<(), CommandError> {
         let which = if self.all { "All" } else { "Dynamic" };
         match name {
             ALL_BROKERS => put("Default configs for brokers in the cluster are:"),
-            _ => put(format!("{which} configs for {} {} are:", kind.word(), printable(name))),
+            _ => put(format!("{which} configs for {} {} are:", word(kind), printable(name))),
         }
         let own = match (kind, name) {
-            (Kind::Topics, _) => "DYNAMIC_TOPIC_CONFIG",
-            (Kind::Brokers, ALL_BROKERS) => "DYNAMIC_DEFAULT_BROKER_CONFIG",
-            (Kind::Brokers, _) => "DYNAMIC_BROKER_CONFIG",
+            (ResourceKind::Topic, _) => "DYNAMIC_TOPIC_CONFIG",
+            (ResourceKind::Broker, ALL_BROKERS) => "DYNAMIC_DEFAULT_BROKER_CONFIG",
+            (ResourceKind::Broker, _) => "DYNAMIC_BROKER_CONFIG",
         };
-        for mut result in
-            admin::describe_configs(cluster, kind.resource_type(), &[name.into()]).await?
-        {
-            if result.error_code.is_err() {
-                return Err(told(result.error_code, result.error_message.as_deref()).into());
-            }
+        for mut result in configs::describe(cluster, kind, &[name.into()]).await? {
+            BrokerError::check(result.error_code, result.error_message.as_deref())?;
             result.configs.sort_by(|a, b| a.name.cmp(&b.name));
             result
                 .configs
@@ -224,26 +221,20 @@ impl Configs {
     }
 }
 
-impl Kind {
-    fn word(self) -> &'static str {
-        if self == Kind::Topics { "topic" } else { "broker" }
-    }
+fn word(kind: ResourceKind) -> &'static str {
+    if kind == ResourceKind::Topic { "topic" } else { "broker" }
+}
 
-    fn resource_type(self) -> i8 {
-        if self == Kind::Topics { TOPIC } else { BROKER }
+async fn entities(kind: ResourceKind, cluster: &Connection) -> Result<Vec<String>, CommandError> {
+    if kind == ResourceKind::Topic {
+        return Ok(matching(cluster, None, false)
+            .await?
+            .into_iter()
+            .filter_map(|t| t.name)
+            .collect());
     }
-
-    async fn entities(self, cluster: &Cluster) -> Result<Vec<String>, Failed> {
-        if self == Kind::Topics {
-            return Ok(matching(cluster, None, false)
-                .await?
-                .into_iter()
-                .filter_map(|t| t.name)
-                .collect());
-        }
-        let brokers = cluster.metadata(Some(&[])).await?.brokers;
-        Ok(brokers.iter().map(|b| b.node_id.to_string()).chain([ALL_BROKERS.into()]).collect())
-    }
+    let brokers = cluster.metadata(Some(&[])).await?.brokers;
+    Ok(brokers.iter().map(|b| b.node_id.to_string()).chain([ALL_BROKERS.into()]).collect())
 }
 
 fn line(config: &DescribeConfigsResourceResult) -> String {
@@ -270,7 +261,7 @@ fn source(code: i8) -> &'static str {
 }
 
 /// Parses `a=1,b=[2,3]`.
-fn pairs(text: &str) -> Result<Vec<(String, String)>, String> {
+fn pairs(text: &str) -> Result<Vec<(String, String)>, ScriptError> {
     let mut in_brackets = false;
     let ends_pair = |c: char| {
         in_brackets = c == '[' || in_brackets && c != ']';
@@ -278,12 +269,8 @@ fn pairs(text: &str) -> Result<Vec<(String, String)>, String> {
     };
     let read = |(index, text): (usize, &str)| {
         // The text is not quoted: it may be a part of a password.
-        let (name, value) = pair(text).map_err(|_| {
-            format!(
-                "--add-config: part {} is not NAME=VALUE; write a value with commas as NAME=[A,B]",
-                index + 1
-            )
-        })?;
+        let (name, value) =
+            pair(text).map_err(|_| ScriptError::InvalidConfigPair { part: index + 1 })?;
         Ok((name.trim().into(), value.replace(['[', ']'], "").trim().into()))
     };
     text.split_terminator(ends_pair).enumerate().map(read).collect()

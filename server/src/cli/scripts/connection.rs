@@ -4,10 +4,13 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use quipu_admin::connection::Connection;
 use quipu_client::{Address, ClientSettings};
 
+use super::error::ScriptError;
 use super::properties::Properties;
-use crate::cli::remote::{Cluster, Format, Remote};
+use crate::cli::error::ArgumentError;
+use crate::cli::remote::{Format, Remote};
 
 /// Properties of a shared client.properties that Kafka's scripts also ignore or overwrite. The
 /// scripts for which one of them has a meaning take it before.
@@ -30,7 +33,7 @@ const WITHOUT_EFFECT: [&str; 14] = [
 
 // No doc comment: clap would show it as the description of each script.
 #[derive(Args, Debug)]
-pub(super) struct Connection {
+pub(super) struct ConnectionFlags {
     /// The brokers to connect to first
     #[arg(short, long, alias = "broker-list", required = true, value_name = "HOST:PORT,...")]
     #[arg(value_delimiter = ',', value_parser = address)]
@@ -40,18 +43,22 @@ pub(super) struct Connection {
     command_config: Option<PathBuf>,
 }
 
-impl Connection {
+impl ConnectionFlags {
     /// Opens a client for admin requests.
-    pub(super) fn open(&self) -> Result<Cluster, String> {
+    pub(super) fn open(&self) -> Result<Connection, ScriptError> {
         self.open_with(self.properties(&[])?, Role::Admin)
     }
 
     /// Returns the properties of the file, overridden by `pairs`.
-    pub(super) fn properties(&self, pairs: &[(String, String)]) -> Result<Properties, String> {
+    pub(super) fn properties(&self, pairs: &[(String, String)]) -> Result<Properties, ScriptError> {
         Properties::read(self.command_config.as_deref(), pairs)
     }
 
-    pub(super) fn open_with(&self, properties: Properties, role: Role) -> Result<Cluster, String> {
+    pub(super) fn open_with(
+        &self,
+        properties: Properties,
+        role: Role,
+    ) -> Result<Connection, ScriptError> {
         let (remote, settings) = self.settings(properties, role)?;
         Ok(remote.open_with(settings))
     }
@@ -61,14 +68,14 @@ impl Connection {
         &self,
         mut properties: Properties,
         role: Role,
-    ) -> Result<(Remote, ClientSettings), String> {
-        properties.secure_clients()?;
+    ) -> Result<(Remote, ClientSettings), ScriptError> {
+        let security = properties.security()?;
         let timeout = Duration::from_millis(properties.number("default.api.timeout.ms", 60_000)?);
         let remote = Remote {
             bootstrap: self.bootstrap_server.clone(),
             format: Format::Text,
             timeout,
-            command_config: None,
+            command_config: Some(security),
         };
         let usual = remote.settings();
         let client_id = match role {
@@ -101,11 +108,12 @@ pub(super) enum Role {
 }
 
 /// Parses an address, which may begin with the name of a listener: `INTERNAL://kafka:9092`.
-pub(super) fn address(text: &str) -> Result<Address, String> {
-    match text.split_once("://") {
-        Some((listener, rest)) if !listener.contains("SSL") && !listener.contains("SASL") => {
-            rest.parse()
-        }
-        _ => text.parse(),
-    }
+pub(super) fn address(text: &str) -> Result<Address, ArgumentError> {
+    let address = match text.split_once("://") {
+        Some((listener, rest)) if !listener.contains("SSL") && !listener.contains("SASL") => rest,
+        _ => text,
+    };
+    address
+        .parse::<Address>()
+        .map_err(|why| ArgumentError::InvalidAddress { reason: why.to_string() })
 }

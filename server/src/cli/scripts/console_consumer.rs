@@ -15,14 +15,15 @@ use tokio::time::{Instant, sleep_until};
 
 use self::formatter::Formatter;
 use self::subscription::{Subscription, Wanted};
-use super::connection::{Connection, Role};
+use super::connection::{ConnectionFlags, Role};
+use super::error::ScriptError;
 use super::pattern::Pattern;
 use super::properties::Properties;
+use crate::cli::arguments::pair;
+use crate::cli::error::{ArgumentError, CommandError};
 use crate::cli::reading::{Reading, ReadingSettings, Then};
-use crate::cli::remote::{Cluster, Failed};
-use crate::cli::topic::pair;
 use crate::cli::unread::unread;
-use crate::security::client;
+use crate::signals::SignalError;
 
 /// The names of the only formatter, since Kafka 3.8 and before.
 const FORMATTERS: [&str; 2] = [
@@ -38,18 +39,29 @@ const TERMINATED: i32 = 143;
 #[command(group(ArgGroup::new("topics").required(true)))]
 pub(super) struct ConsoleConsumer {
     #[command(flatten)]
-    connection: Connection,
+    connection: ConnectionFlags,
     /// The topic
     #[arg(long, group = "topics")]
     topic: Option<String>,
     /// All topics that match, including those that are created later
-    #[arg(long, alias = "whitelist", group = "topics", value_name = "REGEX", value_parser = Pattern::verbatim)]
+    #[arg(
+        long,
+        alias = "whitelist",
+        group = "topics",
+        value_name = "REGEX",
+        value_parser = Pattern::verbatim
+    )]
     include: Option<Pattern>,
     /// Read only this partition
     #[arg(long, conflicts_with = "include", value_parser = clap::value_parser!(i32).range(0..))]
     partition: Option<i32>,
     /// Where to start in the partition: earliest, latest or an offset
-    #[arg(long, requires = "partition", conflicts_with_all = ["from_beginning", "include"], value_parser = offset)]
+    #[arg(
+        long,
+        requires = "partition",
+        conflicts_with_all = ["from_beginning", "include"],
+        value_parser = offset
+    )]
     offset: Option<Start>,
     /// Start at the first record, unless the group has committed an offset
     #[arg(long)]
@@ -84,27 +96,31 @@ pub(super) struct ConsoleConsumer {
     #[arg(long, value_name = "CLASS")]
     value_deserializer: Option<String>,
     /// A property of the consumer, such as group.id=billing
-    #[arg(long, visible_alias = "consumer-property", value_name = "NAME=VALUE", value_parser = pair)]
+    #[arg(
+        long,
+        visible_alias = "consumer-property",
+        value_name = "NAME=VALUE",
+        value_parser = pair
+    )]
     command_property: Vec<(String, String)>,
 }
 
 impl ConsoleConsumer {
-    pub(super) async fn run(self) -> Result<(), Failed> {
+    pub(super) async fn run(self) -> Result<(), CommandError> {
         let mut properties = self.connection.properties(&self.command_property)?;
         let consumer = self.consumer_settings(&mut properties)?;
         let member = self.member_settings(&mut properties)?;
         let wanted = self.wanted(&mut properties)?;
         let output = self.reading_settings(member.is_some())?;
         let (remote, settings) = self.connection.settings(properties, Role::Consumer)?;
-        let (kafka, mut events) = client::open(settings);
+        let (cluster, mut events) = remote.connect(settings);
         // With --partition, Kafka takes the position from the flags alone.
         let earliest =
             self.from_beginning || consumer.reset == Reset::Earliest && self.partition.is_none();
         let start = self.offset.unwrap_or(if earliest { Start::Beginning } else { Start::End });
-        kafka.tell(Command::Consumer(consumer)).await;
-        let mut reading = Reading::new(kafka.clone(), output);
-        let subscription =
-            Subscription::open(Cluster { kafka, timeout: remote.timeout }, wanted, member, start);
+        cluster.kafka.tell(Command::Consumer(consumer)).await;
+        let mut reading = Reading::new(cluster.kafka.clone(), output);
+        let subscription = Subscription::open(cluster, wanted, member, start);
         let ended = self.read(subscription, &mut reading, &mut events).await;
         reading.leave(&mut events).await;
         eprintln!("Processed a total of {} messages", reading.written);
@@ -120,8 +136,8 @@ impl ConsoleConsumer {
         mut subscription: Subscription,
         reading: &mut Reading,
         events: &mut Events,
-    ) -> Result<Option<i32>, Failed> {
-        let listen = |kind| signal(kind).map_err(|e| format!("cannot listen for signals: {e}"));
+    ) -> Result<Option<i32>, CommandError> {
+        let listen = |kind| signal(kind).map_err(SignalError);
         let mut interrupt = listen(SignalKind::interrupt())?;
         let mut terminate = listen(SignalKind::terminate())?;
         let mut unread = std::pin::pin!(unread());
@@ -135,10 +151,15 @@ impl ConsoleConsumer {
                 _ = interrupt.recv() => return Ok(Some(INTERRUPTED)),
                 _ = terminate.recv() => return Ok(Some(TERMINATED)),
                 () = &mut unread => break,
-                Some(found) = subscription.changes.recv() => subscription.follow(found?, reading, events).await,
-                Some(event) = events.next() => if reading.take(subscription.track(event).await).await == Then::Stop {
-                    break;
-                },
+                Some(found) = subscription.changes.recv() => {
+                    subscription.follow(found?, reading, events).await;
+                }
+                Some(event) = events.next() => {
+                    let event = subscription.track(event).await;
+                    if reading.take(event).await == Then::Stop {
+                        break;
+                    }
+                }
                 () = sleep_until(written_at + limit.unwrap_or_default()), if limit.is_some() => {
                     eprintln!("note: no record within --timeout-ms (TimeoutException)");
                     break;
@@ -151,7 +172,7 @@ impl ConsoleConsumer {
         Ok(None)
     }
 
-    fn wanted(&self, properties: &mut Properties) -> Result<Wanted, String> {
+    fn wanted(&self, properties: &mut Properties) -> Result<Wanted, ScriptError> {
         let create = properties.flag("allow.auto.create.topics", true)?;
         let exclude_internal = properties.flag("exclude.internal.topics", true)?;
         Ok(match self.include.clone() {
@@ -164,7 +185,7 @@ impl ConsoleConsumer {
         })
     }
 
-    fn reading_settings(&self, grouped: bool) -> Result<ReadingSettings, String> {
+    fn reading_settings(&self, grouped: bool) -> Result<ReadingSettings, ScriptError> {
         let flags = [
             ("key.deserializer", &self.key_deserializer),
             ("value.deserializer", &self.value_deserializer),
@@ -184,13 +205,16 @@ impl ConsoleConsumer {
         })
     }
 
-    fn consumer_settings(&self, properties: &mut Properties) -> Result<ConsumerSettings, String> {
+    fn consumer_settings(
+        &self,
+        properties: &mut Properties,
+    ) -> Result<ConsumerSettings, ScriptError> {
         let usual = ConsumerSettings::default();
         let reset = properties.parsed("auto.offset.reset", |text| match text {
             "earliest" => Ok(Reset::Earliest),
-            _ if self.from_beginning => Err("it contradicts --from-beginning; remove one of both"),
+            _ if self.from_beginning => Err(ArgumentError::ContradictsFromBeginning),
             "latest" => Ok(Reset::Latest),
-            _ => Err("expected earliest or latest"),
+            _ => Err(ArgumentError::InvalidAutoReset),
         })?;
         Ok(ConsumerSettings {
             reset: reset.unwrap_or(if self.from_beginning {
@@ -214,18 +238,18 @@ impl ConsoleConsumer {
     fn member_settings(
         &self,
         properties: &mut Properties,
-    ) -> Result<Option<MemberSettings>, String> {
+    ) -> Result<Option<MemberSettings>, ScriptError> {
         let group = match (self.group.clone(), properties.text("group.id")) {
             (Some(a), Some(b)) if a != b => {
-                return Err(format!("--group is {a}, but group.id is {b}; remove one of both"));
+                return Err(ScriptError::TwoGroups {
+                    flag: a.to_string(),
+                    property: b.to_string(),
+                });
             }
             (flag, property) => flag.or(property),
         };
         if group.is_some() && self.partition.is_some() {
-            return Err(
-                "a group assigns the partitions of its members; remove --partition or the group"
-                    .into(),
-            );
+            return Err(ScriptError::PartitionInGroup);
         }
         let usual = MemberSettings::new(group.as_deref().unwrap_or_default(), Vec::new());
         let interval_ms = properties.number("auto.commit.interval.ms", 5_000)?;
@@ -243,19 +267,19 @@ impl ConsoleConsumer {
     }
 }
 
-fn offset(text: &str) -> Result<Start, &'static str> {
+fn offset(text: &str) -> Result<Start, ArgumentError> {
     match (text.to_lowercase().as_str(), text.parse::<i64>()) {
         ("earliest", _) => Ok(Start::Beginning),
         ("latest", _) => Ok(Start::End),
         (_, Ok(offset @ 0..)) => Ok(Start::Offset(Offset(offset))),
-        _ => Err("expected earliest, latest or an offset"),
+        _ => Err(ArgumentError::InvalidOffset),
     }
 }
 
-fn isolation(text: &str) -> Result<Isolation, &'static str> {
+fn isolation(text: &str) -> Result<Isolation, ArgumentError> {
     match text {
         "read_committed" => Ok(Isolation::ReadCommitted),
         "read_uncommitted" => Ok(Isolation::ReadUncommitted),
-        _ => Err("expected read_committed or read_uncommitted"),
+        _ => Err(ArgumentError::InvalidIsolation),
     }
 }

@@ -9,17 +9,18 @@ use quipu_client::{Acks, NewRecord, Partitioner, ProducerSettings};
 use quipu_core::record::RecordHeader;
 use regex_lite::Regex;
 
-use super::connection::{Connection, Role};
+use super::connection::{ConnectionFlags, Role};
+use super::error::ScriptError;
 use super::properties::Properties;
+use crate::cli::arguments::pair;
+use crate::cli::error::{ArgumentError, CommandError, LineError};
 use crate::cli::produce::{CodecName, acks, read_lines, send_lines};
-use crate::cli::remote::Failed;
-use crate::cli::topic::pair;
 
 /// Write the lines of standard input as records
 #[derive(Args, Debug)]
 pub(super) struct ConsoleProducer {
     #[command(flatten)]
-    connection: Connection,
+    connection: ConnectionFlags,
     /// The topic
     #[arg(long)]
     topic: String,
@@ -31,7 +32,12 @@ pub(super) struct ConsoleProducer {
     #[arg(long, value_name = "FILE")]
     reader_config: Option<PathBuf>,
     /// A property of the producer, such as acks=all
-    #[arg(long, visible_alias = "producer-property", value_name = "NAME=VALUE", value_parser = pair)]
+    #[arg(
+        long,
+        visible_alias = "producer-property",
+        value_name = "NAME=VALUE",
+        value_parser = pair
+    )]
     command_property: Vec<(String, String)>,
     /// Sets compression.type; gzip without a value
     #[arg(long, value_name = "CODEC", num_args = 0..=1, default_missing_value = "gzip")]
@@ -48,7 +54,7 @@ pub(super) struct ConsoleProducer {
 }
 
 impl ConsoleProducer {
-    pub(super) async fn run(self) -> Result<(), Failed> {
+    pub(super) async fn run(self) -> Result<(), CommandError> {
         let reader = LineReader::new(Properties::read(
             self.reader_config.as_deref(),
             &self.reader_property,
@@ -70,9 +76,7 @@ impl ConsoleProducer {
         prompt(on_terminal);
         let to_record = |line: &[u8]| {
             if line.len() > max_bytes {
-                return Err(format!(
-                    "is longer than {max_bytes} bytes; max.request.size raises the limit"
-                ));
+                return Err(LineError::AboveRequestSize { max_bytes });
             }
             reader.record(&self.topic, line).inspect(|_| prompt(on_terminal))
         };
@@ -92,14 +96,13 @@ fn prompt(on_terminal: bool) {
     }
 }
 
-fn producer_settings(properties: &mut Properties) -> Result<ProducerSettings, String> {
+fn producer_settings(properties: &mut Properties) -> Result<ProducerSettings, ScriptError> {
     let usual = ProducerSettings::default();
-    let codec = |name: &str| {
-        CodecName::from_str(name, true).map_err(|_| "expected none, gzip, snappy, lz4 or zstd")
-    };
+    let codec =
+        |name: &str| CodecName::from_str(name, true).map_err(|_| ArgumentError::UnknownCodec);
     let partitioner = |class: &str| match class {
         "org.apache.kafka.clients.producer.RoundRobinPartitioner" => Ok(Partitioner::RoundRobin),
-        _ => Err("only Kafka's RoundRobinPartitioner is supported"),
+        _ => Err(ArgumentError::UnsupportedPartitioner),
     };
     Ok(ProducerSettings {
         acks: properties.parsed("acks", acks)?.unwrap_or(usual.acks),
@@ -132,13 +135,13 @@ struct LineReader {
 }
 
 impl LineReader {
-    fn new(mut properties: Properties) -> Result<LineReader, String> {
+    fn new(mut properties: Properties) -> Result<LineReader, ScriptError> {
         let reader = LineReader {
             headers_delimiter: properties
                 .flag("parse.headers", false)?
                 .then_some(properties.text_or("headers.delimiter", "\t")),
             headers_separator: Regex::new(&properties.text_or("headers.separator", ","))
-                .map_err(|why| format!("headers.separator is an invalid regex: {why}"))?,
+                .map_err(|cause| ScriptError::InvalidHeadersSeparator { cause })?,
             headers_key_separator: properties.text_or("headers.key.separator", ":"),
             key_separator: properties
                 .flag("parse.key", false)?
@@ -149,7 +152,7 @@ impl LineReader {
         properties.finish().map(|()| reader)
     }
 
-    fn record(&self, topic: &str, mut line: &[u8]) -> Result<NewRecord, String> {
+    fn record(&self, topic: &str, mut line: &[u8]) -> Result<NewRecord, LineError> {
         let headers =
             self.field(&mut line, self.headers_delimiter.as_deref(), "headers.delimiter")?;
         let key = self.field(&mut line, self.key_separator.as_deref(), "key.separator")?;
@@ -172,7 +175,7 @@ impl LineReader {
         line: &mut &[u8],
         separator: Option<&str>,
         property: &str,
-    ) -> Result<Option<Bytes>, String> {
+    ) -> Result<Option<Bytes>, LineError> {
         let Some(separator) = separator else { return Ok(None) };
         match (0..=line.len()).find(|at| line[*at..].starts_with(separator.as_bytes())) {
             Some(at) => {
@@ -181,22 +184,21 @@ impl LineReader {
                 Ok(field)
             }
             None if self.ignore_error => Ok(None),
-            None => Err(format!(
-                "has no {property} {separator:?}; ignore.error=true accepts such lines"
-            )),
+            None => Err(LineError::MissingSeparator {
+                property: property.to_string(),
+                separator: separator.to_string(),
+            }),
         }
     }
 
-    fn headers(&self, all: &str) -> Result<Vec<RecordHeader>, String> {
+    fn headers(&self, all: &str) -> Result<Vec<RecordHeader>, LineError> {
         let header = |text: &str| {
             let (key, value) = match text.split_once(&self.headers_key_separator) {
                 Some((key, value)) => (key, self.nullable(value.as_bytes())),
                 None if self.ignore_error => (text, None),
-                None => return Err(format!("has no headers.key.separator in the header {text:?}")),
+                None => return Err(LineError::HeaderWithoutValue { text: text.to_string() }),
             };
-            let key = self
-                .nullable(key.as_bytes())
-                .ok_or("has the null.marker as the name of a header")?;
+            let key = self.nullable(key.as_bytes()).ok_or(LineError::NullHeaderName)?;
             Ok(RecordHeader { key, value })
         };
         self.headers_separator.split(all).map(header).collect()

@@ -6,16 +6,20 @@ mod reset;
 use std::time::Duration;
 
 use clap::{ArgGroup, Args};
+use quipu_admin::connection::Connection;
+use quipu_admin::error::{AdminError, BrokerError};
+use quipu_admin::group_view::GroupView;
+use quipu_admin::groups;
 use quipu_core::wire::ErrorCode;
 use quipu_core::wire::messages::list_groups::ListedGroup;
 
 use self::reset::ResetFlags;
-use super::connection::Connection;
+use super::connection::ConnectionFlags;
+use super::error::ScriptError;
 use super::layout::Width::{AtLeast, Fixed};
 use super::layout::padded;
-use crate::cli::admin;
-use crate::cli::group_view::GroupView;
-use crate::cli::remote::{Cluster, Failed, put, told};
+use crate::cli::error::CommandError;
+use crate::cli::remote::put;
 use crate::cli::table::printable;
 
 const STATES: [&str; 7] = [
@@ -30,10 +34,14 @@ const STATES: [&str; 7] = [
 
 /// List, describe and delete consumer groups, and reset their offsets
 #[derive(Args, Debug)]
-#[command(group(ArgGroup::new("action").required(true)), group(ArgGroup::new("groups")), group(ArgGroup::new("view")))]
+#[command(
+    group(ArgGroup::new("action").required(true)),
+    group(ArgGroup::new("groups")),
+    group(ArgGroup::new("view"))
+)]
 pub(super) struct ConsumerGroups {
     #[command(flatten)]
-    connection: Connection,
+    connection: ConnectionFlags,
     /// Show the names of all groups
     #[arg(long, group = "action", conflicts_with = "group")]
     list: bool,
@@ -44,7 +52,12 @@ pub(super) struct ConsumerGroups {
     #[arg(long, group = "action", requires = "groups", conflicts_with = "view")]
     delete: bool,
     /// Move the committed offsets of groups without members
-    #[arg(long, group = "action", requires_all = ["groups", "topics", "position"], conflicts_with = "view")]
+    #[arg(
+        long,
+        group = "action",
+        requires_all = ["groups", "topics", "position"],
+        conflicts_with = "view"
+    )]
     reset_offsets: bool,
     /// A group; may be given more than once
     #[arg(long, group = "groups")]
@@ -59,7 +72,13 @@ pub(super) struct ConsumerGroups {
     #[arg(long, group = "view", conflicts_with = "list")]
     members: bool,
     /// Show the state; with --list and values, only the groups in these states
-    #[arg(long, group = "view", num_args = 0..=1, value_delimiter = ',', value_parser = STATES, ignore_case = true)]
+    #[arg(
+        long,
+        group = "view",
+        num_args = 0..=1,
+        value_delimiter = ',', value_parser = STATES,
+        ignore_case = true
+    )]
     state: Option<Vec<String>>,
     /// How long to try each request
     #[arg(long, value_name = "MS")]
@@ -69,9 +88,9 @@ pub(super) struct ConsumerGroups {
 }
 
 impl ConsumerGroups {
-    pub(super) async fn run(self) -> Result<(), Failed> {
+    pub(super) async fn run(self) -> Result<(), CommandError> {
         if self.describe && self.state.as_ref().is_some_and(|states| !states.is_empty()) {
-            return Err(Failed::one("--state takes a value only with --list"));
+            return Err(ScriptError::StateWithoutList.into());
         }
         let mut cluster = self.connection.open()?;
         cluster.timeout =
@@ -94,7 +113,7 @@ impl ConsumerGroups {
         }
     }
 
-    async fn list(&self, cluster: &Cluster) -> Result<(), Failed> {
+    async fn list(&self, cluster: &Connection) -> Result<(), CommandError> {
         let mut groups = consumer_groups(cluster).await?;
         let Some(states) = &self.state else {
             groups.iter().for_each(|g| put(printable(&g.group_id)));
@@ -109,7 +128,7 @@ impl ConsumerGroups {
         Ok(())
     }
 
-    async fn describe(&self, cluster: &Cluster, groups: &[String]) -> Result<(), Failed> {
+    async fn describe(&self, cluster: &Connection, groups: &[String]) -> Result<(), CommandError> {
         for group in groups {
             let Some(view) = GroupView::find(cluster, group).await? else {
                 put(format!(
@@ -137,27 +156,31 @@ impl ConsumerGroups {
 }
 
 /// Returns the groups of consumers, without those of other protocols such as Kafka Connect's.
-async fn consumer_groups(cluster: &Cluster) -> Result<Vec<ListedGroup>, Failed> {
-    let (mut groups, wrong) = admin::list_groups(cluster).await?;
+async fn consumer_groups(cluster: &Connection) -> Result<Vec<ListedGroup>, CommandError> {
+    let mut groups = groups::list(cluster).await?.into_result()?;
     groups.retain(|g| matches!(g.protocol_type.as_str(), "" | "consumer"));
-    if wrong.is_empty() { Ok(groups) } else { Err(Failed(wrong)) }
+    Ok(groups)
 }
 
 /// Deletes groups. As in Kafka, a refusal is a part of the output and does not change the exit
 /// code.
-async fn delete(cluster: &Cluster, groups: &[String]) -> Result<(), Failed> {
-    let mut gone = Vec::new();
+async fn delete(cluster: &Connection, groups: &[String]) -> Result<(), CommandError> {
+    let deleted = groups::delete(cluster, groups).await?;
     let mut refused = Vec::new();
-    for group in groups {
-        match admin::delete_group(cluster, group).await? {
-            ErrorCode::NONE => gone.push(printable(group)),
-            code => refused.push(format!(
-                "* Group '{}' could not be deleted due to: {}",
-                printable(group),
-                exception(code)
-            )),
-        }
+    for failure in deleted.failures {
+        let (group, code) = match failure {
+            AdminError::GroupNotEmpty { group } => (group, ErrorCode::NON_EMPTY_GROUP),
+            AdminError::Group { group, cause } => (group, cause.code),
+            other => return Err(other.into()),
+        };
+        refused.push(format!(
+            "* Group '{}' could not be deleted due to: {}",
+            printable(&group),
+            exception(code)
+        ));
     }
+
+    let gone: Vec<String> = deleted.values.iter().map(|group| printable(group)).collect();
     let gone = gone.join("', '");
     if refused.is_empty() {
         put(format!("Deletion of requested consumer groups ('{gone}') was successful."));
@@ -174,7 +197,7 @@ fn exception(code: ErrorCode) -> String {
     let exception = match code {
         ErrorCode::NON_EMPTY_GROUP => "GroupNotEmptyException: The group is not empty.",
         ErrorCode::GROUP_ID_NOT_FOUND => "GroupIdNotFoundException: The group id does not exist.",
-        _ => return told(code, None),
+        _ => return BrokerError::new(code, None).to_string(),
     };
     format!("org.apache.kafka.common.errors.{exception}")
 }

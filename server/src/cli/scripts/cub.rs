@@ -6,8 +6,11 @@ use std::time::Duration;
 use clap::Subcommand;
 
 use super::connection::address;
+use super::error::ScriptError;
 use super::properties::Properties;
-use crate::cli::remote::{Failed, Format, Remote, seconds};
+use crate::cli::arguments::seconds;
+use crate::cli::error::CommandError;
+use crate::cli::remote::{Format, Remote};
 
 /// The time between two requests.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -36,18 +39,19 @@ pub(super) enum Cub {
 }
 
 impl Cub {
-    pub(super) async fn run(self) -> Result<(), Failed> {
+    pub(super) async fn run(self) -> Result<(), CommandError> {
         let Cub::KafkaReady { expected_brokers, timeout, bootstrap, config, security_protocol } =
             self;
         let protocol =
             security_protocol.map(|protocol| ("security.protocol".to_string(), protocol));
         let mut properties = Properties::read(config.as_deref(), protocol.as_slice())?;
-        properties.secure_clients()?;
+        let security = properties.security()?;
         let bootstrap = bootstrap.or(properties.text("bootstrap.servers"));
-        let bootstrap = bootstrap.ok_or_else(|| Failed::one("name a broker with -b HOST:PORT"))?;
+        let bootstrap = bootstrap.ok_or(ScriptError::MissingBootstrap)?;
         let bootstrap = bootstrap.split(',').map(address).collect::<Result<_, _>>()?;
         let cluster =
-            Remote { bootstrap, format: Format::Text, timeout, command_config: None }.open();
+            Remote { bootstrap, format: Format::Text, timeout, command_config: Some(security) }
+                .open();
         let mut found = 0;
         let waiting = async {
             loop {
@@ -61,8 +65,6 @@ impl Cub {
             }
         };
         let ready = tokio::time::timeout(timeout, waiting).await;
-        ready.map_err(|_| {
-            Failed::one(format!("Expected {expected_brokers} brokers but found only {found}."))
-        })
+        ready.map_err(|_| ScriptError::TooFewBrokers { expected: expected_brokers, found }.into())
     }
 }

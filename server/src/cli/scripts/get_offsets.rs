@@ -3,18 +3,21 @@
 use std::ops::Range;
 
 use clap::Args;
+use quipu_admin::error::BrokerError;
+use quipu_admin::offsets::{END, START, list_offsets, queries};
 use quipu_client::TopicPartition;
 
-use super::connection::Connection;
+use super::connection::ConnectionFlags;
+use super::error::ScriptError;
 use super::pattern::{Pattern, matching, name_of};
-use crate::cli::offsets::{END, START, offsets, questions};
-use crate::cli::remote::{Failed, put, told};
+use crate::cli::error::{ArgumentError, CommandError};
+use crate::cli::remote::put;
 
 /// Show offsets, as TOPIC:PARTITION:OFFSET
 #[derive(Args, Debug)]
 pub(super) struct GetOffsets {
     #[command(flatten)]
-    connection: Connection,
+    connection: ConnectionFlags,
     /// The topics [default: all]
     #[arg(long, value_name = "REGEX")]
     topic: Option<Pattern>,
@@ -22,7 +25,11 @@ pub(super) struct GetOffsets {
     #[arg(long, value_name = "N,...", value_delimiter = ',')]
     partitions: Vec<i32>,
     /// Topics, each with a partition or a range that excludes its end: a:0,b:1-3,c:2-
-    #[arg(long, value_delimiter = ',', value_parser = choice, conflicts_with_all = ["topic", "partitions"])]
+    #[arg(
+        long,
+        value_delimiter = ',', value_parser = choice,
+        conflicts_with_all = ["topic", "partitions"]
+    )]
     topic_partitions: Vec<(Pattern, Range<i32>)>,
     /// latest or -1, earliest or -2, max-timestamp or -3, or milliseconds since 1970
     #[arg(long, default_value = "latest", allow_negative_numbers = true, value_parser = time)]
@@ -33,31 +40,31 @@ pub(super) struct GetOffsets {
 }
 
 impl GetOffsets {
-    pub(super) async fn run(self) -> Result<(), Failed> {
+    pub(super) async fn run(self) -> Result<(), CommandError> {
         let cluster = self.connection.open()?;
-        let mut asked = Vec::new();
+        let mut wanted = Vec::new();
         let mut skipped = Vec::new();
         for topic in matching(&cluster, self.topic.as_ref(), self.exclude_internal_topics).await? {
-            let (led, leaderless) = questions(&topic, self.time);
-            asked.extend(led.into_iter().filter(|(of, ..)| self.wants(of)));
+            let (led, leaderless) = queries(&topic, self.time);
+            wanted.extend(led.into_iter().filter(|(of, ..)| self.wants(of)));
             let leaderless =
                 leaderless.into_iter().map(|p| TopicPartition::new(name_of(&topic), p));
             skipped.extend(leaderless.filter(|of| self.wants(of)));
         }
-        if asked.is_empty() && skipped.is_empty() {
-            return Err(Failed::one(
-                "Could not match any topic-partitions with the specified filters",
-            ));
+        if wanted.is_empty() && skipped.is_empty() {
+            return Err(ScriptError::NoMatchingPartition.into());
         }
         skipped.iter().for_each(|of| eprintln!("warning: {of} is skipped: it has no leader now"));
-        let mut found: Vec<_> = offsets(&cluster, &asked).await?.into_iter().collect();
+        let mut found: Vec<_> = list_offsets(&cluster, &wanted).await?.into_iter().collect();
         // Kafka sorts the names as text: partition 10 comes before partition 2.
         found.sort_by_cached_key(|(of, _)| of.to_string());
         for (of, offset) in found {
             match offset {
                 Ok(offset @ 0..) => put(format!("{}:{}:{offset}", of.topic, of.partition)),
                 Ok(_) => {}
-                Err(code) => eprintln!("warning: {of} is skipped: {}", told(code, None)),
+                Err(code) => {
+                    eprintln!("warning: {of} is skipped: {}", BrokerError::new(code, None))
+                }
             }
         }
         Ok(())
@@ -72,11 +79,11 @@ impl GetOffsets {
     }
 }
 
-fn choice(text: &str) -> Result<(Pattern, Range<i32>), String> {
+fn choice(text: &str) -> Result<(Pattern, Range<i32>), ArgumentError> {
     let (topic, partitions) = text.split_once(':').unwrap_or((text, ""));
     let number = |text: &str, open: i32| match text {
         "" => Ok(open),
-        _ => text.parse().map_err(|_| format!("'{text}' is not a partition")),
+        _ => text.parse().map_err(|_| ArgumentError::NotAPartition { text: text.to_string() }),
     };
     let range = match partitions.split_once('-') {
         Some((from, below)) => number(from, 0)?..number(below, i32::MAX)?,
@@ -85,13 +92,11 @@ fn choice(text: &str) -> Result<(Pattern, Range<i32>), String> {
     Ok((if topic.is_empty() { ".*" } else { topic }.parse()?, range))
 }
 
-fn time(text: &str) -> Result<i64, String> {
+fn time(text: &str) -> Result<i64, ArgumentError> {
     match text {
         "latest" => Ok(END),
         "earliest" => Ok(START),
         "max-timestamp" => Ok(-3),
-        _ => text
-            .parse()
-            .map_err(|_| "expected latest, earliest, max-timestamp or milliseconds".into()),
+        _ => text.parse().map_err(|_| ArgumentError::InvalidOffsetTime),
     }
 }

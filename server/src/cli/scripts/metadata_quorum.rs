@@ -1,19 +1,21 @@
 //! `kafka-metadata-quorum describe`: shows the leader and the replicas of the metadata log.
 
 use clap::{Args, Subcommand};
+use quipu_admin::cluster_view::{ClusterView, QuorumView};
 use quipu_core::ids::base64;
 use quipu_core::wire::messages::describe_quorum::ReplicaState;
 
-use super::connection::Connection;
+use super::connection::ConnectionFlags;
+use super::error::ScriptError;
 use super::layout::{Width, padded};
-use crate::cli::cluster_view::{ClusterView, QuorumView};
-use crate::cli::remote::{Failed, put};
+use crate::cli::error::CommandError;
+use crate::cli::remote::put;
 
 /// Show the metadata quorum
 #[derive(Args, Debug)]
 pub(super) struct MetadataQuorum {
     #[command(flatten)]
-    connection: Connection,
+    connection: ConnectionFlags,
     #[command(subcommand)]
     action: Action,
 }
@@ -35,13 +37,13 @@ enum Action {
 }
 
 impl MetadataQuorum {
-    pub(super) async fn run(self) -> Result<(), Failed> {
+    pub(super) async fn run(self) -> Result<(), CommandError> {
         let cluster = self.connection.open()?;
-        let view = ClusterView::look(&cluster, &cluster.metadata(Some(&[])).await?).await;
-        let quorum = view.quorum.map_err(|none| none.why)?;
+        let view = ClusterView::describe(&cluster, &cluster.metadata(Some(&[])).await?).await;
+        let quorum = view.quorum?;
         let leader =
             quorum.state.current_voters.iter().find(|v| v.replica_id == quorum.state.leader_id);
-        let leader = leader.ok_or_else(|| Failed::one("the metadata quorum has no leader now"))?;
+        let leader = leader.ok_or(ScriptError::NoQuorumLeader)?;
         match self.action {
             Action::Describe { status: true, .. } => {
                 show_status(view.cluster_id.unwrap_or_default(), &quorum, leader)

@@ -11,6 +11,7 @@ mod console_consumer;
 mod console_producer;
 mod consumer_groups;
 mod cub;
+pub(super) mod error;
 mod get_offsets;
 mod layout;
 mod metadata_quorum;
@@ -21,13 +22,15 @@ mod storage;
 mod topics;
 
 use std::ffi::{OsStr, OsString};
+use std::future::Future;
 use std::path::Path;
 use std::process::ExitCode;
 
 use clap::error::{ContextKind, ErrorKind};
 use clap::{Args, CommandFactory, FromArgMatches, Parser};
 
-use super::remote::{self, Failed, put};
+use super::error::CommandError;
+use super::remote::{self, put};
 
 /// Flags of `quipu kafka`.
 #[derive(Args, Debug)]
@@ -153,7 +156,7 @@ impl Script {
     }
 }
 
-fn finish(script: impl Future<Output = Result<(), Failed>>) -> ExitCode {
+fn finish(script: impl Future<Output = Result<(), CommandError>>) -> ExitCode {
     remote::run(async { script.await.map(|()| ExitCode::SUCCESS) })
 }
 

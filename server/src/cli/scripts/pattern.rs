@@ -2,10 +2,12 @@
 
 use std::str::FromStr;
 
+use quipu_admin::connection::Connection;
+use quipu_admin::topics;
 use quipu_core::wire::messages::metadata::MetadataResponseTopic;
 use regex_lite::Regex;
 
-use crate::cli::remote::{Cluster, Failed};
+use crate::cli::error::{ArgumentError, CommandError};
 
 /// A regular expression for whole topic names. A comma separates alternatives.
 #[derive(Clone, Debug)]
@@ -14,9 +16,12 @@ pub(super) struct Pattern(Regex);
 impl Pattern {
     /// Compiles an expression in which commas have no special meaning, as in a consumer's
     /// subscription.
-    pub(super) fn verbatim(text: &str) -> Result<Pattern, String> {
+    pub(super) fn verbatim(text: &str) -> Result<Pattern, ArgumentError> {
         let regex = Regex::new(&format!("^(?:{text})$"));
-        regex.map(Pattern).map_err(|why| format!("{text} is an invalid regex: {why}"))
+        regex.map(Pattern).map_err(|why| ArgumentError::InvalidRegex {
+            text: text.to_string(),
+            reason: why.to_string(),
+        })
     }
 
     pub(super) fn matches(&self, topic: &str) -> bool {
@@ -25,24 +30,24 @@ impl Pattern {
 }
 
 impl FromStr for Pattern {
-    type Err = String;
+    type Err = ArgumentError;
 
-    fn from_str(text: &str) -> Result<Pattern, String> {
+    fn from_str(text: &str) -> Result<Pattern, ArgumentError> {
         Pattern::verbatim(text.replace(',', "|").replace(' ', "").trim_matches(['"', '\'']))
     }
 }
 
 /// Returns the topics that match, or all without a pattern, sorted by name.
 pub(super) async fn matching(
-    cluster: &Cluster,
+    cluster: &Connection,
     pattern: Option<&Pattern>,
     exclude_internal: bool,
-) -> Result<Vec<MetadataResponseTopic>, Failed> {
-    let mut topics = cluster.metadata(None).await?.topics;
+) -> Result<Vec<MetadataResponseTopic>, CommandError> {
+    let mut topics = topics::list(cluster).await?;
     topics.retain(|t| {
         !(exclude_internal && t.is_internal) && pattern.is_none_or(|p| p.matches(name_of(t)))
     });
-    topics.sort_by(|a, b| a.name.cmp(&b.name));
+
     Ok(topics)
 }
 

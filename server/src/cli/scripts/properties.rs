@@ -2,11 +2,15 @@
 //! error.
 
 use std::collections::BTreeMap;
-use std::fmt::Display;
+use std::error::Error;
 use std::path::Path;
 use std::str::FromStr;
 
-use crate::security::client;
+use quipu_net::security::Security;
+
+use super::error::ScriptError;
+use crate::cli::error::ArgumentError;
+use crate::security::of_client;
 use crate::security::settings::SecuritySettings;
 use crate::settings;
 
@@ -23,7 +27,7 @@ impl Properties {
     pub(super) fn read(
         file: Option<&Path>,
         pairs: &[(String, String)],
-    ) -> Result<Properties, String> {
+    ) -> Result<Properties, ScriptError> {
         let given = file.map(settings::from_file).transpose()?.unwrap_or_default();
         let given = settings::resolve_for_client(given)?;
         let values =
@@ -41,18 +45,22 @@ impl Properties {
         self.text(name).unwrap_or_else(|| default.into())
     }
 
-    pub(super) fn parsed<T, E: Display>(
+    pub(super) fn parsed<T, E: Into<Box<dyn Error + Send + Sync>>>(
         &mut self,
         name: &'static str,
         parse: impl Fn(&str) -> Result<T, E>,
-    ) -> Result<Option<T>, String> {
+    ) -> Result<Option<T>, ScriptError> {
         let read = |text: String| {
-            parse(text.trim()).map_err(|why| format!("property {name}={text}: {why}"))
+            parse(text.trim()).map_err(|why| ScriptError::InvalidProperty {
+                name,
+                value: text.to_string(),
+                cause: why.into(),
+            })
         };
         self.text(name).map(read).transpose()
     }
 
-    pub(super) fn flag(&mut self, name: &'static str, default: bool) -> Result<bool, String> {
+    pub(super) fn flag(&mut self, name: &'static str, default: bool) -> Result<bool, ScriptError> {
         Ok(self.parsed(name, |text| text.to_lowercase().parse::<bool>())?.unwrap_or(default))
     }
 
@@ -61,21 +69,21 @@ impl Properties {
         &mut self,
         name: &'static str,
         default: T,
-    ) -> Result<T, String> {
+    ) -> Result<T, ScriptError> {
         let read = |text: &str| match (text.parse::<i32>(), text.parse::<T>()) {
             (Ok(0..), Ok(number)) => Ok(number),
-            _ => Err("expected a number from 0 to 2147483647"),
+            _ => Err(ArgumentError::NumberOutOfRange),
         };
         Ok(self.parsed(name, read)?.unwrap_or(default))
     }
 
-    /// Takes the settings for TLS and SASL, and applies them to all clients of the process.
-    pub(super) fn secure_clients(&mut self) -> Result<(), String> {
-        client::configure(&SecuritySettings::new(&self.values))?;
+    /// Takes the settings for TLS and SASL.
+    pub(super) fn security(&mut self) -> Result<Security, ScriptError> {
+        let security = of_client(&SecuritySettings::new(&self.values))?;
         self.discard(|name| {
             ["security.protocol", "ssl.", "sasl."].iter().any(|start| name.starts_with(start))
         });
-        Ok(())
+        Ok(security)
     }
 
     pub(super) fn discard(&mut self, has_no_effect: impl Fn(&str) -> bool) {
@@ -83,13 +91,12 @@ impl Properties {
     }
 
     /// Fails if a property is left.
-    pub(super) fn finish(mut self) -> Result<(), String> {
+    pub(super) fn finish(mut self) -> Result<(), ScriptError> {
         let Some(name) = self.values.keys().next() else { return Ok(()) };
         self.supported.sort_unstable();
-        Err(format!(
-            "property {name} is not supported here; remove it, or run the original script against \
-             this broker. Supported: {}",
-            self.supported.join(", ")
-        ))
+        Err(ScriptError::UnsupportedProperty {
+            name: name.to_string(),
+            supported: self.supported.join(", "),
+        })
     }
 }

@@ -6,7 +6,8 @@ use std::process::Command;
 
 use clap::Args;
 
-use crate::cli::remote::Failed;
+use super::error::ScriptError;
+use crate::cli::error::CommandError;
 
 /// Run a broker
 #[derive(Args, Debug)]
@@ -21,16 +22,14 @@ pub(super) struct ServerStart {
 }
 
 impl ServerStart {
-    pub(super) fn run(self) -> Result<(), Failed> {
+    pub(super) fn run(self) -> Result<(), CommandError> {
         if self.daemon {
-            return Err(Failed::one(
-                "-daemon is not supported; leave it out, and end the command with &",
-            ));
+            return Err(ScriptError::Daemon.into());
         }
-        let failed = |error| Failed::one(format!("cannot run `quipu serve`: {error}"));
+        let failed = |cause| ScriptError::Exec { cause };
         let mut serve = Command::new(std::env::current_exe().map_err(failed)?);
         serve.arg0("quipu").args(["serve", "--config"]).arg(self.file);
         serve.args(self.overrides.iter().map(|set| format!("--set={set}")));
-        Err(failed(serve.exec()))
+        Err(failed(serve.exec()).into())
     }
 }

@@ -4,11 +4,13 @@ use std::path::PathBuf;
 
 use clap::Subcommand;
 use quipu_core::ids::base64;
-use rustix::rand::{GetRandomFlags, getrandom};
 
-use crate::cli::remote::{Failed, put};
+use crate::cli::error::CommandError;
+use crate::cli::remote::put;
+use crate::entropy::{EntropyError, entropy};
+use crate::plan;
 use crate::security::initial_users;
-use crate::{plan, settings};
+use crate::settings;
 
 /// Prepare the start of a broker
 #[derive(Debug, Subcommand)]
@@ -36,7 +38,7 @@ pub(super) enum Storage {
 }
 
 impl Storage {
-    pub(super) fn run(self) -> Result<(), Failed> {
+    pub(super) fn run(self) -> Result<(), CommandError> {
         match self {
             Storage::RandomUuid => put(random_uuid()?),
             Storage::Format { config, cluster_id, add_scram, .. } => {
@@ -48,7 +50,7 @@ impl Storage {
                     let given = settings::resolve_here(given)?;
 
                     initial_users::store(
-                        &plan::data_dir(&settings::merge(&[given]).map_err(Failed)?)?,
+                        &plan::data_dir(&settings::merge(&[given]).map_err(CommandError::all)?)?,
                         &add_scram,
                     )?;
                 }
@@ -68,12 +70,9 @@ impl Storage {
 }
 
 /// Returns an id that does not begin with a dash, so that it is not taken for a flag.
-fn random_uuid() -> Result<String, String> {
+fn random_uuid() -> Result<String, EntropyError> {
     loop {
-        let mut bytes = [0; 16];
-        getrandom(&mut bytes, GetRandomFlags::empty())
-            .map_err(|e| format!("cannot get random bytes: {e}"))?;
-        let id = base64::encode16(&bytes);
+        let id = base64::encode16(&entropy()?);
         if !id.starts_with('-') {
             return Ok(id);
         }

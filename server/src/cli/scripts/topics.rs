@@ -3,28 +3,26 @@
 mod describe;
 
 use clap::{ArgGroup, Args};
-use quipu_core::wire::ErrorCode;
-use quipu_core::wire::messages::create_partitions::{
-    CreatePartitionsAssignment, CreatePartitionsTopic,
-};
-use quipu_core::wire::messages::create_topics::{
-    CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
-};
+use quipu_admin::configs::Mode;
+use quipu_admin::connection::Connection;
+use quipu_admin::error::AdminError;
+use quipu_admin::topics::{self, NewTopic};
 use quipu_core::wire::messages::metadata::MetadataResponseTopic;
 
 use self::describe::Filters;
-use super::connection::Connection;
+use super::connection::ConnectionFlags;
+use super::error::ScriptError;
 use super::pattern::{Pattern, matching, name_of};
-use crate::cli::admin::{self, Verdict};
-use crate::cli::remote::{Cluster, Failed, put};
-use crate::cli::topic::pair;
+use crate::cli::arguments::pair;
+use crate::cli::error::{ArgumentError, CommandError};
+use crate::cli::remote::put;
 
 /// Create, list, describe, alter and delete topics
 #[derive(Args, Debug)]
 #[command(group(ArgGroup::new("action").required(true)))]
 pub(super) struct Topics {
     #[command(flatten)]
-    connection: Connection,
+    connection: ConnectionFlags,
     /// Create a topic
     #[arg(long, group = "action", requires = "topic")]
     create: bool,
@@ -44,17 +42,30 @@ pub(super) struct Topics {
     #[arg(long)]
     topic: Option<String>,
     /// The number of partitions
-    #[arg(long, value_parser = clap::value_parser!(i32).range(1..), conflicts_with_all = ["list", "describe", "delete"])]
+    #[arg(
+        long,
+        value_parser = clap::value_parser!(i32).range(1..),
+        conflicts_with_all = ["list", "describe", "delete"]
+    )]
     partitions: Option<i32>,
     /// The number of replicas of each partition
     #[arg(long, value_parser = clap::value_parser!(i16).range(1..))]
     #[arg(conflicts_with_all = ["list", "describe", "alter", "delete", "replica_assignment"])]
     replication_factor: Option<i16>,
     /// The brokers of each partition, as in 1:2,2:3
-    #[arg(long, value_delimiter = ',', value_parser = replicas, conflicts_with_all = ["list", "describe", "delete"])]
+    #[arg(
+        long,
+        value_delimiter = ',', value_parser = replicas,
+        conflicts_with_all = ["list", "describe", "delete"]
+    )]
     replica_assignment: Vec<Replicas>,
     /// A config of the new topic; may be given more than once
-    #[arg(long, value_name = "NAME=VALUE", value_parser = pair, conflicts_with_all = ["list", "describe", "delete"])]
+    #[arg(
+        long,
+        value_name = "NAME=VALUE",
+        value_parser = pair,
+        conflicts_with_all = ["list", "describe", "delete"]
+    )]
     config: Vec<(String, String)>,
     /// Succeed if the topic already exists
     #[arg(long)]
@@ -73,24 +84,18 @@ pub(super) struct Topics {
 type Replicas = Vec<i32>;
 
 impl Topics {
-    pub(super) async fn run(self) -> Result<(), Failed> {
+    pub(super) async fn run(self) -> Result<(), CommandError> {
         if self.alter && (!self.config.is_empty() || self.partitions.is_none()) {
-            return Err(Failed::one(
-                "--alter needs --partitions, and changes no configs; `kafka-configs --alter` does",
-            ));
+            return Err(ScriptError::AlterWithoutPartitions.into());
         }
         if self.create && self.partitions.is_some() && !self.replica_assignment.is_empty() {
-            return Err(Failed::one(
-                "--replica-assignment sets the number of partitions; leave out --partitions",
-            ));
+            return Err(ScriptError::AssignmentWithPartitions.into());
         }
         let done = self.act(&self.connection.open()?).await;
-        done.inspect_err(|Failed(why)| {
-            put(format!("Error while executing topic command : {}", why.join("; ")))
-        })
+        done.inspect_err(|error| put(format!("Error while executing topic command : {error}")))
     }
 
-    async fn act(&self, cluster: &Cluster) -> Result<(), Failed> {
+    async fn act(&self, cluster: &Connection) -> Result<(), CommandError> {
         if self.create {
             return self.create(cluster).await;
         }
@@ -100,44 +105,39 @@ impl Topics {
         match &self.topic {
             _ if self.list => put(names.join("\n")),
             Some(name) if topics.is_empty() && !self.if_exists => {
-                return Err(Failed::one(format!("Topic '{name}' does not exist as expected")));
+                return Err(ScriptError::NoMatchingTopic { pattern: name.to_string() }.into());
             }
             _ if topics.is_empty() => {}
             _ if self.describe => self.filters.describe(cluster, &names).await?,
             _ if self.alter => self.alter(cluster, &topics).await?,
             _ => {
-                let results = admin::delete_topics(cluster, &names).await?.responses;
-                results.into_iter().try_for_each(|r| judge((r.error_code, r.error_message)))?;
+                let failures = topics::delete(cluster, &names).await?.failures;
+                if let Some(first) = failures.into_iter().next() {
+                    return Err(as_in_kafka(first));
+                }
             }
         }
         Ok(())
     }
 
-    async fn create(&self, cluster: &Cluster) -> Result<(), Failed> {
+    async fn create(&self, cluster: &Connection) -> Result<(), CommandError> {
         let name = self.topic.as_ref().expect("--create requires --topic");
         if name.contains(['.', '_']) {
             put("WARNING: Due to limitations in metric names, topics with a period ('.') or \
                  underscore ('_') could collide. To avoid issues it is best to use either, but \
                  not both.");
         }
-        let config = |(name, value): &(String, String)| CreatableTopicConfig {
-            name: name.trim().into(),
-            value: Some(value.trim().into()),
-        };
-        let assignment = |(partition_index, broker_ids)| CreatableReplicaAssignment {
-            partition_index,
-            broker_ids,
-        };
-        let topic = CreatableTopic {
+        let trimmed = |(name, value): &(String, String)| (name.trim().into(), value.trim().into());
+        let topic = NewTopic {
             name: name.clone(),
-            num_partitions: self.partitions.unwrap_or(-1),
-            replication_factor: self.replication_factor.unwrap_or(-1),
-            assignments: (0..).zip(self.replica_assignment.clone()).map(assignment).collect(),
-            configs: self.config.iter().map(config).collect(),
+            partitions: self.partitions,
+            replication_factor: self.replication_factor,
+            assignments: self.replica_assignment.clone(),
+            configs: self.config.iter().map(trimmed).collect(),
+            may_exist: self.if_not_exists,
         };
-        let made = admin::create_topic(cluster, topic).await?;
-        if made.error_code != ErrorCode::TOPIC_ALREADY_EXISTS || !self.if_not_exists {
-            judge((made.error_code, made.error_message))?;
+
+        if !topics::create(cluster, topic).await.map_err(as_in_kafka)?.existed {
             put(format!("Created topic {name}."));
         }
         Ok(())
@@ -145,35 +145,40 @@ impl Topics {
 
     async fn alter(
         &self,
-        cluster: &Cluster,
+        cluster: &Connection,
         topics: &[MetadataResponseTopic],
-    ) -> Result<(), Failed> {
-        let mut verdicts = Vec::new();
+    ) -> Result<(), CommandError> {
+        let count = self.partitions.expect("--alter requires --partitions");
+        let mut first_refusal = None;
+
         for topic in topics {
             // The flag lists all partitions, the request only the new ones.
-            let new = self.replica_assignment.iter().skip(topic.partitions.len());
-            let new = new.map(|ids| CreatePartitionsAssignment { broker_ids: ids.clone() });
-            let grown = CreatePartitionsTopic {
-                name: name_of(topic).into(),
-                count: self.partitions.expect("--alter requires --partitions"),
-                assignments: (!self.replica_assignment.is_empty()).then(|| new.collect()),
-            };
-            verdicts.push(admin::add_partitions(cluster, grown, false).await?);
+            let new = self.replica_assignment.iter().skip(topic.partitions.len()).cloned();
+            let assignments = (!self.replica_assignment.is_empty()).then(|| new.collect());
+
+            match topics::add_partitions(cluster, name_of(topic), count, assignments, Mode::Apply)
+                .await
+            {
+                Err(refusal @ AdminError::Topic { .. }) => {
+                    first_refusal = first_refusal.or(Some(refusal))
+                }
+                other => other?,
+            }
         }
-        verdicts.into_iter().try_for_each(judge)
+        first_refusal.map_or(Ok(()), |refusal| Err(as_in_kafka(refusal)))
     }
 }
 
-fn judge((code, message): Verdict) -> Result<(), Failed> {
-    if code.is_none() {
-        Ok(())
-    } else {
-        Err(Failed::one(message.as_deref().unwrap_or(code.message())))
+/// Reports a refusal as Kafka's script does: without the topic and the error code.
+fn as_in_kafka(error: AdminError) -> CommandError {
+    match error {
+        AdminError::Topic { cause, .. } => ScriptError::Refused(cause).into(),
+        other => other.into(),
     }
 }
 
-fn replicas(text: &str) -> Result<Replicas, String> {
+fn replicas(text: &str) -> Result<Replicas, ArgumentError> {
     text.split(':')
-        .map(|id| id.trim().parse().map_err(|_| format!("'{id}' is not a broker id")))
+        .map(|id| id.trim().parse().map_err(|_| ArgumentError::NotABrokerId { id: id.to_string() }))
         .collect()
 }

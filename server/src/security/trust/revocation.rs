@@ -9,6 +9,7 @@ use quipu_credentials::keystore::pem;
 use x509_parser::certificate::X509Certificate;
 use x509_parser::num_bigint::BigUint;
 
+use crate::security::error::{RevocationError, SecurityError};
 use crate::security::keystore::read_file;
 use crate::security::settings::SecuritySettings;
 
@@ -20,9 +21,10 @@ pub(crate) const REVOKED: &str = "quipu.ssl.crl.location";
 pub(super) struct Revocations(BTreeMap<String, BTreeSet<BigUint>>);
 
 impl Revocations {
-    pub(super) fn load(settings: &SecuritySettings) -> Result<Revocations, String> {
+    pub(super) fn load(settings: &SecuritySettings) -> Result<Revocations, SecurityError> {
         match settings.get(REVOKED) {
-            Some(path) => Revocations::read(path).map_err(|why| format!("{REVOKED}={path}: {why}")),
+            Some(path) => Revocations::read(path)
+                .map_err(|cause| SecurityError::Revocations { path: path.to_string(), cause }),
             None => Ok(Revocations::default()),
         }
     }
@@ -33,7 +35,7 @@ impl Revocations {
             .is_some_and(|serials| serials.contains(&certificate.serial))
     }
 
-    fn read(path: &str) -> Result<Revocations, String> {
+    fn read(path: &str) -> Result<Revocations, RevocationError> {
         let bytes = read_file(path)?;
         let lists = match str::from_utf8(&bytes) {
             Ok(text) => pem::blocks(text)?.into_iter().flat_map(|(_, der)| der).collect(),
@@ -43,16 +45,14 @@ impl Revocations {
         let mut revocations = Revocations::default();
         let mut rest = lists.as_slice();
         while !rest.is_empty() {
-            let (after, list) = x509_parser::parse_x509_crl(rest)
-                .map_err(|_| "it is cut short, or has something else than revocation lists")?;
+            let (after, list) =
+                x509_parser::parse_x509_crl(rest).map_err(|_| RevocationError::Malformed)?;
             rest = after;
 
             let serials = revocations.0.entry(list.issuer().to_string()).or_default();
             for entry in list.iter_revoked_certificates() {
                 if entry.extensions().iter().any(|extension| extension.critical) {
-                    return Err(
-                        "indirect lists are not supported: use the list of each authority".into()
-                    );
+                    return Err(RevocationError::Indirect);
                 }
                 serials.insert(entry.serial().clone());
             }

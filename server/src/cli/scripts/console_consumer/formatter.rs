@@ -4,6 +4,8 @@
 use quipu_client::Fetched;
 use quipu_core::record::RecordHeader;
 
+use crate::cli::error::{ArgumentError, DeserializeError};
+use crate::cli::scripts::error::ScriptError;
 use crate::cli::scripts::properties::Properties;
 
 /// The fields of a line in their order, each with the property that turns it on.
@@ -49,7 +51,7 @@ pub(super) struct Formatter {
 }
 
 impl Formatter {
-    pub(super) fn new(mut properties: Properties) -> Result<Formatter, String> {
+    pub(super) fn new(mut properties: Properties) -> Result<Formatter, ScriptError> {
         let mut fields = Vec::new();
         for (name, field) in FIELDS {
             fields.extend(properties.flag(name, field == Field::Value)?.then_some(field));
@@ -75,7 +77,7 @@ impl Formatter {
         out: &mut Vec<u8>,
         partition: i32,
         fetched: &Fetched,
-    ) -> Result<(), String> {
+    ) -> Result<(), DeserializeError> {
         let cells = self.fields.iter().map(|field| self.cell(*field, partition, fetched));
         let cells = cells.collect::<Result<Vec<_>, _>>()?;
         if !cells.is_empty() {
@@ -85,7 +87,12 @@ impl Formatter {
         Ok(())
     }
 
-    fn cell(&self, field: Field, partition: i32, fetched: &Fetched) -> Result<Vec<u8>, String> {
+    fn cell(
+        &self,
+        field: Field,
+        partition: i32,
+        fetched: &Fetched,
+    ) -> Result<Vec<u8>, DeserializeError> {
         let record = &fetched.record;
         Ok(match field {
             Field::Timestamp if fetched.append_time => {
@@ -104,11 +111,15 @@ impl Formatter {
         })
     }
 
-    fn header(&self, header: &RecordHeader) -> Result<Vec<u8>, String> {
+    fn header(&self, header: &RecordHeader) -> Result<Vec<u8>, DeserializeError> {
         Ok([&header.key[..], b":", &self.decoded(self.headers, header.value.as_deref())?].concat())
     }
 
-    fn decoded(&self, deserializer: Deserializer, bytes: Option<&[u8]>) -> Result<Vec<u8>, String> {
+    fn decoded(
+        &self,
+        deserializer: Deserializer,
+        bytes: Option<&[u8]>,
+    ) -> Result<Vec<u8>, DeserializeError> {
         let Some(bytes) = bytes else { return Ok(self.null_literal.clone().into()) };
         Ok(match deserializer {
             Deserializer::Raw => bytes.into(),
@@ -120,23 +131,18 @@ impl Formatter {
     }
 }
 
-fn deserializer(class: &str) -> Result<Deserializer, &'static str> {
+fn deserializer(class: &str) -> Result<Deserializer, ArgumentError> {
     match class.strip_prefix("org.apache.kafka.common.serialization.") {
         Some("StringDeserializer") => Ok(Deserializer::String),
         Some("IntegerDeserializer") => Ok(Deserializer::Integer),
         Some("LongDeserializer") => Ok(Deserializer::Long),
         Some("DoubleDeserializer") => Ok(Deserializer::Double),
-        _ => Err(
-            "only Kafka's String, Integer, Long and Double deserializers are supported; remove it \
-             to get the bytes",
-        ),
+        _ => Err(ArgumentError::UnsupportedDeserializer),
     }
 }
 
-fn exactly<const N: usize>(bytes: &[u8]) -> Result<[u8; N], String> {
-    bytes.try_into().map_err(|_| {
-        format!("the deserializer needs {N} bytes, and got {}; choose another", bytes.len())
-    })
+fn exactly<const N: usize>(bytes: &[u8]) -> Result<[u8; N], DeserializeError> {
+    bytes.try_into().map_err(|_| DeserializeError::WrongLength { expected: N, actual: bytes.len() })
 }
 
 /// Formats a number as Java's `Double.toString` does.

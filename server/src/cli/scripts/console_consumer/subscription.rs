@@ -4,6 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use quipu_admin::connection::Connection;
+use quipu_admin::error::{AdminError, BrokerError};
 use quipu_client::{Command, Event, MemberSettings, Start, Target, TopicPartition};
 use quipu_core::wire::messages::metadata::{
     MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseTopic,
@@ -11,8 +13,8 @@ use quipu_core::wire::messages::metadata::{
 use quipu_net::client::{Events, Kafka};
 use tokio::sync::mpsc;
 
+use crate::cli::error::CommandError;
 use crate::cli::reading::Reading;
-use crate::cli::remote::{Cluster, Failed, told};
 use crate::cli::scripts::pattern::{Pattern, matching, name_of};
 
 /// The time between two metadata requests, while there is no partition to read and afterwards.
@@ -30,7 +32,7 @@ pub(super) enum Wanted {
 /// The partitions being read, alone or in a group.
 pub(super) struct Subscription {
     /// All wanted partitions, at the start and after each change.
-    pub(super) changes: mpsc::Receiver<Result<Partitions, Failed>>,
+    pub(super) changes: mpsc::Receiver<Result<Partitions, CommandError>>,
     kafka: Kafka,
     member: Option<MemberSettings>,
     /// Without a group: where to start in a new partition, and where to continue in the others.
@@ -40,7 +42,7 @@ pub(super) struct Subscription {
 
 impl Subscription {
     pub(super) fn open(
-        cluster: Cluster,
+        cluster: Connection,
         wanted: Wanted,
         member: Option<MemberSettings>,
         start: Start,
@@ -119,7 +121,11 @@ impl Subscription {
 }
 
 impl Wanted {
-    async fn watch(self, cluster: Cluster, changes: mpsc::Sender<Result<Partitions, Failed>>) {
+    async fn watch(
+        self,
+        cluster: Connection,
+        changes: mpsc::Sender<Result<Partitions, CommandError>>,
+    ) {
         let mut known: Option<Partitions> = None;
         loop {
             // A failed request is repeated. The client reports unreachable brokers as events.
@@ -137,7 +143,10 @@ impl Wanted {
         }
     }
 
-    async fn topics(&self, cluster: &Cluster) -> Result<Vec<MetadataResponseTopic>, Failed> {
+    async fn topics(
+        &self,
+        cluster: &Connection,
+    ) -> Result<Vec<MetadataResponseTopic>, CommandError> {
         match self {
             Wanted::Matching { pattern, exclude_internal } => {
                 matching(cluster, Some(pattern), *exclude_internal).await
@@ -152,20 +161,20 @@ impl Wanted {
                     allow_auto_topic_creation: *create,
                     ..Default::default()
                 };
-                Ok(cluster.ask::<MetadataResponse>(Target::Any, request).await?.topics)
+                Ok(cluster.send::<MetadataResponse>(Target::Any, request).await?.topics)
             }
         }
     }
 
-    fn partitions(&self, topics: &[MetadataResponseTopic]) -> Result<Partitions, Failed> {
+    fn partitions(&self, topics: &[MetadataResponseTopic]) -> Result<Partitions, CommandError> {
         let mut all = Partitions::new();
         for topic in topics {
             if topic.error_code.is_err() && !topic.error_code.retriable() {
-                return Err(Failed::one(format!(
-                    "topic {}: {}",
-                    name_of(topic),
-                    told(topic.error_code, None)
-                )));
+                return Err(AdminError::Topic {
+                    topic: name_of(topic).into(),
+                    cause: BrokerError::new(topic.error_code, None),
+                }
+                .into());
             }
             all.extend(
                 topic

@@ -1,13 +1,13 @@
 //! The tables of `kafka-consumer-groups --describe`.
 
-use quipu_client::{Target, TopicPartition};
+use quipu_admin::connection::Connection;
+use quipu_admin::group_view::GroupView;
+use quipu_admin::groups;
+use quipu_client::TopicPartition;
 use quipu_core::wire::messages::describe_groups::DescribedGroupMember;
-use quipu_core::wire::messages::find_coordinator::{
-    FindCoordinatorRequest, FindCoordinatorResponse,
-};
 
-use crate::cli::group_view::GroupView;
-use crate::cli::remote::{Cluster, Failed, put};
+use crate::cli::error::CommandError;
+use crate::cli::remote::put;
 use crate::cli::scripts::layout::Width::{self, AtLeast, Fixed};
 use crate::cli::scripts::layout::padded;
 
@@ -82,16 +82,12 @@ pub(super) fn members(view: &GroupView) {
     show(&columns, &rows);
 }
 
-pub(super) async fn state(cluster: &Cluster, view: &GroupView) -> Result<(), Failed> {
+pub(super) async fn state(cluster: &Connection, view: &GroupView) -> Result<(), CommandError> {
     let group = &view.group;
-    let request = FindCoordinatorRequest {
-        coordinator_keys: vec![group.group_id.clone()],
-        ..Default::default()
-    };
-    let r: FindCoordinatorResponse = cluster.ask(Target::Any, request).await?;
+    let coordinator = groups::coordinator(cluster, &group.group_id).await?;
     let row = vec![
         group.group_id.clone(),
-        or_dash(r.coordinators.first().map(|c| format!("{}:{}  ({})", c.host, c.port, c.node_id))),
+        or_dash(coordinator.map(|c| format!("{}:{}  ({})", c.host, c.port, c.node_id))),
         or_dash(Some(&group.protocol_data).filter(|assignor| !assignor.is_empty())),
         group.group_state.clone(),
         group.members.len().to_string(),

@@ -1,17 +1,17 @@
 //! `kafka-consumer-groups --reset-offsets`: its flags, their times and durations, and its table.
 
-use std::collections::BTreeMap;
 use std::time::UNIX_EPOCH;
 
 use clap::{ArgGroup, Args};
-use quipu_client::TopicPartition;
+use quipu_admin::connection::Connection;
+use quipu_admin::error::AdminError;
+use quipu_admin::offset_reset::{OffsetReset, Position, ResetTarget};
 use regex_lite::Regex;
 
-use crate::cli::group_view::GroupView;
+use crate::cli::error::{ArgumentError, CommandError};
 use crate::cli::moment;
-use crate::cli::offsets::topic_of;
-use crate::cli::remote::{Cluster, Failed, put};
-use crate::cli::reset::{To, TopicReset};
+use crate::cli::remote::put;
+use crate::cli::reset::preview;
 use crate::cli::scripts::layout::Width::{self, AtLeast, Fixed};
 use crate::cli::scripts::layout::padded;
 use crate::cli::table::printable;
@@ -66,23 +66,23 @@ pub(super) struct ResetFlags {
 }
 
 impl ResetFlags {
-    pub(super) async fn run(&self, cluster: &Cluster, groups: &[String]) -> Result<(), Failed> {
+    pub(super) async fn run(
+        &self,
+        cluster: &Connection,
+        groups: &[String],
+    ) -> Result<(), CommandError> {
         if !self.execute && !self.dry_run {
             eprintln!("warning: this is a dry run; --execute commits the new offsets");
         }
         let mut rows = Vec::new();
         for group in groups {
-            match GroupView::find(cluster, group).await? {
-                Some(view) if !view.is_empty() => put(format!(
+            match OffsetReset::prepare(cluster, group).await {
+                Err(AdminError::GroupActive { state, .. }) => put(format!(
                     "\nError: Assignments can only be reset if the group '{}' is inactive, but \
-                     the current state is {}.",
-                    printable(group),
-                    view.group.group_state
+                     the current state is {state}.",
+                    printable(group)
                 )),
-                view => rows.extend(
-                    self.reset(cluster, group, &view.map(|v| v.committed).unwrap_or_default())
-                        .await?,
-                ),
+                reset => rows.extend(self.reset(cluster, group, &reset?).await?),
             }
         }
         put(format!("\n{}", padded(&COLUMNS, &rows, " ").join("\n")));
@@ -93,13 +93,13 @@ impl ResetFlags {
     /// topics are known.
     async fn reset(
         &self,
-        cluster: &Cluster,
+        cluster: &Connection,
         group: &str,
-        committed: &BTreeMap<TopicPartition, i64>,
-    ) -> Result<Vec<Vec<String>>, Failed> {
+        reset: &OffsetReset,
+    ) -> Result<Vec<Vec<String>>, CommandError> {
         let mut scopes = self.topic.clone();
         if self.all_topics {
-            let all: Vec<_> = committed.keys().collect();
+            let all: Vec<_> = reset.committed().keys().collect();
             let topics = all.chunk_by(|a, b| a.topic == b.topic);
             scopes.extend(
                 topics.map(|of| {
@@ -109,47 +109,47 @@ impl ResetFlags {
         }
         let mut plans = Vec::new();
         for (topic, partitions) in &scopes {
-            let metadata = cluster.metadata(Some(std::slice::from_ref(topic))).await?;
-            let reset = TopicReset { group, topic, partitions, to: self.position() };
-            plans
-                .push((reset.moves(cluster, topic_of(&metadata, topic)?, committed).await?, reset));
+            let position = Position { partitions: partitions.clone(), to: self.position() };
+            plans.push((topic, preview(reset, cluster, topic, &[position]).await?));
         }
         let mut rows = Vec::new();
-        for (moves, reset) in plans {
+        for (topic, moves) in plans {
             if self.execute {
-                reset.commit(cluster, &moves).await?;
+                reset.commit_as_consumer(cluster, topic, &moves).await?;
             }
             rows.extend(moves.iter().map(|m| {
-                vec![group.into(), reset.topic.into(), m.partition.to_string(), m.to.to_string()]
+                vec![group.into(), topic.clone(), m.partition.to_string(), m.to.to_string()]
             }));
         }
         Ok(rows)
     }
 
-    fn position(&self) -> To {
+    fn position(&self) -> ResetTarget {
         let given = [
-            self.to_earliest.then_some(To::Earliest),
-            self.to_latest.then_some(To::Latest),
-            self.to_current.then_some(To::Current),
-            self.to_offset.map(To::Offset),
-            self.shift_by.map(To::Shift),
+            self.to_earliest.then_some(ResetTarget::Earliest),
+            self.to_latest.then_some(ResetTarget::Latest),
+            self.to_current.then_some(ResetTarget::Current),
+            self.to_offset.map(ResetTarget::Offset),
+            self.shift_by.map(ResetTarget::Shift),
             // Negative times have special meanings in ListOffsets.
-            self.to_datetime.or(self.by_duration).map(|ms| To::Time(ms.max(0))),
+            self.to_datetime.or(self.by_duration).map(|ms| ResetTarget::Time(ms.max(0))),
         ];
         given.into_iter().flatten().next().expect("--reset-offsets requires a position")
     }
 }
 
-fn scope(text: &str) -> Result<Scope, String> {
+fn scope(text: &str) -> Result<Scope, ArgumentError> {
     let Some((topic, partitions)) = text.split_once(':') else {
         return Ok((text.into(), Vec::new()));
     };
-    let number = |text: &str| text.parse().map_err(|_| format!("'{text}' is not a partition"));
+    let number = |text: &str| {
+        text.parse().map_err(|_| ArgumentError::NotAPartition { text: text.to_string() })
+    };
     Ok((topic.into(), partitions.split(',').map(number).collect::<Result<_, _>>()?))
 }
 
 /// Parses a time with an optional zone. Returns milliseconds since 1970.
-fn datetime(text: &str) -> Result<i64, String> {
+fn datetime(text: &str) -> Result<i64, ArgumentError> {
     let zoned = Regex::new(r"^(.+T.+)([+-])(\d\d):?(\d\d)?$").expect("the regex is valid");
     let Some(parts) = zoned.captures(text) else { return Ok(moment::parse(text)?.0) };
     let number =
@@ -159,11 +159,11 @@ fn datetime(text: &str) -> Result<i64, String> {
 }
 
 /// Parses a duration of ISO 8601. Returns the time that long ago, in milliseconds since 1970.
-fn ago(text: &str) -> Result<i64, &'static str> {
+fn ago(text: &str) -> Result<i64, ArgumentError> {
     let form = Regex::new(r"(?i)^P(?:(\d+)D)?(?:T(?:(\d+)H)?(?:(\d+)M)?(?:(\d+\.?\d*)S)?)?$")
         .expect("the regex is valid");
     let parts = form.captures(text).filter(|_| text.contains(|c: char| c.is_ascii_digit()));
-    let parts = parts.ok_or("expected a duration such as PT30M or P1DT2H")?;
+    let parts = parts.ok_or(ArgumentError::NotADuration)?;
     let units = parts.iter().skip(1).zip([86_400.0, 3_600.0, 60.0, 1.0]);
     let seconds: f64 =
         units.filter_map(|(number, unit)| Some(number?.as_str().parse::<f64>().ok()? * unit)).sum();

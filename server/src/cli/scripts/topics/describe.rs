@@ -4,28 +4,27 @@
 use std::collections::BTreeMap;
 
 use clap::Args;
-use quipu_client::{Target, TopicPartition};
+use quipu_admin::configs::{self, ResourceKind};
+use quipu_admin::connection::Connection;
+use quipu_admin::error::{AdminError, BrokerError};
+use quipu_admin::reassignments::progress::Reassignment;
+use quipu_admin::reassignments::{self, PartitionFilter};
+use quipu_admin::text::list;
+use quipu_admin::topics;
 use quipu_core::wire::messages::describe_configs::DescribeConfigsResourceResult as Config;
 use quipu_core::wire::messages::describe_topic_partitions::{
-    DescribeTopicPartitionsRequest, DescribeTopicPartitionsRequestCursor,
-    DescribeTopicPartitionsResponse, DescribeTopicPartitionsResponsePartition as Partition,
-    DescribeTopicPartitionsResponseTopic as Topic, TopicRequest,
+    DescribeTopicPartitionsResponsePartition as Partition,
+    DescribeTopicPartitionsResponseTopic as Topic,
 };
-use quipu_core::wire::messages::list_partition_reassignments::{
-    ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
-    OngoingPartitionReassignment as Reassignment,
-};
-use quipu_core::wire::resource_type::TOPIC;
 
-use crate::cli::admin::describe_configs;
-use crate::cli::remote::{Cluster, Failed, put, told};
+use crate::cli::error::CommandError;
+use crate::cli::remote::put;
 use crate::cli::scripts::layout::sort_as_hash_map;
-use crate::cli::table::list;
 
 /// The source that DescribeConfigs returns for a config that is set nowhere.
 const DEFAULT_CONFIG: i8 = 5;
 
-type Reassignments = BTreeMap<TopicPartition, Reassignment>;
+type Reassignments = BTreeMap<(String, i32), Reassignment>;
 
 #[derive(Args, Debug)]
 #[group(conflicts_with_all = ["create", "list", "alter", "delete"])]
@@ -49,16 +48,24 @@ pub(super) struct Filters {
 }
 
 impl Filters {
-    pub(super) async fn describe(&self, cluster: &Cluster, names: &[String]) -> Result<(), Failed> {
-        let topics = topics(cluster, names).await?;
-        let moving = reassignments(cluster).await?;
-        for mut result in describe_configs(cluster, TOPIC, names).await? {
+    pub(super) async fn describe(
+        &self,
+        cluster: &Connection,
+        names: &[String],
+    ) -> Result<(), CommandError> {
+        let topics = topics::describe_partitions(cluster, names).await?;
+        let moving = in_progress(cluster).await?;
+        for mut result in configs::describe(cluster, ResourceKind::Topic, names).await? {
             let name = &result.resource_name;
             let Some(topic) = topics.get(name) else { continue };
             if let Some(code) =
                 [topic.error_code, result.error_code].into_iter().find(|code| code.is_err())
             {
-                return Err(Failed::one(format!("topic {name}: {}", told(code, None))));
+                return Err(AdminError::Topic {
+                    topic: name.clone(),
+                    cause: BrokerError::new(code, None),
+                }
+                .into());
             }
             sort_as_hash_map(&mut result.configs, |config| &config.name);
             self.show(topic, &result.configs, &moving);
@@ -68,11 +75,10 @@ impl Filters {
 
     fn show(&self, topic: &Topic, configs: &[Config], moving: &Reassignments) {
         let name = topic.name.as_deref().unwrap_or_default();
-        let move_of = |p: &Partition| moving.get(&TopicPartition::new(name, p.partition_index));
+        let move_of = |p: &Partition| moving.get(&(name.to_owned(), p.partition_index));
         let factor = |p: &Partition| {
-            move_of(p).map_or(p.replica_nodes.len(), |m| {
-                m.replicas.len().saturating_sub(m.adding_replicas.len())
-            })
+            move_of(p)
+                .map_or(p.replica_nodes.len(), |m| m.replicas.len().saturating_sub(m.adding.len()))
         };
         let changed = configs.iter().filter(|c| c.config_source != DEFAULT_CONFIG);
         let changed: Vec<_> = changed
@@ -117,11 +123,7 @@ fn partition_line(topic: &str, partition: &Partition, moving: Option<&Reassignme
     let leader =
         if partition.leader_id < 0 { "none".into() } else { partition.leader_id.to_string() };
     let moving = moving.map_or(String::new(), |m| {
-        format!(
-            "\tAdding Replicas: {}\tRemoving Replicas: {}",
-            list(&m.adding_replicas),
-            list(&m.removing_replicas)
-        )
+        format!("\tAdding Replicas: {}\tRemoving Replicas: {}", list(&m.adding), list(&m.removing))
     });
     format!(
         "\tTopic: {topic}\tPartition: {}\tLeader: {leader}\tReplicas: {}\tIsr: {}{moving}\tElr: \
@@ -134,42 +136,10 @@ fn partition_line(topic: &str, partition: &Partition, moving: Option<&Reassignme
     )
 }
 
-/// Requests the partitions of these topics, page by page. Metadata lacks the eligible leader
-/// replicas.
-async fn topics(cluster: &Cluster, names: &[String]) -> Result<BTreeMap<String, Topic>, Failed> {
-    let topics = names.iter().map(|name| TopicRequest { name: name.clone() }).collect();
-    let mut request = DescribeTopicPartitionsRequest { topics, ..Default::default() };
-    let mut found: BTreeMap<String, Topic> = BTreeMap::new();
-    loop {
-        let page: DescribeTopicPartitionsResponse =
-            cluster.ask(Target::Any, request.clone()).await?;
-        for mut topic in page.topics {
-            let partitions = std::mem::take(&mut topic.partitions);
-            found
-                .entry(topic.name.clone().unwrap_or_default())
-                .or_insert(topic)
-                .partitions
-                .extend(partitions);
-        }
-        let Some(next) = page.next_cursor else { return Ok(found) };
-        request.cursor = Some(DescribeTopicPartitionsRequestCursor {
-            topic_name: next.topic_name,
-            partition_index: next.partition_index,
-        });
+/// Returns the reassignments in progress. As in Kafka, a user who may not list them sees none.
+async fn in_progress(cluster: &Connection) -> Result<Reassignments, AdminError> {
+    match reassignments::list(cluster, &PartitionFilter::default()).await {
+        Err(AdminError::Refused(_)) => Ok(Reassignments::new()),
+        other => other,
     }
-}
-
-async fn reassignments(cluster: &Cluster) -> Result<Reassignments, Failed> {
-    let r: ListPartitionReassignmentsResponse =
-        cluster.ask(Target::Controller, ListPartitionReassignmentsRequest::default()).await?;
-    let mut all = Reassignments::new();
-    for topic in r.topics {
-        all.extend(
-            topic
-                .partitions
-                .into_iter()
-                .map(|p| (TopicPartition::new(topic.name.as_str(), p.partition_index), p)),
-        );
-    }
-    Ok(all)
 }

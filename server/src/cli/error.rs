@@ -1,0 +1,229 @@
+//! The errors of commands, of their flags and of their input.
+
+use std::io;
+use std::path::PathBuf;
+
+use quipu_admin::error::{AdminError, BrokerError, QuorumError};
+use quipu_client::{Failure, TopicPartition};
+use quipu_core::ids::Offset;
+use quipu_core::security::acl::{Operation, ResourceType};
+
+use super::scripts::error::ScriptError;
+use crate::entropy::EntropyError;
+use crate::plan::error::PlanError;
+use crate::security::error::SecurityError;
+use crate::settings::error::SettingsError;
+use crate::signals::SignalError;
+
+/// The reason why the value of a flag or a property is invalid.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum ArgumentError {
+    #[error("'{text}' is not NAME=VALUE")]
+    NotAPair { text: String },
+    #[error("'{text}' is not a number of seconds")]
+    NotSeconds { text: String },
+    #[error("{text} seconds: must lie between 0.001 and 86400")]
+    SecondsOutOfRange { text: String },
+    #[error("'{text}' lies before 1970")]
+    BeforeEpoch { text: String },
+    #[error(
+        "'{text}' is not a time: write seconds or milliseconds since 1970, or a date and time in \
+         UTC as 2026-11-22T01:30:00Z"
+    )]
+    NotATime { text: String },
+    #[error("the name is empty")]
+    EmptyPrincipal,
+    #[error("the operations are {known:?}")]
+    UnknownOperation { known: &'static [Operation] },
+    #[error("a {resource:?} has only the operations {known:?}")]
+    OperationOfOtherResource { resource: ResourceType, known: &'static [Operation] },
+    #[error("name a resource: --topic, --group, --transactional-id or --cluster")]
+    MissingResource,
+    #[error("the pattern of a new ACL is literal or prefixed")]
+    PatternOfFilter,
+    #[error("'{text}' is none of beginning, end, OFFSET, -N, @TIME, stored")]
+    InvalidStart { text: String },
+    #[error("'{text}' is none of 0, 1, all")]
+    InvalidAcks { text: String },
+    #[error("'{text}' is none of earliest, latest, OFFSET, @TIME")]
+    InvalidResetTarget { text: String },
+    #[error("'{text}' is none of {known}")]
+    UnknownState { text: String, known: String },
+    #[error("write SCRAM-SHA-256 or SCRAM-SHA-512")]
+    UnknownMechanism,
+    #[error("{text} is an invalid regex: {reason}")]
+    InvalidRegex { text: String, reason: String },
+    #[error("'{text}' is not a partition")]
+    NotAPartition { text: String },
+    #[error("expected a duration such as PT30M or P1DT2H")]
+    NotADuration,
+    #[error("expected latest, earliest, max-timestamp or milliseconds")]
+    InvalidOffsetTime,
+    #[error("'{id}' is not a broker id")]
+    NotABrokerId { id: String },
+    #[error("expected earliest, latest or an offset")]
+    InvalidOffset,
+    #[error("expected read_committed or read_uncommitted")]
+    InvalidIsolation,
+    #[error("it contradicts --from-beginning; remove one of both")]
+    ContradictsFromBeginning,
+    #[error("expected earliest or latest")]
+    InvalidAutoReset,
+    #[error("expected none, gzip, snappy, lz4 or zstd")]
+    UnknownCodec,
+    #[error("only Kafka's RoundRobinPartitioner is supported")]
+    UnsupportedPartitioner,
+    #[error("expected a number from 0 to 2147483647")]
+    NumberOutOfRange,
+    #[error(
+        "only Kafka's String, Integer, Long and Double deserializers are supported; remove it to \
+         get the bytes"
+    )]
+    UnsupportedDeserializer,
+    #[error("name a user: --allow-principal or --deny-principal")]
+    MissingPrincipal,
+    #[error("{reason}")]
+    InvalidAddress { reason: String },
+}
+
+/// The reason why a line is not a record. The message continues "record 7".
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum LineError {
+    #[error("has text between a closing quote and the separator")]
+    TextBeforeSeparator,
+    #[error("has text after the closing quote")]
+    TextAfterQuote,
+    #[error("has no closing quote on its line: remove line breaks from cells")]
+    UnclosedQuote,
+    #[error("is longer than {max_bytes} bytes; --max-bytes raises the limit")]
+    AboveMaxBytes { max_bytes: usize },
+    #[error("is longer than {max_bytes} bytes; max.request.size raises the limit")]
+    AboveRequestSize { max_bytes: usize },
+    #[error("has no {property} {separator:?}; ignore.error=true accepts such lines")]
+    MissingSeparator { property: String, separator: String },
+    #[error("has no headers.key.separator in the header {text:?}")]
+    HeaderWithoutValue { text: String },
+    #[error("has the null.marker as the name of a header")]
+    NullHeaderName,
+}
+
+/// The reason why a record cannot be written in the requested form.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum DeserializeError {
+    #[error("the deserializer needs {expected} bytes, and got {actual}; choose another")]
+    WrongLength { expected: usize, actual: usize },
+}
+
+/// The reason why a command has failed.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum CommandError {
+    #[error("there is no such ACL; `quipu acl list` shows all")]
+    NoSuchAcl,
+    #[error(
+        "--share allows only beginning, end and stored; `quipu group reset-offsets {group}` sets \
+         other offsets"
+    )]
+    StartOfShareGroup { group: String },
+    #[error(
+        "a group resumes at its committed offsets, so --group allows only beginning, end and \
+         stored; `quipu group reset-offsets {group} --topic {topic}` sets other offsets"
+    )]
+    StartOfGroup { group: String, topic: String },
+    #[error("topic {topic} has {partitions} partitions; there is no partition {missing}")]
+    NoSuchPartition { topic: String, partitions: usize, missing: i32 },
+    #[error("stored needs --group, the group whose committed offsets to start at")]
+    StoredWithoutGroup,
+    #[error("the offsets of {partition} are not known: {cause}")]
+    OffsetsRefused { partition: TopicPartition, cause: BrokerError },
+    #[error("no broker knows the offsets of {partition}: it may have no leader now")]
+    OffsetsUnknown { partition: TopicPartition },
+    #[error("one check failed")]
+    OneCheckFailed,
+    #[error("{count} checks failed")]
+    ChecksFailed { count: usize },
+    #[error("cannot open {path}: {cause}")]
+    OpenInput { path: PathBuf, cause: io::Error },
+    #[error("cannot read the input: {cause}")]
+    ReadInput { cause: io::Error },
+    #[error("record {number} {cause}")]
+    InvalidLine { number: u64, cause: LineError },
+    #[error("and {count} more records")]
+    MoreRecords { count: u64 },
+    #[error("record {number} was not written: {cause}")]
+    NotWritten { number: u64, cause: Failure },
+    #[error("record {number} may or may not have been written: {cause}")]
+    PerhapsWritten { number: u64, cause: Failure },
+    #[error("no answer within {seconds} s")]
+    NoAnswer { seconds: f64 },
+    #[error("the client has ended")]
+    ClientEnded,
+    #[error("cannot read {partition}: {cause}")]
+    Unreadable { partition: TopicPartition, cause: Failure },
+    #[error("removed from the group: {cause}")]
+    Expelled { cause: Failure },
+    #[error("{partition}, offset {offset}: {cause}")]
+    Deserialize { partition: TopicPartition, offset: Offset, cause: DeserializeError },
+    #[error(
+        "{summary}; nothing has moved for {seconds} s. `quipu cluster health` tells whether all \
+         brokers run. The reassignment continues by itself; --cancel cancels it"
+    )]
+    ReassignmentStalled { summary: String, seconds: f64 },
+    #[error("{path}: {cause}")]
+    ReadPositions { path: PathBuf, cause: io::Error },
+    #[error("line {line} of {path} is not TOPIC,PARTITION,WHERE")]
+    InvalidPosition { line: usize, path: PathBuf },
+    #[error("{path} names no partition")]
+    NoPositions { path: PathBuf },
+    #[error("group {group}: {cause}")]
+    ShareGroup { group: String, cause: Failure },
+    #[error("'{user}' has no such password; `quipu user list` shows all")]
+    NoSuchPassword { user: String },
+    #[error("cannot read the password from standard input: {cause}")]
+    ReadPassword { cause: io::Error },
+    #[error("cannot write: {0}")]
+    Output(io::Error),
+    #[error(transparent)]
+    Admin(#[from] AdminError),
+    #[error(transparent)]
+    Refused(#[from] BrokerError),
+    #[error(transparent)]
+    Quorum(#[from] QuorumError),
+    #[error(transparent)]
+    Argument(#[from] ArgumentError),
+    #[error(transparent)]
+    Script(#[from] ScriptError),
+    #[error(transparent)]
+    Settings(#[from] SettingsError),
+    #[error(transparent)]
+    Security(#[from] SecurityError),
+    #[error(transparent)]
+    Plan(#[from] PlanError),
+    #[error(transparent)]
+    Entropy(#[from] EntropyError),
+    #[error(transparent)]
+    Signals(#[from] SignalError),
+    #[error("{}", self.lines().join("; "))]
+    Several(Vec<CommandError>),
+}
+
+impl CommandError {
+    pub(super) fn all(errors: Vec<impl Into<CommandError>>) -> CommandError {
+        CommandError::Several(errors.into_iter().map(Into::into).collect())
+    }
+
+    /// Fails with all of these errors, if there are any.
+    pub(super) fn check_all(errors: Vec<impl Into<CommandError>>) -> Result<(), CommandError> {
+        if errors.is_empty() { Ok(()) } else { Err(CommandError::all(errors)) }
+    }
+
+    /// Returns one line for each reason.
+    pub(super) fn lines(&self) -> Vec<String> {
+        match self {
+            CommandError::Several(errors) => errors.iter().flat_map(CommandError::lines).collect(),
+            CommandError::Admin(AdminError::Several(errors)) => {
+                errors.iter().map(AdminError::to_string).collect()
+            }
+            error => vec![error.to_string()],
+        }
+    }
+}

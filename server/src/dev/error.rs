@@ -1,0 +1,43 @@
+//! The errors of `quipu dev`.
+
+use std::io;
+use std::process::ExitStatus;
+
+use crate::endpoint::EndpointError;
+use crate::signals::SignalError;
+
+/// The reason why the cluster does not start, or has not stopped cleanly.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum DevError {
+    #[error("cannot start: {cause}")]
+    Runtime { cause: io::Error },
+    #[error("broker {id} failed ({status}), see above")]
+    BrokerFailed { id: u16, status: ExitStatus },
+    #[error(
+        "{reason}: ended broker {brokers} at once; nothing that was acknowledged is lost, the \
+         next start recovers"
+    )]
+    Killed { reason: String, brokers: String },
+    #[error("--listen: {cause}")]
+    InvalidListen { cause: EndpointError },
+    #[error("--listen {listen}: give an address of this machine and a port, as in 127.0.0.1:9092")]
+    UnspecificListen { listen: String },
+    #[error(
+        "--listen {listen}: brokers meet {distance} ports above, so choose a port up to {max_port}"
+    )]
+    PortTooHigh { listen: String, max_port: u16, distance: u16 },
+    #[error("--data-dir must be UTF-8")]
+    DataDirNotUtf8,
+    #[error(
+        "another process listens at {address}, where {who} must reach broker {broker}; stop it, \
+         or choose other ports with --listen: {brokers} ports from there on are for clients, and \
+         as many for brokers, {distance} above them"
+    )]
+    PortInUse { address: String, who: &'static str, broker: u16, brokers: usize, distance: u16 },
+    #[error("cannot listen at {address}: {cause}; choose another with --listen")]
+    Listen { address: String, cause: io::Error },
+    #[error("cannot start broker {broker}: {cause}")]
+    Spawn { broker: u16, cause: io::Error },
+    #[error(transparent)]
+    Signals(#[from] SignalError),
+}
