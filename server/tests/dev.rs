@@ -178,8 +178,8 @@ fn dev_brokers_at_localhost_form_a_cluster() {
     });
     let mut ask =
         place.quipu(&["topic", "create", "t", "--replication-factor", "2", "--bootstrap", &listen]);
-    let told = ask.output().unwrap();
-    assert!(told.status.success(), "{}", String::from_utf8_lossy(&told.stderr));
+    let printed = ask.output().unwrap();
+    assert!(printed.status.success(), "{}", String::from_utf8_lossy(&printed.stderr));
 }
 
 /// A suspended process. Dropping it resumes the process.
@@ -200,17 +200,17 @@ impl Drop for Held {
 
 /// Runs a command until it ends with this exit code. Returns its output.
 fn said(place: &Place, bootstrap: &str, code: i32, words: &[&str]) -> serde_json::Value {
-    let mut told = serde_json::Value::Null;
+    let mut printed = serde_json::Value::Null;
     for _ in 0..300 {
         let mut command = place.quipu(words);
         command.args(["-b", bootstrap, "--format", "json"]).stdout(Stdio::piped());
         let output = command.output().unwrap();
-        told = serde_json::from_slice(&output.stdout).unwrap_or_default();
+        printed = serde_json::from_slice(&output.stdout).unwrap_or_default();
         if output.status.code() == Some(code) {
-            return told;
+            return printed;
         }
     }
-    panic!("{words:?} does not end with {code}: {told}");
+    panic!("{words:?} does not end with {code}: {printed}");
 }
 
 #[test]
@@ -234,14 +234,14 @@ fn health_names_a_stopped_broker_and_its_partitions() {
     health(0);
     let held = Held::new(place.pid(silent));
     dev.read_until(|line| line.contains(&format!("broker {silent} is fenced")).then_some(()));
-    let told = health(3);
-    let kinds = told["problems"]
+    let printed = health(3);
+    let kinds = printed["problems"]
         .as_array()
         .unwrap()
         .iter()
         .map(|p| (p["kind"].as_str().unwrap(), &p["nodes"]));
     let kinds: Vec<_> = kinds.collect();
-    assert!(kinds.contains(&("broker_missing", &serde_json::json!([id]))), "{told}");
+    assert!(kinds.contains(&("broker_missing", &serde_json::json!([id]))), "{printed}");
     drop(held);
     health(0);
 }
@@ -258,8 +258,8 @@ fn single_broker_grows_to_a_cluster_of_three() {
     assert_eq!(alone.end().0, Some(0));
     let _three = place.dev();
     let voters = || {
-        let told = said(&place, &at(9094), 0, &["cluster", "info"]);
-        let replicas = told["quorum"]["replicas"].as_array().unwrap();
+        let printed = said(&place, &at(9094), 0, &["cluster", "info"]);
+        let replicas = printed["quorum"]["replicas"].as_array().unwrap();
         replicas.iter().filter(|replica| replica["role"] != "observer").count()
     };
     assert!((0..300).any(|_| voters() == 3));
@@ -275,13 +275,13 @@ fn dev_stops_all_brokers_if_one_cannot_start() {
         ["serve", "--node-id", "2", "--listen", &listen, "--data-dir", second.to_str().unwrap()];
     let mut holder = Running::start(place.quipu(&words));
     holder.read_until(|line| line.contains("opened the data directory").then_some(()));
-    let (code, told) = place.dev().end();
-    assert_eq!(code, Some(1), "{told}");
+    let (code, printed) = place.dev().end();
+    assert_eq!(code, Some(1), "{printed}");
     assert!(
-        told.contains("2 | error: the data directory") && told.contains("in use by process"),
-        "{told}"
+        printed.contains("2 | error: the data directory") && printed.contains("in use by process"),
+        "{printed}"
     );
-    assert!(told.ends_with("error: broker 2 failed (exit status: 1), see above\n"), "{told}");
+    assert!(printed.ends_with("error: broker 2 failed (exit status: 1), see above\n"), "{printed}");
 }
 
 #[test]
@@ -314,11 +314,11 @@ fn peer_port_in_use_is_reported_with_its_flag() {
     let home = place.path.to_str().unwrap();
     let command =
         place.quipu(&["serve", "--listen", &clients, "--voters", &voters, "--data-dir", home]);
-    let (code, told) = Running::start(command).end();
+    let (code, printed) = Running::start(command).end();
     assert_eq!(code, Some(1));
     let expected = format!(
         "another process listens at {peers} already; stop it, or choose another port with \
          --peer-listen"
     );
-    assert!(told.contains(&expected), "{told}");
+    assert!(printed.contains(&expected), "{printed}");
 }

@@ -48,8 +48,8 @@ impl Broker {
     }
 
     fn refuses(&self, line: &str, why: &str) {
-        let told = self.complained(&self.args(line));
-        assert!(told.contains(why), "{line}: {told}");
+        let printed = self.complained(&self.args(line));
+        assert!(printed.contains(why), "{line}: {printed}");
     }
 
     fn spawn(&self, line: &str) -> Running {

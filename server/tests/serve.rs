@@ -75,9 +75,9 @@ impl Running {
         while banner.last().is_none_or(|line: &String| !line.starts_with("durability")) {
             let mut line = String::new();
             if stdout.read_line(&mut line).unwrap() == 0 {
-                let mut told = String::new();
-                child.stderr.take().unwrap().read_to_string(&mut told).unwrap();
-                panic!("the broker ended before it was ready:\n{told}");
+                let mut printed = String::new();
+                child.stderr.take().unwrap().read_to_string(&mut printed).unwrap();
+                panic!("the broker ended before it was ready:\n{printed}");
             }
             banner.push(line.trim_end().to_string());
         }
@@ -85,7 +85,7 @@ impl Running {
     }
 
     /// Returns the value of a line of the banner.
-    fn told(&self, name: &str) -> &str {
+    fn banner_value(&self, name: &str) -> &str {
         let line = self.banner.iter().find(|line| line.starts_with(name));
         line.unwrap_or_else(|| panic!("no {name} in {:?}", self.banner))[name.len()..].trim()
     }
@@ -126,13 +126,13 @@ fn refused(output: Output) -> String {
 fn broker_prints_its_banner_and_stops_cleanly() {
     let place = Place::new();
     let broker = Running::start(place.serve(&["--node-id", "7"]));
-    assert_eq!(broker.told("quipu"), env!("CARGO_PKG_VERSION"));
-    assert_eq!(broker.told("broker"), "7");
-    assert_eq!(broker.told("cluster").len(), 22);
-    assert_eq!(broker.told("listening"), broker.told("advertised"));
-    assert!(broker.told("durability").starts_with("synced"));
-    TcpStream::connect(broker.told("listening")).unwrap();
-    let cluster = broker.told("cluster").to_string();
+    assert_eq!(broker.banner_value("quipu"), env!("CARGO_PKG_VERSION"));
+    assert_eq!(broker.banner_value("broker"), "7");
+    assert_eq!(broker.banner_value("cluster").len(), 22);
+    assert_eq!(broker.banner_value("listening"), broker.banner_value("advertised"));
+    assert!(broker.banner_value("durability").starts_with("synced"));
+    TcpStream::connect(broker.banner_value("listening")).unwrap();
+    let cluster = broker.banner_value("cluster").to_string();
     let (code, logged) = broker.stop(Signal::TERM);
     assert_eq!(code, Some(0), "{logged}");
     assert!(
@@ -142,7 +142,7 @@ fn broker_prints_its_banner_and_stops_cleanly() {
     assert!(logged.contains("everything is on disk"), "{logged}");
 
     let again = Running::start(place.serve(&["--node-id", "7"]));
-    assert_eq!(again.told("cluster"), cluster);
+    assert_eq!(again.banner_value("cluster"), cluster);
     let (code, logged) = again.stop(Signal::INT);
     assert_eq!(code, Some(0));
     assert!(logged.contains("\"clean\":true"), "{logged}");
@@ -175,7 +175,7 @@ fn config_files_of_every_kafka_generation_start_a_broker() {
     ] {
         let place = Place::new();
         let broker = Running::start(place.serve_by(file));
-        assert_eq!(broker.told("broker"), "7", "{file}");
+        assert_eq!(broker.banner_value("broker"), "7", "{file}");
         let (code, logged) = broker.stop(Signal::TERM);
         let listed = format!("settings without effect in this version: {in_vain}\"");
         assert!(code == Some(0) && logged.contains(&listed), "{file}: {logged}");
@@ -188,22 +188,27 @@ fn missing_config_provider_variable_prevents_the_start() {
     let file =
         "listeners=PLAINTEXT://${env:POD_IP}:0\nadvertised.listeners=PLAINTEXT://${env:NAME}:9";
     let mut command = place.serve_by(file);
-    let told = refused(command.env("POD_IP", "127.0.0.1").output().unwrap());
+    let printed = refused(command.env("POD_IP", "127.0.0.1").output().unwrap());
     assert!(
-        told.contains("properties:2") && told.contains("the environment variable NAME is not set"),
-        "{told}"
+        printed.contains("properties:2")
+            && printed.contains("the environment variable NAME is not set"),
+        "{printed}"
     );
     let broker =
         Running::start(std::mem::replace(command.env("NAME", "broker.example"), Command::new("")));
-    assert_eq!(broker.told("advertised"), "broker.example:9");
+    assert_eq!(broker.banner_value("advertised"), "broker.example:9");
 }
 
 #[test]
 fn localhost_listener_serves_every_loopback_address() {
     let place = Place::new();
     let broker = Running::start(place.serve_at("localhost:0", &[]));
-    let port =
-        broker.told("advertised").strip_prefix("localhost:").unwrap().parse::<u16>().unwrap();
+    let port = broker
+        .banner_value("advertised")
+        .strip_prefix("localhost:")
+        .unwrap()
+        .parse::<u16>()
+        .unwrap();
     for ip in [IpAddr::V4(Ipv4Addr::LOCALHOST), IpAddr::V6(Ipv6Addr::LOCALHOST)] {
         if TcpListener::bind((ip, 0)).is_ok() {
             TcpStream::connect((ip, port)).unwrap_or_else(|e| panic!("{ip}: {e}"));
@@ -220,8 +225,11 @@ fn data_directory_of_kafka_is_left_unchanged() {
     }
     std::fs::write(place.path.join("meta.properties"), "#\nversion=1\ncluster.id=x\nnode.id=1\n")
         .unwrap();
-    let told = refused(place.serve(&[]).output().unwrap());
-    assert!(told.contains("belongs to Apache Kafka") && told.contains("MirrorMaker 2"), "{told}");
+    let printed = refused(place.serve(&[]).output().unwrap());
+    assert!(
+        printed.contains("belongs to Apache Kafka") && printed.contains("MirrorMaker 2"),
+        "{printed}"
+    );
     let left: Vec<_> =
         std::fs::read_dir(&place.path).unwrap().map(|entry| entry.unwrap().file_name()).collect();
     assert_eq!(left.len(), 3, "{left:?}");
@@ -232,19 +240,19 @@ fn data_directory_of_kafka_is_left_unchanged() {
 fn data_directory_is_used_by_one_process() {
     let place = Place::new();
     let broker = Running::start(place.serve(&[]));
-    let told = refused(place.serve(&[]).output().unwrap());
+    let printed = refused(place.serve(&[]).output().unwrap());
     let pid = broker.child.id();
-    assert!(told.contains(&format!("in use by process {pid}")), "{told}");
+    assert!(printed.contains(&format!("in use by process {pid}")), "{printed}");
 }
 
 #[test]
 fn broker_restarts_after_a_kill() {
     let place = Place::new();
     let broker = Running::start(place.serve(&[]));
-    let cluster = broker.told("cluster").to_string();
+    let cluster = broker.banner_value("cluster").to_string();
     broker.stop(Signal::KILL);
     let again = Running::start(place.serve(&[]));
-    assert_eq!(again.told("cluster"), cluster);
+    assert_eq!(again.banner_value("cluster"), cluster);
     let (code, logged) = again.stop(Signal::TERM);
     assert_eq!(code, Some(0));
     assert!(logged.contains("\"clean\":false"), "{logged}");
@@ -254,8 +262,8 @@ fn broker_restarts_after_a_kill() {
 fn directory_of_another_broker_is_refused() {
     let place = Place::new();
     Running::start(place.serve(&["--node-id", "1"])).stop(Signal::TERM);
-    let told = refused(place.serve(&["--node-id", "2"]).output().unwrap());
-    assert!(told.contains("node.id 1"), "{told}");
+    let printed = refused(place.serve(&["--node-id", "2"]).output().unwrap());
+    assert!(printed.contains("node.id 1"), "{printed}");
 }
 
 #[test]
@@ -264,28 +272,33 @@ fn address_in_use_is_reported_with_a_remedy() {
     let broker = Running::start(place.serve(&[]));
     let other = Place::new();
     let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
-    command.args(["serve", "--listen", broker.told("listening"), "--data-dir"]).arg(&other.path);
-    let told = refused(command.output().unwrap());
-    assert!(told.contains("another process listens at") && told.contains("--listen"), "{told}");
+    command
+        .args(["serve", "--listen", broker.banner_value("listening"), "--data-dir"])
+        .arg(&other.path);
+    let printed = refused(command.output().unwrap());
+    assert!(
+        printed.contains("another process listens at") && printed.contains("--listen"),
+        "{printed}"
+    );
 }
 
 #[test]
 fn wrong_settings_prevent_the_start() {
     let place = Place::new();
-    let told = refused(
+    let printed = refused(
         place
             .serve(&["--set", "log.retension.ms=1", "--set", "num.partitions=0"])
             .output()
             .unwrap(),
     );
-    assert!(told.contains(
+    assert!(printed.contains(
         "error: --set: Unknown broker config 'log.retension.ms'; did you mean 'log.retention.ms'?"
     ));
-    assert!(told.contains("num.partitions: Value must be at least 1"), "{told}");
-    let told = refused(place.serve(&["--advertise", "0.0.0.0:9092"]).output().unwrap());
-    assert!(told.contains("no address of a machine; set --advertise"), "{told}");
-    let told = refused(place.serve(&["--log-level", "loud=="]).output().unwrap());
-    assert!(told.contains("--log-level loud=="), "{told}");
+    assert!(printed.contains("num.partitions: Value must be at least 1"), "{printed}");
+    let printed = refused(place.serve(&["--advertise", "0.0.0.0:9092"]).output().unwrap());
+    assert!(printed.contains("no address of a machine; set --advertise"), "{printed}");
+    let printed = refused(place.serve(&["--log-level", "loud=="]).output().unwrap());
+    assert!(printed.contains("--log-level loud=="), "{printed}");
     assert_eq!(std::fs::read_dir(&place.path).unwrap().count(), 0);
 }
 
@@ -332,12 +345,12 @@ fn second_broker_without_the_lock_file_harms_no_records() {
     let read = tool(&["consume", "t", "-e"]).wait_with_output().unwrap().stdout;
     let expected: String = (0..lines).map(|line| format!("{line}\n")).collect();
     assert!(String::from_utf8(read).unwrap() == expected, "all {lines} records are there");
-    for told in starts.map(refused) {
+    for printed in starts.map(refused) {
         assert!(
-            told.contains("another process listens at") && told.contains("in use by"),
-            "{told}"
+            printed.contains("another process listens at") && printed.contains("in use by"),
+            "{printed}"
         );
-        assert!(!told.contains("opened the data directory"), "{told}");
+        assert!(!printed.contains("opened the data directory"), "{printed}");
     }
     assert_eq!(broker.stop(Signal::TERM).0, Some(0));
 }
@@ -349,8 +362,8 @@ fn deleted_lock_file_keeps_the_lock_and_is_restored() {
     let owner = std::fs::read(place.lock_file()).unwrap();
     std::fs::remove_file(place.lock_file()).unwrap();
     // If this broker did start, it would stop at once.
-    let told = refused(place.serve(&["--stop-at-eof"]).output().unwrap());
-    assert!(told.contains("in use by"), "{told}");
+    let printed = refused(place.serve(&["--stop-at-eof"]).output().unwrap());
+    assert!(printed.contains("in use by"), "{printed}");
     while std::fs::read(place.lock_file()).unwrap_or_default() != owner {
         std::thread::sleep(Duration::from_millis(20));
     }
@@ -393,7 +406,7 @@ fn port_in_use_is_found_before_the_directory_is_created() {
     let other = Place::new();
     let broker = Running::start(place.serve(&[]));
     let missing = Place { path: other.path.join("data"), ..Place::new() };
-    refused(missing.serve_at(broker.told("listening"), &[]).output().unwrap());
+    refused(missing.serve_at(broker.banner_value("listening"), &[]).output().unwrap());
     assert!(!missing.path.exists());
 }
 

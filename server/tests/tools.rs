@@ -7,6 +7,14 @@ use std::os::unix::fs::FileExt;
 
 use broker::{Broker, quipu};
 
+/// Returns a socket that is bound but does not listen, and its address.
+fn refusing_address() -> (tokio::net::TcpSocket, String) {
+    let socket = tokio::net::TcpSocket::new_v4().unwrap();
+    socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    let address = socket.local_addr().unwrap().to_string();
+    (socket, address)
+}
+
 #[test]
 fn topic_is_created_described_and_deleted() {
     let broker = Broker::start();
@@ -48,8 +56,8 @@ fn topic_is_altered_completely_or_not_at_all() {
         (&["-p", "2", "-c", "segment.ms=80000"][..], "INVALID_PARTITIONS"),
         (&["-p", "4", "-c", "segment.m=1"], "segment.ms"),
     ] {
-        let told = broker.complained(&alter(half_wrong));
-        assert!(told.contains(why), "{told}");
+        let printed = broker.complained(&alter(half_wrong));
+        assert!(printed.contains(why), "{printed}");
         assert_eq!(
             broker.said(&["topic", "describe", "t"]),
             described,
@@ -117,11 +125,11 @@ fn disk_below_its_reserve_is_unhealthy() {
     let broker = Broker::start_with("quipu.disk.reserve.bytes=900000000000000000");
     for command in [&["cluster", "health"][..], &["doctor"]] {
         let output = broker.run_with(command, "");
-        let told = String::from_utf8(output.stdout).unwrap();
+        let printed = String::from_utf8(output.stdout).unwrap();
         assert!(
-            told.contains("the disk of broker 1 is too full")
-                && told.contains("quipu.disk.reserve.bytes"),
-            "{told}"
+            printed.contains("the disk of broker 1 is too full")
+                && printed.contains("quipu.disk.reserve.bytes"),
+            "{printed}"
         );
         assert!(!output.status.success(), "{command:?}");
     }
@@ -147,8 +155,8 @@ fn damaged_record_is_reported() {
     reader.wait().unwrap();
     for command in [&["cluster", "health"][..], &["doctor"]] {
         let output = broker.run_with(command, "");
-        let told = String::from_utf8(output.stdout).unwrap();
-        assert!(told.contains("the disk of broker 1 has damaged records in t-0"), "{told}");
+        let printed = String::from_utf8(output.stdout).unwrap();
+        assert!(printed.contains("the disk of broker 1 has damaged records in t-0"), "{printed}");
         assert!(!output.status.success(), "{command:?}");
     }
 }
@@ -162,8 +170,8 @@ fn failed_output_is_an_error() {
         let mut command = quipu();
         let ended =
             command.args(args).args(["-b", &broker.bootstrap]).stdout(full).output().unwrap();
-        let told = String::from_utf8_lossy(&ended.stderr).into_owned();
-        assert!(told.contains("cannot write: No space left on device"), "{args:?}: {told}");
+        let printed = String::from_utf8_lossy(&ended.stderr).into_owned();
+        assert!(printed.contains("cannot write: No space left on device"), "{args:?}: {printed}");
         assert_eq!(ended.status.code(), Some(1), "{args:?}");
     }
 }
@@ -227,9 +235,9 @@ fn failed_commands_print_a_reason_and_return_an_error_code() {
     assert!(broker.complained(&["consume", "nope", "-e"]).contains("topic nope does not exist"));
     assert!(broker.complained(&["consume", "t", "-p", "7"]).contains("there is no partition 7"));
     assert!(broker.complained(&["consume", "t", "-g", "g", "-o", "5"]).contains("reset-offsets"));
-    let unreachable =
-        broker.complained(&["topic", "list", "-b", "127.0.0.1:1", "--timeout", "0.5"]);
-    assert!(unreachable.contains("127.0.0.1:1: connection refused"), "{unreachable}");
+    let (_socket, address) = refusing_address();
+    let unreachable = broker.complained(&["topic", "list", "-b", &address, "--timeout", "0.5"]);
+    assert!(unreachable.contains(&format!("{address}: connection refused")), "{unreachable}");
 }
 
 #[test]
@@ -240,42 +248,45 @@ fn cluster_describe_and_health_work() {
     for part in ["active controller  1\n", "leader 1 in epoch", &broker.bootstrap, "active"] {
         assert!(info.contains(part), "{part} is not in\n{info}");
     }
-    let told: serde_json::Value =
+    let printed: serde_json::Value =
         serde_json::from_str(&broker.said(&["cluster", "info", "--format", "json"])).unwrap();
     assert!(
-        info.starts_with(&format!("cluster id         {}\n", told["cluster_id"].as_str().unwrap()))
+        info.starts_with(&format!(
+            "cluster id         {}\n",
+            printed["cluster_id"].as_str().unwrap()
+        ))
     );
     assert_eq!(
-        (&told["active_controller"], &told["brokers"][0]["fenced"]),
+        (&printed["active_controller"], &printed["brokers"][0]["fenced"]),
         (&1.into(), &false.into())
     );
-    let me = &told["quorum"]["replicas"][0];
+    let me = &printed["quorum"]["replicas"][0];
     assert_eq!(
-        (&me["role"], &me["lag"], &told["quorum"]["leader"]),
+        (&me["role"], &me["lag"], &printed["quorum"]["leader"]),
         (&"leader".into(), &0.into(), &1.into())
     );
     assert_eq!(me["listeners"][0], format!("PLAINTEXT://{}", broker.bootstrap));
     assert!(
         me["end_offset"].as_i64().unwrap() > 0
-            && me["end_offset"] == told["quorum"]["high_watermark"]
+            && me["end_offset"] == printed["quorum"]["high_watermark"]
     );
 
     assert_eq!(broker.said(&["cluster", "health"]), "healthy: 1 brokers, 2 partitions\n");
     broker.said(&["topic", "create", "few", "-c", "min.insync.replicas=2"]);
     let output = broker.run_with(&["cluster", "health", "--format", "json"], "");
-    let told: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
-    assert_eq!((output.status.code(), &told["healthy"]), (Some(3), &false.into()), "{told}");
-    let problem = &told["problems"][0];
+    let printed: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!((output.status.code(), &printed["healthy"]), (Some(3), &false.into()), "{printed}");
+    let problem = &printed["problems"][0];
     assert_eq!(
         (&problem["kind"], &problem["partitions"][0]["topic"]),
         (&"under_min_isr".into(), &"few".into())
     );
-    let nobody =
-        broker.run_with(&["cluster", "health", "-b", "127.0.0.1:1", "--timeout", "0.5"], "");
+    let (_socket, address) = refusing_address();
+    let nobody = broker.run_with(&["cluster", "health", "-b", &address, "--timeout", "0.5"], "");
     let why = String::from_utf8(nobody.stderr).unwrap();
     assert_eq!((nobody.status.code(), nobody.stdout.len()), (Some(1), 0), "{why}");
     assert!(
-        why.contains("127.0.0.1:1: connection refused") && why.contains("--bootstrap"),
+        why.contains(&format!("{address}: connection refused")) && why.contains("--bootstrap"),
         "{why}"
     );
 }
@@ -286,7 +297,8 @@ fn doctor_reports_an_unreachable_broker() {
     let healthy = broker.said(&["doctor"]);
     assert!(healthy.contains("cluster id") && healthy.contains("round trip"), "{healthy}");
     assert!(!healthy.contains("FAIL"), "{healthy}");
-    let output = broker.run_with(&["doctor", "-b", "127.0.0.1:1", "--format", "json"], "");
+    let (_socket, address) = refusing_address();
+    let output = broker.run_with(&["doctor", "-b", &address, "--format", "json"], "");
     let found = String::from_utf8(output.stdout).unwrap();
     assert!(
         !output.status.success() && found.contains("\"ok\":false") && found.contains("listeners"),
